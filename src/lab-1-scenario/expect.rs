@@ -51,7 +51,7 @@ fn selected(
     let Some(table) = entry.item.as_table_like() else {
         diagnostics
             .add(&entry.value_span(), "an expectation must be a table of metrics")
-            .help(format!("write \"{}\" = {{ lost-write = 0 }}", entry.key.value));
+            .help(format!("write \"{}\" = {{ gone = 0 }}", entry.key.value));
         return Vec::new();
     };
     let section = Section::new(table, "the expectation", entry.key.span.clone(), file);

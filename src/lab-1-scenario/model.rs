@@ -789,7 +789,7 @@ impl Fault {
     }
 }
 
-/// One line of `[expect]`: `lost-write = "> 0"`.
+/// One line of `[expect]`: `gone = "> 0"`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expectation {
     /// The name of one of the [`METRICS`](crate::METRICS). The value of a time is in milliseconds.

@@ -6,6 +6,8 @@
 //! their variants or fields changes every digest.
 
 mod command;
+mod error;
+mod events;
 pub mod history;
 pub mod log;
 pub mod outcome;
@@ -13,15 +15,17 @@ mod replica;
 mod text;
 
 pub use command::CommandEvent;
+pub use error::{ClientError, OperationError};
+pub use events::{DIGESTED_EVENTS, Trace};
 pub use faultline_protocol::machine_of;
-use faultline_protocol::observe::Observation;
+use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{BrokerId, Placement, ResetReason};
 use faultline_world::Time;
 use faultline_world::name::Name;
 pub use replica::{Gone, Replica, at_base, covering, range};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
-pub use text::{DIGESTED_EVENTS, Line, What, digests, leading_up_to, reset_text, saved_line, seconds, write};
+pub use text::{Line, What, leading_up_to, reset_text, saved_line, seconds, write};
 
 /// The machine name on the test's own events: faults and phases.
 pub const SUPERVISOR: &str = "lab";
@@ -53,12 +57,12 @@ pub enum TraceKind {
     Failed {
         partition: Name,
         value: u64,
-        error: String,
+        error: OperationError,
     },
     Unknown {
         partition: Name,
         value: u64,
-        error: String,
+        error: OperationError,
     },
     /// A producer sent a batch with `values` to `broker`. `attempt` counts from 1. The CRC identifies the batch,
     /// because every attempt sends the same bytes. A `restated` batch has the same records but a new CRC, because its
@@ -77,7 +81,7 @@ pub enum TraceKind {
         partition: Name,
         crc: u32,
         attempt: u32,
-        error: String,
+        error: OperationError,
     },
     /// A consumer moved its position on its own.
     PositionReset {
@@ -114,6 +118,7 @@ pub enum TraceKind {
         /// `None` for an error of its group.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         partition: Option<Name>,
+        /// The message for people, which nothing decides on.
         error: String,
     },
     /// From here on the client's operations are those of this process of the history.
@@ -163,6 +168,47 @@ pub enum TraceKind {
     Send(SendEvent),
 }
 
+impl TraceKind {
+    /// The partition that the event is about.
+    pub fn partition(&self) -> Option<Name> {
+        match self {
+            TraceKind::Observed(observation) => observation.partition().map(|partition| partition.name),
+            TraceKind::Sent { partition, .. }
+            | TraceKind::Acked { partition, .. }
+            | TraceKind::Failed { partition, .. }
+            | TraceKind::Unknown { partition, .. }
+            | TraceKind::BatchSent { partition, .. }
+            | TraceKind::BatchRetried { partition, .. }
+            | TraceKind::PositionReset { partition, .. }
+            | TraceKind::Processed { partition, .. }
+            | TraceKind::Unfinished { partition, .. }
+            | TraceKind::Resent { partition, .. }
+            | TraceKind::Member(
+                MemberEvent::Placed { partition, .. } | MemberEvent::ProcessingFailed { partition, .. },
+            )
+            | TraceKind::Committed { partition, .. } => Some(*partition),
+            TraceKind::ReadFailed { partition, .. } => *partition,
+            _ => None,
+        }
+    }
+
+    /// Whether it is a usual step of a record or a batch. The number of such events grows with the load.
+    pub fn is_routine(&self) -> bool {
+        use TraceKind::{Acked, BatchSent, Committed, Observed, Processed, Sent, Unknown};
+        match self {
+            Observed(Observation::Log(_, event)) => {
+                matches!(event, LogEvent::Appended { .. } | LogEvent::Flushed { .. })
+            }
+            Observed(Observation::Replica(_, event)) => matches!(event, ReplicaEvent::HighWatermark { .. }),
+            Observed(Observation::Response(_, event)) => {
+                matches!(event, ResponseEvent::Acknowledged { .. } | ResponseEvent::Served { .. })
+            }
+            Unknown { error, .. } => *error == OperationError::NotAwaited,
+            _ => matches!(self, Sent { .. } | BatchSent { .. } | Acked { .. } | Processed { .. } | Committed { .. }),
+        }
+    }
+}
+
 /// What happens to a send before its [`TraceKind::Sent`]. A send that gets its partition at once has no such event.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -186,7 +232,7 @@ pub enum SendEvent {
 pub enum MemberEvent {
     /// The member's search for its coordinator has begun to fail. There is no error if no broker responded.
     NoCoordinator {
-        error: Option<String>,
+        error: Option<OperationError>,
     },
     /// The member has found its coordinator after a failure, or has found another one.
     Coordinator {
@@ -205,7 +251,7 @@ pub enum MemberEvent {
     /// The member leaves its group, because its application has not polled within `max.poll.interval.ms`.
     PollOverdue,
     CommitFailed {
-        error: String,
+        error: OperationError,
     },
     /// The application paused these partitions. It resumes all with an empty list.
     Paused {

@@ -36,7 +36,7 @@ pub fn event(at: Time, machine: Name, what: &TraceKind) {
         TraceKind::Sent { .. } | TraceKind::Acked { .. } | TraceKind::Processed { .. } | TraceKind::Process { .. } => {
             (Part::Client, Level::TRACE)
         }
-        TraceKind::Unknown { error, .. } if error == "acks=0" => (Part::Client, Level::TRACE),
+        TraceKind::Unknown { error: crate::OperationError::NotAwaited, .. } => (Part::Client, Level::TRACE),
         TraceKind::BatchSent { .. } | TraceKind::Committed { .. } | TraceKind::Transaction { .. } => {
             (Part::Client, Level::DEBUG)
         }

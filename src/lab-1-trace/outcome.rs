@@ -11,18 +11,6 @@ use serde::Serialize;
 pub const FINAL_READER: &str = "final-reader";
 /// A group that has processed no new record for this long stands still, so a run no longer waits for it.
 pub const GROUP_PATIENCE: Duration = Duration::from_secs(300);
-/// The error of records whose application aborted their transaction.
-pub const ABORTED: &str = "aborted";
-/// The error of records whose program left their transaction open.
-pub const ABANDONED: &str = "the program ended within a transaction";
-/// The error of records whose outcome is unknown because their producer was not closed.
-pub const EXITED: &str = "the program ended without flush() or close()";
-
-/// The reason why the outcome of a send with acks=0 is unknown.
-pub const NOT_AWAITED: &str = "acks=0";
-
-/// The error in the history of a send whose application did not look at the result.
-pub const IGNORED: &str = "the application ignored the result";
 
 /// A record that a topic holds at the end of the run.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -3,7 +3,6 @@
 //! read back.
 
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::io::{self, Write};
 
 use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
@@ -31,41 +30,6 @@ pub fn seconds(ms: u64) -> String {
 /// One line of a saved trace, without the line end.
 pub fn saved_line(event: &TraceEvent) -> String {
     serde_json::to_string(event).expect("an event has string keys and integers")
-}
-
-/// Events that one digest of [`digests`] covers.
-pub const DIGESTED_EVENTS: usize = 1_000;
-
-/// A digest of each thousand events, as eight hexadecimal digits.
-pub fn digests(trace: &[TraceEvent]) -> Vec<String> {
-    let mut bytes = Bytes(Vec::new());
-    let digest = |events: &[TraceEvent]| {
-        bytes.0.clear();
-        events.hash(&mut bytes);
-        format!("{:08x}", bytes.finish() as u32)
-    };
-    trace.chunks(DIGESTED_EVENTS).map(digest).collect()
-}
-
-/// A hasher whose input bytes are the same on 32-bit and 64-bit machines.
-struct Bytes(Vec<u8>);
-
-impl Hasher for Bytes {
-    fn write(&mut self, bytes: &[u8]) {
-        self.0.extend_from_slice(bytes);
-    }
-
-    fn write_usize(&mut self, number: usize) {
-        self.write_u64(number as u64);
-    }
-
-    fn write_isize(&mut self, number: isize) {
-        self.write_i64(number as i64);
-    }
-
-    fn finish(&self) -> u64 {
-        xxhash_rust::xxh3::xxh3_64(&self.0)
-    }
 }
 
 /// Saves a trace as JSON Lines, one event per line.
@@ -225,7 +189,7 @@ impl fmt::Display for MemberEvent {
         let list = |partitions: &[Name]| partitions.iter().map(|name| name.as_str()).join(", ");
         match self {
             MemberEvent::NoCoordinator { error } => {
-                write!(f, "found no coordinator: {}", error.as_deref().unwrap_or("no response"))
+                write!(f, "found no coordinator: {}", error.map_or("no response".to_owned(), |error| error.to_string()))
             }
             MemberEvent::Coordinator { broker } => write!(f, "found its coordinator, broker-{broker}"),
             MemberEvent::Owns { partitions } if partitions.is_empty() => f.write_str("owns no partition"),

@@ -25,7 +25,7 @@ pub use cause::{Cause, Class, Setting};
 pub use damage::Damage;
 pub use findings::{Broken, Failure, Finding, Ruling, Signature, examine, examine_all, findings, findings_by};
 pub use ledger::{Allowance, EventId, Subject};
-pub use outcome::{RunOutcome, Violation};
+pub use outcome::{Dropped, RunOutcome, Violation};
 pub use outside::{Superseded, findings_from_outside, is_seen_from_outside};
 pub use records::{Judge, Stored};
 pub use rules::Rule;

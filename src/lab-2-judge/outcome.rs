@@ -1,14 +1,16 @@
 //! The result of one run. It lives outside the runtime, so a run that panics still has a report.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::fmt;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use faultline_protocol::defect::Asked;
 use faultline_scenario::Fault;
 use faultline_timeline::Timeline;
-use faultline_trace::TraceEvent;
-use faultline_trace::history::HistoryEvent;
+use faultline_timeline::retention::{Retention, Subject as Events};
+use faultline_trace::Trace;
+use faultline_trace::history::History;
 use faultline_trace::outcome::{Contents, End, FiredFault, GroupFigures};
 use faultline_world::Time;
 
@@ -32,8 +34,11 @@ pub struct Violation {
 pub struct RunOutcome {
     pub seed: u64,
     pub end: End,
-    pub history: Vec<HistoryEvent>,
-    pub trace: Vec<TraceEvent>,
+    pub history: History,
+    /// The events that the run has kept, which are all only if it is small. See [`RunOutcome::events_of`].
+    pub trace: Arc<Trace>,
+    /// `None` if the run has kept all events.
+    pub dropped: Option<Arc<Dropped>>,
     pub timeline: Arc<Timeline>,
     pub faults: Vec<FiredFault>,
     /// The faults that began, by their indexes. They have their drawn times, and the machines that their targets meant.
@@ -57,6 +62,51 @@ pub struct RunOutcome {
     pub contents: Contents,
     /// Frames delivered by the network.
     pub messages: u64,
-    /// Events in the trace.
+    /// The number of events, kept or not.
     pub events: u64,
+}
+
+/// The way to the events that a large run has dropped.
+pub struct Dropped {
+    retention: Retention,
+    run_again: Box<dyn Fn(Events) -> Arc<Trace> + Send + Sync>,
+    /// The last result, because the player usually shows the subject of a story.
+    last: Mutex<Option<(Events, Arc<Trace>)>>,
+}
+
+impl Dropped {
+    /// `retention` is that at the end of the run. `run_again` repeats the run, and keeps a subject.
+    pub fn new(retention: Retention, run_again: impl Fn(Events) -> Arc<Trace> + Send + Sync + 'static) -> Dropped {
+        Dropped { retention, run_again: Box::new(run_again), last: Mutex::default() }
+    }
+}
+
+impl fmt::Debug for Dropped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.retention.fmt(f)
+    }
+}
+
+impl RunOutcome {
+    /// At least the events of a subject. For a large run, this may run the seed again.
+    ///
+    /// # Panics
+    /// If that run has other events, which would be a bug in Faultline.
+    pub fn events_of(&self, subject: &Events) -> Arc<Trace> {
+        let Some(Dropped { retention, run_again, last }) = self.dropped.as_deref() else { return self.trace.clone() };
+        let mut last = last.lock().expect("no earlier call has panicked");
+        last.take_if(|(known, _)| !known.includes(subject));
+        let (_, trace) = last.get_or_insert_with(|| {
+            let restored = retention.restore(subject, &self.trace, &self.timeline);
+            let trace = restored.map_or_else(|| run_again(subject.clone()), Arc::new);
+            assert!(trace.digests() == self.trace.digests(), "seed {} must repeat its events", self.seed);
+            (subject.clone(), trace)
+        });
+        trace.clone()
+    }
+
+    /// All events. For a large run, this runs the seed again.
+    pub fn all_events(&self) -> Arc<Trace> {
+        self.events_of(&Events::Everything)
+    }
 }

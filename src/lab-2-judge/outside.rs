@@ -5,7 +5,7 @@
 
 use faultline_protocol::topic_of;
 use faultline_scenario::{MetricKind, Variant, metric};
-use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, History, Operation, SentRecord};
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -64,7 +64,7 @@ pub struct Superseded {
 }
 
 impl Superseded {
-    pub fn of(state: &ClusterState, history: &[HistoryEvent]) -> Superseded {
+    pub fn of(state: &ClusterState, history: &History) -> Superseded {
         let compacted = Vec::from_iter(state.settings.compacted_topics());
         if compacted.is_empty() {
             return Superseded::default();
@@ -76,36 +76,28 @@ impl Superseded {
         let mut note = |partition, key, offset: i64| {
             latest.entry((partition, key)).and_modify(|at| *at = offset.max(*at)).or_insert(offset);
         };
-        for (kind, op) in history.iter().flat_map(|event| event.ops().iter().map(|op| (event.kind, op))) {
-            match op {
-                MicroOp::Send { key, value, offset, record_key: Some(record_key), tombstone } if compacts(key) => {
-                    records.extend(value.as_u64().map(|value| ((*key, value), (&**record_key, *tombstone, *offset))));
-                    // A tombstone may be gone before anybody reads it.
-                    if *tombstone && matches!(kind, EventType::Ok | EventType::Info) {
-                        note(*key, &**record_key, offset.unwrap_or(i64::MAX));
-                    }
+        for operation in history.iter() {
+            for SentRecord { key, value, offset, record_key, tombstone } in operation.sends() {
+                let Some(record_key) = record_key.filter(|_| compacts(&key)) else { continue };
+                records.extend(value.as_u64().map(|value| ((key, value), (record_key, tombstone, offset))));
+                // A tombstone may be gone before anybody reads it.
+                if tombstone && matches!(operation.kind, EventType::Ok | EventType::Info) {
+                    note(key, record_key, offset.unwrap_or(i64::MAX));
                 }
-                MicroOp::Send { .. } => {}
-                MicroOp::Poll { records: polled } => {
-                    for (key, (offset, value)) in polled.iter().flat_map(|(key, of)| of.iter().map(move |r| (key, r))) {
-                        let record = value.as_u64().and_then(|value| records.get(&(*key, value)));
-                        if let Some((record, offset)) = record.zip(*offset) {
-                            note(*key, record.0, offset);
-                        }
-                    }
+            }
+            for (key, offset, value) in operation.polled() {
+                let record = value.as_u64().and_then(|value| records.get(&(key, value)));
+                if let Some((record, offset)) = record.zip(offset) {
+                    note(key, record.0, offset);
                 }
             }
         }
         records.retain(|(partition, _), (key, is_tombstone, offset)| {
             *is_tombstone || latest.get(&(*partition, *key)).is_some_and(|latest| *offset < Some(*latest))
         });
-        let is_final = |event: &&HistoryEvent| state.final_read.is_some_and(|read| read.0 <= event.after_event);
-        let kept: FxHashSet<_> = history
-            .iter()
-            .filter(is_final)
-            .flat_map(HistoryEvent::polled)
-            .map(|(key, offset, _)| (key, offset))
-            .collect();
+        let is_final = |event: &Operation<'_>| state.final_read.is_some_and(|read| read.0 <= event.after_event);
+        let kept: FxHashSet<_> =
+            history.iter().filter(is_final).flat_map(Operation::polled).map(|(key, offset, _)| (key, offset)).collect();
         let replaced = records.iter().filter_map(|((partition, _), (key, _, offset))| {
             let is_replaced =
                 *offset < latest.get(&(*partition, *key)).copied() && !kept.contains(&(*partition, *offset));

@@ -1,4 +1,4 @@
-//! An index of a trace by record: who sent each value, where leaders appended it, and where clients saw it.
+//! An index of the journal by record: who sent each value, where leaders appended it, and where clients saw it.
 //!
 //! The rules on anomalies need it, so it is built only for a run that has some. It holds no state of the cluster. That,
 //! and the precedents of everything except single records, come from the [`ClusterState`] of the run.
@@ -7,10 +7,10 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use faultline_config::Acks;
-use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, Sequences};
+use faultline_protocol::observe::{BatchInfo, Sequences};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
-use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
-use faultline_trace::{TraceEvent, TraceKind, broker_of};
+use faultline_trace::broker_of;
+use faultline_trace::history::{EventType, History, Operation, SentRecord};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
@@ -19,12 +19,13 @@ use smallvec::SmallVec;
 
 use crate::ledger::{Ledger, Moment};
 use crate::state::Partition;
+use crate::state::journal::{BatchFact, Entry, Fact};
 use crate::{Cause, ClusterState, EventId, RunOutcome, Subject};
 
 /// Rules on the anomalies of one run, each as of the event that made it a fact.
 pub struct Judge<'a> {
     pub(crate) state: &'a ClusterState,
-    pub(crate) history: &'a [HistoryEvent],
+    pub(crate) history: &'a History,
     /// The precedents that concern one record or one client only: retries, aborts and rebalances.
     pub(crate) ledger: Ledger,
     /// The client behind each process of the history.
@@ -125,17 +126,22 @@ pub(crate) struct Marker {
 
 impl<'a> Judge<'a> {
     pub fn of(outcome: &'a RunOutcome) -> Judge<'a> {
-        Judge::new(&outcome.state, &outcome.trace, &outcome.history)
+        Judge::new(&outcome.state, &outcome.history)
     }
 
-    pub(crate) fn new(state: &'a ClusterState, trace: &[TraceEvent], history: &'a [HistoryEvent]) -> Judge<'a> {
+    pub(crate) fn new(state: &'a ClusterState, history: &'a History) -> Judge<'a> {
         let mut judge =
             Judge { state, history, ledger: Ledger::default(), clients: BTreeMap::new(), logs: FxHashMap::default() };
         let mut settled = BTreeMap::new();
-        for (index, event) in trace.iter().enumerate() {
-            judge.index_event(Moment { event: EventId(index), at: event.at }, event, &mut settled);
+        for &(event, client, process) in &state.journal.processes {
+            judge.clients.insert(process, client);
+            settled.entry(client).or_insert(event);
         }
-        for operation in history {
+        judge.reserve();
+        for entry in &state.journal.entries {
+            judge.index_entry(entry, &mut settled);
+        }
+        for operation in history.iter() {
             judge.index_operation(operation);
         }
         #[allow(clippy::iter_over_hash_type, reason = "each log is sorted by itself")]
@@ -207,122 +213,110 @@ impl<'a> Judge<'a> {
         self.logs.get_mut(&name)
     }
 
+    /// Gives each table its final size, because one that doubles leaves its old memory behind.
+    fn reserve(&mut self) {
+        let mut sends: IndexMap<Name, usize, FxBuildHasher> = IndexMap::default();
+        for entry in self.state.journal.entries.iter().filter(|entry| matches!(entry.fact, Fact::Sent(_))) {
+            *sends.entry(entry.partition).or_default() += 1;
+        }
+        for (partition, records) in sends {
+            if let Some(log) = self.log_mut(partition) {
+                log.records.reserve_exact(records);
+                log.seen.reserve(2 * records);
+            }
+        }
+    }
+
+    /// Whether a client's retry can write a record twice.
+    fn may_repeat(&self, client: Name) -> bool {
+        self.state.settings.is(client, |of| !of.is_idempotent && of.acks != Some(Acks::Zero))
+    }
+
     /// `settled` has the send of each client's last acknowledged record.
-    fn index_event(&mut self, now: Moment, event: &TraceEvent, settled: &mut BTreeMap<Name, EventId>) -> Option<()> {
-        let (client, settings) = (event.machine, &self.state.settings);
-        let may_repeat = || settings.is(client, |of| !of.is_idempotent && of.acks != Some(Acks::Zero));
-        match &event.what {
-            TraceKind::Sent { partition, value } => {
-                let send = Send {
-                    client,
-                    event: now.event,
-                    at: now.at,
-                    settled: settled.get(&client).copied().unwrap_or_default(),
-                    is_in_doubt: false,
-                };
-                self.log_mut(*partition)?.records.entry(*value).or_default().sends.push(send);
+    fn index_entry(&mut self, entry: &Entry, settled: &mut BTreeMap<Name, EventId>) -> Option<()> {
+        let Entry { at: now, machine: client, partition, ref fact } = *entry;
+        let log = self.log_mut(partition)?;
+        match *fact {
+            Fact::Sent(value) => {
+                let settled = settled.get(&client).copied().unwrap_or(EventId::FIRST);
+                let send = Send { client, event: now.event, at: now.at, settled, is_in_doubt: false };
+                log.records.entry(value).or_default().sends.push(send);
             }
-            TraceKind::Acked { partition, value, .. } => {
-                settled.insert(client, self.logs.get(partition)?.records.get(value)?.sends.last()?.event);
+            Fact::Acked(value) => {
+                settled.insert(client, log.records.get(&value)?.sends.last()?.event);
             }
-            TraceKind::BatchSent { partition, crc, values, broker, .. } => {
-                let log = self.log_mut(*partition)?;
-                let id = log.id;
-                log.sent.insert(*crc);
-                for (index, value) in (0..).zip(values) {
-                    let attempt = Attempt { crc: *crc, index, broker: *broker };
-                    let is_retry = may_repeat() && self.namesakes(id, *value).any(|known| !known.attempts.is_empty());
-                    self.logs.get_mut(partition)?.records.entry(*value).or_default().attempted(attempt, now, client);
-                    if is_retry {
-                        self.ledger.begin(now, Subject::Record(id, *value), Cause::RetryAppendedTwice);
-                    }
-                }
-            }
-            TraceKind::Unknown { partition, value, .. } => {
-                let record = Subject::Record(self.log_mut(*partition)?.id, *value);
-                if may_repeat() {
+            Fact::InDoubt(value) => {
+                let record = Subject::Record(log.id, value);
+                if self.may_repeat(client) {
                     self.ledger.begin(now, record, Cause::RetryOvertaken);
                 }
-                self.logs.get_mut(partition)?.records.get_mut(value)?.sends.last_mut()?.is_in_doubt = true;
+                self.logs.get_mut(&partition)?.records.get_mut(&value)?.sends.last_mut()?.is_in_doubt = true;
             }
-            TraceKind::Committed { partition, offset } => {
-                self.log_mut(*partition)?.commits.push((now.event, client, Offset(*offset)))
-            }
-            TraceKind::Process { process } => {
-                self.clients.insert(*process, client);
-                settled.entry(client).or_insert(now.event);
-            }
-            TraceKind::Observed(Observation::Log(id, change)) => self.index_change(now, client, *id, change)?,
-            _ => {}
+            Fact::Committed(offset) => log.commits.push((now.event, client, offset)),
+            Fact::Batch(ref fact) => self.index_batch(entry, fact)?,
         }
         Some(())
     }
 
-    fn index_change(&mut self, now: Moment, machine: Name, id: TopicPartition, change: &LogEvent) -> Option<()> {
-        match *change {
-            LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
-                let (log, broker) = (self.log_mut(id.name)?, broker_of(&machine)?);
-                for batch in batches {
-                    log.appended(*batch, now, broker, sequences);
+    fn index_batch(&mut self, &Entry { at: now, machine, partition, .. }: &Entry, fact: &BatchFact) -> Option<()> {
+        let log = self.logs.get_mut(&partition)?;
+        let id = log.id;
+        match *fact {
+            BatchFact::Sent { crc, broker, ref values } => {
+                log.sent.insert(crc);
+                let may_repeat = self.may_repeat(machine);
+                for (index, value) in (0..).zip(&self.state.journal.values[values.clone()]) {
+                    if may_repeat && self.namesakes(id, *value).any(|known| !known.attempts.is_empty()) {
+                        self.ledger.begin(now, Subject::Record(id, *value), Cause::RetryAppendedTwice);
+                    }
+                    let record = self.logs.get_mut(&partition)?.records.entry(*value).or_default();
+                    record.attempted(Attempt { crc, index, broker }, now, machine);
                 }
             }
+            BatchFact::Appended(batch, sequences) => log.appended(batch, now, broker_of(&machine)?, sequences),
             // A leader that failed during an append has not reported it.
-            LogEvent::Loaded { ref batches, .. } => {
-                let (log, last) = (self.log_mut(id.name)?, batches.last()?);
+            BatchFact::Loaded(last) => {
                 let is_same = |known: &Append| {
                     (known.batch.last_offset, known.batch.leader_epoch) == (last.last_offset, last.leader_epoch)
                 };
                 if !log.appends.iter().rev().any(is_same) {
-                    log.appended(*last, now, broker_of(&machine)?, None);
+                    log.appended(last, now, broker_of(&machine)?, None);
                 }
             }
-            LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
-                let log = self.log_mut(id.name)?;
-                let marker = log.appends.iter_mut().rfind(|append| append.batch.base_offset == offset)?;
-                marker.is_marker = true;
-                log.markers.entry(producer_id).or_default().push(Marker {
-                    batch: marker.batch,
-                    event: now.event,
-                    is_commit,
-                });
+            BatchFact::Marker { offset, producer_id, is_commit } => {
+                let append = log.appends.iter_mut().rfind(|append| append.batch.base_offset == offset)?;
+                append.is_marker = true;
+                let marker = Marker { batch: append.batch, event: now.event, is_commit };
+                log.markers.entry(producer_id).or_default().push(marker);
                 if !is_commit {
                     self.ledger
                         .note(now, Subject::Transactions(id, producer_id), Cause::Aborted)
                         .over(offset..offset + 1);
                 }
             }
-            _ => {}
         }
         Some(())
     }
 
-    fn index_operation(&mut self, operation: &'a HistoryEvent) {
+    fn index_operation(&mut self, operation: Operation<'a>) {
         let now = Moment { event: EventId(operation.after_event), at: Time::from_nanos(operation.time) };
-        for op in operation.ops() {
-            match op {
-                MicroOp::Send { key, value, offset, record_key, tombstone } => {
-                    let Some((value, log)) = value.as_u64().zip(self.log_mut(*key)) else { continue };
-                    let record = log.records.entry(value).or_default();
-                    (record.key, record.is_tombstone) = (record_key.as_deref(), *tombstone);
-                    if let Some(offset) = offset.map(Offset) {
-                        record.acknowledged = Some((offset, now.event));
-                        record.promised = (operation.kind == EventType::Ok).then_some(offset).or(record.promised);
-                        log.seen.push((offset, value));
-                    }
-                }
-                MicroOp::Poll { records } => {
-                    for (key, records) in records {
-                        let seen =
-                            records.iter().filter_map(|(offset, value)| Some((Offset((*offset)?), value.as_u64()?)));
-                        if let Some(log) = self.log_mut(*key) {
-                            log.seen.extend(seen.clone());
-                        }
-                    }
-                }
+        for SentRecord { key, value, offset, record_key, tombstone } in operation.sends() {
+            let Some((value, log)) = value.as_u64().zip(self.log_mut(key)) else { continue };
+            let record = log.records.entry(value).or_default();
+            (record.key, record.is_tombstone) = (record_key, tombstone);
+            if let Some(offset) = offset.map(Offset) {
+                record.acknowledged = Some((offset, now.event));
+                record.promised = (operation.kind == EventType::Ok).then_some(offset).or(record.promised);
+                log.seen.push((offset, value));
+            }
+        }
+        for (key, offset, value) in operation.polled() {
+            if let Some(log) = self.log_mut(key) {
+                log.seen.extend(offset.map(Offset).zip(value.as_u64()));
             }
         }
         // Members own partitions by name, whichever topic has that name.
-        let moved = operation.rebalance_log.iter().flatten().flat_map(|rebalance| &rebalance.keys);
+        let moved = operation.rebalances().iter().flat_map(|rebalance| &rebalance.keys);
         for (id, client) in moved.filter_map(|key| TopicPartition::parse(key).zip(self.clients.get(&operation.process)))
         {
             self.ledger.note(now, Subject::Position(id.plain(), *client), Cause::Rebalanced);

@@ -7,15 +7,16 @@
 //! stopped, and those that `auto.offset.reset=latest` passed over if the group never committed.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use faultline_protocol::topic_of;
 use faultline_scenario::{Variant, Workload};
-use faultline_trace::outcome::GROUP_PATIENCE;
+use faultline_trace::outcome::{GROUP_PATIENCE, GroupFigures};
 use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind};
 use faultline_world::name::Name;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 
 use crate::order::Overtaken;
@@ -90,6 +91,25 @@ pub struct Reading {
     pub longest: Option<Wait>,
 }
 
+/// The time in which a member believed that it owned a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Ownership {
+    pub member: Name,
+    pub partition: Name,
+    pub from: Moment,
+    /// The member's next assignment or start, or its final end.
+    pub until: Option<Moment>,
+}
+
+/// A member's application has finished its work on a record.
+#[derive(Clone, Copy)]
+pub(crate) struct Processing {
+    pub event: usize,
+    pub group: Name,
+    pub partition: Name,
+    pub value: u64,
+}
+
 /// The wait of one record for one group. Events are indexes into the trace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Wait {
@@ -107,8 +127,8 @@ pub struct Wait {
 impl Timeline {
     /// What the groups did with the records. `overtaken` is only counted.
     pub fn consumers(&self, overtaken: &[Overtaken]) -> Consumers {
-        let mut by_partition: FxHashMap<Name, Vec<&Record>> = FxHashMap::default();
-        for record in self.records().iter().filter(|record| record.sent.is_some()) {
+        let mut by_partition: FxHashMap<Name, Vec<Record>> = FxHashMap::default();
+        for record in self.records().filter(|record| record.sent.is_some()) {
             by_partition.entry(record.partition).or_default().push(record);
         }
         let (mut readings, mut stalls) = (Vec::new(), Vec::new());
@@ -139,6 +159,29 @@ impl Timeline {
         Consumers { step_ms, partitions, idle_members: self.groups.idle_members(), stalls }
     }
 
+    /// The records of each topic that groups have processed, processed again, skipped and moved to a dead letter topic.
+    /// `is_replaced` says whether compaction has replaced the record at an offset, so that no group misses it.
+    pub fn group_figures(&self, is_replaced: impl Fn(Name, i64) -> bool) -> BTreeMap<Name, GroupFigures> {
+        let mut acked: FxHashMap<Name, BTreeMap<i64, Option<u64>>> = FxHashMap::default();
+        for record in self.records().take_while(|_| !self.groups.groups.is_empty()) {
+            if let Some(offset) = record.acked().and(record.offset).filter(|at| !is_replaced(record.partition, *at)) {
+                // An unclean election can give an offset to a second record. The one that stayed counts.
+                let stayed = acked.entry(record.partition).or_default().entry(offset).or_default();
+                *stayed = record.value.filter(|_| record.is_read_back).or(*stayed);
+            }
+        }
+        let mut topics: BTreeMap<Name, GroupFigures> = BTreeMap::new();
+        for (partition, progress) in self.groups.groups.iter().flat_map(|group| &group.partitions) {
+            let passed = acked.get(partition).into_iter().flat_map(|offsets| offsets.range(..progress.committed));
+            let figures = topics.entry(Name::of(topic_of(partition))).or_default();
+            figures.processed += progress.repeats.len() as u64;
+            figures.reprocessed += progress.repeats.values().filter(|is_repeated| **is_repeated).count() as u64;
+            figures.dead_lettered += progress.dead_letters.len() as u64;
+            figures.skipped += passed.filter(|(offset, value)| !progress.has_handled(**offset, **value)).count() as u64;
+        }
+        topics
+    }
+
     /// The end of the time that groups have.
     fn end_of_reading(&self) -> Moment {
         self.final_read.unwrap_or(self.now)
@@ -146,7 +189,7 @@ impl Timeline {
 
     /// Without a final read, nothing shows that a record is missing.
     fn may_be_in_log(&self, record: &Record) -> bool {
-        self.final_read.is_none() || self.is_read_back(record)
+        self.final_read.is_none() || record.is_read_back
     }
 }
 
@@ -193,9 +236,11 @@ fn series(changes: impl Iterator<Item = (u64, u64)>) -> Vec<u64> {
 pub(crate) struct Groups {
     groups: Vec<Group>,
     members: FxHashMap<Name, Member>,
+    pub processings: Vec<Processing>,
 }
 
 struct Member {
+    group_name: Name,
     /// An index into [`Groups::groups`].
     group: usize,
     /// A member with `output` has processed these records once its transaction is committed. `None` for other members.
@@ -211,10 +256,11 @@ struct Group {
     started: Option<Moment>,
     /// The longest time that a member works on one record.
     processing: Duration,
-    /// The members that run or will restart, with the partitions that they own.
-    running: FxHashMap<Name, Vec<Name>>,
-    /// Whether each member that got an assignment has ever had a partition.
-    owners: FxHashMap<Name, bool>,
+    /// The members that run or will restart, each with the indexes of its present `ownerships`.
+    running: FxHashMap<Name, Range<usize>>,
+    ownerships: Vec<Ownership>,
+    /// The members that have got an assignment, even an empty one.
+    assigned: FxHashSet<Name>,
     /// The last event at which a member started or changed its partitions.
     changed: Moment,
     /// The last event at which it processed a new record.
@@ -227,6 +273,8 @@ struct Group {
 struct Progress {
     /// The first processing of each value.
     processed: FxHashMap<u64, Moment>,
+    /// Whether each processed record, by its offset and its value, was processed more than once.
+    repeats: BTreeMap<(i64, Option<u64>), bool>,
     positions: Rising,
     committed: i64,
     /// The offset of a record that the application cannot process.
@@ -236,9 +284,23 @@ struct Progress {
     unfinished: Vec<RangeInclusive<i64>>,
 }
 
+impl Progress {
+    fn count(&mut self, offset: i64, value: Option<u64>) {
+        self.repeats.entry((offset, value)).and_modify(|is_repeated| *is_repeated = true).or_insert(false);
+    }
+
+    /// Whether the group has finished the record at an offset, or still works on it. Without a value, any record there
+    /// counts.
+    fn has_handled(&self, offset: i64, value: Option<u64>) -> bool {
+        self.repeats.range((offset, value)..=(offset, value.or(Some(u64::MAX)))).next().is_some()
+            || self.dead_letters.contains_key(&offset)
+            || self.unfinished.iter().any(|offsets| offsets.contains(&offset))
+    }
+}
+
 impl Groups {
     pub fn new(variant: &Variant) -> Groups {
-        let Groups { mut groups, mut members } = Groups::default();
+        let Groups { mut groups, mut members, processings } = Groups::default();
         for workload in &variant.workloads {
             let Workload::Consume { name, topic, membership: Some(membership), .. } = workload else { continue };
             let index = groups.iter().position(|group| group.name == membership.group).unwrap_or_else(|| {
@@ -251,21 +313,26 @@ impl Groups {
             }
             group.processing = group.processing.max(membership.processing + membership.processing_spread);
             let unwritten = membership.output.as_ref().map(|_| Vec::new());
-            members.insert(Name::of(name), Member { group: index, unwritten });
+            members.insert(Name::of(name), Member { group_name: Name::of(&membership.group), group: index, unwritten });
         }
-        Groups { groups, members }
+        Groups { groups, members, processings }
     }
 
     pub fn apply(&mut self, now: Moment, event: &TraceEvent) {
-        if let Some(Member { group, unwritten }) = self.members.get_mut(&event.machine) {
+        if let Some(Member { group_name, group, unwritten }) = self.members.get_mut(&event.machine) {
+            if let TraceKind::Processed { partition, value: Some(value), .. } = event.what {
+                self.processings.push(Processing { event: now.event, group: *group_name, partition, value });
+            }
             self.groups[*group].apply(now, event, unwritten);
         }
     }
 
     fn idle_members(&self) -> Vec<String> {
-        let working = self.groups.iter().filter(|group| group.owners.values().any(|has_owned| *has_owned));
-        let idle = working.flat_map(|group| &group.owners).filter(|(_, has_owned)| !**has_owned);
-        let mut names: Vec<String> = idle.map(|(name, _)| name.to_string()).collect();
+        let mut names = Vec::new();
+        for group in self.groups.iter().filter(|group| !group.ownerships.is_empty()) {
+            let is_idle = |member: &&Name| group.ownerships.iter().all(|ownership| ownership.member != **member);
+            names.extend(group.assigned.iter().filter(is_idle).map(Name::to_string));
+        }
         names.sort();
         names
     }
@@ -277,12 +344,12 @@ impl Group {
         match (&event.what, unwritten) {
             (TraceKind::Process { .. }, _) => {
                 self.started.get_or_insert(at);
-                self.running.insert(event.machine, Vec::new());
+                self.assign(at, event.machine, &[]);
                 self.changed = at;
             }
             (TraceKind::Member(MemberEvent::Owns { partitions }), _) => {
-                self.running.insert(event.machine, partitions.clone());
-                *self.owners.entry(event.machine).or_default() |= !partitions.is_empty();
+                self.assign(at, event.machine, partitions);
+                self.assigned.insert(event.machine);
                 self.changed = at;
             }
             (TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, then, .. }), _) => {
@@ -299,6 +366,9 @@ impl Group {
                 Some(unwritten) => unwritten.push((*partition, *offset, *value)),
                 None => self.process(at, (*partition, *offset, *value)),
             },
+            (TraceKind::Processed { partition, offset, value: None }, _) => {
+                self.partitions.entry(*partition).or_default().count(*offset, None);
+            }
             // A transaction with an unknown outcome may be committed.
             (TraceKind::Acked { .. } | TraceKind::Unknown { .. }, Some(unwritten)) => {
                 for record in unwritten.drain(..) {
@@ -311,6 +381,7 @@ impl Group {
                     records.clear();
                 }
                 if !restarts {
+                    self.assign(at, event.machine, &[]);
                     self.running.remove(&event.machine);
                 }
             }
@@ -329,9 +400,19 @@ impl Group {
         }
     }
 
+    /// Ends the ownerships of a member, and begins new ones.
+    fn assign(&mut self, from: Moment, member: Name, partitions: &[Name]) {
+        let new = self.ownerships.len()..self.ownerships.len() + partitions.len();
+        for old in self.running.insert(member, new).into_iter().flatten() {
+            self.ownerships[old].until = Some(from);
+        }
+        self.ownerships.extend(partitions.iter().map(|&partition| Ownership { member, partition, from, until: None }));
+    }
+
     fn process(&mut self, at: Moment, (partition, offset, value): (Name, i64, u64)) {
         let progress = self.partitions.entry(partition).or_default();
         progress.positions.reach(offset + 1, at);
+        progress.count(offset, Some(value));
         if *progress.processed.entry(value).or_insert(at) == at {
             self.advanced = Some(at);
         }
@@ -396,7 +477,7 @@ impl Group {
     }
 
     /// Follows each record of a partition.
-    fn read(&self, timeline: &Timeline, partition: Name, records: &[&Record]) -> (Reading, Changes) {
+    fn read(&self, timeline: &Timeline, partition: Name, records: &[Record]) -> (Reading, Changes) {
         let (started, end) = (self.started.expect("a group with members has started"), timeline.end_of_reading());
         let untouched = Progress::default();
         let progress = self.partitions.get(&partition).unwrap_or(&untouched);
@@ -449,7 +530,9 @@ impl Group {
         };
         let changes: Changes = steps.into_iter().map(&mut change).collect();
         reading.lag = changes.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
-        let is_owned = self.running.values().any(|owned| owned.contains(&partition) || end.since(self.changed) < LATE);
+        let is_rebalancing = !self.running.is_empty() && end.since(self.changed) < LATE;
+        let is_owned =
+            is_rebalancing || self.ownerships.iter().any(|of| of.partition == partition && of.until.is_none());
         let is_advancing = is_owned && end.since(self.advanced.unwrap_or(started)) < GROUP_PATIENCE;
         let is_passed = |wait: Wait| wait.offset.and_then(|offset| progress.positions.passed(offset)).is_some();
         let is_next = |first: Wait| !is_passed(first) && first.offset != progress.poison;

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_protocol::observe::{ControllerEvent, Observation};
-use faultline_protocol::{BrokerId, TopicPartition};
+use faultline_protocol::{BrokerId, LeaderEpoch, TopicPartition};
 use faultline_world::Time;
-use faultline_world::name::Name;
 
 use crate::{Moment, Timeline};
 
@@ -16,39 +15,61 @@ pub struct Leadership {
     pub partition: TopicPartition,
     pub from: Moment,
     pub leader: Option<BrokerId>,
+    pub leader_epoch: LeaderEpoch,
     pub isr: Vec<BrokerId>,
+    /// The eligible leader replicas (KIP-966).
+    pub elr: Vec<BrokerId>,
     /// A partition that was deleted has none.
     pub replicas: Vec<BrokerId>,
+}
+
+impl Leadership {
+    /// The state that a decision of the controller begins, if it changes or deletes a partition.
+    pub fn of(from: Moment, decision: &ControllerEvent) -> Option<Leadership> {
+        match *decision {
+            ControllerEvent::PartitionChanged {
+                partition,
+                leader,
+                leader_epoch,
+                ref isr,
+                ref elr,
+                ref replicas,
+                ..
+            } => {
+                let leader = Some(leader).filter(|leader| *leader != BrokerId::NONE);
+                let [isr, elr, replicas] = [isr, elr, replicas].map(Vec::clone);
+                Some(Leadership { partition, from, leader, leader_epoch, isr, elr, replicas })
+            }
+            ControllerEvent::PartitionDeleted { partition, .. } => {
+                let [isr, elr, replicas] = Default::default();
+                Some(Leadership { partition, from, leader: None, leader_epoch: LeaderEpoch::NONE, isr, elr, replicas })
+            }
+            _ => None,
+        }
+    }
+
+    pub fn is_deleted(&self) -> bool {
+        self.replicas.is_empty()
+    }
 }
 
 #[derive(Default)]
 pub(crate) struct Leaders(Vec<Leadership>);
 
 impl Leaders {
-    /// Returns the partition, if the controller has created or changed one.
-    pub fn observe(&mut self, from: Moment, observation: &Observation) -> Option<Name> {
-        match observation {
-            Observation::Controller(ControllerEvent::PartitionChanged { partition, leader, isr, replicas, .. }) => {
-                let leader = Some(*leader).filter(|leader| *leader != BrokerId::NONE);
-                self.0.push(Leadership {
-                    partition: *partition,
-                    from,
-                    leader,
-                    isr: isr.clone(),
-                    replicas: replicas.clone(),
-                });
-                Some(partition.name)
-            }
-            &Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }) => {
-                self.0.push(Leadership { partition, from, leader: None, isr: Vec::new(), replicas: Vec::new() });
-                None
-            }
-            _ => None,
-        }
+    /// Returns the new state, if the controller has created, changed or deleted a partition.
+    pub fn observe(&mut self, from: Moment, observation: &Observation) -> Option<&Leadership> {
+        let Observation::Controller(decision) = observation else { return None };
+        Some(self.0.push_mut(Leadership::of(from, decision)?))
     }
 }
 
 impl Timeline {
+    /// The states of all partitions, in the order of time.
+    pub fn leaderships(&self) -> &[Leadership] {
+        &self.leaders.0
+    }
+
     /// The time before `end` in which at least one partition was in a state that `matches`.
     pub fn time_with(&self, end: Time, matches: impl Fn(&Leadership) -> bool) -> Duration {
         let states = &self.leaders.0;

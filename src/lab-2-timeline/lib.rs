@@ -1,25 +1,38 @@
 //! The timeline is the account of a run from which its figures are computed. The runner fills it event by event.
 //!
-//! It has a row for each record ([`records`]), and intervals: when sends waited ([`writes`]), who led and who was in
-//! sync ([`leaders`]), and how far each group had read ([`groups`]). [`Figure`] names and defines the figures.
+//! It has a row for each record, with its fate ([`records`]). It has intervals: when sends waited ([`writes`]), who led
+//! and who was in sync ([`leaders`]), who held a batch ([`logs`]), and who owned a partition ([`groups`]). [`programs`]
+//! has what users' programs did. [`Figure`] names and defines the figures.
+//!
+//! A large run does not keep its events ([`retention`]). The player's [`scene`] and a lesson's [`progress`] need those
+//! of one subject. A server has no end and cannot see its clients' records, so it has only the counts of [`traffic`].
 //!
 //! This crate does not know whether something is allowed, or how it is worded. The fuzzer's second opinion computes the
 //! figures again without it.
 
+pub mod errors;
 mod figure;
 pub mod groups;
 pub mod leaders;
+pub mod logs;
 pub mod order;
+pub mod programs;
+pub mod progress;
 pub mod records;
+pub mod retention;
+pub mod scene;
+pub mod traffic;
 pub mod writes;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use faultline_scenario::Variant;
-use faultline_trace::history::{HistoryEvent, MicroOp};
+use faultline_trace::history::{History, Operation};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
+use faultline_world::name::Name;
 pub use figure::Figure;
 
 /// An event of the trace and its time. Moments are ordered as their events are.
@@ -43,7 +56,12 @@ pub struct Timeline {
     records: records::Records,
     writes: writes::Writes,
     leaders: leaders::Leaders,
+    logs: logs::Logs,
     groups: groups::Groups,
+    programs: programs::Programs,
+    errors: errors::Errors,
+    /// The client behind each process of the history.
+    clients: BTreeMap<i64, Name>,
     /// The start of the workloads.
     began: Option<Moment>,
     final_read: Option<Moment>,
@@ -58,13 +76,18 @@ impl Timeline {
         Timeline { writes: writes::Writes::new(variant), groups: groups::Groups::new(variant), ..Timeline::default() }
     }
 
+    /// Reserves addresses for so many records, because a vector that doubles copies everything.
+    pub fn reserve(&mut self, records: usize) {
+        self.records.reserve(records);
+    }
+
     /// The timeline of a run whose events were kept.
-    pub fn replay(variant: &Variant, trace: &[TraceEvent], history: &[HistoryEvent]) -> Timeline {
+    pub fn replay(variant: &Variant, trace: &[TraceEvent], history: &History) -> Timeline {
         let mut timeline = Timeline::new(variant);
         for (index, event) in trace.iter().enumerate() {
             timeline.apply(index, event);
         }
-        for operation in history {
+        for operation in history.iter() {
             timeline.apply_operation(operation);
         }
         timeline
@@ -79,10 +102,19 @@ impl Timeline {
             TraceKind::Phase(Phase::FinalRead) => self.final_read = Some(now),
             TraceKind::Observed(observation) => {
                 self.records.observe(now, observation);
-                if let Some(partition) = self.leaders.observe(now, observation) {
-                    self.writes.add_partition(now, partition);
+                self.logs.observe(now, event.machine, observation);
+                if let Some(state) = self.leaders.observe(now, observation) {
+                    self.logs.decide(state);
+                    if !state.is_deleted() {
+                        self.writes.add_partition(now, state.partition.name);
+                    }
                 }
             }
+            TraceKind::Started => self.logs.change_all(now, event.machine, &logs::Change::Started),
+            &TraceKind::Stopped { power_lost } => {
+                self.logs.change_all(now, event.machine, &logs::Change::Stopped { power_lost })
+            }
+            TraceKind::Command(what) => self.programs.apply(now, event.machine, what),
             TraceKind::BatchSent { .. } => {}
             what => {
                 use TraceKind::{Process, Processed, ReadFailed, Send};
@@ -91,7 +123,11 @@ impl Timeline {
                 {
                     self.note_work(now.at);
                 }
-                self.records.apply(now, what, |value| self.writes.wanted_at(event.machine, value));
+                if let Process { process } = what {
+                    self.clients.insert(*process, event.machine);
+                }
+                self.errors.apply(what);
+                self.records.apply(now, event, |value| self.writes.wanted_at(event.machine, value));
                 self.writes.apply(now, event.machine, what);
                 self.groups.apply(now, event);
             }
@@ -99,12 +135,26 @@ impl Timeline {
     }
 
     /// Applies an entry of the clients' history, after the events that led to it.
-    pub fn apply_operation(&mut self, operation: &HistoryEvent) {
-        self.records.apply_operation(operation);
-        let sends = operation.ops().iter().any(|op| matches!(op, MicroOp::Send { .. }));
-        if sends || operation.polled().next().is_some() {
+    pub fn apply_operation(&mut self, operation: Operation<'_>) {
+        self.records.apply_operation(operation, self.final_read_at());
+        if operation.sends().next().is_some() || operation.polled().next().is_some() {
             self.note_work(Time::from_nanos(operation.time));
         }
+    }
+
+    /// The time at which the workloads began, if the run got so far.
+    pub fn began_at(&self) -> Option<Time> {
+        self.began.map(|moment| moment.at)
+    }
+
+    /// The time of the latest event.
+    pub fn now(&self) -> Time {
+        self.now.at
+    }
+
+    /// The client behind a process of the history.
+    pub fn client(&self, process: i64) -> Option<Name> {
+        self.clients.get(&process).copied()
     }
 
     /// The time at which the final read began, if the run got so far.

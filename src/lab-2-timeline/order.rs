@@ -1,14 +1,12 @@
 //! Finds the records that a group processed in a different order from the one in which they were sent.
 
-use std::collections::BTreeMap;
-
 use faultline_protocol::topic_of;
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
-use faultline_trace::{TraceEvent, TraceKind};
+use faultline_trace::history::{EventType, Function, History, SentRecord};
 use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::Timeline;
+use crate::groups::Processing;
 
 /// The place of a send among all sends: the time of its wish in nanoseconds, and then its number in the history.
 type Turn = (u64, u64);
@@ -36,49 +34,38 @@ pub struct Reordered {
 }
 
 impl Reordered {
-    /// `groups` has the group of each member.
-    pub fn of(
-        timeline: &Timeline,
-        trace: &[TraceEvent],
-        history: &[HistoryEvent],
-        groups: &BTreeMap<String, String>,
-    ) -> Reordered {
+    /// `history` has the keys of the records.
+    pub fn of(timeline: &Timeline, history: &History) -> Reordered {
         // Each record has a key, a producer, a number in the order of all sends, and that of the first send after its
         // acknowledgement.
         type Send<'a> = (Option<&'a str>, i64, Turn, Turn);
         let mut sends: FxHashMap<(Name, u64), Send<'_>> = FxHashMap::default();
         // A producer continues as a new process after an unknown outcome. A resend keeps the place of the first send.
         let (mut firsts, mut producers) = (FxHashMap::default(), FxHashMap::default());
-        for event in trace {
-            if let TraceKind::Process { process } = event.what {
-                producers.insert(process, *firsts.entry(event.machine).or_insert(process));
-            }
+        for (process, client) in &timeline.clients {
+            producers.insert(*process, *firsts.entry(*client).or_insert(*process));
         }
         let mut next = 0;
-        for (event, op) in history.iter().flat_map(|event| event.ops().iter().map(move |op| (event, op))) {
-            let MicroOp::Send { key, value, record_key, .. } = op else { continue };
+        for (event, SentRecord { key, value, record_key, .. }) in history.sends() {
             let Some(value) = value.as_u64() else { continue };
             let producer = producers.get(&event.process).filter(|_| event.f == Function::Send);
-            if event.kind == EventType::Invoke && (producer.is_none() || !sends.contains_key(&(*key, value))) {
+            if event.kind == EventType::Invoke && (producer.is_none() || !sends.contains_key(&(key, value))) {
                 // The history has a send only when it gets a partition, which can be after newer ones.
-                let first_send = producer.and_then(|_| timeline.record(*key, value)?.sent);
+                let first_send = producer.and_then(|_| timeline.record(key, value)?.sent);
                 let wanted_at = first_send.map_or(event.time, |sent| sent.wanted_at.as_nanos());
                 let producer = *producer.unwrap_or(&event.process);
-                sends.insert((*key, value), (record_key.as_deref(), producer, (wanted_at, next), (u64::MAX, 0)));
+                sends.insert((key, value), (record_key, producer, (wanted_at, next), (u64::MAX, 0)));
                 next += 1;
             } else if event.kind == EventType::Ok {
-                sends.entry((*key, value)).and_modify(|send| send.3 = (event.time, next));
+                sends.entry((key, value)).and_modify(|send| send.3 = (event.time, next));
             }
         }
-        let groups: FxHashMap<Name, Name> = groups.iter().map(|(of, group)| (Name::of(of), Name::of(group))).collect();
         let mut reordered = Reordered::default();
         // The key `None` stands for all records of a producer.
         let mut latest: FxHashMap<(Name, Option<&str>, i64), (Turn, usize)> = FxHashMap::default();
         let mut of_all: FxHashMap<(Name, &str, &str), (Turn, usize)> = FxHashMap::default();
         let mut known: FxHashSet<(Name, Turn)> = FxHashSet::default();
-        for (at, event) in trace.iter().enumerate() {
-            let TraceKind::Processed { ref partition, value: Some(value), .. } = event.what else { continue };
-            let Some(&group) = groups.get(&event.machine) else { continue };
+        for &Processing { event: at, group, ref partition, value } in &timeline.groups.processings {
             let Some(&(key, process, number, acked)) = sends.get(&(*partition, value)) else { continue };
             let mut newer = |of| {
                 let newest = latest.entry((group, of, process)).or_insert((number, at));

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
-use faultline_trace::TraceKind;
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, RecordMap};
-use faultline_trace::outcome::{ABORTED, IGNORED, NOT_AWAITED};
+use faultline_trace::history::{EventType, Function, Operation, RecordMap, RecordValue};
+use faultline_trace::{OperationError, TraceEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
-use rustc_hash::FxHashMap;
-use serde_json::Value as Json;
+use indexmap::IndexSet;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::{Moment, Timeline};
 
@@ -30,6 +29,29 @@ pub enum Outcome {
     Acked,
 }
 
+/// What has become of a record at the end of a complete run. Every count of missing records follows from this.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fate {
+    /// The final read has returned it.
+    Kept,
+    /// It is missing, and its application knows that.
+    NotWritten,
+    /// It is missing, and its application does not know the outcome.
+    Unconfirmed,
+    /// Its application treats it as written, and it was removed on purpose.
+    Removed(Removal),
+    /// Its application treats it as written, and nobody has removed it. If it was acknowledged, it is also *lost*.
+    Gone,
+}
+
+/// A way in which Kafka removes records on purpose.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Removal {
+    Compacted,
+    /// Retention or a client has deleted the record, or its topic.
+    Deleted,
+}
+
 /// One record in one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Record {
@@ -43,12 +65,14 @@ pub struct Record {
     pub written: Option<Moment>,
     /// The offset of the first acknowledgement, or else the one at which a consumer first read the record.
     pub offset: Option<i64>,
-    last_polled_at: Option<Time>,
+    /// A poll returned it during the final read. In a run without one, every poll counts.
+    pub is_read_back: bool,
 }
 
 /// The first send of a record.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
+    pub producer: Name,
     /// The time from which the application wanted to send the record.
     pub wanted_at: Time,
     /// The moment at which the record got its partition.
@@ -61,9 +85,57 @@ impl Record {
         self.written.filter(|_| self.outcome == Some(Outcome::Acked))
     }
 
+    /// `removal` says whether the record was removed on purpose. Only the judge can tell that, because a broker with a
+    /// bug may delete what it must keep.
+    pub fn fate(&self, removal: impl FnOnce() -> Option<Removal>) -> Fate {
+        match self.outcome {
+            _ if self.is_read_back => Fate::Kept,
+            None | Some(Outcome::Failed | Outcome::Aborted) => Fate::NotWritten,
+            Some(Outcome::Open | Outcome::InDoubt) => Fate::Unconfirmed,
+            Some(Outcome::Acked | Outcome::Assumed) => removal().map_or(Fate::Gone, Fate::Removed),
+        }
+    }
+}
+
+/// A [`Record`] as it is stored. An `Option` around each field would double its size.
+#[derive(Clone, Copy)]
+struct Row {
+    partition: Name,
+    value: u64,
+    wanted_at: Time,
+    placed_at: Time,
+    written_at: Time,
+    /// It is -1 if it is not known.
+    offset: i64,
+    /// The events of the two moments, or [`NEVER`].
+    placed: u32,
+    written: u32,
+    /// An index into [`Records::producers`].
+    producer: u32,
+    outcome: Option<Outcome>,
+    has_value: bool,
+    is_polled: bool,
+    is_polled_finally: bool,
+}
+
+const _: () = assert!(size_of::<Row>() <= 64, "a run keeps one row for each record");
+
+const NEVER: u32 = u32::MAX;
+
+fn packed(Moment { event, at }: Moment) -> (u32, Time) {
+    (u32::try_from(event).expect("a run has fewer than four billion events"), at)
+}
+
+#[inline]
+fn unpacked(event: u32, at: Time) -> Option<Moment> {
+    (event != NEVER).then_some(Moment { event: event as usize, at })
+}
+
+impl Row {
     fn acknowledge(&mut self, now: Moment, offset: Option<i64>) {
-        if self.acked().is_none() {
-            (self.outcome, self.written, self.offset) = (Some(Outcome::Acked), Some(now), offset.or(self.offset));
+        if self.outcome != Some(Outcome::Acked) {
+            (self.written, self.written_at) = packed(now);
+            (self.outcome, self.offset) = (Some(Outcome::Acked), offset.unwrap_or(self.offset));
         }
     }
 }
@@ -78,23 +150,33 @@ pub struct Latency {
 
 impl Timeline {
     /// All records that a client has sent or read.
-    pub fn records(&self) -> &[Record] {
-        &self.records.rows
+    pub fn records(&self) -> impl Iterator<Item = Record> + Clone {
+        self.records.rows.iter().map(|row| self.unpack(row))
     }
 
     /// The record with this value in a partition.
-    pub fn record(&self, partition: Name, value: u64) -> Option<&Record> {
-        self.records.rows.find(partition, &value.into())
+    pub fn record(&self, partition: Name, value: u64) -> Option<Record> {
+        self.records.rows.find(partition, value).map(|row| self.unpack(row))
     }
 
-    /// Whether a poll returned the record during the final read. In a run without one, every poll counts.
-    pub fn is_read_back(&self, record: &Record) -> bool {
-        record.last_polled_at.is_some() && record.last_polled_at >= self.final_read_at()
+    #[inline]
+    fn unpack(&self, row: &Row) -> Record {
+        let sent =
+            |placed| Sent { producer: self.records.producers[row.producer as usize], wanted_at: row.wanted_at, placed };
+        Record {
+            partition: row.partition,
+            value: row.has_value.then_some(row.value),
+            outcome: row.outcome,
+            sent: unpacked(row.placed, row.placed_at).map(sent),
+            written: unpacked(row.written, row.written_at),
+            offset: (row.offset >= 0).then_some(row.offset),
+            is_read_back: if self.final_read.is_some() { row.is_polled_finally } else { row.is_polled },
+        }
     }
 
     /// The latency of each acknowledged record. Records of the past do not count.
     pub fn latencies(&self) -> impl Iterator<Item = Latency> {
-        self.records().iter().filter_map(|record| {
+        self.records().filter_map(|record| {
             let (sent, acked_at) = (record.sent?, record.acked()?.at);
             let latency = Latency { partition: record.partition, acked_at, took: acked_at.since(sent.wanted_at) };
             (Some(sent.placed) > self.began).then_some(latency)
@@ -103,13 +185,14 @@ impl Timeline {
 
     /// Notes that a send was moved to a recreated topic before it could reach this partition.
     pub fn withdraw(&mut self, partition: Name, value: u64) {
-        self.records.row(partition, &value.into()).outcome.take_if(|outcome| *outcome == Outcome::Open);
+        self.records.row(partition, value.into()).outcome.take_if(|outcome| *outcome == Outcome::Open);
     }
 }
 
 #[derive(Default)]
 pub(crate) struct Records {
-    rows: RecordMap<Record>,
+    rows: RecordMap<Row>,
+    producers: IndexSet<Name, FxBuildHasher>,
     /// For each partition, the offset below which a replica has deleted its records.
     deleted: FxHashMap<Name, Rising>,
 }
@@ -136,6 +219,10 @@ impl Rising {
 }
 
 impl Records {
+    pub fn reserve(&mut self, records: usize) {
+        self.rows = RecordMap::with_capacity(records);
+    }
+
     /// The moment at which retention, a client or the deletion of its topic first removed an offset.
     pub fn deleted(&self, partition: Name, offset: i64) -> Option<Moment> {
         self.deleted.get(&partition)?.passed(offset)
@@ -151,62 +238,70 @@ impl Records {
     }
 
     /// `wanted_at` gives the time of the wish to send a value, if that came before this event.
-    pub fn apply(&mut self, now: Moment, what: &TraceKind, wanted_at: impl FnOnce(u64) -> Option<Time>) {
-        match *what {
+    pub fn apply(&mut self, now: Moment, event: &TraceEvent, wanted_at: impl FnOnce(u64) -> Option<Time>) {
+        match event.what {
             TraceKind::Sent { partition, value } => {
-                let sent = Sent { wanted_at: wanted_at(value).unwrap_or(now.at), placed: now };
-                self.row(partition, &value.into()).sent.get_or_insert(sent);
+                let producer = self.producers.insert_full(event.machine).0 as u32;
+                let row = self.row(partition, value.into());
+                if row.placed == NEVER {
+                    (row.placed, row.placed_at) = packed(now);
+                    (row.producer, row.wanted_at) = (producer, wanted_at(value).unwrap_or(now.at));
+                }
             }
-            TraceKind::Acked { partition, value, offset } => {
-                self.row(partition, &value.into()).acknowledge(now, offset)
-            }
-            TraceKind::Unknown { partition, value, ref error } if error == NOT_AWAITED => {
-                self.row(partition, &value.into()).written.get_or_insert(now);
+            TraceKind::Acked { partition, value, offset } => self.row(partition, value.into()).acknowledge(now, offset),
+            TraceKind::Unknown { partition, value, error: OperationError::NotAwaited } => {
+                let row = self.row(partition, value.into());
+                if row.written == NEVER {
+                    (row.written, row.written_at) = packed(now);
+                }
             }
             _ => {}
         }
     }
 
-    pub fn apply_operation(&mut self, operation: &HistoryEvent) {
+    pub fn apply_operation(&mut self, operation: Operation<'_>, final_read_at: Option<Time>) {
         let now = Moment { event: operation.after_event, at: Time::from_nanos(operation.time) };
-        for op in operation.ops() {
-            match op {
-                MicroOp::Send { key, value, offset, .. } => match (self.row(*key, value), outcome_of(operation)) {
-                    (row, Outcome::Acked) => row.acknowledge(now, *offset),
-                    (row, outcome) => row.outcome = row.outcome.max(Some(outcome)),
-                },
-                MicroOp::Poll { records } if operation.kind == EventType::Ok => {
-                    for (partition, records) in records {
-                        for (offset, value) in records {
-                            let row = self.row(*partition, value);
-                            (row.offset, row.last_polled_at) = (row.offset.or(*offset), Some(now.at));
-                        }
-                    }
-                }
-                MicroOp::Poll { .. } => {}
+        for sent in operation.sends() {
+            match (self.row(sent.key, sent.value), outcome_of(operation)) {
+                (row, Outcome::Acked) => row.acknowledge(now, sent.offset),
+                (row, outcome) => row.outcome = row.outcome.max(Some(outcome)),
+            }
+        }
+        if operation.kind == EventType::Ok && operation.f != Function::Send {
+            for (partition, offset, value) in operation.polled() {
+                let row = self.row(partition, value.into());
+                row.offset = offset.filter(|_| row.offset < 0).unwrap_or(row.offset);
+                row.is_polled = true;
+                row.is_polled_finally |= final_read_at.is_some_and(|began| began < now.at);
             }
         }
     }
 
-    fn row(&mut self, partition: Name, value: &Json) -> &mut Record {
-        self.rows.entry(partition, value, || Record {
+    fn row(&mut self, partition: Name, value: RecordValue<'_>) -> &mut Row {
+        self.rows.entry(partition, value, || Row {
             partition,
-            value: value.as_u64(),
+            value: value.as_u64().unwrap_or(0),
+            wanted_at: Time::ZERO,
+            placed_at: Time::ZERO,
+            written_at: Time::ZERO,
+            offset: -1,
+            placed: NEVER,
+            written: NEVER,
+            producer: 0,
             outcome: None,
-            sent: None,
-            written: None,
-            offset: None,
-            last_polled_at: None,
+            has_value: value.as_u64().is_some(),
+            is_polled: false,
+            is_polled_finally: false,
         })
     }
 }
 
-fn outcome_of(operation: &HistoryEvent) -> Outcome {
-    match (operation.kind, operation.error.as_deref()) {
+fn outcome_of(operation: Operation<'_>) -> Outcome {
+    match (operation.kind, operation.error()) {
         (EventType::Ok, _) => Outcome::Acked,
-        (_, Some(ABORTED)) => Outcome::Aborted,
+        (_, Some(OperationError::Aborted)) => Outcome::Aborted,
         (EventType::Fail, _) => Outcome::Failed,
-        (EventType::Info, None | Some(IGNORED)) => Outcome::Assumed,
+        (EventType::Info, None | Some(OperationError::Ignored)) => Outcome::Assumed,
         (EventType::Info, Some(_)) if operation.f == Function::Send => Outcome::InDoubt,
         (EventType::Info | EventType::Invoke, _) => Outcome::Open,
     }

@@ -14,7 +14,6 @@ use std::time::Duration;
 use faultline_config::Acks;
 use faultline_protocol::{TopicPartition, topic_of};
 use faultline_scenario::{Variant, Workload};
-use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, NOT_AWAITED};
 use faultline_trace::{SendEvent, TraceKind, TransactionCall};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -70,8 +69,16 @@ pub(crate) struct Writes {
     topics: Vec<Topic>,
     partitions: Vec<Partition>,
     /// The index into `partitions` for each name that a partition has had.
-    indexes: FxHashMap<Name, usize>,
-    producers: FxHashMap<Name, Producer>,
+    indexes: FxHashMap<Address, usize>,
+    producers: FxHashMap<Address, Producer>,
+}
+
+/// Stands for an interned name, and hashes faster than its text. It differs between processes, so nothing may iterate
+/// over a map with such keys.
+type Address = usize;
+
+fn address(name: Name) -> Address {
+    name.as_ptr().addr()
 }
 
 /// The unmet wishes to write to a topic or a partition.
@@ -160,7 +167,7 @@ impl Writes {
 
     /// The time since which an application has wanted to send a value that has no outcome yet.
     pub fn wanted_at(&self, producer: Name, value: u64) -> Option<Time> {
-        Some(self.producers.get(&producer)?.sends.get(&value)?.wanted_at)
+        Some(self.producers.get(&address(producer))?.sends.get(&value)?.wanted_at)
     }
 
     pub fn apply(&mut self, now: Moment, machine: Name, what: &TraceKind) {
@@ -194,9 +201,7 @@ impl Writes {
                 self.acknowledge(cause, partition);
             }
             TraceKind::Failed { value, ref error, .. } | TraceKind::Unknown { value, ref error, .. } => {
-                // In these cases the application no longer wants to write the record.
-                let is_withdrawn = matches!(error.as_str(), ABORTED | ABANDONED | EXITED | NOT_AWAITED);
-                self.end(cause, value, !is_withdrawn);
+                self.end(cause, value, !error.is_by_application());
             }
             _ => {}
         }
@@ -291,7 +296,7 @@ impl Writes {
     }
 
     fn producer(&mut self, machine: Name) -> &mut Producer {
-        self.producers.entry(machine).or_default()
+        self.producers.entry(address(machine)).or_default()
     }
 
     fn add_topic(&mut self, name: Name) -> usize {
@@ -303,11 +308,11 @@ impl Writes {
 
     /// Returns the index of a partition. An application cannot tell a recreated one from the first, so they share it.
     pub fn add_partition(&mut self, now: Moment, name: Name) -> usize {
-        if let Some(index) = self.indexes.get(&name) {
+        if let Some(index) = self.indexes.get(&address(name)) {
             return *index;
         }
         let first = TopicPartition::parse(&name).expect("events name partitions").plain().name;
-        let index = *self.indexes.entry(first).or_insert(self.partitions.len());
+        let index = *self.indexes.entry(address(first)).or_insert(self.partitions.len());
         if index == self.partitions.len() {
             let topic = self.add_topic(Name::of(topic_of(&name)));
             let Topic { demand, partitions, producer, .. } = &mut self.topics[topic];
@@ -326,7 +331,7 @@ impl Writes {
             });
         }
         self.partitions[index].name = name;
-        self.indexes.insert(name, index);
+        self.indexes.insert(address(name), index);
         index
     }
 }

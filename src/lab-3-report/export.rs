@@ -1,12 +1,10 @@
 //! Every record that was sent, as CSV (RFC 4180).
 
-use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use faultline_judge::RunOutcome;
-use faultline_trace::history::EventType;
+use faultline_trace::TraceKind;
 use faultline_trace::outcome::End;
-use faultline_trace::{Phase, TraceKind};
 use faultline_world::Time;
 use rustc_hash::FxHashMap;
 
@@ -22,31 +20,23 @@ struct Ended {
 /// are in seconds since the workloads began.
 pub fn records(outcome: &RunOutcome) -> String {
     let mut ended: FxHashMap<(&str, u64), Ended> = FxHashMap::default();
-    let mut final_read = None;
-    for event in &outcome.trace {
+    let trace = outcome.all_events();
+    for event in trace.iter() {
         let (partition, value, outcome, offset, error) = match &event.what {
-            TraceKind::Acked { partition, value, offset } => (partition, value, "acknowledged", *offset, ""),
-            TraceKind::Failed { partition, value, error } => (partition, value, "failed", None, error.as_str()),
-            TraceKind::Unknown { partition, value, error } => (partition, value, "unknown", None, error.as_str()),
-            TraceKind::Phase(Phase::FinalRead) => {
-                final_read = Some(event.at.as_nanos());
-                continue;
-            }
+            TraceKind::Acked { partition, value, offset } => (partition, value, "acknowledged", *offset, String::new()),
+            TraceKind::Failed { partition, value, error } => (partition, value, "failed", None, error.to_string()),
+            TraceKind::Unknown { partition, value, error } => (partition, value, "unknown", None, error.to_string()),
             _ => continue,
         };
-        ended.insert((partition, *value), Ended { at: event.at, outcome, offset, error: error.to_owned() });
+        ended.insert((partition, *value), Ended { at: event.at, outcome, offset, error });
     }
-    let is_final = |time: u64| final_read.is_some_and(|from| time >= from);
-    let reads = outcome.history.iter().filter(|event| event.kind == EventType::Ok && is_final(event.time));
-    let found: BTreeSet<_> =
-        reads.flat_map(|event| event.polled()).map(|(key, _, value)| (key, value.as_u64())).collect();
     let seconds = |at: Time| format!("{:.6}", at.since(outcome.started_at).as_secs_f64());
     let mut text = "partition,record,producer,sent_s,outcome,ended_s,offset,in_log_at_end,error\r\n".to_owned();
-    for event in &outcome.trace {
+    for event in trace.iter() {
         let TraceKind::Sent { partition, value } = &event.what else { continue };
         let _ = write!(text, "{partition},{value},{},{},", event.machine, seconds(event.at));
         let is_there = match outcome.end == End::Complete {
-            true => found.contains(&(*partition, Some(*value))).to_string(),
+            true => outcome.timeline.record(*partition, *value).is_some_and(|record| record.is_read_back).to_string(),
             false => String::new(),
         };
         let _ = match ended.get(&(&**partition, *value)) {

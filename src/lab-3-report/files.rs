@@ -8,7 +8,7 @@ use std::{fs, io};
 use faultline_judge::{Damage, RunOutcome};
 use faultline_protocol::TopicPartition;
 use faultline_timeline::Figure;
-use faultline_trace::history::{self, HistoryConfig};
+use faultline_trace::history::{self, HistoryConfig, Operation};
 
 use super::html::{html, tab, told};
 use super::index::{self, Row};
@@ -50,15 +50,17 @@ impl Kept {
             let mut text = Vec::new();
             write(&mut text).map(|()| text)
         };
-        let history = |out: &mut Vec<u8>| history::write(out, &config_of(report), &outcome.history);
-        let trace = |out: &mut Vec<u8>| faultline_trace::write(out, &outcome.trace);
+        let history = |out: &mut Vec<u8>| {
+            history::write(out, &config_of(report), outcome.history.iter().map(Operation::to_event))
+        };
+        let trace = |out: &mut Vec<u8>| faultline_trace::write(out, outcome.all_events().kept());
         let tab = tab(report, outcome, None);
         let partition = tab.as_ref().and_then(|tab| TopicPartition::parse(&tab.scene.partition));
         Ok(Kept {
             tab,
             course: partition.map(|partition| Course::of(report, outcome, partition)),
             png: keep.png,
-            event_digests: faultline_trace::digests(&outcome.trace),
+            event_digests: outcome.trace.digests(),
             trace: keep.trace.then(|| text(&trace)).transpose()?,
             history: keep.history.then(|| text(&history)).transpose()?,
         })
@@ -155,6 +157,7 @@ fn file_label(run: &RunReport) -> String {
 /// The history of a run as JSON Lines, with the settings in its first line.
 pub fn history(report: &RunReport, outcome: &RunOutcome) -> String {
     let mut text = Vec::new();
-    history::write(&mut text, &config_of(report), &outcome.history).expect("a vector can be written to");
+    history::write(&mut text, &config_of(report), outcome.history.iter().map(Operation::to_event))
+        .expect("a vector can be written to");
     String::from_utf8(text).expect("JSON is UTF-8")
 }

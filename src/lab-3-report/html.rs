@@ -12,14 +12,14 @@ use minijinja::value::{Serde, Value};
 use serde::Serialize;
 
 use super::columns::LEGEND;
-use super::gone::lost_times;
+use super::fates::lost_times;
 use super::headline::{Claim, run_name, title, worst};
 use super::model::{ExpectationReport, FaultReport, RunReport, Verdict};
 use super::service::rates;
 use super::share::Outcome;
 use super::table::Line;
 use crate::page::{self, Neighbours, Origin, Packing};
-use crate::player::{self, About, Change, Focus, Scene, Story, Tab, Texts};
+use crate::player::{self, About, Change, Focus, Story, Tab, Texts};
 
 /// The number of intervals in the player's charts of rates.
 const PARTS: u32 = 160;
@@ -170,7 +170,7 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
     };
     let part = outcome.ended_at.since(outcome.started_at) / PARTS + Duration::from_nanos(1);
     let lost_at = if run.counts.lost > 0 { lost_times(outcome, &run.lost) } else { Vec::new() };
-    let scene = Scene::of(&run.settings, outcome, &focus);
+    let scene = player::scene(&run.settings, outcome, &focus);
     // At the decisive stop the logs may not have reached the offsets that the player shows. It then opens later.
     let filled = scene.changes.iter().find(|(_, change)| matches!(change, Change::Has(..))).map_or(0, |(at, _)| *at);
     let is_filled = |stop: &usize| scene.from == Offset::ZERO || story.stops[*stop].at >= filled;

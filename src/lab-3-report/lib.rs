@@ -11,10 +11,10 @@ mod columns;
 mod experiment;
 pub mod explain;
 pub mod export;
+mod fates;
 #[cfg(not(target_family = "wasm"))]
 pub mod files;
 pub mod glossary;
-mod gone;
 mod harms;
 mod headline;
 #[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only `files` renders whole pages"))]

@@ -14,8 +14,8 @@ use faultline_trace::seconds;
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::fates::LostRecord;
 use super::headline::Claim;
-use super::run::LostRecord;
 use super::service::Pauses;
 use super::share::Outcome;
 use super::topics::TopicReport;

@@ -8,22 +8,22 @@ use std::collections::BTreeMap;
 use faultline_config::ReplicaSelector;
 use faultline_judge::check::{self, Anomalies, Anomaly, Evidence};
 use faultline_judge::{Cause, Damage, Finding, Judge, Ruling, RunOutcome, Violation};
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_scenario::{Expectation, Scenario, Variant, metric};
 use faultline_timeline::Figure;
 use faultline_timeline::groups::Consumers;
 use faultline_timeline::order::Reordered;
-use faultline_timeline::records::Outcome;
+use faultline_timeline::retention::Subject;
 use faultline_trace::outcome::End;
-use faultline_trace::{TraceEvent, TraceKind, seconds};
+use faultline_trace::seconds;
 use faultline_world::Time;
 use faultline_world::name::Name;
-use rustc_hash::FxHashMap;
 
+use super::fates::{Fates, LostRecord};
 use super::model::{Counts, ExpectationReport, FaultReport, RunReport, Verdict, ViolationReport};
 use super::service::{self, Pauses};
 use super::topics::{TopicReport, waits_for_acks};
-use crate::explain::{Facts, Kind, Settings, list};
+use crate::Harm;
+use crate::explain::{Facts, Kind, Settings, list, subject_of_stories};
 
 /// The most cases that are kept of each anomaly.
 const EVIDENCE_MAX: usize = 8;
@@ -55,7 +55,7 @@ impl RunReport {
             |violation| violation.ruling.clone(),
             |anomaly, evidence| judge().anomaly(anomaly, evidence),
         );
-        let fates = Fates::of(outcome, |key, offset, value| judge().lost(key, offset, value));
+        let fates = Fates::judged(outcome, judge);
         let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings, fates);
         if report.findings.iter().any(|finding| finding.ruling.is_bug()) {
             let reached = variant.cluster.defects.iter().filter(|defect| outcome.asked.contains(*defect));
@@ -65,7 +65,12 @@ impl RunReport {
         report.tell_missing(variant, outcome);
         report.harms = report.rank_harms(variant);
         if has_accounts && report.has_story() {
-            report.add_accounts(variant, &Facts::of(variant, outcome, &anomalies, &judge));
+            let subject = subject_of_stories(variant, outcome, &anomalies);
+            let trace = outcome.events_of(&subject);
+            report.add_accounts(variant, &Facts::of(variant, outcome, (&subject, &trace), &anomalies, &judge));
+        }
+        if has_accounts {
+            report.leading_events = leading_events(outcome);
         }
         report
     }
@@ -81,8 +86,11 @@ impl RunReport {
         let losses = findings.iter().filter(|finding| finding.rule.is_loss()).map(|finding| &finding.ruling);
         let worst = losses.filter(|ruling| ruling.severity().is_some()).max_by_key(|ruling| ruling.class());
         let superseded = faultline_judge::Superseded::of(&outcome.state, &outcome.history);
-        let mut fates = Fates::of(outcome, |key, _, value| {
-            superseded.ruling(key, value).or_else(|| worst.cloned()).unwrap_or(Ruling::Unknown)
+        let mut fates = Fates::of(outcome, |record| {
+            superseded
+                .ruling(&record.partition, &record.value.into())
+                .or_else(|| worst.cloned())
+                .or(Some(Ruling::Unknown))
         });
         for record in below_log_start(outcome, &fates.lost) {
             let counts = fates.partitions.entry(record.key).or_default();
@@ -90,6 +98,7 @@ impl RunReport {
         }
         let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings, fates);
         report.on = Some(on);
+        report.leading_events = leading_events(outcome);
         report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
         report.conclude(outcome, &expect);
         report.harms = report.rank_harms(variant);
@@ -131,6 +140,9 @@ impl RunReport {
             Unread => self.unread_ms,
             P99 => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
             ReadDelay => self.read_delay_ms,
+            Reordered => (groups.is_some() || self.counts.acked > 0).then(|| Harm::Reordered.amount(self)),
+            Stalled => self.unread_ms.map(|_| Harm::Stalled.amount(self)),
+            Late => self.figure(ProcessingDelay).map(|_| Harm::Late.amount(self)),
         }
     }
 
@@ -214,7 +226,7 @@ impl RunReport {
             defects_reached: Vec::new(),
             shipped_in: None,
             read_from_followers: (variant.cluster.config.replica_selector != ReplicaSelector::Leader)
-                .then(|| check::read_from_followers(&outcome.trace)),
+                .then(|| outcome.timeline.read_from_followers()),
             groups: outcome.groups,
             consumers: Consumers::default(),
             applications: Vec::new(),
@@ -236,7 +248,7 @@ impl RunReport {
             read_delay_ms: variant.has_transactions().then(|| service::read_delay(&outcome.history)),
             under_replicated_ms: under_replicated.as_millis() as u64,
             out_of_order: 0,
-            leading_events: leading_events(outcome),
+            leading_events: Vec::new(),
             digest: format!("{:016x}", outcome.digest),
             event_digests: Vec::new(),
             sim_ms: outcome.ended_at.as_millis(),
@@ -261,8 +273,8 @@ impl RunReport {
         report
     }
 
-    fn add_consumers(&mut self, RunOutcome { trace, history, timeline, .. }: &RunOutcome) {
-        let Reordered { out_of_order, overtaken } = Reordered::of(timeline, trace, history, &self.settings.groups());
+    fn add_consumers(&mut self, RunOutcome { history, timeline, .. }: &RunOutcome) {
+        let Reordered { out_of_order, overtaken } = Reordered::of(timeline, history);
         self.out_of_order = out_of_order.len() as u64;
         self.consumers = timeline.consumers(&overtaken);
         self.unread_ms = self.consumers.stalls.iter().map(|stall| stall.unread_ms).max();
@@ -430,127 +442,11 @@ fn written(name: &str, value: u64) -> String {
     metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(value))
 }
 
-/// An acknowledged record that is gone.
-#[derive(Clone, Copy, PartialEq, Debug)]
-pub struct LostRecord {
-    pub key: Name,
-    pub value: Option<u64>,
-    pub offset: Option<i64>,
-    pub acked_at: Time,
-}
-
-/// The outcome of all records of a run. See [`RunReport`] for the fields.
-#[derive(Default)]
-struct Fates {
-    partitions: FxHashMap<Name, Counts>,
-    lost: Vec<LostRecord>,
-    loss: Option<Ruling>,
-}
-
-impl Fates {
-    /// `rule_on` rules on an acknowledged record that the final read lacks. A run that did not complete has none.
-    fn of(outcome: &RunOutcome, rule_on: impl Fn(&str, Option<i64>, &serde_json::Value) -> Ruling) -> Fates {
-        let mut fates = Fates::default();
-        let written = LazyCell::new(|| offsets_if_any_deleted(&outcome.trace));
-        for record in outcome.timeline.records() {
-            let (key, value) = (record.partition, record.value);
-            let counts = fates.partitions.entry(key).or_default();
-            let is_read_back = outcome.timeline.is_read_back(record);
-            counts.read += u64::from(is_read_back);
-            let Some(of_send) = record.outcome else { continue };
-            counts.sent += 1;
-            match of_send {
-                Outcome::Acked => counts.acked += 1,
-                Outcome::Failed => counts.failed += 1,
-                Outcome::Aborted => counts.aborted += 1,
-                Outcome::Open | Outcome::InDoubt | Outcome::Assumed => counts.unknown += 1,
-            }
-            if is_read_back || outcome.end != End::Complete {
-                continue;
-            }
-            match of_send {
-                Outcome::Acked => {
-                    let (offset, acked_at) = (record.offset, record.acked().expect("it was acknowledged").at);
-                    fates
-                        .add_missing(LostRecord { key, value, offset, acked_at }, rule_on(&key, offset, &value.into()));
-                }
-                Outcome::Assumed => {
-                    let offset = value.and_then(|value| written.get(&(key, value)).copied());
-                    let can_rule = offset.is_some() || outcome.state.is_outside;
-                    let cause = can_rule.then(|| rule_on(&key, offset, &value.into()).cause()).flatten();
-                    let is_deleted = matches!(cause, Some(Cause::Compacted | Cause::Expired | Cause::TopicDeleted));
-                    counts.sent_and_missing += 1;
-                    counts.gone += u64::from(!is_deleted);
-                }
-                Outcome::Open | Outcome::InDoubt => {
-                    counts.sent_and_missing += 1;
-                    counts.unconfirmed += 1;
-                }
-                Outcome::Failed | Outcome::Aborted => {}
-            }
-        }
-        fates.lost.sort_by_key(|record| (record.acked_at, record.key.as_str(), record.offset));
-        fates
-    }
-
-    fn add_missing(&mut self, record: LostRecord, ruling: Ruling) {
-        let counts = self.partitions.entry(record.key).or_default();
-        match ruling.cause() {
-            Some(Cause::Compacted) => return counts.compacted += 1,
-            Some(Cause::Expired | Cause::TopicDeleted) => counts.deleted += 1,
-            _ => {
-                counts.gone += 1;
-                if self.loss.as_ref().is_none_or(|worst| worst.class() < ruling.class()) {
-                    self.loss = Some(ruling);
-                }
-            }
-        }
-        counts.lost += 1;
-        self.lost.push(record);
-    }
-
-    fn counts(&self) -> Counts {
-        let mut all = Counts::default();
-        for counts in self.partitions.values() {
-            all.add(counts);
-        }
-        all
-    }
-}
-
-/// The offsets at which leaders appended the values of each partition. A producer with acks=0 never learns them. They
-/// matter only if a log has deleted records on purpose, so the result is otherwise empty.
-fn offsets_if_any_deleted(trace: &[TraceEvent]) -> FxHashMap<(Name, u64), i64> {
-    let deletes = |event: &TraceEvent| {
-        matches!(
-            event.what,
-            TraceKind::Observed(
-                Observation::Log(_, LogEvent::StartMoved { .. } | LogEvent::Compacted { .. })
-                    | Observation::Controller(ControllerEvent::PartitionDeleted { .. })
-            )
-        )
-    };
-    let (mut sent, mut offsets) = (FxHashMap::default(), FxHashMap::default());
-    for event in if trace.iter().any(deletes) { trace } else { &[] } {
-        match &event.what {
-            TraceKind::BatchSent { crc, values, .. } => drop(sent.insert(*crc, values)),
-            TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { as_leader: true, batches, .. })) => {
-                for batch in batches {
-                    let values = sent.get(&batch.crc).into_iter().flat_map(|values| values.iter());
-                    offsets.extend(values.map(|value| (partition.name, *value)).zip(batch.base_offset.0..));
-                }
-            }
-            _ => {}
-        }
-    }
-    offsets
-}
-
 /// Returns only [`RunReport::counts`] and [`RunReport::loss`], which is faster than a whole report. It leaves
 /// `unprocessed` at zero.
 pub fn counts(outcome: &RunOutcome) -> (Counts, Option<Ruling>) {
     let judge = LazyCell::new(|| Judge::of(outcome));
-    let fates = Fates::of(outcome, |key, offset, value| judge.lost(key, offset, value));
+    let fates = Fates::judged(outcome, || &judge);
     (fates.counts(), fates.loss)
 }
 
@@ -588,9 +484,10 @@ fn leading_events(outcome: &RunOutcome) -> Vec<String> {
     let (until, partition) = match outcome.violations.first() {
         Some(violation) => (violation.at, Some(violation.subject.to_string())),
         None if outcome.end == End::Complete => return Vec::new(),
-        None => (outcome.trace.last().map_or(Time::ZERO, |event| event.at), None),
+        None => (outcome.timeline.now(), None),
     };
-    faultline_trace::leading_up_to(&outcome.trace, until, partition.as_deref(), LEADING_EVENTS_MAX)
+    let trace = outcome.events_of(&Subject::Partitions(partition.iter().map(|name| Name::of(name)).collect()));
+    faultline_trace::leading_up_to(trace.kept(), until, partition.as_deref(), LEADING_EVENTS_MAX)
 }
 
 /// Warns of faults that began when no client had anything left to do. They can destroy records, but delay nobody.

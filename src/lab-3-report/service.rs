@@ -6,7 +6,7 @@ use faultline_judge::RunOutcome;
 use faultline_judge::check::Percentiles;
 use faultline_timeline::Timeline;
 use faultline_timeline::writes::Pause;
-use faultline_trace::history::{EventType, HistoryEvent, MicroOp, RecordMap};
+use faultline_trace::history::{EventType, History, RecordMap};
 use faultline_world::Time;
 use rustc_hash::FxHashMap;
 use serde::Serialize;
@@ -54,23 +54,21 @@ pub fn produce_latency(outcome: &RunOutcome) -> Option<Percentiles> {
 
 /// The longest time from the acknowledgement of a record to the first poll that returned it, in milliseconds. The time
 /// before that consumer began does not count.
-pub fn read_delay(history: &[HistoryEvent]) -> u64 {
+pub fn read_delay(history: &History) -> u64 {
     let mut acked: RecordMap<Option<u64>> = RecordMap::default();
     let mut began: FxHashMap<i64, u64> = FxHashMap::default();
     let mut longest = 0;
-    for event in history {
+    for event in history.iter() {
         let began = *began.entry(event.process).or_insert(event.time);
-        for op in event.ops().iter().filter(|_| event.kind == EventType::Ok) {
-            match op {
-                MicroOp::Send { key, value, .. } => *acked.entry(*key, value, || None) = Some(event.time),
-                MicroOp::Poll { records } => {
-                    for (key, (_, value)) in records.iter().flat_map(|(key, of)| of.iter().map(move |r| (key, r))) {
-                        let acked = acked.find_mut(*key, value).and_then(Option::take);
-                        let since = acked.map_or(event.time, |acked| acked.max(began));
-                        longest = longest.max(event.time - since);
-                    }
-                }
-            }
+        if event.kind != EventType::Ok {
+            continue;
+        }
+        for sent in event.sends() {
+            *acked.entry(sent.key, sent.value, || None) = Some(event.time);
+        }
+        for (key, _, value) in event.polled() {
+            let since = acked.find_mut(key, value).and_then(Option::take).map_or(event.time, |acked| acked.max(began));
+            longest = longest.max(event.time - since);
         }
     }
     longest / 1_000_000
@@ -84,7 +82,7 @@ pub fn rates(outcome: &RunOutcome, lost_at: &[Time], part: Duration) -> Rates {
     let place = |at: u64| ((at.saturating_sub(outcome.started_at.as_nanos()) / part) as usize).min(parts - 1);
     let none = || vec![0; parts];
     let mut rates = Rates { part: part / 1000, sent: none(), acked: none(), lost: none(), p99_ms: none() };
-    for sent in outcome.timeline.records().iter().filter_map(|record| record.sent) {
+    for sent in outcome.timeline.records().filter_map(|record| record.sent) {
         rates.sent[place(sent.wanted_at.as_nanos())] += 1;
     }
     for at in lost_at {

@@ -9,10 +9,12 @@ use faultline_protocol::observe::{
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::Scenario;
 use faultline_timeline::Timeline;
+use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Value};
 use faultline_trace::outcome::{End, FiredFault};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
+use std::sync::Arc;
 
 use super::files::{self, Keep, Kept};
 use super::{Detail, Look, Report, RunReport, Verdict, human, junit, markdown};
@@ -58,7 +60,7 @@ fn variant_of(scenario: &Scenario, acks: &str) -> usize {
 fn traced(operation: &HistoryEvent) -> Option<TraceEvent> {
     let [MicroOp::Send { key, value, offset, .. }] = operation.ops() else { return None };
     let (partition, value) = (*key, value.as_u64()?);
-    let error = operation.error.as_deref().unwrap_or(faultline_trace::outcome::NOT_AWAITED).to_owned();
+    let error = operation.error.unwrap_or(OperationError::NotAwaited);
     let what = match operation.kind {
         EventType::Invoke => TraceKind::Sent { partition, value },
         EventType::Ok => TraceKind::Acked { partition, value, offset: *offset },
@@ -83,14 +85,16 @@ impl RunOf {
         for operation in &mut history {
             operation.after_event = trace.partition_point(|event| event.at.as_nanos() <= operation.time) - 1;
         }
+        let history = history.into_iter().collect();
         RunOutcome {
+            dropped: None,
             timeline: Timeline::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace, &history).into(),
             contents: faultline_trace::outcome::Contents::new(),
             seed: 7,
             end: End::Complete,
             history,
             events: trace.len() as u64,
-            trace,
+            trace: Arc::new(trace.into()),
             faults: vec![FiredFault {
                 index: 0,
                 at: Time::from_millis(500),
@@ -132,7 +136,7 @@ impl RunOf {
             let offset = (kind == EventType::Ok).then(|| self.offset(value));
             push(&mut history, kind, sent + 2, send(value, offset));
             if self.acks == "all" && is_missing {
-                history.last_mut().expect("just pushed").error = Some("TimeoutException".into());
+                history.last_mut().expect("just pushed").error = Some(OperationError::TIMEOUT);
             }
         }
         let read = (0..10).filter(|value| !(TAIL.contains(value) && self.loses_tail));
@@ -278,6 +282,12 @@ fn three_runs() -> Vec<RunReport> {
     ["0", "1", "all"].map(|acks| judged(acks, true)).into()
 }
 
+fn edit_history(outcome: &mut RunOutcome, edit: impl FnOnce(&mut Vec<HistoryEvent>)) {
+    let mut history = outcome.history.to_events();
+    edit(&mut history);
+    outcome.history = history.into_iter().collect();
+}
+
 #[test]
 fn a_loss_under_acks_1_is_as_expected_and_accounted_for() {
     let report = judged("1", true);
@@ -332,10 +342,10 @@ fn an_anomaly_that_nothing_explains_is_unexpected() {
     let scenario = scenario();
     let mut outcome = RunOf { acks: "all", loses_tail: false }.outcome();
     let failed = send(99, None);
-    push(&mut outcome.history, EventType::Fail, 8_100, failed);
+    edit_history(&mut outcome, |history| push(history, EventType::Fail, 8_100, failed));
     let records = vec![(Some(10), 99.into())];
     let poll = MicroOp::Poll { records: [("orders-0".into(), records)].into_iter().collect() };
-    push(&mut outcome.history, EventType::Ok, 8_200, poll);
+    edit_history(&mut outcome, |history| push(history, EventType::Ok, 8_200, poll));
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
     assert_eq!(
         report.problems,
@@ -347,16 +357,16 @@ fn an_anomaly_that_nothing_explains_is_unexpected() {
 fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
     let scenario = scenario();
     let mut outcome = RunOf { acks: "all", loses_tail: false }.outcome();
-    outcome.history.pop();
+    edit_history(&mut outcome, |history| drop(history.pop()));
     let records = (5..10).map(|value| (Some(value), value.into())).collect();
     let poll = MicroOp::Poll { records: [("orders-0".into(), records)].into_iter().collect() };
-    push(&mut outcome.history, EventType::Ok, 8_000, poll);
+    edit_history(&mut outcome, |history| push(history, EventType::Ok, 8_000, poll));
     std::sync::Arc::get_mut(&mut outcome.state)
         .expect("it is not shared")
         .final_read_from
         .insert(orders().name, faultline_protocol::Offset(3));
     let variant = variant_of(&scenario, "all");
-    outcome.timeline = Timeline::replay(&scenario.variants[variant], &outcome.trace, &outcome.history).into();
+    outcome.timeline = Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history).into();
     let report = RunReport::on_real_processes(&scenario, variant, &outcome, "Kafka".to_owned());
     assert_eq!((report.counts.deleted, report.destroyed(), report.counts.gone), (3, 2, 2));
 }
@@ -368,17 +378,19 @@ fn retention_excuses_what_it_deleted_and_no_other_loss() {
     let scenario = faultline_scenario::parse("retention", "", &text).expect("a good scenario");
     let read_beyond_the_first_five_with_log_start_at = |to| {
         let mut outcome = RunOf { acks: "1", loses_tail: false }.outcome();
-        outcome.history.pop();
+        edit_history(&mut outcome, |history| drop(history.pop()));
         let records = (5..10).map(|value| (Some(value), value.into())).collect();
         let poll = MicroOp::Poll { records: [("orders-0".into(), records)].into_iter().collect() };
-        push(&mut outcome.history, EventType::Ok, 8_000, poll);
+        edit_history(&mut outcome, |history| push(history, EventType::Ok, 8_000, poll));
         let (partition, from, reason) = (orders(), Offset(0), LogStartReason::RetentionTime);
         let moved = Observation::Log(partition, LogEvent::StartMoved { from, to: Offset(to), reason, log_bytes: 0 });
-        outcome.trace.insert(outcome.trace.len() - 2, at(7_000, "broker-2", TraceKind::Observed(moved)));
-        outcome.trace.retain(|event| !matches!(event.what, TraceKind::Stopped { .. }));
+        let mut trace = outcome.trace.kept().to_vec();
+        trace.insert(trace.len() - 2, at(7_000, "broker-2", TraceKind::Observed(moved)));
+        trace.retain(|event| !matches!(event.what, TraceKind::Stopped { .. }));
+        outcome.trace = Arc::new(trace.into());
         let variant = variant_of(&scenario, "1");
-        outcome.state = ClusterState::replay(&scenario.variants[variant], &outcome.trace).into();
-        outcome.timeline = Timeline::replay(&scenario.variants[variant], &outcome.trace, &outcome.history).into();
+        outcome.state = ClusterState::replay(&scenario.variants[variant], outcome.trace.kept()).into();
+        outcome.timeline = Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history).into();
         let report = RunReport::of(&scenario, variant, &outcome);
         (report.problems, report.accounts[0].value.clone())
     };
@@ -411,14 +423,16 @@ fn a_claimed_loss_explains_what_follows_from_it() {
     let claimed = SCENARIO.replace("{ lost-write = 0, unseen = 0 }", "{ lost-write = \"> 0\" }");
     let scenario = faultline_scenario::parse("claimed", "", &claimed).expect("a good scenario");
     let mut outcome = RunOf { acks: "1", loses_tail: true }.outcome();
-    for event in &mut outcome.trace {
+    let mut trace = outcome.trace.kept().to_vec();
+    for event in &mut trace {
         if let TraceKind::Observed(Observation::Response(_, ResponseEvent::Acknowledged { required_acks, .. })) =
             &mut event.what
         {
             *required_acks = -1;
         }
     }
-    outcome.state = ClusterState::replay(&scenario.variants[variant_of(&scenario, "all")], &outcome.trace).into();
+    outcome.trace = Arc::new(trace.into());
+    outcome.state = ClusterState::replay(&scenario.variants[variant_of(&scenario, "all")], outcome.trace.kept()).into();
     let breach = Breach::LeaderLacks { broker: BrokerId(2), epoch: LeaderEpoch(1), from: Offset(3), end: Offset(4) };
     violate(&mut outcome, 4_900, breach);
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
@@ -446,11 +460,14 @@ fn a_pause_runs_from_the_first_wish_to_the_next_acknowledgement() {
     // Nobody tries between 1.9 s and 5 s; then one try fails after 2 s and the next succeeds after 0.5 s.
     push(history, EventType::Invoke, 5_000, send(1, None));
     push(history, EventType::Fail, 7_000, send(1, None));
-    history[3].error = Some("TimeoutException".into());
+    history[3].error = Some(OperationError::TIMEOUT);
     push(history, EventType::Invoke, 8_000, send(2, None));
     push(history, EventType::Ok, 8_500, send(2, Some(1)));
     let trace: Vec<TraceEvent> = history.iter().filter_map(traced).collect();
-    assert_eq!(crate::Pauses::of(&Timeline::replay(&scenario.variants[1], &trace, history)).sum_ms, 3_500);
+    assert_eq!(
+        crate::Pauses::of(&Timeline::replay(&scenario.variants[1], &trace, &history.iter().cloned().collect())).sum_ms,
+        3_500
+    );
 }
 
 #[test]

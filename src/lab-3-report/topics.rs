@@ -69,7 +69,7 @@ impl TopicReport {
             update(partition, &mut |topic| topic.duplicated += 1);
         }
         let superseded = faultline_judge::Superseded::of(&outcome.state, &outcome.history);
-        for (name, groups) in outcome.state.groups.figures_by_topic(&outcome.history, &superseded) {
+        for (name, groups) in outcome.timeline.group_figures(|of, offset| superseded.is_replaced(of, offset)) {
             let Some(topic) = topics.get_mut(name.as_str()) else { continue };
             (topic.processed, topic.reprocessed) = (Some(groups.processed), Some(groups.reprocessed));
             topic.skipped = Some(groups.skipped);

@@ -400,11 +400,13 @@ pub(super) async fn settle(cluster: &Cluster, variant: &Variant) {
         testbed.sleep_until(testbed.now() + Duration::from_secs(1)).await;
         let (mut state, now) = (cluster.recorder.state(), testbed.now());
         for (service, progress) in &mut services {
-            for event in state.trace[seen..].iter().filter(|event| service.machines.contains(&event.machine.as_str())) {
+            for event in
+                state.trace.kept()[seen..].iter().filter(|event| service.machines.contains(&event.machine.as_str()))
+            {
                 progress.apply(event.at.max(began), &event.what);
             }
         }
-        seen = state.trace.len();
+        seen = state.trace.kept().len();
         let has_ended = |service: &Service<'_>| !service.machines.iter().any(|name| testbed.is_running(name));
         let is_done = |(service, progress): &(Service<'_>, Progress)| match has_ended(service) {
             true => progress.next_run(service, &state).is_none(),

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use faultline_client::{CommitId, CommitResult, GroupError, GroupNotice, ProducerRecord, RebalanceEvent};
 use faultline_config::{Commits, ConsumerConfig, GroupProtocol, Heartbeats, OffsetReset, ProducerConfig, Stores};
 use faultline_protocol::detail::Detail;
-use faultline_protocol::{ErrorCode, ErrorName, LeaderEpoch, Offset, TopicPartition};
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::{CommitStyle, Ending, EndingKind, Membership, Pause, Seek, SeekTo};
 use faultline_trace::{MemberEvent, TraceKind};
 use faultline_world::name::Name;
@@ -792,7 +792,7 @@ impl MemberProcess {
                 state.trace_violations();
                 self.committed.extend(offsets);
             } else if let Err(error) = result {
-                self.trace(now, MemberEvent::CommitFailed { error: error.to_string() });
+                self.trace(now, MemberEvent::CommitFailed { error: error.into() });
             }
         }
         let thrown = trace_resets_and_errors(now, self.spec.name, &mut self.consumer, &self.recorder);
@@ -817,9 +817,7 @@ impl MemberProcess {
             let event = match notice {
                 GroupNotice::PollOverdue => MemberEvent::PollOverdue,
                 GroupNotice::Coordinator(broker) => MemberEvent::Coordinator { broker },
-                GroupNotice::NoCoordinator(error) => {
-                    MemberEvent::NoCoordinator { error: error.map(|error| ErrorName(error).to_string()) }
-                }
+                GroupNotice::NoCoordinator(error) => MemberEvent::NoCoordinator { error: error.map(Into::into) },
             };
             self.trace(now, event);
         }

@@ -12,8 +12,8 @@ use faultline_log::record::Records;
 use faultline_protocol::codec::Reader;
 use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, read_offset_commit};
 use faultline_protocol::wire::{RequestFrame, decode_response};
-use faultline_protocol::{BrokerId, ErrorCode, ErrorName, Offset, TopicPartition};
-use faultline_trace::outcome::ABORTED;
+use faultline_protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
+use faultline_trace::OperationError;
 use faultline_trace::{CommandEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{ConnId, Time};
@@ -27,8 +27,6 @@ use uuid::Uuid;
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent};
 use super::workload::{NUMBER_HEADER, value_of};
 use super::written::{Attempt, Stage};
-
-const UNANSWERED: &str = "never acknowledged";
 
 /// The programs, by the name of the workload that each one replaces. A program receives the brokers' addresses.
 #[cfg(feature = "programs")]
@@ -347,7 +345,7 @@ impl ProgramRecorder {
         if let Some(&broker) = self.brokers.get(&connection) {
             for (crc, error) in failed {
                 // Java's client has this name for a connection that ends without a response.
-                let error = ErrorName(error.unwrap_or(ErrorCode::NetworkException)).to_string();
+                let error = error.unwrap_or(ErrorCode::NetworkException).into();
                 state.push(
                     at,
                     self.name,
@@ -403,15 +401,16 @@ impl ProgramRecorder {
     }
 
     /// Ends the open sends that `are_meant`. Without an error, those that have an offset are acknowledged.
-    fn close_sends(&mut self, at: Time, error: Option<&str>, are_meant: impl Fn(&Open) -> bool) {
+    fn close_sends(&mut self, at: Time, error: Option<OperationError>, are_meant: impl Fn(&Open) -> bool) {
         let mut state = self.recorder.state();
         for (number, open) in self.open.extract_if(.., |_, of| are_meant(of)) {
-            let rejection = open.rejection().filter(|_| !open.may_be_written && error == Some(UNANSWERED));
+            let rejection =
+                open.rejection().filter(|_| !open.may_be_written && error == Some(OperationError::Unanswered));
             let Open { partition, sent, content, offset, .. } = open;
             state.written.answered(partition.name, content, number, Stage::Over, None);
-            match error.or(offset.is_none().then_some(UNANSWERED)) {
+            match error.or(offset.is_none().then_some(OperationError::Unanswered)) {
                 _ if let Some(error) = rejection => {
-                    state.send_unacked(at, self.process, &partition, &sent, &ErrorName(error).to_string(), true)
+                    state.send_unacked(at, self.process, &partition, &sent, error.into(), true)
                 }
                 Some(error) => state.send_unacked(at, self.process, &partition, &sent, error, false),
                 None => state.send_acked(at, self.process, &partition, &sent, offset, true),
@@ -509,7 +508,7 @@ impl ProgramRecorder {
             self.process,
             GroupPoll { records: &[], rebalanced: Vec::new(), committed: offsets },
         );
-        state.history.last_mut().expect("the poll just recorded").group = self.group.as_deref().map(Name::of);
+        state.history.edit_last().group = self.group.as_deref().map(Name::of);
     }
 
     pub fn request(&mut self, at: Time, connection: ConnId, frame: &Bytes) {
@@ -542,7 +541,9 @@ impl ProgramRecorder {
             }
             InFlight::EndTransaction { id, producer, commits } => {
                 decode_response::<EndTxnRequest>(frame, version).ok().filter(|response| response.error_code == 0)?;
-                self.close_sends(at, (!commits).then_some(ABORTED), |open| open.transaction == Some(producer));
+                self.close_sends(at, (!commits).then_some(OperationError::Aborted), |open| {
+                    open.transaction == Some(producer)
+                });
                 let offsets = std::mem::take(self.staged.entry(id).or_default());
                 self.commit(at, Some(offsets).filter(|offsets| !offsets.is_empty())?);
             }
@@ -556,7 +557,7 @@ impl ProgramRecorder {
 
     /// `is_orderly` is true if the program exited by itself.
     pub fn end(&mut self, at: Time, is_orderly: bool) {
-        self.close_sends(at, Some(UNANSWERED), |_| true);
+        self.close_sends(at, Some(OperationError::Unanswered), |_| true);
         if is_orderly {
             self.recorder.state().busy.retain(|name| *name != self.name);
         }

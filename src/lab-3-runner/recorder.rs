@@ -4,6 +4,8 @@
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use faultline_client::ConsumerRecord;
@@ -13,9 +15,13 @@ use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_timeline::Timeline;
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, Records, Value};
-use faultline_trace::outcome::{Content, Contents, FiredFault, IGNORED, NOT_AWAITED};
-use faultline_trace::{Phase, SUPERVISOR, TraceEvent, TraceKind, log};
+use faultline_timeline::retention::{EVENTS_MAX, Retention};
+use faultline_trace::OperationError;
+use faultline_trace::history::{
+    EventType, Function, History, HistoryEvent, MicroOp, Operation, Ops, Rebalance, Records, Value,
+};
+use faultline_trace::outcome::{Content, Contents, FiredFault};
+use faultline_trace::{Phase, SUPERVISOR, Trace, TraceEvent, TraceKind, log};
 use faultline_world::name::Name;
 use faultline_world::{Time, is_logging};
 use serde_json::Value as Json;
@@ -61,8 +67,11 @@ pub struct Prelude {
 
 #[derive(Default)]
 pub struct RunState {
-    pub history: Vec<HistoryEvent>,
-    pub trace: Vec<TraceEvent>,
+    pub history: History,
+    pub trace: Trace,
+    pub retention: Retention,
+    /// Receives the simulated seconds, for a progress bar.
+    pub progress: Option<Arc<AtomicU64>>,
     pub cluster: ClusterState,
     /// It lacks the last entry of the history, which a client may still be filling in.
     pub timeline: Timeline,
@@ -146,6 +155,9 @@ impl Recorder {
                 watcher(at, machine, observation.clone());
             }
             let mut state = recorder.state();
+            if let Some(progress) = &state.progress {
+                progress.store(at.as_millis() / 1_000, Ordering::Relaxed);
+            }
             if matches!(observation, Observation::Controller(_)) && state.cluster.quorum.is_repeating(machine) {
                 return;
             }
@@ -203,7 +215,7 @@ pub struct Write {
 /// The outcome of a transaction in the history: committed (`Ok`), aborted (`Fail`) or unknown (`Info`).
 pub struct Completion {
     pub kind: EventType,
-    pub error: Option<String>,
+    pub error: Option<OperationError>,
 }
 
 impl Write {
@@ -222,30 +234,32 @@ impl Sent {
 
 impl RunState {
     /// Memory is reserved for the events of `records` records, because a vector that doubles copies everything.
-    pub fn new(cluster: ClusterState, records: usize) -> RunState {
+    pub fn new(cluster: ClusterState, timeline: Timeline, records: usize) -> RunState {
         let records = records.min(RECORDS_RESERVED_MAX);
-        let mut state = RunState { cluster, ..RunState::default() };
-        // If the system rejects a reservation, the vector grows on demand.
-        _ = state.history.try_reserve(records * HISTORY_PER_RECORD + OTHER_EVENTS);
-        _ = state.trace.try_reserve(records * TRACE_PER_RECORD + OTHER_EVENTS);
+        // Only a run that knows how to repeat itself may drop events.
+        let mut state = RunState { cluster, timeline, retention: Retention::ALL, ..RunState::default() };
+        state.history.reserve(records * HISTORY_PER_RECORD + OTHER_EVENTS);
+        state.timeline.reserve(records);
+        state.cluster.reserve(records);
+        state.trace = Vec::with_capacity((records * TRACE_PER_RECORD).min(EVENTS_MAX) + OTHER_EVENTS).into();
         state
     }
 
-    /// Adds an event to the trace, and applies it to the state of the cluster.
+    /// Hands an event to the judge, the timeline and the trace.
     pub fn push(&mut self, at: Time, machine: impl Into<Name>, what: TraceKind) {
-        let id = EventId(self.trace.len());
-        let event = self.trace.push_mut(TraceEvent { at, machine: machine.into(), what });
+        let (id, event) = (EventId(self.trace.count()), TraceEvent { at, machine: machine.into(), what });
         if is_logging() {
             log::event(at, event.machine, &event.what);
         }
-        self.cluster.apply(id, event);
-        self.timeline.apply(id.0, event);
+        self.cluster.apply(id, &event);
+        self.timeline.apply(id.0, &event);
+        self.retention.add(event, &mut self.trace, &self.timeline);
         self.trace_violations();
     }
 
     /// Passes an observation to the rules, and leaves it out of the trace.
     fn apply_untraced(&mut self, at: Time, machine: Name, observation: Observation) {
-        let last = EventId(self.trace.len().saturating_sub(1));
+        let last = EventId(self.trace.count().saturating_sub(1));
         if is_logging() {
             log::observation(at, machine, &observation);
         }
@@ -293,32 +307,24 @@ impl RunState {
             let detail = violation.breach.to_string();
             let what = TraceKind::Violated { name, partition, detail };
             log::event(violation.at, SUPERVISOR.into(), &what);
-            self.trace.push(TraceEvent { at: violation.at, machine: SUPERVISOR.into(), what });
+            let event = TraceEvent { at: violation.at, machine: SUPERVISOR.into(), what };
+            self.retention.add(event, &mut self.trace, &self.timeline);
             self.traced_violations += 1;
         }
     }
 
     /// Passes the last entry of the history to the timeline, unless it has that entry already.
     pub(crate) fn update_timeline(&mut self) {
-        for operation in &self.history[self.applied_operations..] {
+        for operation in self.history.range(self.applied_operations..usize::MAX) {
             self.timeline.apply_operation(operation);
         }
         self.applied_operations = self.history.len();
     }
 
-    fn event(
-        &mut self,
-        at: Time,
-        process: ProcessId,
-        kind: EventType,
-        f: Function,
-        value: Option<Value>,
-    ) -> &mut HistoryEvent {
+    fn event(&mut self, at: Time, process: ProcessId, kind: EventType, f: Function, value: Option<Value>) {
         self.update_timeline();
-        let (index, after_event) = (self.history.len() as u64, self.trace.len().saturating_sub(1));
-        let event = HistoryEvent::new(process.number, kind, f, value);
-        self.history.push(HistoryEvent { index, time: at.as_nanos(), after_event, ..event });
-        self.history.last_mut().expect("just pushed")
+        let (time, after_event) = (at.as_nanos(), self.trace.count().saturating_sub(1));
+        self.history.push(HistoryEvent { time, after_event, ..HistoryEvent::new(process.number, kind, f, value) });
     }
 
     /// Checks that a producer has chosen the same partition for a key as before.
@@ -359,7 +365,7 @@ impl RunState {
         if is_promise {
             self.push(at, process.machine, TraceKind::Acked { partition: key, value: sent.value, offset });
         } else {
-            let error = NOT_AWAITED.to_owned();
+            let error = OperationError::NotAwaited;
             self.push(at, process.machine, TraceKind::Unknown { partition: key, value: sent.value, error });
         }
         let op = sent.micro_op(key, offset);
@@ -373,25 +379,26 @@ impl RunState {
         process: ProcessId,
         partition: &TopicPartition,
         sent: &Sent,
-        error: &str,
+        error: OperationError,
         definite: bool,
     ) {
         let key = partition.name;
         let (kind, trace) = if definite {
-            (EventType::Fail, TraceKind::Failed { partition: key, value: sent.value, error: error.to_owned() })
+            (EventType::Fail, TraceKind::Failed { partition: key, value: sent.value, error })
         } else {
-            (EventType::Info, TraceKind::Unknown { partition: key, value: sent.value, error: error.to_owned() })
+            (EventType::Info, TraceKind::Unknown { partition: key, value: sent.value, error })
         };
         self.push(at, process.machine, trace);
         let op = sent.micro_op(key, None);
-        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op])))).error = Some(error.into());
+        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
+        self.history.edit_last().error = Some(error);
     }
 
     /// Notes that the application does not look at the error of the send that has just ended. Only the trace has the
     /// error.
     pub fn send_ignored(&mut self) {
-        let event = self.history.last_mut().expect("the send has ended");
-        (event.kind, event.error) = (EventType::Info, Some(IGNORED.into()));
+        let event = self.history.edit_last();
+        (event.kind, event.error) = (EventType::Info, Some(OperationError::Ignored));
     }
 
     /// Records that a send now goes to another partition, because its topic was deleted and recreated. `may_be_there`
@@ -408,12 +415,13 @@ impl RunState {
         let value = Json::from(sent.value);
         let is_of =
             |op: &MicroOp, of: Name| matches!(op, MicroOp::Send { key, value: v, .. } if *key == of && *v == value);
-        let invoked = self.history.iter_mut().rev().find(|event| {
+        let invoked = self.history.iter().rev().find(|event| {
             event.process == process.number
                 && event.kind == EventType::Invoke
-                && event.ops().iter().any(|op| is_of(op, from.name))
+                && event.sends().any(|of| of.key == from.name && of.value == sent.value.into())
         });
-        let Some(invoked) = invoked else { return };
+        let Some(index) = invoked.map(|invoked| invoked.index as usize) else { return };
+        let invoked = self.history.edit(index);
         let Some(Value::Ops(ops)) = &mut invoked.value else { return };
         if !may_be_there {
             self.timeline.withdraw(from.name, sent.value);
@@ -422,7 +430,7 @@ impl RunState {
         if !ops.iter().any(|op| is_of(op, to.name)) {
             ops.push(sent.micro_op(to.name, None));
         }
-        self.timeline.apply_operation(invoked);
+        self.timeline.apply_operation(Operation::of(invoked));
     }
 
     /// A transaction begins, in which these records will be sent.
@@ -449,7 +457,7 @@ impl RunState {
     ) {
         for Write { sent: Sent { value, .. }, partition, offset } in &writes[..sent] {
             let (partition, value) = (*partition, *value);
-            let reason = || error.clone().unwrap_or_default();
+            let reason = || error.expect("a transaction that is not committed has an error");
             let what = match kind {
                 EventType::Ok => {
                     self.tallies.entry(partition).or_default().acked += 1;
@@ -464,14 +472,15 @@ impl RunState {
         }
         let offset_of = |write: &Write| write.offset.map(|offset| offset.0);
         let ops = writes.iter().map(|write| write.sent.micro_op(write.partition.name, offset_of(write))).collect();
-        self.event(at, process, kind, Function::Txn, Some(Value::Ops(ops))).error = error.map(Name::from);
+        self.event(at, process, kind, Function::Txn, Some(Value::Ops(ops)));
+        self.history.edit_last().error = error;
     }
 
     pub fn assigned(&mut self, at: Time, process: ProcessId, partitions: &[TopicPartition], seek_to_beginning: bool) {
         let keys: Vec<Name> = partitions.iter().map(|p| p.name).collect();
         for kind in [EventType::Invoke, EventType::Ok] {
-            let event = self.event(at, process, kind, Function::Assign, Some(Value::Keys(keys.clone())));
-            event.seek_to_beginning = seek_to_beginning.then_some(true);
+            self.event(at, process, kind, Function::Assign, Some(Value::Keys(keys.clone())));
+            self.history.edit_last().seek_to_beginning = seek_to_beginning.then_some(true);
         }
     }
 
@@ -506,8 +515,8 @@ impl RunState {
     pub fn subscribed(&mut self, at: Time, process: ProcessId, partitions: &[TopicPartition], group: &str) {
         let keys: Vec<Name> = partitions.iter().map(|p| p.name).collect();
         for kind in [EventType::Invoke, EventType::Ok] {
-            let event = self.event(at, process, kind, Function::Subscribe, Some(Value::Keys(keys.clone())));
-            event.group = Some(group.into());
+            self.event(at, process, kind, Function::Subscribe, Some(Value::Keys(keys.clone())));
+            self.history.edit_last().group = Some(group.into());
         }
     }
 
@@ -520,7 +529,7 @@ impl RunState {
             .collect();
         let committed: BTreeMap<Name, i64> =
             committed.iter().map(|(partition, offset)| (partition.name, offset.0)).collect();
-        let event = self.history.last_mut().expect("the poll just recorded");
+        let event = self.history.edit_last();
         event.rebalance_log = (!rebalanced.is_empty()).then_some(rebalanced);
         event.committed = (!committed.is_empty()).then(|| Box::new(committed));
     }

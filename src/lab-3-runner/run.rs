@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future as _, poll_fn};
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, mpsc};
 use std::task::Poll;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use faultline_config::{ConsumerConfig, OffsetReset, Partitioner, ProducerConfig};
 use faultline_judge::breach::Breach;
 use faultline_judge::state::Partition;
-use faultline_judge::{ClusterState, RunOutcome};
+use faultline_judge::{ClusterState, Dropped, RunOutcome, Superseded};
 use faultline_log::batch::{self, HEADER_BYTES, Header};
 use faultline_protocol::observe::Observation;
 use faultline_protocol::rpc::idle_limit;
@@ -22,6 +23,7 @@ use faultline_scenario::{
     Action, AdminAction, EndingKind, Fault, NetworkAction, ProcessAction, Scenario, Variant, When, Workload,
 };
 use faultline_timeline::Timeline;
+use faultline_timeline::retention::Retention;
 use faultline_trace::outcome::{Contents, End, FINAL_READER, GROUP_PATIENCE};
 use faultline_trace::{Phase, TraceKind};
 use faultline_world::Time;
@@ -56,12 +58,33 @@ pub type Programs = BTreeMap<String, std::convert::Infallible>;
 /// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics, because a panic inside
 /// the run becomes the run's outcome.
 pub fn run_one(scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
-    run_with(&Programs::default(), scenario, variant, seed)
+    run_one_with(Options::default(), scenario, variant, seed)
 }
 
-/// As [`run_one`], with programs in place of the workloads of the same names.
-pub fn run_with(programs: &Programs, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
+/// How a run is watched. No option changes what happens in it.
+#[derive(Clone, Default)]
+pub struct Options {
+    /// The events to keep. A run with commands keeps all, because it cannot be repeated cheaply.
+    pub retention: Retention,
+    /// Receives the simulated seconds that have passed.
+    pub progress: Option<Arc<AtomicU64>>,
+}
+
+/// As [`run_one`], with options.
+pub fn run_one_with(options: Options, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
     // The run's thread must not allocate this, because its memory goes back to the system when it ends.
+    let mut state = blank_state(&scenario.variants[variant]);
+    state.progress = options.progress;
+    if scenario.variants[variant].commands.is_empty() {
+        state.retention = options.retention;
+    }
+    run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
+        simulate(variant, duration, Programs::default(), seed, recorder)
+    })
+}
+
+/// As [`run_one`], with programs in place of the workloads of the same names. It keeps all events.
+pub fn run_with(programs: &Programs, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
     let mut state = blank_state(&scenario.variants[variant]);
     // The tests of programs check the records themselves.
     state.contents = (!programs.is_empty()).then(Contents::new);
@@ -129,7 +152,7 @@ pub fn run_in_thread(
     seed: u64,
     run: impl FnOnce(&Variant, Option<Duration>, Recorder) -> (End, RunFigures) + Send + 'static,
 ) -> RunOutcome {
-    let variant = &scenario.variants[variant];
+    let (number, variant) = (variant, &scenario.variants[variant]);
     let (own_variant, duration) = (variant.clone(), scenario.duration);
     let ((result, mut state, cpu, asked), wall_ms) = on_own_thread(seed, move || {
         let recorder = Recorder::new(state);
@@ -141,21 +164,36 @@ pub fn run_in_thread(
     state.update_timeline();
     if !state.written.topics.is_empty() {
         // Some records of users' programs get their numbers only now, which changes earlier events.
-        state.written.complete(&mut state.history, &mut state.trace);
-        state.timeline = Timeline::replay(variant, &state.trace, &state.history);
+        let mut events = std::mem::take(&mut state.trace).into_kept();
+        state.written.complete(&mut state.history, &mut events);
+        state.timeline = Timeline::replay(variant, &events, &state.history);
+        state.trace = events.into();
     }
+    let groups = state.cluster.groups.figures().map(|mut all| {
+        let superseded = Superseded::of(&state.cluster, &state.history);
+        for of_topic in state.timeline.group_figures(|of, offset| superseded.is_replaced(of, offset)).into_values() {
+            all.add(of_topic);
+        }
+        all
+    });
+    let dropped = state.trace.whole().is_none().then(|| {
+        let (scenario, progress) = (scenario.clone(), state.progress);
+        Arc::new(Dropped::new(state.retention, move |subject| {
+            let options = Options { retention: Retention::Subject(subject), progress: progress.clone() };
+            // The log collects the lines of each run in such a span, so they are not printed a second time.
+            tracing::error_span!("run").in_scope(|| run_one_with(options, &scenario, number, seed).trace)
+        }))
+    });
     let (end, figures) = result.unwrap_or_else(|text| (End::Panicked(text), RunFigures::default()));
     RunOutcome {
         seed,
         end,
-        events: state.trace.len() as u64,
-        groups: state
-            .cluster
-            .groups
-            .figures(&state.history, &faultline_judge::Superseded::of(&state.cluster, &state.history)),
+        events: state.trace.count() as u64,
+        groups,
+        dropped,
         history: state.history,
         contents: state.contents.unwrap_or_default(),
-        trace: state.trace,
+        trace: Arc::new(state.trace),
         timeline: Arc::new(state.timeline),
         faults: state.faults,
         pinned: state.pinned,
@@ -193,8 +231,7 @@ fn on_own_thread<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
 
 /// The state of a run before it begins.
 pub fn blank_state(variant: &Variant) -> RunState {
-    let mut state = RunState::new(ClusterState::new(variant), records_of(variant));
-    state.timeline = Timeline::new(variant);
+    let mut state = RunState::new(ClusterState::new(variant), Timeline::new(variant), records_of(variant));
     let waits = |workload: &Workload| Some((Name::of(workload.name()), own_waits(variant, workload)?));
     state.own_waits = variant.workloads.iter().filter_map(waits).collect();
     let hashes = Vec::from_iter(variant.producers().map(|(.., config)| config.partitioner));
@@ -233,7 +270,7 @@ fn members_fall_silent(variant: &Variant) -> bool {
 }
 
 /// The number of records that the producers send, unless the run ends earlier.
-fn records_of(variant: &Variant) -> usize {
+pub fn records_of(variant: &Variant) -> usize {
     let of_workload = |workload: &Workload| match workload {
         Workload::Produce { load, .. } => usize::try_from(load.records).unwrap_or(usize::MAX),
         Workload::Consume { .. } => 0,
@@ -242,7 +279,7 @@ fn records_of(variant: &Variant) -> usize {
 }
 
 /// An upper bound of the time that the workloads and faults of a variant take if nothing hangs.
-fn scheduled_length(variant: &Variant) -> Duration {
+pub fn scheduled_length(variant: &Variant) -> Duration {
     let of_workload = |workload: &Workload| match workload {
         Workload::Produce { start, load, .. } => {
             // The sum of random gaps hardly ever exceeds twice its mean by twenty more gaps.
@@ -749,10 +786,10 @@ impl Supervisor {
         let _ = self.wait("members to finish their work", self.testbed.now() + timeout, is_done).await;
         let now = self.testbed.now();
         let mut state = self.recorder.state();
-        let RunState { history, trace, cluster, .. } = &mut *state;
+        let RunState { history, cluster, .. } = &mut *state;
         cluster.check_groups(now, is_settled, is_caught_up);
-        cluster.check_skips(trace, history);
-        cluster.check_resignations(&self.variant, trace);
+        cluster.check_skips(history);
+        cluster.check_resignations(&self.variant);
         state.trace_violations();
     }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use faultline_client::{ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState};
 use faultline_config::{ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
+use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, MicroOp, Records, Value};
-use faultline_trace::outcome::{ABANDONED, ABORTED};
 use faultline_trace::{SendEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, Process, Time, World};
@@ -228,9 +228,9 @@ impl Writer {
         let (kind, error) = match (self.wanted.take(), fatal.or(self.error)) {
             (Some(End::Committed), None) => (EventType::Ok, None),
             // The request to commit was sent, and its response never came.
-            (_, Some(error)) if self.may_have_committed() => (EventType::Info, Some(error.to_string())),
-            (_, Some(error)) => (EventType::Fail, Some(error.to_string())),
-            (_, None) => (EventType::Fail, Some(ABORTED.to_owned())),
+            (_, Some(error)) if self.may_have_committed() => (EventType::Info, Some(error.into())),
+            (_, Some(error)) => (EventType::Fail, Some(error.into())),
+            (_, None) => (EventType::Fail, Some(OperationError::Aborted)),
         };
         self.record_end(now, Completion { kind, error });
     }
@@ -240,7 +240,7 @@ impl Writer {
         let is_committed = completion.kind == EventType::Ok;
         let mut state = self.recorder.state();
         state.transaction_ended(now, self.process, completion, &self.writes, self.sent);
-        let Some(Value::Ops(ops)) = state.history.last_mut().and_then(|event| event.value.as_mut()) else { return };
+        let Some(Value::Ops(ops)) = &mut state.history.edit_last().value else { return };
         let Some(Reader { consumer, polls }) = &mut self.reader else { return };
         for (sends_before, polled) in polls.drain(..).rev() {
             // The next transaction reads again what an aborted one has read.
@@ -274,7 +274,7 @@ impl Writer {
             return;
         }
         let kind = if self.may_have_committed() { EventType::Info } else { EventType::Fail };
-        self.record_end(now, Completion { kind, error: Some(ABANDONED.to_owned()) });
+        self.record_end(now, Completion { kind, error: Some(OperationError::Abandoned) });
     }
 
     pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {

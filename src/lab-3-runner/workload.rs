@@ -16,7 +16,8 @@ use faultline_judge::state::Standstill;
 use faultline_protocol::detail::{Detail, PositionStep};
 use faultline_protocol::{ErrorCode, Offset, Placement, TopicPartition};
 use faultline_scenario::{OnSendError, ProduceLoad, Rate, ValueFormat};
-use faultline_trace::outcome::{EXITED, FINAL_READER};
+use faultline_trace::OperationError;
+use faultline_trace::outcome::FINAL_READER;
 use faultline_trace::{MemberEvent, SendEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, HostPort, Process, Rng, Time, World};
@@ -182,8 +183,7 @@ impl ProduceSpec {
                     Breach::GaveUpEarly { producer, records, ms, error: error.to_string() }
                 }
                 ClientError::Timeout => {
-                    let RunState { cluster, trace, .. } = &mut *state;
-                    cluster.send_timed_out(now, *partition, *first_sent, trace);
+                    state.cluster.send_timed_out(now, *partition, *first_sent);
                     continue;
                 }
                 _ => continue,
@@ -292,7 +292,7 @@ impl ProduceProcess {
             if is_new {
                 state.send_invoked(now, process, &partition, &sent);
             }
-            state.send_unacked(now, process, &partition, &sent, EXITED, false);
+            state.send_unacked(now, process, &partition, &sent, OperationError::Exited, false);
         }
         drop(state);
         self.spec.load.records = self.sent;
@@ -328,8 +328,7 @@ impl ProduceProcess {
         if self.stopped_at.is_some_and(|at| at <= now) && !self.finished {
             // The rules decide whether the oldest record had a reason to wait so long.
             if let Some((sent, _, Some(partition))) = self.outstanding.records.iter().flatten().next() {
-                let RunState { cluster, trace, .. } = &mut *self.recorder.state();
-                cluster.send_timed_out(now, *partition, sent.at, trace);
+                self.recorder.state().cluster.send_timed_out(now, *partition, sent.at);
             }
         }
         if self.exits_at().is_some_and(|at| at <= now) {
@@ -427,7 +426,7 @@ impl ProduceProcess {
                     let is_definite = matches!(report.outcome, Outcome::Failed { .. });
                     ended.push((partition, self.outstanding.batch_began(partition, sent.at), error));
                     unknown |= process == self.process && (!is_definite || *on_error == OnSendError::Ignore);
-                    state.send_unacked(now, process, &partition, &sent, &error.to_string(), is_definite);
+                    state.send_unacked(now, process, &partition, &sent, error.into(), is_definite);
                     if is_resent {
                         state.push(now, machine, TraceKind::Resent { partition: partition.name, value: sent.value });
                     } else if *on_error == OnSendError::Ignore {
@@ -512,7 +511,7 @@ pub(super) fn trace_of(attempt: Attempt, value_of: impl Fn(RecordId) -> Option<u
             TraceKind::BatchSent { partition: partition.name, crc, values, attempt: number, broker, restated }
         }
         Attempt::Failed { partition, crc, number, error } => {
-            let (partition, error) = (partition.name, error.to_string());
+            let (partition, error) = (partition.name, error.into());
             TraceKind::BatchRetried { partition, crc, attempt: number, error }
         }
     }
@@ -736,8 +735,8 @@ impl ConsumeProcess {
                 && let Some(&waits) = state.own_waits.get(&self.name)
             {
                 let standstill = Standstill { consumer: self.name, partition: key.1, position, from, to: now };
-                let RunState { cluster, trace, .. } = &mut *state;
-                cluster.stood_still(standstill, waits, trace);
+                let RunState { cluster, timeline, .. } = &mut *state;
+                cluster.stood_still(standstill, waits, timeline);
             }
             match position {
                 Some(position) => state.positions.insert(key, position),

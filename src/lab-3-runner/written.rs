@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use faultline_protocol::{Offset, TopicPartition};
-use faultline_trace::history::{HistoryEvent, MicroOp, Value};
+use faultline_trace::history::{History, MicroOp, Value};
 use faultline_trace::{TraceEvent, TraceKind};
 use faultline_world::ConnId;
 use faultline_world::name::Name;
@@ -109,9 +109,9 @@ impl Written {
     }
 
     /// Fills in the numbers that were unknown when their records were read. All programs must have ended.
-    pub fn complete(&mut self, history: &mut [HistoryEvent], trace: &mut [TraceEvent]) {
-        for event in history {
-            let Some(Value::Ops(ops)) = &mut event.value else { continue };
+    pub fn complete(&mut self, history: &mut History, trace: &mut [TraceEvent]) {
+        for index in 0..history.len() {
+            let Some(Value::Ops(ops)) = &mut history.edit(index).value else { continue };
             let [MicroOp::Poll { records }] = &mut ops[..] else { continue };
             for (partition, records) in records {
                 for (offset, value) in records {

@@ -10,10 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use faultline_judge::RunOutcome;
+use faultline_protocol::ErrorCode;
 use faultline_report::RunReport;
 use faultline_scenario::{Scenario, Workload};
-use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, End, IGNORED, NOT_AWAITED};
-use faultline_trace::{MemberEvent, TraceKind, seconds};
+use faultline_timeline::errors::ClientFailure;
+use faultline_trace::outcome::End;
+use faultline_trace::seconds;
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
@@ -32,8 +34,12 @@ const PAUSE_SLACK_MS: u64 = 2_000;
 const LATENCY_FACTOR: f64 = 5.0;
 
 /// The errors after which a transactional producer must be closed (`TransactionManager.fatalError`).
-const FATAL: [&str; 4] =
-    ["PRODUCER_FENCED", "INVALID_TXN_STATE", "INVALID_PRODUCER_ID_MAPPING", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"];
+const FATAL: [ErrorCode; 4] = [
+    ErrorCode::ProducerFenced,
+    ErrorCode::InvalidTxnState,
+    ErrorCode::InvalidProducerIdMapping,
+    ErrorCode::TransactionalIdAuthorizationFailed,
+];
 
 /// Decides how a figure is compared.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -59,13 +65,17 @@ impl Seen {
     /// `report` comes from [`RunReport::on_real_processes`], also for a simulated run.
     pub fn of(report: &RunReport, outcome: &RunOutcome) -> Seen {
         let mut seen = Seen { median_latency_ms: report.produce_latency_ms.map(|of| of.p50), ..Seen::default() };
-        for name in ["acked", "gone", "failed", "aborted", "unknown", "reprocessed", "skipped", "unprocessed"] {
-            seen.set(Kind::Count, name, report.metric(name));
+        use faultline_timeline::Figure::{
+            Aborted, Acked, Failed, Gone, Reprocessed, Skipped, Unknown, Unprocessed, Unread,
+        };
+        for figure in [Acked, Gone, Failed, Aborted, Unknown, Reprocessed, Skipped, Unprocessed] {
+            seen.set(Kind::Count, figure.name(), report.shown(figure));
         }
+        seen.set(Kind::Millis, "no reads", report.shown(Unread));
         seen.set(Kind::Count, "duplicated", report.duplicated());
         seen.set(Kind::Millis, "longest pause", report.pauses.longest_ms);
         seen.set(Kind::Millis, "all pauses", report.pauses.sum_ms);
-        for (kind, name) in outcome.trace.iter().filter_map(|event| error_of(&event.what)) {
+        for (kind, name) in outcome.timeline.failures().iter().filter_map(error_of) {
             seen.set(kind, name, 1);
         }
         for (number, fault) in (1..).zip(&report.faults) {
@@ -100,19 +110,18 @@ impl Seen {
 
 const RETRIED: &str = "send retried";
 
-fn error_of(what: &TraceKind) -> Option<(Kind, String)> {
-    match what {
-        TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } => match error.as_str() {
-            // The application caused these, and the counts have them.
-            ABORTED | ABANDONED | EXITED | IGNORED | NOT_AWAITED => None,
-            fatal if FATAL.contains(&fatal) => Some((Kind::Fatal, format!("producer stops: {error}"))),
-            _ => Some((Kind::Error, format!("send ends: {error}"))),
-        },
-        TraceKind::ReadFailed { error, .. } => Some((Kind::Fatal, format!("consumer stops: {error}"))),
-        TraceKind::BatchRetried { error, .. } => Some((Kind::Error, format!("{RETRIED}: {error}"))),
-        TraceKind::Member(MemberEvent::CommitFailed { error }) => Some((Kind::Error, format!("commit fails: {error}"))),
-        _ => None,
-    }
+fn error_of(failure: &ClientFailure) -> Option<(Kind, String)> {
+    Some(match failure {
+        // The counts have these.
+        ClientFailure::Send(_, error) if error.is_by_application() => return None,
+        ClientFailure::Send(_, error) if error.code().is_some_and(|code| FATAL.contains(&code)) => {
+            (Kind::Fatal, format!("producer stops: {error}"))
+        }
+        ClientFailure::Send(_, error) => (Kind::Error, format!("send ends: {error}")),
+        ClientFailure::Read(error) => (Kind::Fatal, format!("consumer stops: {error}")),
+        ClientFailure::Attempt(error) => (Kind::Error, format!("{RETRIED}: {error}")),
+        ClientFailure::Commit(error) => (Kind::Error, format!("commit fails: {error}")),
+    })
 }
 
 /// One figure on both sides.

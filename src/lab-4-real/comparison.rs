@@ -9,7 +9,6 @@ use faultline_judge::{Ruling, RunOutcome};
 use faultline_report::{RunReport, Verdict, files};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Action, ProcessAction, Scenario, Target};
-use faultline_trace::{Phase, TraceKind};
 use serde::{Deserialize, Serialize};
 
 use crate::agreement::{self, Agreement, Figure, REAL_RUNS, Seen};
@@ -104,7 +103,7 @@ impl Bench<'_> {
         let mut reports = Vec::new();
         let mut comparison = self.decide((scenario, variant), &first, |number| {
             let (report, outcome, conditions) = self.play((scenario, variant), &first, directory, number)?;
-            let has_begun = outcome.trace.iter().any(|event| event.what == TraceKind::Phase(Phase::Workload));
+            let has_begun = outcome.timeline.began_at().is_some();
             let seen = if has_begun { Ok(Seen::of(&report, &outcome)) } else { Err(report.problems.join(". ")) };
             reports.extend(conditions.starvation().is_none().then_some(report));
             Ok((seen, conditions))
@@ -206,7 +205,7 @@ impl Bench<'_> {
         }
         fs::write(directory.join("history.jsonl"), files::history(&report, &outcome))?;
         let mut trace = Vec::new();
-        faultline_trace::write(&mut trace, &outcome.trace)?;
+        faultline_trace::write(&mut trace, outcome.all_events().kept())?;
         fs::write(directory.join("trace.jsonl"), trace)?;
         Ok((report, outcome, conditions))
     }

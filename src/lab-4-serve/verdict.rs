@@ -16,11 +16,10 @@ use std::sync::atomic::AtomicI32;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use faultline_judge::state::Partition;
-use faultline_protocol::observe::{
-    ClientActivity, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent,
-};
-use faultline_protocol::{BrokerId, Offset, TopicPartition, wire};
+use faultline_protocol::observe::{ClientActivity, ControllerEvent, Observation};
+use faultline_protocol::{BrokerId, Offset, PartitionEpoch, TopicPartition, wire};
+use faultline_timeline::leaders::Leadership;
+use faultline_timeline::traffic::{Reads, Traffic};
 use faultline_world::{ConnId, HostPort};
 use kafka_protocol::messages::{ListGroupsRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::Request;
@@ -51,38 +50,6 @@ pub struct Ledger {
 
 /// The sender of a Produce response, and the records that the response acknowledges.
 type Acknowledgement = (BrokerId, Vec<(TopicPartition, Range<Offset>)>);
-
-/// The records of one partition since the server's start.
-#[derive(Default)]
-struct Traffic {
-    written: Ranges,
-    acknowledged: Ranges,
-    sent: Ranges,
-    /// The number of records that were sent to consumers more than once.
-    sent_again: u64,
-    /// The reads of each client id.
-    reads: BTreeMap<String, Reads>,
-    /// The number of acknowledged records that are missing in the log of a later leader.
-    lost: u64,
-    high_watermark: i64,
-    /// The controller's latest decision. A whole `ClusterState` would keep every batch for as long as the server runs.
-    decided: Option<Partition>,
-    /// The broker that became leader last.
-    leads: Option<BrokerId>,
-}
-
-/// The records of one partition that were sent to some clients.
-#[derive(Default)]
-struct Reads {
-    sent: Ranges,
-    again: u64,
-}
-
-impl Reads {
-    fn merge(&mut self, other: &Reads) {
-        self.again += other.again + other.sent.0.iter().map(|(from, to)| self.sent.add(*from, *to)).sum::<u64>();
-    }
-}
 
 /// The counts of one group for one topic.
 #[derive(Default)]
@@ -153,20 +120,22 @@ impl Ledger {
 
     pub fn partitions(&self, is_wanted: impl Fn(&TopicPartition) -> bool) -> Vec<PartitionStatus> {
         let all = lock(&self.partitions);
-        let wanted =
-            all.values().filter_map(|of| Some((of.decided.as_ref().filter(|known| is_wanted(&known.id))?, of)));
-        let status = |(decided, traffic): (&Partition, &Traffic)| PartitionStatus {
-            name: decided.id.to_string(),
-            leader: Some(decided.leader).filter(|leader| *leader != BrokerId::NONE),
-            replicas: decided.replicas.clone(),
-            isr: decided.isr.clone(),
-            elr: decided.elr.clone(),
-            leader_epoch: decided.leader_epoch.0,
-            partition_epoch: decided.partition_epoch.0,
-            high_watermark: traffic.high_watermark,
-            acknowledged: traffic.acknowledged.above(0) + traffic.lost,
-            lost: traffic.lost,
-        };
+        let wanted = all
+            .values()
+            .filter_map(|of| Some((of.decided.as_ref().filter(|(_, known)| is_wanted(&known.partition))?, of)));
+        let status =
+            |((partition_epoch, decided), traffic): (&(PartitionEpoch, Leadership), &Traffic)| PartitionStatus {
+                name: decided.partition.to_string(),
+                leader: decided.leader,
+                replicas: decided.replicas.clone(),
+                isr: decided.isr.clone(),
+                elr: decided.elr.clone(),
+                leader_epoch: decided.leader_epoch.0,
+                partition_epoch: partition_epoch.0,
+                high_watermark: traffic.high_watermark,
+                acknowledged: traffic.acked(),
+                lost: traffic.lost,
+            };
         wanted.map(status).collect()
     }
 
@@ -175,12 +144,12 @@ impl Ledger {
         let all = lock(&self.partitions);
         let mut traffic: BTreeMap<_, _> = all.iter().collect();
         // Partitions without traffic are left out.
-        traffic.retain(|_, traffic| !traffic.written.0.is_empty() || !traffic.sent.0.is_empty());
+        traffic.retain(|_, traffic| !traffic.written.is_empty() || !traffic.sent.is_empty());
         let mut topics: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
         for (partition, traffic) in &traffic {
             let sums = topics.entry(partition.topic.0.as_str()).or_default();
             let unacknowledged = traffic.written.without(&traffic.acknowledged, i64::MAX);
-            let all = [traffic.acknowledged.above(0) + traffic.lost, unacknowledged, traffic.sent_again, traffic.lost];
+            let all = [traffic.acked(), unacknowledged, traffic.sent_again, traffic.lost];
             for (sum, count) in sums.iter_mut().zip(all) {
                 *sum += count;
             }
@@ -228,7 +197,7 @@ impl Ledger {
             }
             let committed = match offsets.iter().find(|(other, _)| other == *partition) {
                 Some((_, offset)) => *offset,
-                None if !own.sent.0.is_empty() && shared_id.is_none() => 0,
+                None if !own.sent.is_empty() && shared_id.is_none() => 0,
                 None => continue,
             };
             let skipped = traffic.written.without(&own.sent, committed);
@@ -252,111 +221,6 @@ impl Ledger {
         }
         text
     }
-}
-
-impl Traffic {
-    fn note(&mut self, broker: Option<BrokerId>, observation: &Observation) {
-        let is_deposed = self.leads.is_some() && self.leads != broker;
-        match observation {
-            // A leader that is cut off still acknowledges with acks=1, and nobody will ever copy these records.
-            Observation::Response(_, ResponseEvent::Acknowledged { required_acks: 1, base_offset, last_offset })
-                if is_deposed =>
-            {
-                self.lost += (last_offset.0 + 1 - base_offset.0).unsigned_abs();
-            }
-            Observation::Log(_, LogEvent::Appended { .. }) if is_deposed => {}
-            Observation::Log(_, LogEvent::Appended { as_leader: true, batches, .. }) => {
-                for batch in batches {
-                    self.written.add(batch.base_offset.0, batch.last_offset.0 + 1);
-                }
-            }
-            // The marker that was just appended is no record.
-            Observation::Log(_, LogEvent::TransactionEnded { offset, .. }) if !is_deposed => self.written.cut(offset.0),
-            // The new leader's log counts. Records that only its predecessor had are gone, and their offsets are
-            // reused.
-            Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
-                self.leads = broker;
-                self.lost += self.acknowledged.above(log_end.0);
-                self.high_watermark = self.high_watermark.min(log_end.0);
-                for ranges in [&mut self.written, &mut self.acknowledged, &mut self.sent] {
-                    ranges.cut(log_end.0);
-                }
-                for reads in self.reads.values_mut() {
-                    reads.sent.cut(log_end.0);
-                }
-            }
-            Observation::Response(_, ResponseEvent::Acknowledged { required_acks, base_offset, last_offset })
-                if *required_acks != 0 =>
-            {
-                self.acknowledged.add(base_offset.0, last_offset.0 + 1);
-            }
-            Observation::Response(_, ResponseEvent::Served { from, to }) => {
-                self.sent_again += self.sent.add(from.0, to.0);
-            }
-            Observation::Replica(_, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) => {
-                self.high_watermark = offset.0
-            }
-            Observation::Log(_, LogEvent::Loaded { high_watermark, .. }) if self.written.0.is_empty() => {
-                self.high_watermark = self.high_watermark.max(high_watermark.0);
-            }
-            Observation::Controller(change @ ControllerEvent::PartitionChanged { partition, partition_epoch, .. }) => {
-                let decided = self.decided.get_or_insert_with(|| Partition::new(*partition));
-                // Every controller reports each change, and some do so late.
-                if decided.partition_epoch <= *partition_epoch {
-                    decided.follow(change);
-                }
-            }
-            _ => {}
-        }
-    }
-}
-
-/// A set of offsets, as ascending half-open ranges that do not touch each other.
-#[derive(Default)]
-struct Ranges(Vec<(i64, i64)>);
-
-impl Ranges {
-    /// Returns how many of the offsets were there already.
-    fn add(&mut self, from: i64, to: i64) -> u64 {
-        let first = self.0.partition_point(|range| range.1 < from);
-        let end = first + self.0[first..].partition_point(|range| range.0 <= to);
-        let known = self.0[first..end].iter().map(|range| overlap(*range, (from, to))).sum();
-        let touched = self.0[first..end].iter();
-        let joined = touched.fold((from, to), |joined, range| (joined.0.min(range.0), joined.1.max(range.1)));
-        self.0.splice(first..end, [joined]);
-        known
-    }
-
-    fn remove(&mut self, from: i64, to: i64) {
-        let sides = self.0.iter().flat_map(|range| [(range.0, range.1.min(from)), (range.0.max(to), range.1)]);
-        self.0 = sides.filter(|range| range.0 < range.1).collect();
-    }
-
-    /// Removes all offsets from `end` on.
-    fn cut(&mut self, end: i64) {
-        self.0.truncate(self.0.partition_point(|range| range.0 < end));
-        if let Some(last) = self.0.last_mut() {
-            last.1 = last.1.min(end);
-        }
-    }
-
-    fn above(&self, offset: i64) -> u64 {
-        self.0.iter().map(|range| overlap(*range, (offset, i64::MAX))).sum()
-    }
-
-    /// Counts the offsets below `before` that are not in `others`.
-    fn without(&self, others: &Ranges, before: i64) -> u64 {
-        let own = self.0.iter().map(|range| (range.0, range.1.min(before))).filter(|range| range.0 < range.1);
-        let in_others = |range: (i64, i64)| {
-            let later = others.0[others.0.partition_point(|other| other.1 <= range.0)..].iter();
-            later.take_while(|other| other.0 < range.1).map(|other| overlap(*other, range)).sum::<u64>()
-        };
-        own.map(|range| (range.1 - range.0).unsigned_abs() - in_others(range)).sum()
-    }
-}
-
-fn overlap(a: (i64, i64), b: (i64, i64)) -> u64 {
-    (a.1.min(b.1) - a.0.max(b.0)).max(0).unsigned_abs()
 }
 
 /// The committed offsets of each group.
@@ -402,7 +266,7 @@ fn call<R: Request>(stream: &mut TcpStream, request: &R, version: i16) -> anyhow
 #[cfg(test)]
 mod tests {
     use faultline_protocol::LeaderEpoch;
-    use faultline_protocol::observe::BatchInfo;
+    use faultline_protocol::observe::{BatchInfo, LogEvent, ReplicaEvent, ResponseEvent};
 
     use super::*;
 
@@ -496,15 +360,5 @@ mod tests {
         assert!(billing(&[("rdkafka", &["billing", "audit"], 0, 60)])[1].contains("client.id `rdkafka`"));
         assert!(billing(&[("a", &[], 0, 60)])[1].contains("no known group"));
         assert_eq!(billing(&[("a", &[], 0, 60), ("b", &["billing"], 0, 60)]).len(), 1);
-    }
-
-    #[test]
-    fn ranges_join_where_they_touch() {
-        let mut ranges = Ranges::default();
-        assert_eq!([ranges.add(0, 5), ranges.add(10, 15), ranges.add(5, 10), ranges.add(3, 12)], [0, 0, 0, 9]);
-        assert_eq!(ranges.0, [(0, 15)]);
-        ranges.remove(5, 7);
-        ranges.remove(12, 15);
-        assert_eq!(ranges.0, [(0, 5), (7, 12)]);
     }
 }

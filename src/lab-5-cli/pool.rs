@@ -1,11 +1,13 @@
 //! Runs a list of tasks on worker threads, with a progress bar.
 
 use std::io::{self, IsTerminal};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::Duration;
 
 use faultline_runner::pool::{cores, for_each, lock};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{FormattedDuration, MultiProgress, ProgressBar, ProgressStyle};
 
 /// One run. `scenario` and `variant` are indexes into the scenarios and their variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -37,12 +39,42 @@ pub fn run_until(tasks: &[Task], jobs: Option<u16>, stop: &AtomicBool, work: imp
     progress.finish_and_clear();
 }
 
-/// Shows a bar on stderr if stderr is a terminal without log lines, and there are several tasks.
+static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
+
+/// Bars need a terminal on stderr that has no log lines.
+fn has_bars() -> bool {
+    !faultline_world::is_logging() && io::stderr().is_terminal()
+}
+
+/// Calls `run`, and shows its simulated time if it takes more than a second. `run` gets the counter of its simulated
+/// seconds, which should reach about `length`.
+pub fn with_clock<T>(name: &str, length: Duration, run: impl FnOnce(Option<Arc<AtomicU64>>) -> T) -> T {
+    if !has_bars() {
+        return run(None);
+    }
+    let (seconds, (running, ended)) = (&Arc::new(AtomicU64::new(0)), mpsc::channel::<()>());
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            let mut bar = None;
+            while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+                let style = ProgressStyle::with_template("{bar:40} {wide_msg}").expect("the template is valid");
+                let bar = bar.get_or_insert_with(|| BARS.add(ProgressBar::new(length.as_secs()).with_style(style)));
+                let now = seconds.load(Ordering::Relaxed);
+                bar.set_position(now);
+                bar.set_message(format!("{} simulated, {name}", FormattedDuration(Duration::from_secs(now))));
+            }
+        });
+        let _running = running;
+        run(Some(seconds.clone()))
+    })
+}
+
+/// Shows a bar if there are several tasks.
 fn progress_bar(tasks: usize) -> ProgressBar {
-    if tasks < 2 || faultline_world::is_logging() || !io::stderr().is_terminal() {
+    if tasks < 2 || !has_bars() {
         return ProgressBar::hidden();
     }
-    let bar = ProgressBar::with_draw_target(Some(tasks as u64), ProgressDrawTarget::stderr());
+    let bar = BARS.add(ProgressBar::new(tasks as u64));
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} runs, {eta} left");
     bar.set_style(style.expect("the template is constant and valid"));
     bar

@@ -7,7 +7,7 @@ use std::path::Path;
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped};
 use faultline_trace::outcome::End;
-use faultline_trace::{Line, TraceEvent};
+use faultline_trace::{Line, Trace, TraceEvent};
 
 use super::pool::{self, Task};
 use super::saved::{self, SavedReport, SavedRun};
@@ -50,26 +50,26 @@ fn compare(saved: &SavedRun, directory: &Path, scenario: &Scenario, task: Task) 
         let _ = write!(text, "; it {why}");
     }
     match saved.trace.as_ref().map(|name| fs::read_to_string(directory.join(name))) {
-        Some(Ok(lines)) => text.push_str(&first_difference(&lines, &outcome.trace)),
+        Some(Ok(lines)) => text.push_str(&first_difference(&lines, outcome.all_events().kept())),
         Some(Err(error)) => {
             let _ = write!(text, "; its saved trace cannot be read: {error}");
         }
-        None => text.push_str(&first_thousand(&saved.event_digests, &outcome.trace)),
+        None => text.push_str(&first_thousand(&saved.event_digests, &outcome.all_events())),
     }
     Compared { exit, text }
 }
 
 /// Names the first thousand events in which a saved run and a new one differ.
-fn first_thousand(saved: &[String], trace: &[TraceEvent]) -> String {
+fn first_thousand(saved: &[String], trace: &Trace) -> String {
     if saved.is_empty() {
         return "; nothing was saved of its events".to_owned();
     }
-    let digests = faultline_trace::digests(trace);
+    let digests = trace.digests();
     let Some(block) = (0..saved.len().max(digests.len())).find(|block| saved.get(*block) != digests.get(*block)) else {
         return "; its trace is the same, so what differs is not in the trace".to_owned();
     };
     let from = block * faultline_trace::DIGESTED_EVENTS;
-    let (from, to) = (from.min(trace.len()), (from + faultline_trace::DIGESTED_EVENTS).min(trace.len()));
+    let (from, to) = (from.min(trace.count()), (from + faultline_trace::DIGESTED_EVENTS).min(trace.count()));
     let Some(first) = trace.get(from) else { return format!("\n  it ends at event {to}, before the saved run did") };
     let named =
         format!("\n  the first difference is among events {} to {to}, which begin with\n  + {}", from + 1, Line(first));

@@ -14,7 +14,7 @@ use faultline_report::files::{self, Kept};
 use faultline_report::page::{self, Origin, Packing};
 use faultline_report::{Detail, Report, Row, RunReport, Verdict, count, human, junit, run_name};
 use faultline_runner::pool::lock;
-use faultline_runner::run::run_one;
+use faultline_runner::run::{Options, records_of, run_one_with, scheduled_length};
 use faultline_scenario::{Scenario, Shipped, render};
 use serde::{Deserialize, Serialize};
 use tracing::level_filters::LevelFilter;
@@ -87,6 +87,8 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         return real::run(&args, on, &scenarios);
     }
     args.logging.start(LevelFilter::OFF)?;
+    let records = scenarios.iter().flat_map(|scenario| &scenario.variants).map(records_of).max();
+    faultline_allocator::expect_records(records.unwrap_or(0));
     let mut tasks = tasks(&scenarios, args.seed, args.seeds);
     super::exit_on_sigterm();
     let stop = stop_on_signal();
@@ -112,12 +114,16 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     pool::run_until(&tasks, args.jobs, stop, |index, task| {
         let scenario = &scenarios[task.scenario];
         let heading = || format!("{} {}", scenario.name, run_name(&scenario.variants[task.variant].label(), task.seed));
-        let outcome = logging::of_run(heading, || run_one(scenario, task.variant, task.seed));
-        faultline_allocator::release_memory(outcome.events);
-        let mut report = RunReport::of(scenario, task.variant, &outcome);
-        report.shipped_in = shipped.scenarios.iter().find(|of| of.name == scenario.file).map(|of| of.folder);
-        super::test::confirm(scenario, task.variant, &mut report);
-        writer.take(index, report, &outcome);
+        let length = scenario.duration.unwrap_or_else(|| scheduled_length(&scenario.variants[task.variant]));
+        pool::with_clock(&heading(), length, |progress| {
+            let options = Options { progress, ..Options::default() };
+            let outcome = logging::of_run(heading, || run_one_with(options, scenario, task.variant, task.seed));
+            faultline_allocator::release_memory(outcome.events);
+            let mut report = RunReport::of(scenario, task.variant, &outcome);
+            report.shipped_in = shipped.scenarios.iter().find(|of| of.name == scenario.file).map(|of| of.folder);
+            super::test::confirm(scenario, task.variant, &mut report);
+            writer.take(index, report, &outcome);
+        });
     });
     if log.is_some() {
         writer.check()?;

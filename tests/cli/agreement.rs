@@ -121,7 +121,8 @@ fn a_member_whose_topic_is_refused_reports_one_error() {
          [[fault]]\nat = '1s'\ndo = 'reject-client'\ntarget = 'client(consumer-1)'\nrequest = 'Metadata'\n\
          error = 'TOPIC_AUTHORIZATION_FAILED'\ncount = 1\nfor = '1s'\n"
     ));
-    let events = run_one(&scenario, 0, 1).trace.into_iter().map(|event| event.what);
+    let outcome = run_one(&scenario, 0, 1);
+    let events = outcome.trace.iter().map(|event| event.what.clone());
     let errors = Vec::from_iter(events.filter(|what| matches!(what, TraceKind::ReadFailed { .. })));
     assert_eq!(errors, [TraceKind::ReadFailed { partition: None, error: "TOPIC_AUTHORIZATION_FAILED".to_owned() }]);
 }

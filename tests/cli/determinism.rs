@@ -72,7 +72,7 @@ fn repeated(scenario: &Scenario, variant: usize, seed: u64, of_program: &Value) 
     assert_eq!(second_opinion::check(&scenario.variants[variant], &outcome, &report), None, "{place}");
     // Of several seeds, only the one that the page shows has these digests.
     if !is_long() || of_program.get("event_digests").is_some() {
-        assert_eq!(of_program["event_digests"], json!(faultline_trace::digests(&outcome.trace)), "{place}");
+        assert_eq!(of_program["event_digests"], json!(outcome.trace.digests()), "{place}");
     }
     report
 }

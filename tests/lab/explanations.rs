@@ -221,7 +221,7 @@ fn assert_one_ruling(
 ) {
     assert_counts_agree(report, place);
     for story in explanations {
-        assert_sentences_have_events(&outcome.trace, story, place);
+        assert_sentences_have_events(outcome.trace.kept(), story, place);
     }
     let failure = examine(outcome);
     let alone = Scenario { variants: vec![scenario.variants[variant].clone()], ..scenario.clone() };
@@ -330,7 +330,7 @@ fn check(scenario: &Scenario, seed: u64) {
             if cluster.defects.is_empty() && cluster.config.metadata_version >= MetadataVersion::REPLICA_EPOCHS {
                 assert!(!loss.is_bug(), "{place}: no defect is switched on: {}", why(loss));
             }
-            check_decision(&outcome.trace, loss, &place);
+            check_decision(outcome.trace.kept(), loss, &place);
         }
         for explanation in &explanations {
             let events: Vec<usize> = explanation.timeline.iter().map(|moment| moment.event).collect();

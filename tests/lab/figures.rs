@@ -2,7 +2,9 @@
 //! mistakes.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use faultline_config::ClientProfile;
 use faultline_fuzz::second_opinion;
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::Observation;
@@ -119,15 +121,19 @@ fn a_fault_after_all_work_gets_a_warning() {
 
 /// Replaces events by one that says nothing about records, so that all others keep their numbers.
 fn overlook(outcome: &mut RunOutcome, is_overlooked: impl Fn(&TraceEvent) -> bool) {
-    for event in outcome.trace.iter_mut().filter(|event| is_overlooked(event)) {
+    let mut events = outcome.trace.kept().to_vec();
+    for event in events.iter_mut().filter(|event| is_overlooked(event)) {
         event.what = TraceKind::Started;
     }
+    outcome.trace = Arc::new(events.into());
 }
 
 fn confuse(outcome: &mut RunOutcome, kind: EventType, with: EventType) {
-    for operation in outcome.history.iter_mut().filter(|operation| operation.kind == kind) {
+    let mut operations = outcome.history.to_events();
+    for operation in operations.iter_mut().filter(|operation| operation.kind == kind) {
         operation.kind = with;
     }
+    outcome.history = operations.into_iter().collect();
 }
 
 fn overlook_wishes(outcome: &mut RunOutcome) {
@@ -136,7 +142,7 @@ fn overlook_wishes(outcome: &mut RunOutcome) {
 
 /// The figure to which the second opinion objects, if it sees `truth` and the timeline has seen `mistaken`.
 fn objection(scenario: &Scenario, truth: &RunOutcome, mistaken: &RunOutcome) -> Option<String> {
-    let timeline = Timeline::replay(&scenario.variants[0], &mistaken.trace, &mistaken.history).into();
+    let timeline = Timeline::replay(&scenario.variants[0], mistaken.trace.kept(), &mistaken.history).into();
     let report = RunReport::figures(scenario, 0, &RunOutcome { timeline, ..truth.clone() });
     second_opinion::check(&scenario.variants[0], truth, &report).map(|failure| failure.signature.site)
 }
@@ -159,7 +165,9 @@ fn the_second_opinion_notices_planted_mistakes() {
         shipped("producers/only-broker-stopped"),
         &[
             ("unavailable", overlook_wishes),
-            ("lost", |run| run.history.retain(|operation| operation.polled().next().is_none())),
+            ("lost", |run| {
+                run.history = run.history.to_events().into_iter().filter(|it| it.polled().next().is_none()).collect()
+            }),
             ("under-replicated", |run| {
                 overlook(run, |event| matches!(event.what, Observed(Observation::Controller(_))))
             }),
@@ -199,4 +207,82 @@ fn a_bound_notices_a_blocked_send_that_no_event_shows() {
     let mut outcome = run_one(&scenario, 0, scenario.seed);
     overlook_wishes(&mut outcome);
     assert_eq!(objection(&scenario, &outcome, &outcome).as_deref(), Some("silence under load is a pause"));
+}
+
+#[test]
+fn the_second_opinion_notices_each_count_that_is_one_too_high() {
+    let scenario = shipped("groups/offsets-on-dead-broker");
+    let outcome = run_one(&scenario, 0, scenario.seed);
+    type Count = fn(&mut RunReport) -> &mut u64;
+    let counts: [(&str, Count); 7] = [
+        ("gone", |report| &mut report.counts.gone),
+        ("unconfirmed", |report| &mut report.counts.unconfirmed),
+        ("lag", |report| &mut report.consumers.partitions[0].lag),
+        ("processed", |report| &mut report.groups.as_mut().unwrap().processed),
+        ("reprocessed", |report| &mut report.groups.as_mut().unwrap().reprocessed),
+        ("skipped", |report| &mut report.groups.as_mut().unwrap().skipped),
+        ("dead-lettered", |report| &mut report.groups.as_mut().unwrap().dead_lettered),
+    ];
+    let truth = RunReport::figures(&scenario, 0, &outcome);
+    for (name, count) in counts {
+        let mut report = truth.clone();
+        *count(&mut report) += 1;
+        assert_eq!(second_opinion::check(&scenario.variants[0], &outcome, &report).unwrap().signature.site, name);
+    }
+}
+
+#[test]
+fn a_claim_can_name_every_harm() {
+    let report = checked(&shipped("groups/offsets-on-dead-broker"), 1);
+    for harm in Harm::ALL.into_iter().chain([Harm::Deleted]) {
+        assert_eq!(report.measured(harm.name()), Some(harm.amount(&report)), "{harm}");
+    }
+}
+
+/// Every client meets incidents that its timeouts and its retries decide.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "the suite `sweeps` runs it")]
+fn no_story_names_a_setting_that_the_client_lacks() {
+    const KEYS: [&str; 12] = [
+        "max.block.ms",
+        "buffer.memory",
+        "delivery.timeout.ms",
+        "request.timeout.ms",
+        "retries=",
+        "retry.backoff.ms",
+        "max.request.size",
+        "linger.ms",
+        "max.poll.interval.ms",
+        "metadata.max.age.ms",
+        "enable.idempotence",
+        "max.in.flight.requests.per.connection",
+    ];
+    let fault = |what: &str| format!("[[fault]]\nat = '5s'\n{what}\n");
+    let incidents = [
+        ("start = '6s'", "", fault("do = 'crash'\ntarget = 'brokers'\nfor = '400s'")),
+        ("", "", fault("do = 'power-loss'\ntarget = 'brokers'\nfor = '400s'")),
+        ("", "", fault("do = 'isolate'\ntarget = 'leader(t-0)'\nfor = '100s'")),
+        ("", "", fault("do = 'drop-message'\nrequest = 'Produce'\ndirection = 'response'\ncount = 2")),
+        ("value-bytes = 1100000", "", String::new()),
+        ("", "processing = '40s'\nstart = '20s'", String::new()),
+    ];
+    let mut named = Vec::new();
+    for client in ClientProfile::all() {
+        for (producer, member, fault) in &incidents {
+            let name = client.name;
+            let member = format!(
+                "[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'app'\nclient = '{name}'\n{member}\n\
+                 config = {{ 'auto.offset.reset' = 'earliest' }}\n{fault}"
+            );
+            let report = checked(
+                &own(&format!("records = 12\nrate = 1\nacks = 'all'\nclient = '{name}'\n{producer}"), &member),
+                1,
+            );
+            for line in report.accounts.iter().flat_map(|account| &account.lines) {
+                let lacked = KEYS.iter().filter(|key| line.contains(*key) && !client.has(key.trim_end_matches('=')));
+                named.extend(lacked.map(|key| format!("{name} lacks {key}: {line}")));
+            }
+        }
+    }
+    assert!(named.is_empty(), "{named:#?}");
 }

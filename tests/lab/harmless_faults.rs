@@ -302,7 +302,7 @@ fn damage(scenario: &Scenario) -> Vec<Damage> {
         ruling: violation.ruling.clone(),
     });
     let (anomalies, judge) = (check::analyze(&outcome.history), Judge::of(&outcome));
-    let (leaders, nobody) = (Leaders::of(&outcome.trace), Leaders::default());
+    let (leaders, nobody) = (Leaders::of(outcome.trace.kept()), Leaders::default());
     let cases = anomalies.iter().flat_map(|(anomaly, cases)| cases.iter().map(move |case| (anomaly, case)));
     let anomalies = cases.map(|(anomaly, case)| {
         let partition = case.key().and_then(TopicPartition::parse);
@@ -376,7 +376,7 @@ impl Leaders {
 
 /// The facts of an anomaly, and a time by which it had happened.
 fn identify(outcome: &RunOutcome, leaders: &Leaders, case: &Evidence) -> (String, Option<Time>) {
-    let completed = |operation: u64| Time::from_nanos(outcome.history[operation as usize].time);
+    let completed = |operation: u64| Time::from_nanos(outcome.history.get(operation as usize).unwrap().time);
     let last_of = |operations: &[u64]| operations.iter().copied().map(completed).max();
     let lost = |value, offset: Option<i64>, writer| {
         let since = offset.and_then(|offset| leaders.lacked_since(offset, completed(writer)));

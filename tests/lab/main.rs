@@ -6,6 +6,7 @@ mod faults;
 mod figures;
 mod fuzz;
 mod harmless_faults;
+mod large_runs;
 mod lessons;
 mod library;
 mod own_scenarios;

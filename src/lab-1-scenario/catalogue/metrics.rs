@@ -60,8 +60,9 @@ pub const TOPIC_METRICS: &[&str] = &[
     "unconfirmed",
 ];
 
-/// The titles of a report's columns, each with the metric that it shows. `[expect]` accepts both.
-pub const COLUMN_TITLES: [(&str, &str); 5] = [
+/// The names of a report's columns and harms, each with the metric that it shows. `[expect]` accepts both.
+pub const COLUMN_TITLES: [(&str, &str); 6] = [
+    ("paused", "unavailable"),
     ("no-writes", "unavailable"),
     ("no writes", "unavailable"),
     ("no-reads", "unread"),

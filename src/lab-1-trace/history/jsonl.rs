@@ -1,5 +1,6 @@
 //! Reading and writing histories as JSON Lines.
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::io::{self, BufRead, Write};
 
@@ -48,13 +49,17 @@ impl fmt::Display for BadLines {
 }
 
 /// Writes the configuration (left out when empty) and the events, one per line.
-pub fn write(out: &mut impl Write, config: &HistoryConfig, events: &[HistoryEvent]) -> io::Result<()> {
+pub fn write(
+    out: &mut impl Write,
+    config: &HistoryConfig,
+    events: impl IntoIterator<Item: Borrow<HistoryEvent>>,
+) -> io::Result<()> {
     if !config.is_empty() {
         serde_json::to_writer(&mut *out, &serde_json::json!({ "config": config }))?;
         out.write_all(b"\n")?;
     }
     for event in events {
-        serde_json::to_writer(&mut *out, event)?;
+        serde_json::to_writer(&mut *out, event.borrow())?;
         out.write_all(b"\n")?;
     }
     Ok(())
@@ -182,7 +187,10 @@ mod tests {
         .expect("all of it is usable");
         assert!(config.is_empty());
         assert_eq!(events.iter().map(|e| e.index).collect::<Vec<_>>(), [0, 90, 91]);
-        assert_eq!((events[1].time, events[1].error.as_deref()), (1500, Some("[\"x\",1]")));
+        assert_eq!(
+            (events[1].time, events[1].error.map(|error| error.to_string()).as_deref()),
+            (1500, Some("[\"x\",1]"))
+        );
         assert!(matches!(&events[0].ops()[0], MicroOp::Send { key, .. } if **key == *"3"));
         assert_eq!((events[2].kind, events[2].f), (EventType::Invoke, Function::Poll));
     }

@@ -4,6 +4,7 @@
 //! [`read`] is lenient, because histories also come from other tools. It accepts gaps in the indexes, completions
 //! without an invocation, integer keys and any scalar value.
 
+mod compact;
 mod config;
 mod jsonl;
 mod record_map;
@@ -11,14 +12,17 @@ mod tools;
 
 use std::collections::BTreeMap;
 
+pub use compact::{History, Operation, Operations, SentRecord};
 pub use config::HistoryConfig;
 use faultline_world::name::Name;
 pub use jsonl::{BadLines, HistoryError, read, write};
-pub use record_map::RecordMap;
+pub use record_map::{RecordMap, RecordValue};
 use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 pub use tools::{Joined, join, tell_apart};
+
+use crate::OperationError;
 
 /// The stage or outcome of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -104,7 +108,7 @@ pub enum Value {
     Keys(Vec<Name>),
 }
 
-/// One line of a history. A run keeps two for each record, so the rare fields are pointers.
+/// One line of a history. A run keeps most of its lines in the smaller form of a [`History`].
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct HistoryEvent {
@@ -122,7 +126,7 @@ pub struct HistoryEvent {
     pub value: Option<Value>,
     /// The name of the Kafka error, if the operation failed or its outcome is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "error_text")]
-    pub error: Option<Name>,
+    pub error: Option<OperationError>,
     #[serde(default, rename = "seek_to_beginning", skip_serializing_if = "Option::is_none")]
     pub seek_to_beginning: Option<bool>,
     #[serde(default, rename = "rebalance_log", skip_serializing_if = "Option::is_none")]
@@ -313,10 +317,10 @@ fn nanoseconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Err
 }
 
 /// Jepsen's errors are any data; ours are strings.
-fn error_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Name>, D::Error> {
+fn error_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<OperationError>, D::Error> {
     Ok(match serde_json::Value::deserialize(deserializer)? {
         serde_json::Value::Null => None,
-        serde_json::Value::String(text) => Some(text.into()),
-        other => Some(other.to_string().into()),
+        serde_json::Value::String(text) => Some(OperationError::parse(&text)),
+        other => Some(OperationError::Foreign(other.to_string().into())),
     })
 }

@@ -14,6 +14,41 @@ const BLOCK: u64 = 16;
 /// The place of an integer that is not in the map. No vector of keys is this long.
 const ABSENT: u32 = u32::MAX;
 
+/// The value of a record in a history. Simulated producers send only numbers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RecordValue<'a> {
+    Number(u64),
+    Other(&'a Json),
+}
+
+impl RecordValue<'_> {
+    #[inline]
+    pub fn as_u64(self) -> Option<u64> {
+        if let RecordValue::Number(number) = self { Some(number) } else { None }
+    }
+
+    pub fn to_json(self) -> Json {
+        match self {
+            RecordValue::Number(number) => number.into(),
+            RecordValue::Other(json) => json.clone(),
+        }
+    }
+}
+
+impl<'a> From<&'a Json> for RecordValue<'a> {
+    #[inline]
+    fn from(json: &'a Json) -> Self {
+        json.as_u64().map_or(RecordValue::Other(json), RecordValue::Number)
+    }
+}
+
+impl From<u64> for RecordValue<'_> {
+    #[inline]
+    fn from(number: u64) -> Self {
+        RecordValue::Number(number)
+    }
+}
+
 /// One `T` for each record, which its key (a partition) and its value identify. As a slice it has the order of
 /// insertion.
 pub struct RecordMap<T> {
@@ -38,22 +73,23 @@ impl<T> RecordMap<T> {
         RecordMap { places, items: Vec::with_capacity(records) }
     }
 
-    pub fn find(&self, key: Name, value: &Json) -> Option<&T> {
-        Some(&self.items[self.places.find(key, value)?])
+    pub fn find<'v>(&self, key: Name, value: impl Into<RecordValue<'v>>) -> Option<&T> {
+        Some(&self.items[self.places.find(key, value.into())?])
     }
 
-    pub fn find_mut(&mut self, key: Name, value: &Json) -> Option<&mut T> {
-        Some(&mut self.items[self.places.find(key, value)?])
+    pub fn find_mut<'v>(&mut self, key: Name, value: impl Into<RecordValue<'v>>) -> Option<&mut T> {
+        Some(&mut self.items[self.places.find(key, value.into())?])
     }
 
     /// The item of a record, which `new` makes if there is none.
-    pub fn entry(&mut self, key: Name, value: &Json, new: impl FnOnce() -> T) -> &mut T {
+    pub fn entry<'v>(&mut self, key: Name, value: impl Into<RecordValue<'v>>, new: impl FnOnce() -> T) -> &mut T {
         let place = self.place(key, value, new);
         &mut self.items[place]
     }
 
     /// Like [`RecordMap::entry`], but returns the index of the item.
-    pub fn place(&mut self, key: Name, value: &Json, new: impl FnOnce() -> T) -> usize {
+    pub fn place<'v>(&mut self, key: Name, value: impl Into<RecordValue<'v>>, new: impl FnOnce() -> T) -> usize {
+        let value = value.into();
         let place = self.places.find(key, value).unwrap_or_else(|| self.places.add(key, value));
         if place == self.items.len() {
             self.items.push(new());
@@ -83,17 +119,17 @@ impl<T> DerefMut for RecordMap<T> {
 }
 
 impl Places {
-    fn find(&self, key: Name, value: &Json) -> Option<usize> {
+    fn find(&self, key: Name, value: RecordValue<'_>) -> Option<usize> {
         if let Some(integer) = value.as_u64() {
             let place = self.integers.get(&(integer / BLOCK))?[(integer % BLOCK) as usize] as usize;
             if *self.keys.get(place)? == key {
                 return Some(place);
             }
         }
-        self.others.get(&key)?.get(value).map(|place| *place as usize)
+        self.others.get(&key)?.get(&value.to_json()).map(|place| *place as usize)
     }
 
-    fn add(&mut self, key: Name, value: &Json) -> usize {
+    fn add(&mut self, key: Name, value: RecordValue<'_>) -> usize {
         let place = u32::try_from(self.keys.len()).expect("four billion records do not fit into memory");
         self.keys.push(key);
         let slot = value.as_u64().map(|integer| {
@@ -101,7 +137,7 @@ impl Places {
         });
         match slot {
             Some(slot @ &mut ABSENT) => *slot = place,
-            Some(_) | None => drop(self.others.entry(key).or_default().insert(value.clone(), place)),
+            Some(_) | None => drop(self.others.entry(key).or_default().insert(value.to_json(), place)),
         }
         place as usize
     }

@@ -404,7 +404,10 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
                 };
                 let kind = if offset.is_some() { EventType::Ok } else { EventType::Info };
                 let sent = Value::Ops(Ops::from_buf([MicroOp::send(key, payload, offset)]));
-                events.push(HistoryEvent { error: error.map(Name::from), ..event(kind, Function::Send, Some(sent)) });
+                events.push(HistoryEvent {
+                    error: error.as_deref().map(crate::OperationError::parse),
+                    ..event(kind, Function::Send, Some(sent))
+                });
             }
             What::Polled(seen) => {
                 let mut records = Records::new();

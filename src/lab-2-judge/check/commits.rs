@@ -4,7 +4,7 @@
 //! The rule comes from Jepsen's auto-commit workload for Redpanda (and KAFKA-18641). Inside a poll, Kafka commits the
 //! position after the records of earlier polls. It commits a later one only if the application asks.
 
-use faultline_trace::history::HistoryEvent;
+use faultline_trace::history::Operation;
 use rustc_hash::FxHashMap;
 
 use super::evidence::{CommittedTooFar, Evidence, SKIPPED_VALUES_MAX};
@@ -22,11 +22,11 @@ enum GroupProgress {
 /// Compares each commit with the highest offset that the group had received by then. Records count as received from the
 /// invocation of their poll, because the exact time is unknown.
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
-    if facts.ops.iter().all(|op| op.event.committed.is_none()) {
+    if facts.ops.iter().all(|op| op.event.committed().is_none()) {
         return;
     }
     let groups = facts.groups();
-    let group_of = |event: &HistoryEvent| groups.get(&event.process).copied();
+    let group_of = |event: Operation<'_>| groups.get(&event.process).copied();
     let mut steps: Vec<(usize, GroupProgress, usize)> = Vec::new();
     for (at, op) in facts.ops.iter().enumerate() {
         for records in facts.polls(op).chunk_by(|a, b| a.key == b.key) {
@@ -35,7 +35,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
                 steps.push((op.began(), GroupProgress::Handed(records[0].key, highest), at));
             }
         }
-        for (key, offset) in op.event.committed.as_deref().into_iter().flatten() {
+        for (key, offset) in op.event.committed().into_iter().flatten() {
             if let Some(key) = facts.key_id(key) {
                 steps.push((op.position, GroupProgress::Committed(key, *offset), at));
             }
@@ -64,7 +64,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
                         committed,
                         handed,
                         passed: passed.len() as u64,
-                        skipped: first.map(|(_, value)| facts.value(*value).value.clone()).collect(),
+                        skipped: first.map(|(_, value)| facts.value(*value).value.to_json()).collect(),
                     };
                     anomalies.add(Anomaly::CommittedTooFar, Evidence::CommittedTooFar(evidence));
                 }

@@ -68,7 +68,7 @@ fn lost_latest(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomali
             let evidence = LostLatest {
                 key: facts.key(*key).to_owned(),
                 record_key: (*record_key).to_owned(),
-                value: of_value.value.clone(),
+                value: of_value.value.to_json(),
                 offset,
                 writer: writer.index,
             };
@@ -109,10 +109,10 @@ fn tombstones_missed(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut A
                 key: facts.key(key).to_owned(),
                 record_key: record_key.to_owned(),
                 process,
-                value: facts.value(last.value).value.clone(),
+                value: facts.value(last.value).value.to_json(),
                 offset: last.offset,
                 operation: last.operation,
-                tombstone: facts.value(*value).value.clone(),
+                tombstone: facts.value(*value).value.to_json(),
                 tombstone_offset: *offset,
             };
             anomalies.add(Anomaly::TombstoneMissed, Evidence::TombstoneMissed(evidence));

@@ -6,7 +6,7 @@ use crate::RunOutcome;
 use faultline_config::{Acks, Isolation, OffsetReset, ProducerConfig};
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_scenario::{Action, AdminAction, Variant};
-use faultline_trace::history::{EventType, Function, HistoryConfig, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, Function, HistoryConfig, HistoryEvent, Operation};
 use faultline_trace::{TraceEvent, TraceKind, machine_of};
 
 /// A retention below this limit may take effect during a run.
@@ -79,9 +79,9 @@ impl Context {
             acks,
             retries_without_idempotence: either("retries_without_idempotence", "duplicates_possible")
                 .unwrap_or(!idempotence && retries > 0 && acks != Acks::Zero),
-            gave_up_without_idempotence: config
-                .flag("gave_up_without_idempotence")
-                .unwrap_or(!idempotence && acks != Acks::Zero && history.iter().any(is_unknown_send)),
+            gave_up_without_idempotence: config.flag("gave_up_without_idempotence").unwrap_or(
+                !idempotence && acks != Acks::Zero && history.iter().map(Operation::of).any(is_unknown_send),
+            ),
             sequences_restated: config.flag("sequences_restated").unwrap_or(false),
             producers_forgotten: config.flag("producers_forgotten").unwrap_or(false),
             several_in_flight: in_flight.unwrap_or(5) > 1,
@@ -93,7 +93,7 @@ impl Context {
             offset_reset_latest: config.text("auto_offset_reset").as_deref() == Some("latest"),
             records_expire: expires("retention_ms") || expires("retention_bytes"),
             records_compacted,
-            has_record_keys: history.iter().any(names_record_key),
+            has_record_keys: history.iter().map(Operation::of).any(names_record_key),
             reads_from_beginning: config.flag("reads_from_beginning").unwrap_or(false) || history.iter().any(seeks),
             subscribes: match config.words("sub_via") {
                 Some(via) => via.iter().any(|word| word == "subscribe"),
@@ -108,6 +108,7 @@ impl Context {
 
     /// The context of a run of which only the clients and the decisions of the controller are known.
     pub fn of_run(variant: &Variant, outcome: &RunOutcome) -> Context {
+        let trace = outcome.all_events();
         let producers: Vec<&ProducerConfig> = variant.producers().map(|(.., config)| config).collect();
         let consumers = || variant.consumers().map(|(_, config, _)| config);
         let strength =
@@ -123,7 +124,7 @@ impl Context {
         let is_plain = |config: &&ProducerConfig| !config.enable_idempotence && config.acks != Acks::Zero;
         let is_restated = |event: &TraceEvent| matches!(event.what, TraceKind::BatchSent { restated: true, .. });
         let changes = |is_meant: fn(&ControllerEvent) -> bool| {
-            outcome.trace.iter().any(|event| match &event.what {
+            trace.iter().any(|event| match &event.what {
                 TraceKind::Observed(Observation::Controller(event)) => is_meant(event),
                 _ => false,
             })
@@ -132,7 +133,7 @@ impl Context {
             acks: producers.iter().min_by_key(strength).map_or(Acks::All, |config| config.acks),
             retries_without_idempotence: producers.iter().any(|config| is_plain(config) && config.retries > 0),
             gave_up_without_idempotence: producers.iter().any(is_plain) && outcome.history.iter().any(is_unknown_send),
-            sequences_restated: outcome.trace.iter().any(is_restated),
+            sequences_restated: trace.iter().any(is_restated),
             producers_forgotten: records_expire
                 || variant.cluster.config.producer_id_expiration.as_millis() < SHORT_RETENTION_MS.unsigned_abs().into(),
             several_in_flight: producers.iter().any(|config| config.max_in_flight_requests_per_connection > 1),
@@ -140,7 +141,7 @@ impl Context {
                 |event| matches!(event, ControllerEvent::PartitionChanged { leader_epoch, .. } if leader_epoch.0 > 0),
             ),
             unclean_election: changes(|event| matches!(event, ControllerEvent::PartitionChanged { unclean: true, .. })),
-            lossy_crashes: lossy_crashes(&outcome.trace),
+            lossy_crashes: lossy_crashes(trace.kept()),
             min_insync_replicas: topics
                 .iter()
                 .map(|config| config.min_insync_replicas.unsigned_abs())
@@ -186,12 +187,12 @@ fn lossy_crashes(trace: &[TraceEvent]) -> u32 {
     u32::try_from(most).unwrap_or(u32::MAX)
 }
 
-fn is_unknown_send(event: &HistoryEvent) -> bool {
+fn is_unknown_send(event: Operation<'_>) -> bool {
     event.kind == EventType::Info && event.f == Function::Send
 }
 
-fn names_record_key(event: &HistoryEvent) -> bool {
-    event.ops().iter().any(|op| matches!(op, MicroOp::Send { record_key: Some(_), .. }))
+fn names_record_key(event: Operation<'_>) -> bool {
+    event.sends().any(|sent| sent.record_key.is_some())
 }
 
 /// The value of `acks` as it is configured: `0`, `1` or `all`.

@@ -160,7 +160,7 @@ fn window(facts: &Facts<'_>, stretch: RangeInclusive<u32>, edges: Vec<Edge>) -> 
 }
 
 fn cycle(facts: &Facts<'_>, edges: &[Edge]) -> Cycle {
-    let text = |id: ValueId| facts.value(id).value.clone();
+    let text = |id: ValueId| facts.value(id).value.to_json();
     let key = |id: ValueId| facts.key(facts.value(id).key).to_owned();
     let step = |edge: &Edge| Dependency {
         from: facts.index(edge.from),

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, RecordMap};
+use faultline_trace::history::{EventType, Function, Operation, Operations, RecordMap, RecordValue, SentRecord};
 use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -30,7 +30,7 @@ pub struct SeenRecord {
 
 /// A completion. Its records are grouped by key, in the operation's order within a key.
 pub struct Op<'a> {
-    pub event: &'a HistoryEvent,
+    pub event: Operation<'a>,
     sends: Range<u32>,
     polls: Range<u32>,
     /// The completion's position in the history.
@@ -49,7 +49,7 @@ impl Op<'_> {
 /// The facts about one value of one key.
 pub struct ValueFacts<'a> {
     pub key: KeyId,
-    pub value: &'a serde_json::Value,
+    pub value: RecordValue<'a>,
     /// The Kafka record key, if a send names it.
     pub record_key: Option<&'a str>,
     /// It deletes the record key.
@@ -93,17 +93,18 @@ struct Open {
 }
 
 impl<'a> Facts<'a> {
-    pub fn of(history: &'a [HistoryEvent]) -> Facts<'a> {
+    pub fn of(history: &'a dyn Operations) -> Facts<'a> {
         // Most records have two events. A vector that doubles would copy everything, and leave the old memory behind.
-        let records = history.len() / 2;
+        let records = history.count() / 2;
         let (sends, polls) = (Vec::with_capacity(records), Vec::with_capacity(records));
         let (values, ops) = (RecordMap::with_capacity(records), Vec::with_capacity(records));
         let mut facts = Facts { values, ops, sends, polls, ..Facts::default() };
         let mut open: BTreeMap<i64, Open> = BTreeMap::new();
-        for (position, event) in history.iter().enumerate() {
+        for position in 0..history.count() {
+            let event = history.operation(position);
             if !is_transactional(event) {
                 if event.kind != EventType::Invoke {
-                    facts.add_completion(position, event, None, &[]);
+                    facts.add_completion(position, event, None, None);
                 }
                 continue;
             }
@@ -114,11 +115,11 @@ impl<'a> Facts<'a> {
             }
             let invoked = facts.invocation_of(event, open, history);
             // A completion without a value inherits the sends of its invocation.
-            let silent = event.value.is_none() && event.kind != EventType::Ok;
-            let ops = invoked.filter(|_| silent).map_or(event, |invoked| &history[invoked]).ops();
-            facts.add_completion(position, event, invoked, ops);
+            let silent = !event.has_value() && event.kind != EventType::Ok;
+            let source = invoked.filter(|_| silent).map_or(event, |invoked| history.operation(invoked));
+            facts.add_completion(position, event, invoked, Some(source));
         }
-        for (key, value) in open.values().flat_map(|open| &open.sending).flat_map(|at| sent(&history[*at])) {
+        for (key, value) in open.values().flat_map(|open| &open.sending).flat_map(|at| sent(history.operation(*at))) {
             facts.value_mut(key, value).has_open_send = true;
         }
         let read = facts.read_at_offsets_in_doubt();
@@ -150,7 +151,7 @@ impl<'a> Facts<'a> {
 
     /// The group of each process that names one in any of its operations.
     pub fn groups(&self) -> BTreeMap<i64, &'a str> {
-        self.ops.iter().filter_map(|op| Some((op.event.process, op.event.group.as_deref()?))).collect()
+        self.ops.iter().filter_map(|op| Some((op.event.process, op.event.group()?))).collect()
     }
 
     pub fn op_ids(&self) -> impl Iterator<Item = OpId> + use<> {
@@ -197,7 +198,7 @@ impl<'a> Facts<'a> {
         read.filter(|place| in_doubt.contains(place)).collect()
     }
 
-    fn add_invocation(&mut self, position: usize, event: &'a HistoryEvent, open: &mut Open) {
+    fn add_invocation(&mut self, position: usize, event: Operation<'a>, open: &mut Open) {
         let mut invocations = &mut open.polling;
         for (key, value) in sent(event) {
             let facts = self.value_mut(key, value);
@@ -210,13 +211,13 @@ impl<'a> Facts<'a> {
 
     /// Finds a completion's invocation: its process's last one with the same first sent value, or for a poll the last
     /// open poll. A completion that names no value belongs to the only open invocation.
-    fn invocation_of(&mut self, event: &'a HistoryEvent, open: &mut Open, history: &[HistoryEvent]) -> Option<usize> {
+    fn invocation_of(&mut self, event: Operation<'a>, open: &mut Open, history: &dyn Operations) -> Option<usize> {
         let first_sent = sent(event).next();
         let named = first_sent.and_then(|(key, value)| self.value_mut(key, value).invoked).map(|at| at as usize);
         if named.is_some_and(|position| open.sending.remove(&position)) {
             return named;
         }
-        let same_f = |position: &usize| history[*position].f == event.f;
+        let same_f = |position: &usize| history.operation(*position).f == event.f;
         let polling = open.polling.iter().next_back().copied().filter(same_f);
         if let Some(position) = polling {
             open.polling.remove(&position);
@@ -226,37 +227,28 @@ impl<'a> Facts<'a> {
         only.filter(|position| first_sent.is_none() && open.sending.remove(position))
     }
 
+    /// `source` has the records of the completion.
     fn add_completion(
         &mut self,
         position: usize,
-        event: &'a HistoryEvent,
+        event: Operation<'a>,
         invoked: Option<usize>,
-        micro_ops: &'a [MicroOp],
+        source: Option<Operation<'a>>,
     ) {
         let id = OpId(self.ops.len() as u32);
         let (sends_from, polls_from) = (self.sends.len(), self.polls.len());
-        for micro_op in micro_ops {
-            match micro_op {
-                MicroOp::Send { key, value, offset, record_key, tombstone } => {
-                    let value = self.intern_value(*key, value);
-                    let record = SeenRecord { key: self.value(value).key, value, offset: *offset };
-                    let facts = &mut self.values[record.value.0 as usize];
-                    facts.is_sent = true;
-                    facts.record_key = record_key.as_deref();
-                    facts.is_tombstone = *tombstone;
-                    self.add_writer(record.value, id, event.kind);
-                    self.sends.push(record);
-                }
-                MicroOp::Poll { records } => {
-                    for (name, pairs) in records {
-                        let key = intern_key(&mut self.keys, &mut self.key_ids, *name);
-                        for (offset, value) in pairs {
-                            let record = SeenRecord { key, value: self.intern_value(*name, value), offset: *offset };
-                            self.add_reader(record.value, id, event.kind);
-                            self.polls.push(record);
-                        }
-                    }
-                }
+        if let Some(source) = source {
+            for SentRecord { key, value, offset, record_key, tombstone } in source.sends() {
+                let value = self.intern_value(key, value);
+                let facts = &mut self.values[value.0 as usize];
+                (facts.is_sent, facts.record_key, facts.is_tombstone) = (true, record_key, tombstone);
+                self.sends.push(SeenRecord { key: facts.key, value, offset });
+                self.add_writer(value, id, event.kind);
+            }
+            for (key, offset, value) in source.polled() {
+                let value = self.intern_value(key, value.into());
+                self.add_reader(value, id, event.kind);
+                self.polls.push(SeenRecord { key: self.value(value).key, value, offset });
             }
         }
         group_by_key(&mut self.sends[sends_from..]);
@@ -267,7 +259,7 @@ impl<'a> Facts<'a> {
     }
 
     /// The facts about a value, which is interned if it is new.
-    fn value_mut(&mut self, key: Name, value: &'a serde_json::Value) -> &mut ValueFacts<'a> {
+    fn value_mut(&mut self, key: Name, value: RecordValue<'a>) -> &mut ValueFacts<'a> {
         let id = self.intern_value(key, value);
         &mut self.values[id.0 as usize]
     }
@@ -297,7 +289,7 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn intern_value(&mut self, key: Name, value: &'a serde_json::Value) -> ValueId {
+    fn intern_value(&mut self, key: Name, value: RecordValue<'a>) -> ValueId {
         let new = || ValueFacts {
             key: intern_key(&mut self.keys, &mut self.key_ids, key),
             value,
@@ -323,15 +315,12 @@ fn intern_key(keys: &mut Vec<&str>, ids: &mut FxHashMap<Name, KeyId>, key: Name)
 }
 
 /// The keys and values that an event sends.
-fn sent(event: &HistoryEvent) -> impl Iterator<Item = (Name, &serde_json::Value)> {
-    event.ops().iter().filter_map(|micro_op| match micro_op {
-        MicroOp::Send { key, value, .. } => Some((*key, value)),
-        MicroOp::Poll { .. } => None,
-    })
+fn sent(event: Operation<'_>) -> impl Iterator<Item = (Name, RecordValue<'_>)> {
+    event.sends().map(|sent| (sent.key, sent.value))
 }
 
 /// Whether the event is a send, poll or transaction. Other events reposition or end consumers.
-fn is_transactional(event: &HistoryEvent) -> bool {
+fn is_transactional(event: Operation<'_>) -> bool {
     match event.f {
         Function::Send | Function::Poll | Function::Txn => true,
         Function::Assign | Function::Subscribe | Function::Crash => false,

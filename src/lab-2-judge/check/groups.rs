@@ -68,7 +68,7 @@ pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
                 read.entry((record.key, consumer)).or_default().push((record.value, offset));
             }
         }
-        for (key, offset) in op.event.committed.as_deref().into_iter().flatten() {
+        for (key, offset) in op.event.committed().into_iter().flatten() {
             if let (Some(group), Some(key)) = (group, facts.key_id(key)) {
                 let highest = committed.entry((key, group)).or_insert(*offset);
                 *highest = (*highest).max(*offset);
@@ -101,8 +101,11 @@ pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
                     || !is_read && spans.iter().any(|(other, span)| other != consumer && span.contains(offset));
                 let is_lost = || visited.contains(offset) || is_missed();
                 if is_acknowledged && !is_processed() && !is_lost() && skipped.insert(*id) {
-                    let record =
-                        SkippedRecord { key: facts.key(*key).to_owned(), offset: *offset, value: value.value.clone() };
+                    let record = SkippedRecord {
+                        key: facts.key(*key).to_owned(),
+                        offset: *offset,
+                        value: value.value.to_json(),
+                    };
                     figures.add_skipped(record, is_read);
                 }
             }

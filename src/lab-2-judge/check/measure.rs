@@ -86,7 +86,7 @@ pub struct MostConsumed {
 }
 
 /// Measures a history.
-pub fn measure(history: &[HistoryEvent]) -> Measured {
+pub fn measure(history: &Vec<HistoryEvent>) -> Measured {
     let facts = Facts::of(history);
     let (lags, latencies) = Sampler::new(&facts, history).run();
     let worst = lags.iter().enumerate().max_by_key(|(at, lag)| (lag.nanos, std::cmp::Reverse(*at)));
@@ -185,7 +185,7 @@ fn consumed(facts: &Facts<'_>) -> Consumed {
         .map(|(times, consumer, id)| MostConsumed {
             consumer: by_number[&consumer].clone(),
             key: facts.key(facts.value(id).key).to_owned(),
-            value: facts.value(id).value.clone(),
+            value: facts.value(id).value.to_json(),
             times,
         })
         .collect();
@@ -271,7 +271,7 @@ impl<'f, 'a> Sampler<'f, 'a> {
 
     /// Applies an assignment. Keys that stay assigned keep their positions.
     fn assign(&self, op: &Op<'_>, consumer: &mut Consumer) {
-        let from_beginning = op.event.seek_to_beginning == Some(true);
+        let from_beginning = op.event.seeks_to_beginning();
         let keys: BTreeSet<KeyId> = op.event.keys().iter().filter_map(|key| self.facts.key_id(key)).collect();
         let fresh = Position { offset: -1, sampled: consumer.polls, catching_up: from_beginning };
         let position = |key: &KeyId| consumer.keys.get(key).copied().filter(|_| !from_beginning).unwrap_or(fresh);

@@ -12,7 +12,6 @@ mod context;
 mod cycles;
 mod evidence;
 mod facts;
-mod followers;
 mod graph;
 mod groups;
 mod measure;
@@ -29,8 +28,7 @@ pub use evidence::{
     AbortedRead, Because, CommittedTooFar, Cycle, Dependency, Duplicate, Evidence, InconsistentOffsets, Jump,
     LostLatest, LostWrite, Phantom, PrecommittedRead, TombstoneMissed, Unseen, records,
 };
-use faultline_trace::history::HistoryEvent;
-pub use followers::read_from_followers;
+use faultline_trace::history::Operations;
 pub use groups::{GroupFigures, SkippedRecord};
 pub use measure::{Consumed, Fates, Lag, Measured, MostConsumed, Percentiles, measure};
 
@@ -68,7 +66,7 @@ impl Anomalies {
 }
 
 /// Finds every anomaly of a history. Cycles are those of write-read edges, process order and real time.
-pub fn analyze(history: &[HistoryEvent]) -> Anomalies {
+pub fn analyze(history: &dyn Operations) -> Anomalies {
     analyze_with(history, Options::default())
 }
 
@@ -81,7 +79,7 @@ pub struct Options {
 }
 
 /// [`analyze`] with options.
-pub fn analyze_with(history: &[HistoryEvent], options: Options) -> Anomalies {
+pub fn analyze_with(history: &dyn Operations, options: Options) -> Anomalies {
     let facts = facts::Facts::of(history);
     let orders = order::VersionOrders::of(&facts);
     let mut anomalies = Anomalies::default();

@@ -116,7 +116,7 @@ impl Detector<'_, '_> {
         let event = op.event;
         match event.f {
             Function::Assign | Function::Subscribe if event.kind != EventType::Fail => {
-                if event.seek_to_beginning == Some(true) {
+                if event.seeks_to_beginning() {
                     positions.remove(&event.process);
                 } else if let Some(keys) = positions.get_mut(&event.process) {
                     let kept: BTreeSet<KeyId> = event.keys().iter().filter_map(|k| self.facts.key_id(k)).collect();
@@ -133,7 +133,7 @@ impl Detector<'_, '_> {
     fn evidence(&self, a: &SeenRecord, a_op: &Op<'_>, b: &SeenRecord, b_op: &Op<'_>, distance: i64) -> Evidence {
         let mut operations = vec![a_op.event.index, b_op.event.index];
         operations.dedup();
-        let value = |record: &SeenRecord| self.facts.value(record.value).value.clone();
+        let value = |record: &SeenRecord| self.facts.value(record.value).value.to_json();
         let skipped = self.orders.skipped(a, b, SKIPPED_VALUES_MAX);
         Evidence::Jump(Jump {
             key: self.facts.key(a.key).to_owned(),
@@ -142,7 +142,7 @@ impl Detector<'_, '_> {
             values: [value(a), value(b)],
             offsets: [a.offset, b.offset],
             distance,
-            skipped: skipped.into_iter().map(|id| self.facts.value(id).value.clone()).collect(),
+            skipped: skipped.into_iter().map(|id| self.facts.value(id).value.to_json()).collect(),
         })
     }
 }
@@ -152,7 +152,7 @@ fn ends(records: &[SeenRecord]) -> (&SeenRecord, &SeenRecord) {
 }
 
 fn is_rebalanced(op: &Op<'_>, key: &str) -> bool {
-    op.event.rebalance_log.iter().flatten().any(|rebalance| rebalance.keys.iter().any(|name| **name == *key))
+    op.event.rebalances().iter().any(|rebalance| rebalance.keys.iter().any(|name| **name == *key))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ fn runner(cases: u32) -> TestRunner {
 fn not_allowed(history: &[HistoryEvent], ww_deps: bool) -> (Anomalies, Vec<Anomaly>) {
     let context = Context { ww_deps, ..Context::of_history(&HistoryConfig::default(), history) };
     let table: Vec<Anomaly> = allowed(&context).into_iter().map(|row| row.anomaly).collect();
-    let anomalies = analyze_with(history, Options { ww_deps });
+    let anomalies = analyze_with(&history.to_vec(), Options { ww_deps });
     let names = anomalies.iter().map(|(name, _)| name).filter(|name| table.iter().all(|row| row != name)).collect();
     (anomalies, names)
 }

@@ -37,7 +37,7 @@ fn lost_writes(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomal
         let (bound, highest) = bounds[key.0 as usize].expect("a lost value lies below the bound of its key");
         let evidence = LostWrite {
             key: facts.key(key).to_owned(),
-            value: facts.value(id).value.clone(),
+            value: facts.value(id).value.to_json(),
             offset: orders.offset_at(key, index),
             writer: facts.index(writer),
             highest_read_offset: orders.offset_at(key, bound),
@@ -55,7 +55,7 @@ fn unseen(facts: &Facts<'_>, anomalies: &mut Anomalies) {
             let sent = facts.sends(writer).iter().find(|record| record.value.0 as usize == position);
             let evidence = Unseen {
                 key: facts.key(value.key).to_owned(),
-                value: value.value.clone(),
+                value: value.value.to_json(),
                 offset: sent.and_then(|record| record.offset),
                 writer: writer.event.index,
             };
@@ -72,7 +72,7 @@ fn duplicates_and_inconsistent_offsets(facts: &Facts<'_>, orders: &VersionOrders
             let evidence = InconsistentOffsets {
                 key: facts.key(key).to_owned(),
                 offset: group[0].0,
-                values: values().map(|value| value.value.clone()).collect(),
+                values: values().map(|value| value.value.to_json()).collect(),
                 writers: values().map(|value| value.writer.map(|op| facts.index(op))).collect(),
                 readers: values().map(|value| value.any_reader.map(|op| facts.index(op))).collect(),
             };
@@ -88,7 +88,7 @@ fn duplicates_and_inconsistent_offsets(facts: &Facts<'_>, orders: &VersionOrders
             let value = facts.value(group[0].0);
             let evidence = Duplicate {
                 key: facts.key(key).to_owned(),
-                value: value.value.clone(),
+                value: value.value.to_json(),
                 offsets: group.iter().map(|entry| entry.1).collect(),
                 writer: value.writer.map(|op| facts.index(op)),
             };
@@ -106,7 +106,7 @@ fn aborted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
             if writer.event.kind == EventType::Fail && !value.has_open_send {
                 let evidence = AbortedRead {
                     key: facts.key(record.key).to_owned(),
-                    value: value.value.clone(),
+                    value: value.value.to_json(),
                     offset: record.offset,
                     writer: writer.event.index,
                     reader: op.event.index,
@@ -125,7 +125,7 @@ fn precommitted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
         for record in facts.polls(op).iter().filter(|record| sent.binary_search(&record.value).is_ok()) {
             let evidence = PrecommittedRead {
                 key: facts.key(record.key).to_owned(),
-                value: facts.value(record.value).value.clone(),
+                value: facts.value(record.value).value.to_json(),
                 offset: record.offset,
                 operation: op.event.index,
             };
@@ -141,7 +141,7 @@ fn phantoms(facts: &Facts<'_>, anomalies: &mut Anomalies) {
         let read = facts.polls(reader).iter().find(|record| record.value.0 as usize == position);
         let evidence = Phantom {
             key: facts.key(value.key).to_owned(),
-            value: value.value.clone(),
+            value: value.value.to_json(),
             offset: read.and_then(|record| record.offset),
             reader: reader.event.index,
         };

@@ -5,8 +5,9 @@ use std::time::Duration;
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_protocol::observe::GroupEvent;
 use faultline_protocol::{BrokerId, ErrorCode, Offset, ResetReason, TopicPartition};
-use faultline_trace::history::HistoryEvent;
-use faultline_trace::{Handling, TraceEvent};
+use faultline_timeline::Timeline;
+use faultline_trace::Handling;
+use faultline_trace::history::History;
 use faultline_world::Time;
 use faultline_world::name::Name;
 
@@ -286,26 +287,30 @@ impl ClusterState {
     }
 
     /// Reports the records that a group has committed past without processing them.
-    pub fn check_skips(&mut self, trace: &[TraceEvent], history: &[HistoryEvent]) {
-        for (partition, breach, ruling) in skipped_record::check(self, trace, history) {
+    pub fn check_skips(&mut self, history: &History) {
+        for (partition, breach, ruling) in skipped_record::check(self, history) {
             self.record(partition.into(), breach, ruling);
         }
     }
 
     /// Notes that a consumer without a group has moved on from `position`, where it had been since `from`. `waits` is
     /// the longest time for which its own settings may keep it from a committed record.
-    pub fn stood_still(&mut self, standstill: Standstill, waits: Duration, trace: &[TraceEvent]) {
+    pub fn stood_still(&mut self, standstill: Standstill, waits: Duration, timeline: &Timeline) {
         self.now.at = standstill.to;
-        if let Some(breach) = stuck_consumer::check(self, &standstill, waits, trace) {
-            self.report_since(first_event_from(trace, standstill.from), standstill.partition.into(), breach);
+        if let Some(breach) = stuck_consumer::check(self, &standstill, waits, timeline) {
+            self.report_since(self.first_event_from(standstill.from), standstill.partition.into(), breach);
         }
     }
 
+    fn first_event_from(&self, time: Time) -> EventId {
+        self.journal.first_event_from(time).unwrap_or(EventId(self.now.event.0 + 1))
+    }
+
     /// Notes that a batch has expired in its producer. Its first record was sent at `from`.
-    pub fn send_timed_out(&mut self, at: Time, partition: TopicPartition, from: Time, trace: &[TraceEvent]) {
+    pub fn send_timed_out(&mut self, at: Time, partition: TopicPartition, from: Time) {
         self.now.at = at;
         if let Some(breach) = send_stuck::check(self, partition, from) {
-            self.report_since(first_event_from(trace, from), partition.into(), breach);
+            self.report_since(self.first_event_from(from), partition.into(), breach);
         }
     }
 }
@@ -322,8 +327,4 @@ pub struct Standstill {
 impl Standstill {
     /// A shorter one is not checked.
     pub const SHORTEST: Duration = Duration::from_secs(30);
-}
-
-fn first_event_from(trace: &[TraceEvent], time: Time) -> EventId {
-    EventId(trace.partition_point(|event| event.at < time))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::Handling;
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, History, Operation, SentRecord};
 use faultline_trace::outcome::GroupFigures;
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -16,7 +16,6 @@ use rustc_hash::FxHashSet;
 
 use super::ClusterState;
 use crate::EventId;
-use crate::Superseded;
 use crate::breach::Breach;
 use crate::ledger::Moment;
 
@@ -196,9 +195,9 @@ struct Group {
     deletions: u32,
     deleted_at: Option<Time>,
     generations: BTreeSet<(u32, i32)>,
-    /// The number of times that each record was processed. The key includes the value, because an unclean election can
+    /// The records that were processed. Each includes the value, because an unclean election can
     /// reuse an offset.
-    processed: BTreeMap<TopicPartition, BTreeMap<(i64, Option<u64>), u32>>,
+    processed: BTreeMap<TopicPartition, BTreeSet<(i64, Option<u64>)>>,
     committed: BTreeMap<TopicPartition, i64>,
     /// The records that an application has given up, with the way in which it last did.
     given_up: BTreeMap<(TopicPartition, i64), Handling>,
@@ -581,7 +580,7 @@ impl Groups {
 
     /// The number of records that groups have processed, each counted once.
     pub fn processed_sum(&self) -> usize {
-        self.groups.values().flat_map(|group| group.processed.values()).map(BTreeMap::len).sum()
+        self.groups.values().flat_map(|group| group.processed.values()).map(BTreeSet::len).sum()
     }
 
     fn behind_of<'a>(
@@ -615,7 +614,7 @@ impl Groups {
 
     /// Finds the acknowledged records that an at-least-once group has committed past without processing them. An
     /// application may skip a record on purpose.
-    pub(crate) fn skipped(&self, history: &[HistoryEvent]) -> Vec<Skipped> {
+    pub(crate) fn skipped(&self, history: &History) -> Vec<Skipped> {
         let acknowledged = std::cell::LazyCell::new(|| acknowledged(history));
         let careful = self.groups.iter().filter(|(_, group)| group.guarantee.is_some_and(|of| of.is_at_least_once));
         let skipped = careful.flat_map(|(id, group)| {
@@ -719,7 +718,7 @@ impl Groups {
     pub fn processed(&mut self, group: &str, partition: &TopicPartition, offset: Offset, value: Option<u64>) {
         let Some(group) = self.groups.get_mut(group) else { return };
         group.retried.remove(&(*partition, offset.0));
-        *group.processed.entry(*partition).or_default().entry((offset.0, value)).or_default() += 1;
+        group.processed.entry(*partition).or_default().insert((offset.0, value));
     }
 
     /// Notes that a member printed the average and maximum of these records. The flag says whether a value was the one
@@ -752,37 +751,17 @@ impl Groups {
         }
     }
 
-    /// The figures of all groups, or `None` if the run has no group.
-    pub fn figures(&self, history: &[HistoryEvent], superseded: &Superseded) -> Option<GroupFigures> {
-        if self.groups.is_empty() {
-            return None;
-        }
-        let acknowledged = due(history, superseded);
+    /// The rebalances, the windows and the time without an owner of all groups, or `None` if the run has no group. Members
+    /// report these only to the judge. The timeline counts the records.
+    pub fn figures(&self) -> Option<GroupFigures> {
         let mut all = GroupFigures::default();
         for group in self.groups.values() {
-            all.add(group.figures(&acknowledged));
+            all.rebalances += group.generations.len() as u64;
+            all.windows += group.windows;
+            all.broken_windows += group.broken_windows;
+            all.unowned_ms += group.owners.values().map(|owners| owners.unowned).sum::<Duration>().as_millis() as u64;
         }
-        Some(all)
-    }
-
-    /// The records of each topic that groups processed, processed again, skipped and dead-lettered.
-    pub fn figures_by_topic(&self, history: &[HistoryEvent], superseded: &Superseded) -> BTreeMap<Name, GroupFigures> {
-        let acknowledged = if self.groups.is_empty() { BTreeMap::new() } else { due(history, superseded) };
-        let mut topics: BTreeMap<Name, GroupFigures> = BTreeMap::new();
-        for group in self.groups.values() {
-            for (partition, times) in &group.processed {
-                let figures = topics.entry(Name::of(&partition.topic)).or_default();
-                figures.processed += times.len() as u64;
-                figures.reprocessed += times.values().filter(|times| **times > 1).count() as u64;
-            }
-            for partition in group.dead_letters() {
-                topics.entry(Name::of(&partition.topic)).or_default().dead_lettered += 1;
-            }
-            for (partition, passed) in group.passed(&acknowledged) {
-                topics.entry(Name::of(&partition.topic)).or_default().skipped += passed.len() as u64;
-            }
-        }
-        topics
+        (!self.groups.is_empty()).then_some(all)
     }
 }
 
@@ -827,11 +806,6 @@ impl Group {
         self.present.values().flatten().collect()
     }
 
-    /// The partition of each record in the dead letter topic.
-    fn dead_letters(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.given_up.iter().filter(|(_, how)| **how == Handling::DeadLetter).map(|((partition, _), _)| partition)
-    }
-
     /// By partition, the acknowledged records below the committed offset that nobody has processed or still works on,
     /// and that are in no retry topic or dead letter topic.
     fn passed<'a>(
@@ -855,49 +829,22 @@ impl Group {
             Some((partition, passed.filter(|offset| !is_at_work(offset)).collect()))
         })
     }
-
-    fn figures(&self, acknowledged: &Acknowledged<'_>) -> GroupFigures {
-        let times = self.processed.values().flat_map(|offsets| offsets.values());
-        let mut figures = GroupFigures {
-            processed: times.clone().count() as u64,
-            reprocessed: times.filter(|times| **times > 1).count() as u64,
-            rebalances: self.generations.len() as u64,
-            dead_lettered: self.dead_letters().count() as u64,
-            windows: self.windows,
-            broken_windows: self.broken_windows,
-            ..GroupFigures::default()
-        };
-        figures.skipped = self.passed(acknowledged).map(|(_, passed)| passed.len() as u64).sum();
-        let unowned: Duration = self.owners.values().map(|owners| owners.unowned).sum();
-        figures.unowned_ms = u64::try_from(unowned.as_millis()).unwrap_or(u64::MAX);
-        figures
-    }
 }
 
 /// The offsets of acknowledged records, by partition. An offset has the value of its record if that is the one which
 /// was read there last. An unclean election can give an offset to a second record.
 type Acknowledged<'a> = BTreeMap<&'a str, BTreeMap<i64, Option<u64>>>;
 
-/// The acknowledged records without those that compaction has replaced.
-fn due<'a>(history: &'a [HistoryEvent], superseded: &Superseded) -> Acknowledged<'a> {
-    let mut all = acknowledged(history);
-    for (partition, offsets) in &mut all {
-        let partition = Name::of(partition);
-        offsets.retain(|offset, _| !superseded.is_replaced(partition, *offset));
-    }
-    all
-}
-
-fn acknowledged(history: &[HistoryEvent]) -> Acknowledged<'_> {
+fn acknowledged(history: &History) -> Acknowledged<'_> {
     let (mut acknowledged, mut sent) = (Acknowledged::new(), FxHashSet::default());
     let succeeded = || history.iter().filter(|event| event.kind == EventType::Ok);
-    for op in succeeded().filter(|event| matches!(event.f, Function::Send | Function::Txn)).flat_map(|of| of.ops()) {
-        if let MicroOp::Send { key, offset: Some(offset), value, .. } = op {
-            acknowledged.entry(key).or_default().insert(*offset, None);
-            sent.insert((*key, *offset, value.as_u64()));
+    for SentRecord { key, offset, value, .. } in succeeded().flat_map(Operation::sends) {
+        if let Some(offset) = offset {
+            acknowledged.entry(key.as_str()).or_default().insert(offset, None);
+            sent.insert((key, offset, value.as_u64()));
         }
     }
-    for (key, offset, value) in succeeded().flat_map(HistoryEvent::polled) {
+    for (key, offset, value) in succeeded().flat_map(Operation::polled) {
         let (Some(offset), Some(offsets)) = (offset, acknowledged.get_mut(key.as_str())) else { continue };
         let value = value.as_u64();
         offsets.entry(offset).and_modify(|last| *last = value.filter(|_| sent.contains(&(key, offset, value))));

@@ -14,6 +14,7 @@ pub(crate) mod decisions;
 mod disks;
 pub(crate) mod faults;
 pub mod groups;
+pub(crate) mod journal;
 mod outside;
 pub(crate) mod partition;
 pub(crate) mod producers;
@@ -63,6 +64,7 @@ pub struct ClusterState {
     disks: disks::Disks,
     pub(crate) faults: faults::Faults,
     pub(crate) ledger: Ledger,
+    pub(crate) journal: journal::Journal,
     pub violations: Vec<Violation>,
     /// The partitions that did not recover, or could not be read, after all faults had ended.
     pub(crate) stuck: Vec<(Rule, TopicPartition)>,
@@ -91,6 +93,11 @@ impl ClusterState {
         ClusterState { settings, clocks, ..ClusterState::default() }
     }
 
+    /// Reserves addresses for so many records, because a vector that doubles copies everything.
+    pub fn reserve(&mut self, records: usize) {
+        self.journal.reserve(records);
+    }
+
     /// The state after a whole trace.
     pub fn replay(variant: &Variant, trace: &[TraceEvent]) -> ClusterState {
         let mut state = ClusterState::new(variant);
@@ -103,7 +110,13 @@ impl ClusterState {
     /// Applies one event, and rules on every invariant that it breaks. An observation that is left out of the trace
     /// has the id of the event before it.
     pub fn apply(&mut self, id: EventId, event: &TraceEvent) {
+        let is_new = id != self.now.event;
         self.now = Moment { event: id, at: event.at };
+        if is_new {
+            self.journal.date(self.now);
+        }
+        self.journal.apply(self.now, event);
+        self.quorum.note_for_resignations(event);
         let machine = event.machine;
         match &event.what {
             TraceKind::Observed(observation) => self.observe(machine, observation),

@@ -22,6 +22,8 @@ pub(super) fn metadata() -> TopicPartition {
 
 #[derive(Default)]
 pub struct Quorum {
+    /// The elections, stops and faults, which say when a controller had to resign.
+    terms: Vec<TraceEvent>,
     /// How many controllers there are.
     pub voters: usize,
     /// The active one, while there is one.
@@ -42,6 +44,16 @@ pub struct Quorum {
 }
 
 impl Quorum {
+    #[inline]
+    pub(super) fn note_for_resignations(&mut self, event: &TraceEvent) {
+        use QuorumEvent::{Deposed, Elected};
+        use TraceKind::{FaultEnded, FaultStarted, Observed, Stopped};
+        let is_election = matches!(event.what, Observed(Observation::Quorum(Elected { .. } | Deposed { .. })));
+        if is_election || matches!(event.what, FaultStarted { .. } | FaultEnded { .. } | Stopped { .. }) {
+            self.terms.push(event.clone());
+        }
+    }
+
     /// Every controller replays the same records. Only the first to do so has news.
     pub fn is_repeating(&self, machine: Name) -> bool {
         self.repeating.contains(&machine)
@@ -120,7 +132,7 @@ impl ClusterState {
     /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's
     /// election (`LeaderState.timeUntilCheckQuorumExpires`). A controller that was slowed down, or got fetches late, is
     /// not checked.
-    pub fn check_resignations(&mut self, variant: &Variant, trace: &[TraceEvent]) {
+    pub fn check_resignations(&mut self, variant: &Variant) {
         // A fault of a combined node names only its broker.
         if self.quorum.leaders.len() < 2 || variant.cluster.is_combined {
             return;
@@ -129,8 +141,9 @@ impl ClusterState {
         // Active controllers, and when another one was elected after each.
         let mut active: BTreeMap<Name, Option<Time>> = BTreeMap::new();
         let mut latest = LeaderEpoch::NONE;
+        let terms = std::mem::take(&mut self.quorum.terms);
         let mut slowed: BTreeSet<&str> = BTreeSet::new();
-        for TraceEvent { at, machine, what } in trace {
+        for TraceEvent { at, machine, what } in &terms {
             match what {
                 TraceKind::FaultStarted { index, targets } => match &variant.faults[*index].action {
                     Action::Network(NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Heal)

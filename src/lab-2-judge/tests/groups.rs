@@ -178,11 +178,7 @@ stories! {
 }
 
 fn figures(story: &Story) -> GroupFigures {
-    story
-        .state
-        .groups
-        .figures(&story.history, &crate::Superseded::of(&story.state, &story.history))
-        .expect("there is a group")
+    story.state.groups.figures().expect("there is a group")
 }
 
 #[test]

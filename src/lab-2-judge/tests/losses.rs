@@ -243,6 +243,6 @@ fn the_signature_of_a_loss_says_how_the_record_went() {
     let story = super::story::told(
         "healthy; b1 flushes 2; isr 1/0 1; b1 loses-power; b1 loads a@0; elect 1/1 1 ! leader-completeness",
     );
-    let ruling = crate::Judge::new(&story.state, &story.trace, &story.history).lost("orders-0", Some(1), &b'b'.into());
+    let ruling = crate::Judge::new(&story.state, &story.history).lost("orders-0", Some(1), &b'b'.into());
     assert_eq!(ruling, crate::Ruling::Bug("committed, lost with power although flushed".to_owned()));
 }

@@ -50,7 +50,7 @@ impl Story {
 
     /// `lost` rules on records that nobody finds any more, and `finds` on all cases of an anomaly in the history.
     fn anomalies(&self, step: &Step) -> Vec<Verdict> {
-        let (judge, partition) = (Judge::new(&self.state, &self.trace, &self.history), step.partition());
+        let (judge, partition) = (Judge::new(&self.state, &self.history), step.partition());
         let verdict = |rule: &str, ruling| Verdict { rule: rule.to_owned(), partition: Some(partition), ruling };
         if step.words[0] == "lost" {
             let lost = |(value, offset): (u64, i64)| judge.lost(&partition.name, Some(offset), &value.into());
@@ -109,8 +109,8 @@ impl Story {
             ["check", "markers"] => self.state.check_markers(now),
             ["check", "owners"] => self.state.check_groups(now, false, true),
             ["check", "positions"] => self.state.check_groups(now, true, false),
-            ["check", "skips"] => self.state.check_skips(&self.trace, &self.history),
-            ["check", "resignations"] => self.state.check_resignations(&self.variant, &self.trace),
+            ["check", "skips"] => self.state.check_skips(&self.history),
+            ["check", "resignations"] => self.state.check_resignations(&self.variant),
             ["group", ..] => self.of_group_coordinator(step),
             ["job", ..] => self.of_transaction_coordinator(step),
             _ => self.of_controller(step),
@@ -347,11 +347,22 @@ impl Story {
             }
             "requeues" => {
                 let crc = crc(step.words[2]);
-                self.push(client, TraceKind::BatchRetried { partition, crc, attempt: 1, error: String::new() });
+                self.push(
+                    client,
+                    TraceKind::BatchRetried {
+                        partition,
+                        crc,
+                        attempt: 1,
+                        error: faultline_trace::OperationError::TIMEOUT,
+                    },
+                );
             }
             "abandons" => {
                 let value = step.words[2].as_bytes()[0].into();
-                self.push(client, TraceKind::Unknown { partition, value, error: String::new() });
+                self.push(
+                    client,
+                    TraceKind::Unknown { partition, value, error: faultline_trace::OperationError::TIMEOUT },
+                );
             }
             "backdates" => {
                 let value = step.words[2].as_bytes()[0].into();
@@ -380,7 +391,7 @@ impl Story {
             "succeeded" => self.record(operation(EventType::Ok, Function::Txn, records(step).map(send).collect())),
             "failed" => self.record(operation(EventType::Fail, Function::Txn, records(step).map(send).collect())),
             "unsure" => self.record(operation(EventType::Info, Function::Txn, records(step).map(send).collect())),
-            "times-out" => self.state.send_timed_out(self.now, id, Time::ZERO, &self.trace),
+            "times-out" => self.state.send_timed_out(self.now, id, Time::ZERO),
             "blocked" => self.state.violate(self.now, id, Breach::ProducerBlocked { producer }),
             "refused" => {
                 let breach = Breach::SequenceRefused { producer, records: 1, ms: 1, error: String::new() };
@@ -429,7 +440,8 @@ impl Story {
                     from: Time::ZERO,
                     to: self.now,
                 };
-                self.state.stood_still(standstill, Duration::ZERO, &self.trace);
+                let timeline = faultline_timeline::Timeline::replay(&self.variant, &self.trace, &self.history);
+                self.state.stood_still(standstill, Duration::ZERO, &timeline);
             }
             _ => self.of_member((&group.expect("a member"), client), step),
         }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use faultline_protocol::TopicPartition;
 use faultline_scenario::Variant;
-use faultline_trace::history::HistoryEvent;
+use faultline_trace::history::{History, HistoryEvent};
 use faultline_trace::{TraceEvent, TraceKind};
 use faultline_world::Time;
 
@@ -193,7 +193,7 @@ pub struct Story {
     pub variant: Variant,
     pub state: ClusterState,
     pub trace: Vec<TraceEvent>,
-    pub history: Vec<HistoryEvent>,
+    pub history: History,
     pub now: Time,
 }
 
@@ -212,7 +212,7 @@ impl Story {
         let scenario = faultline_scenario::parse("story", "", &filled.collect::<String>());
         let variant = scenario.unwrap_or_else(|error| panic!("{}", error.render(false, 160))).variants.remove(0);
         let state = ClusterState::new(&variant);
-        let mut story = Story { variant, state, trace: Vec::new(), history: Vec::new(), now: Time::ZERO };
+        let mut story = Story { variant, state, trace: Vec::new(), history: History::default(), now: Time::ZERO };
         for step in &start {
             drop(story.tell(step));
         }

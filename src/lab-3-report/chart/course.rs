@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use faultline_judge::RunOutcome;
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
-use faultline_trace::{TraceEvent, TraceKind, broker_of};
+use faultline_timeline::leaders::Leadership;
+use faultline_timeline::logs::{Change, Step};
 use faultline_world::Time;
 use plotters::style::RGBColor;
 
 use super::sheet::{AXIS, Axis, BOLD, LEFT, Mark, PLAIN, Plot, RIGHT, SMALL, Sheet, round_time, whole};
 use super::{BLUE, GREEN, INK, LINE, MUTED, ORANGE, PURPLE, Picture, SKY, VERMILION, YELLOW, counted, duration, tint};
-use crate::gone::lost_times;
+use crate::fates::lost_times;
 use crate::{Harm, RunReport, Sample};
 
 /// The left edge of the plots. The names of the lanes stand before it.
@@ -117,8 +117,8 @@ impl Course {
             failovers: 0,
             was_leaderless: false,
         };
-        for event in &outcome.trace {
-            course.apply(since_start(event.at), event, partition);
+        for step in outcome.timeline.steps(partition.name) {
+            course.apply(since_start(step.at.at), step);
         }
         course.replicas.retain(|_, replica| replica.roles.iter().any(|(_, role)| role.is_some()));
         let ends = course.faults.iter().map(|(time, _)| time.start).chain(course.pauses.iter().map(|time| time.end));
@@ -153,40 +153,27 @@ impl Course {
         }
     }
 
-    fn apply(&mut self, at: f64, event: &TraceEvent, partition: TopicPartition) {
-        match &event.what {
-            TraceKind::Observed(Observation::Log(of, what)) if *of == partition => {
-                let end = match what {
-                    LogEvent::Loaded { log_end, .. } => Some(*log_end),
-                    LogEvent::Appended { batches, .. } => batches.last().map(|batch| Offset(batch.last_offset.0 + 1)),
-                    LogEvent::Truncated { to, .. } => Some(*to),
-                    _ => None,
-                };
-                let (Some(end), Some(broker)) = (end, broker_of(&event.machine)) else { return };
-                let lines = &mut self.replicas.entry(broker).or_default().lines;
-                if lines.is_empty() {
-                    lines.push(Steps::default());
-                }
-                lines.last_mut().expect("there is a line").set(at, end);
-                self.end = at;
-            }
-            TraceKind::Observed(Observation::Replica(
-                of,
-                ReplicaEvent::HighWatermark { offset, as_leader: true, .. },
-            )) if *of == partition && broker_of(&event.machine) == Some(self.leader) => {
-                self.high_watermark.set(at, *offset);
-            }
-            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
-                partition: of,
-                leader,
-                isr,
-                replicas,
-                ..
-            })) if *of == partition => {
-                let is_new = *leader != BrokerId::NONE && *leader != self.leader;
+    fn set_log_end(&mut self, at: f64, broker: BrokerId, end: Offset) {
+        let lines = &mut self.replicas.entry(broker).or_default().lines;
+        if lines.is_empty() {
+            lines.push(Steps::default());
+        }
+        lines.last_mut().expect("there is a line").set(at, end);
+        self.end = at;
+    }
+
+    fn apply(&mut self, at: f64, &Step { broker, ref change, .. }: &Step) {
+        match change {
+            Change::Loaded(log) => self.set_log_end(at, broker, log.to),
+            Change::Appended(batch) => self.set_log_end(at, broker, batch.last_offset + 1),
+            Change::Truncated(to) => self.set_log_end(at, broker, *to),
+            Change::HighWatermark(offset) if broker == self.leader => self.high_watermark.set(at, *offset),
+            Change::Decided(state) if !state.is_deleted() => {
+                let Leadership { leader, isr, replicas, .. } = &**state;
+                let is_new = leader.is_some_and(|leader| leader != self.leader);
                 self.failovers += u64::from(at > 0.0 && is_new && self.leader != BrokerId::NONE);
-                self.was_leaderless |= at > 0.0 && *leader == BrokerId::NONE && self.leader != BrokerId::NONE;
-                self.leader = if is_new { *leader } else { self.leader };
+                self.was_leaderless |= at > 0.0 && leader.is_none() && self.leader != BrokerId::NONE;
+                self.leader = leader.unwrap_or(self.leader);
                 self.isr.clone_from(isr);
                 let empty = || Replica { lines: vec![Steps(vec![(at, 0.0)])], ..Replica::default() };
                 for broker in replicas {
@@ -197,9 +184,9 @@ impl Course {
                 }
                 self.note_roles(at);
             }
-            TraceKind::Started | TraceKind::Stopped { .. } => {
-                let Some(replica) = broker_of(&event.machine).and_then(|id| self.replicas.get_mut(&id)) else { return };
-                replica.is_down = event.what != TraceKind::Started;
+            Change::Started | Change::Stopped { .. } => {
+                let Some(replica) = self.replicas.get_mut(&broker) else { return };
+                replica.is_down = !matches!(change, Change::Started);
                 if let (true, Some(line)) = (replica.is_down, replica.lines.last_mut()) {
                     line.0.extend(line.0.last().map(|last| (at, last.1)));
                     replica.lines.push(Steps::default());

@@ -4,7 +4,8 @@
 use faultline_judge::check::{AbortedRead, Anomaly, Duplicate, Evidence, InconsistentOffsets, Jump, Phantom};
 use faultline_judge::{Ruling, Stored};
 use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
-use faultline_protocol::{Offset, ResetReason};
+use faultline_protocol::{ErrorCode, Offset, ResetReason};
+use faultline_trace::OperationError;
 use faultline_trace::{TraceKind, broker_of};
 use faultline_world::name::Name;
 
@@ -28,7 +29,7 @@ impl<'a> Facts<'a> {
             _ => None,
         };
         let bare = || {
-            let at = operation_of(case).map_or(self.trace.len() - 1, |operation| self.event_of(operation));
+            let at = operation_of(case).map_or(self.trace.count() - 1, |operation| self.event_of(operation));
             let mut story = Story::new(self, kind, partition, at, format!("The check found this: {case}."));
             story.show_changes(0..at, MOMENTS_MAX / 2);
             story.show_with(at, 1);
@@ -44,7 +45,9 @@ impl<'a> Facts<'a> {
         match ruling.allowance().map(|allowance| allowance.event()) {
             // The judge dates a fact that only the rules read by the event before it, which may be about something
             // else.
-            Some(Some(event)) if !is_routine(&self.trace[event.0].what) => story.mark(event.0),
+            Some(Some(event)) if self.trace.get(event.0).is_some_and(|event| !is_routine(&event.what)) => {
+                story.mark(event.0)
+            }
             Some(_) => {}
             None => story.cause_unknown(),
         }
@@ -99,9 +102,9 @@ impl<'a> Facts<'a> {
     }
 
     /// The last retry before an append, and the error that led to it.
-    pub(super) fn retry_before(&self, send: &Send, copy: &Stored) -> Option<(usize, &'a str)> {
+    pub(super) fn retry_before(&self, send: &Send, copy: &Stored) -> Option<(usize, OperationError)> {
         let retry = |pair: &[usize]| match &self.trace[pair[0]].what {
-            TraceKind::BatchRetried { error, .. } if pair[1] < copy.event.0 => Some((pair[1], error.as_str())),
+            TraceKind::BatchRetried { error, .. } if pair[1] < copy.event.0 => Some((pair[1], *error)),
             _ => None,
         };
         send.attempts.windows(2).rev().find_map(retry)
@@ -305,8 +308,9 @@ impl<'a> Facts<'a> {
             self.machine(*at) == reader && matches!(what, TraceKind::PositionReset { .. })
         };
         let since = self.own(partition, 0..reset).rfind(is_reset).map_or(0, |(at, _)| at);
-        let is_injected =
-            |client, error: &str| (client, error, *reason) == (reader, "OFFSET_OUT_OF_RANGE", ResetReason::OutOfRange);
+        let is_injected = |client, error| {
+            (client, error, *reason) == (reader, ErrorCode::OffsetOutOfRange.into(), ResetReason::OutOfRange)
+        };
         match (deleted_by(leader), at_follower) {
             _ if let Some(at) = self.tell_rejections(story, since..reset, is_injected) => story.mark(at),
             _ if *reason == ResetReason::StaleLeader => {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use faultline_judge::Stored;
 use faultline_protocol::Offset;
 use faultline_scenario::{OnSendError, Workload};
-use faultline_trace::outcome::NOT_AWAITED;
+use faultline_trace::OperationError;
 use faultline_trace::{Handling, MemberEvent, TraceKind};
 use faultline_world::name::Name;
 
@@ -77,7 +77,7 @@ impl<'a> Facts<'a> {
             story.says(at + 1, format!("The application of {producer} then called send() again."));
         } else if let Some(Workload::Produce { load, .. }) = self.workload(producer)
             && let TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } = &self.trace[at].what
-            && (load.on_error == OnSendError::Ignore && error != NOT_AWAITED)
+            && (load.on_error == OnSendError::Ignore && *error != OperationError::NotAwaited)
         {
             story.says(
                 at,
@@ -110,8 +110,10 @@ impl<'a> Facts<'a> {
         let resend = TraceKind::Resent { partition, value };
         let Some((at, _)) = self.own(partition, 0..sent).rfind(|(_, what)| **what == resend) else { return false };
         let error = match &self.trace[at - 1].what {
-            TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } if self.is_resent(at - 1) => error,
-            _ => "an error",
+            TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } if self.is_resent(at - 1) => {
+                error.to_string()
+            }
+            _ => "an error".to_owned(),
         };
         let (producer, name) = (self.machine(at), self.record_name(value));
         story.cause(at, format!("the application of {producer} sent {name} again after {error}, {although}"));

@@ -4,16 +4,22 @@ use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use faultline_judge::check::{self, Anomaly, Evidence};
+use faultline_judge::check::{self, Anomalies, Anomaly, Evidence};
 use faultline_judge::{Cause, Damage, Judge, Ruling, RunOutcome, Setting};
 use faultline_protocol::topic_of;
 use faultline_scenario::{Variant, Workload};
+use faultline_timeline::errors::ClientFailure;
+use faultline_timeline::logs::is_internal;
+use faultline_timeline::records::Outcome;
+use faultline_timeline::retention::Subject;
 use faultline_trace::TraceKind;
-use faultline_trace::history::{EventType, MicroOp, RecordMap};
+use faultline_trace::history::RecordMap;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
+use itertools::Itertools as _;
 
 use super::prose::list;
+use super::waits::longest_first;
 use super::{Explanation, Facts, Kind, SameFate};
 
 /// The explanations that are wanted.
@@ -54,13 +60,45 @@ struct Missing {
 pub fn explain(variant: &Variant, outcome: &RunOutcome, wanted: &Wanted) -> Result<Vec<Explanation>, Unknown> {
     let (anomalies, judge) = (check::analyze(&outcome.history), LazyCell::new(|| Judge::of(outcome)));
     let judge = || &*judge;
-    let facts = Facts::of(variant, outcome, &anomalies, &judge);
+    let mut subject = subject_of_stories(variant, outcome, &anomalies);
+    if let (Subject::Partitions(partitions), Wanted::Record { partition, .. }) = (&mut subject, wanted) {
+        partitions.insert(Name::of(partition));
+    }
+    let trace = outcome.events_of(&subject);
+    let facts = Facts::of(variant, outcome, (&subject, &trace), &anomalies, &judge);
     match wanted {
         Wanted::First => Ok(first_of_each(facts.all())),
         Wanted::All => Ok(facts.all()),
         Wanted::Transaction { id, epoch } => Ok(vec![facts.tell_transaction(id, *epoch)?]),
         Wanted::Record { partition, offset } => facts.at_offset(Name::of(partition), *offset),
     }
+}
+
+/// The events that the stories of a run need. Of the partitions that only paused, a large run tells the worst of each
+/// topic.
+pub(crate) fn subject_of_stories(variant: &Variant, outcome: &RunOutcome, anomalies: &Anomalies) -> Subject {
+    if outcome.dropped.is_none() {
+        return Subject::Everything;
+    }
+    let timeline = &outcome.timeline;
+    let mut partitions: BTreeSet<Name> =
+        outcome.violations.iter().filter_map(|it| Some(it.subject.partition()?.name)).collect();
+    // The wait of a group or a transaction can depend on any partition.
+    if outcome.groups.is_some() || variant.has_transactions() {
+        partitions.extend(timeline.leaderships().iter().map(|it| it.partition.name).filter(|name| !is_internal(name)));
+    }
+    partitions.extend(timeline.records().filter(|record| !record.is_read_back).map(|record| record.partition));
+    partitions.extend(anomalies.iter().flat_map(|(_, cases)| cases).filter_map(Evidence::key).dedup().map(Name::of));
+    for failure in timeline.failures() {
+        if let ClientFailure::Send(partition, _) = failure {
+            partitions.insert(*partition);
+        }
+    }
+    let mut topics = BTreeSet::new();
+    let worst =
+        longest_first(timeline).into_iter().filter(|pauses| topics.insert(topic_of(pauses[0].partition.as_str())));
+    partitions.extend(worst.flatten().map(|pause| pause.partition));
+    Subject::Partitions(partitions)
 }
 
 /// Keeps the first explanation of each kind in each partition.
@@ -209,7 +247,7 @@ impl Facts<'_> {
     /// The acknowledged records that are gone, in the order of acknowledgement. Then come the missing records without a
     /// certain outcome.
     fn missing(&self) -> Vec<Missing> {
-        let (mut kinds, mut read_back) = (RecordMap::<Kind>::default(), RecordMap::<()>::default());
+        let mut kinds = RecordMap::<Kind>::default();
         for case in self.anomalies.iter().flat_map(|(_, cases)| cases) {
             match case {
                 Evidence::LostWrite(it) => {
@@ -219,30 +257,26 @@ impl Facts<'_> {
                 _ => {}
             }
         }
-        let (history, mut missing) = (&self.outcome.history, Vec::new());
-        let read_from = self.final_read.map(|at| self.trace[at].at.as_nanos());
-        let last =
-            history.iter().filter(|it| it.kind == EventType::Ok && read_from.is_some_and(|from| from <= it.time));
-        for (key, _, value) in last.flat_map(|operation| operation.polled()) {
-            read_back.entry(key, value, || ());
-        }
-        for (operation, op) in history.iter().flat_map(|it| it.ops().iter().map(move |op| (it, op))) {
-            let MicroOp::Send { key, value, offset, .. } = op else { continue };
-            let is_back = || read_from.is_none() || read_back.find(*key, value).is_some();
-            let (kind, ruling) = match operation.kind {
-                EventType::Ok if kinds.find(*key, value).is_some() || !is_back() => {
-                    (kinds.find(*key, value).copied().unwrap_or(Kind::Lost), self.judge().lost(key, *offset, value))
+        let records = self.outcome.timeline.records().filter(|record| !record.is_read_back);
+        let mut missing = Vec::new();
+        for record in
+            records.sorted_by_key(|record| (record.acked().is_none(), record.written.is_none(), record.written))
+        {
+            let (partition, Some(value)) = (record.partition, record.value) else { continue };
+            let (found, offset) = (kinds.find(partition, value).copied(), record.acked().and(record.offset));
+            let (kind, ruling) = match record.outcome {
+                _ if self.final_read.is_none() && found.is_none() => continue,
+                Some(Outcome::Acked) => {
+                    (found.unwrap_or(Kind::Lost), self.judge().lost(&partition, offset, &value.into()))
                 }
-                EventType::Info if !is_back() => {
-                    let setting =
-                        if operation.error.is_none() { Setting::NothingPromised } else { Setting::NotAcknowledged };
-                    (Kind::SentAndMissing, setting.into())
+                Some(Outcome::Assumed) if record.written.is_some() => {
+                    (Kind::SentAndMissing, Setting::NothingPromised.into())
                 }
-                EventType::Ok | EventType::Info | EventType::Invoke | EventType::Fail => continue,
+                Some(Outcome::Assumed | Outcome::InDoubt) => (Kind::SentAndMissing, Setting::NotAcknowledged.into()),
+                Some(Outcome::Open | Outcome::Failed | Outcome::Aborted) | None => continue,
             };
-            missing.extend(value.as_u64().map(|value| Missing { kind, record: (*key, value, *offset), ruling }));
+            missing.push(Missing { kind, record: (partition, value, offset), ruling });
         }
-        missing.sort_by_key(|missing| !missing.kind.is_loss());
         missing
     }
 
@@ -279,8 +313,10 @@ impl Facts<'_> {
             it.partition == *partition && it.same_fate.offsets.iter().any(|(from, to)| (*from..=*to).contains(&offset))
         };
         told.extend(self.groups().into_iter().filter(is_here));
-        let written = self.by_partition.keys().filter(|partition| sent(**partition).next().is_some());
-        let written = Vec::from_iter(BTreeSet::from_iter(written.map(Name::to_string)));
+        let written =
+            self.outcome.timeline.records().filter(|record| record.sent.is_some()).map(|record| record.partition);
+        let written: Vec<String> =
+            written.collect::<BTreeSet<_>>().into_iter().map(|partition| partition.to_string()).collect();
         match known.iter().map(|(at, _)| *at).min_by_key(|at| at.abs_diff(offset)) {
             _ if !told.is_empty() => Ok(told),
             Some(at) => {

@@ -8,7 +8,7 @@ use faultline_protocol::observe::{GroupEvent, LogEvent, Observation, RebalanceRe
 use faultline_protocol::{Offset, Placement, topic_of};
 use faultline_scenario::{Action, AdminAction, CommitStyle, Membership, Workload, format_duration};
 use faultline_timeline::order::{Overtaken, Reordered};
-use faultline_trace::history::{EventType, MicroOp};
+use faultline_trace::history::EventType;
 use faultline_trace::{Handling, MemberEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
 
@@ -52,7 +52,7 @@ impl<'a> Facts<'a> {
     pub(super) fn groups(&self) -> Vec<Explanation> {
         let groups = self.settings.groups();
         let mut all: BTreeMap<(&str, Name), Work> = BTreeMap::new();
-        for (at, event) in self.trace.iter().enumerate().take(if groups.is_empty() { 0 } else { usize::MAX }) {
+        for (at, event) in self.trace.numbered().take(if groups.is_empty() { 0 } else { usize::MAX }) {
             let (TraceKind::Processed { partition, .. }
             | TraceKind::Committed { partition, .. }
             | TraceKind::Member(MemberEvent::ProcessingFailed { partition, .. })
@@ -241,22 +241,14 @@ impl<'a> Facts<'a> {
 
     /// The key that a record deletes, if it is a tombstone.
     pub(super) fn deleted_key(&self, partition: Name, value: u64) -> Option<&'a str> {
-        self.outcome.history.iter().flat_map(|event| event.ops()).find_map(|op| match op {
-            MicroOp::Send { key, value: sent, record_key, tombstone: true, .. }
-                if *key == partition && *sent == value =>
-            {
-                record_key.as_deref()
-            }
-            _ => None,
-        })
+        let mut sends = self.outcome.history.sends().map(|(_, sent)| sent);
+        sends.find(|sent| sent.tombstone && (sent.key, sent.value) == (partition, value.into()))?.record_key
     }
 
     /// The value that the last poll of an offset returned there.
     fn last_read(&self, partition: Name, offset: i64) -> Option<u64> {
-        self.outcome.history.iter().rev().flat_map(|event| event.ops()).find_map(|op| {
-            let MicroOp::Poll { records } = op else { return None };
-            records.get(&*partition)?.iter().find(|(at, _)| *at == Some(offset))?.1.as_u64()
-        })
+        let mut polled = self.outcome.history.iter().rev().flat_map(|operation| operation.polled());
+        polled.find(|(of, at, _)| (*of, *at) == (partition, Some(offset)))?.2.as_u64()
     }
 
     /// Tells that a member processed another record at the same offset, before the log was truncated.
@@ -289,8 +281,8 @@ impl<'a> Facts<'a> {
     /// The member whose poll returned the record at `offset`, and the event before that poll.
     fn handed(&self, group: &str, partition: Name, offset: i64, until: usize) -> Option<(Name, usize)> {
         let is_it = |(key, at, _)| (key, at) == (partition, Some(offset));
-        let earlier = &self.outcome.history[..self.outcome.history.partition_point(|it| it.after_event <= until)];
-        let polls = earlier.iter().rev().filter(|it| it.kind == EventType::Ok && it.polled().any(is_it));
+        let earlier = self.outcome.history.iter().rev().skip_while(|it| it.after_event > until);
+        let polls = earlier.filter(|it| it.kind == EventType::Ok && it.polled().any(is_it));
         let mut members = polls.map(|poll| (self.client(poll.process), poll.after_event));
         members.find(|(member, _)| self.membership(*member).is_some_and(|it| it.group == group))
     }
@@ -511,7 +503,7 @@ impl<'a> Facts<'a> {
         }
         if self.membership(before).is_some_and(|membership| membership.output.is_some()) {
             // The first output belongs to the transaction that was open then, which ends before the next one begins.
-            let own = (first..self.trace.len()).filter(|at| self.machine(*at) == before);
+            let own = self.trace.range(first..usize::MAX).map(|(at, _)| at).filter(|at| self.machine(*at) == before);
             let is_call = |at: &usize, wanted| matches!(self.trace[*at].what, TraceKind::Transaction { call, .. } if call == wanted);
             let open = Vec::from_iter(own.take_while(|at| !is_call(at, TransactionCall::Begin)));
             match work.commits.iter().find(|(at, to)| *to > offset && open.binary_search(at).is_ok()) {
@@ -522,7 +514,10 @@ impl<'a> Facts<'a> {
                     consumers can receive both outputs."
                     ),
                 ),
-                None if !(first..self.trace.len())
+                None if !self
+                    .trace
+                    .range(first..usize::MAX)
+                    .map(|(at, _)| at)
                     .take_while(|at| *at < placed || before != after)
                     .any(|at| self.machine(at) == before && matches!(self.trace[at].what, TraceKind::Sent { .. })) =>
                 {
@@ -544,9 +539,8 @@ impl<'a> Facts<'a> {
 
     /// Tells the first record that a group processed after a later one of its producer, with the same key or without.
     pub(super) fn tell_order(&self, of_key: bool) -> Option<Explanation> {
-        let groups = Some(self.settings.groups()).filter(|groups| !groups.is_empty())?;
-        let Reordered { out_of_order, overtaken } =
-            Reordered::of(&self.outcome.timeline, self.trace, &self.outcome.history, &groups);
+        self.outcome.groups?;
+        let Reordered { out_of_order, overtaken } = Reordered::of(&self.outcome.timeline, &self.outcome.history);
         let all = if of_key { out_of_order } else { overtaken };
         let Overtaken { group, key, at, newer_at, .. } = all.first()?;
         let place = |at: usize| match self.trace[at].what {

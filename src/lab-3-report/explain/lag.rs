@@ -13,11 +13,12 @@ use faultline_protocol::observe::{
 use faultline_protocol::{BrokerId, Offset, Placement, topic_of};
 use faultline_scenario::{Action, ProcessAction, Workload};
 use faultline_timeline::groups::{Reading, Wait};
-use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
-use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind, TransactionCall, broker_of};
+use faultline_trace::history::{EventType, SentRecord};
+use faultline_trace::{Handling, MemberEvent, Trace, TraceEvent, TraceKind, TransactionCall, broker_of};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
+use itertools::Itertools as _;
 
 use super::groups::is_expiry_of;
 use super::prose::{count, seconds};
@@ -113,7 +114,7 @@ struct Scene {
 }
 
 impl Scene {
-    fn apply_to_member(&mut self, at: usize, trace: &[TraceEvent], partition: Name) {
+    fn apply_to_member(&mut self, at: usize, trace: &Trace, partition: Name) {
         let TraceEvent { machine, what, .. } = &trace[at];
         if let TraceKind::Process { .. } = what {
             self.members.entry(*machine).or_default();
@@ -159,7 +160,7 @@ impl Scene {
         }
     }
 
-    fn apply_to_cluster(&mut self, at: usize, trace: &[TraceEvent], reading: &Reading, offset: Offset) {
+    fn apply_to_cluster(&mut self, at: usize, trace: &Trace, reading: &Reading, offset: Offset) {
         let broker = broker_of(&trace[at].machine);
         let observation = match &trace[at].what {
             TraceKind::Stopped { .. } => return self.stopped.extend(broker.map(|broker| (broker, at))),
@@ -357,17 +358,17 @@ impl<'a> Facts<'a> {
         let is_pause = |fault: usize| {
             self.variant.faults.get(fault).is_some_and(|it| matches!(it.action, Action::Process(ProcessAction::Pause)))
         };
-        let mut polls = self.outcome.history.iter().filter(|it| polled(it) > 0).peekable();
-        for (at, event) in self.trace[..wait.until].iter().enumerate() {
+        let mut polls = self.outcome.history.iter().filter(|it| it.polled().next().is_some()).peekable();
+        for ((at, event), (following, next)) in self.trace.range(0..wait.until + 1).tuple_windows() {
             match self.is_member(event.machine, &reading.group) {
                 true => scene.apply_to_member(at, self.trace, partition),
                 false => scene.apply_to_cluster(at, self.trace, reading, offset),
             }
             scene.apply_pauses(at, &event.what, is_pause);
             // Polls are not in the trace, and they divide the time until its next event.
-            let (mut since, next) = (event.at, &self.trace[at + 1]);
+            let mut since = event.at;
             loop {
-                let poll = polls.next_if(|poll| poll.after_event <= at);
+                let poll = polls.next_if(|poll| poll.after_event < following);
                 let until = poll.map_or(next.at, |poll| Time::from_nanos(poll.time)).clamp(since, next.at.max(since));
                 if at >= wait.from && until > since {
                     let (state, shown_by) = match wait.acked {
@@ -377,18 +378,18 @@ impl<'a> Facts<'a> {
                     };
                     let part = parts.entry(state).or_insert(Part { shown_by, events: at..at, ..Part::default() });
                     part.times += u64::from(std::mem::replace(&mut part.last_shown_by, shown_by) != shown_by);
-                    (part.events.end, part.time) = (at + 1, part.time + until.since(since));
+                    (part.events.end, part.time) = (following, part.time + until.since(since));
                     part.busy += until.since(since)
                         * u32::from(scene.members.values().any(|it| it.is_busy() && it.frozen.is_none()));
                 }
                 let Some(poll) = poll else { break };
                 if let Some(it) = scene.members.get_mut(&self.client(poll.process)) {
-                    it.polled += polled(poll);
+                    it.polled += poll.polled().count();
                 }
                 since = until;
             }
             if let (TraceKind::Processed { partition: of, .. }, Some(part)) = (&next.what, parts.get_mut(&State::Busy))
-                && at + 1 < wait.until
+                && following < wait.until
                 && scene.owner().is_some_and(|(owner, ..)| owner == next.machine)
             {
                 part.processed[usize::from(*of != partition)] += 1;
@@ -516,7 +517,7 @@ impl<'a> Facts<'a> {
 
     fn tell_no_coordinator(&self, story: &mut Story<'_, 'a>, part: &Part) {
         story.says(part.shown_by, format!("For {} no member found the group's coordinator.", seconds(part.time)));
-        let last_news = self.trace[..part.events.end].iter().enumerate().rev().find(|(_, event)| match &event.what {
+        let last_news = self.trace.range(0..part.events.end).rev().find(|(_, event)| match &event.what {
             TraceKind::Observed(Observation::Broker(BrokerEvent::TopicRejected { topic, .. })) => {
                 topic == OFFSETS_TOPIC
             }
@@ -583,10 +584,11 @@ impl<'a> Facts<'a> {
         };
         story.says(part.shown_by, format!("For {} {who} was busy processing {work}.", seconds(part.time)));
         let (mut of_topic, mut keys) = (0, BTreeMap::<Option<&str>, u64>::new());
-        for op in self.outcome.history.iter().filter(|it| it.kind == EventType::Invoke).flat_map(HistoryEvent::ops) {
-            let MicroOp::Send { key, record_key, .. } = op else { continue };
+        for (_, SentRecord { ref key, record_key, .. }) in
+            self.outcome.history.sends().filter(|(it, _)| it.kind == EventType::Invoke)
+        {
             of_topic += u64::from(topic_of(key) == topic_of(partition));
-            *keys.entry(record_key.as_deref()).or_default() += u64::from(**key == *partition);
+            *keys.entry(record_key).or_default() += u64::from(**key == *partition);
         }
         let topic = self.variant.topics.iter().find(|topic| topic.name == topic_of(partition));
         let (partitions, sent) = (topic.map_or(1, |topic| topic.partitions as u64), keys.values().sum::<u64>());
@@ -608,10 +610,10 @@ impl<'a> Facts<'a> {
         let events = || {
             self.of_groups(wait.from..wait.until).filter(|(at, _)| self.is_member(self.machine(*at), &reading.group))
         };
-        let is_of_group = |client, _: &str| self.is_member(client, &reading.group);
+        let is_of_group = |client, _| self.is_member(client, &reading.group);
         // The rejection that ended a member may precede the record.
         let is_progress = |(at, what): &(usize, &TraceKind)| {
-            matches!(what, TraceKind::Processed { .. }) && is_of_group(self.machine(*at), "")
+            matches!(what, TraceKind::Processed { .. }) && self.is_member(self.machine(*at), &reading.group)
         };
         let since = self.own(Name::of(&reading.partition), 0..wait.from).rfind(is_progress).map_or(0, |(at, _)| at);
         self.tell_rejections(story, since..wait.until, is_of_group);
@@ -646,7 +648,7 @@ impl<'a> Facts<'a> {
 }
 
 /// The event at which a coordinator ended the session of the member that ended at event `end`.
-fn expiry(trace: &[TraceEvent], end: usize, is_closed: bool) -> Option<usize> {
+fn expiry(trace: &Trace, end: usize, is_closed: bool) -> Option<usize> {
     let member = trace[end].machine;
     // After these events an expiry may be that of the member's next process.
     let is_over = |event: &TraceEvent| match event.what {
@@ -654,17 +656,13 @@ fn expiry(trace: &[TraceEvent], end: usize, is_closed: bool) -> Option<usize> {
         TraceKind::Joined { .. } => event.machine == member && is_closed,
         _ => false,
     };
-    (end + 1..trace.len()).take_while(|at| !is_over(&trace[*at])).find(|at| is_expiry_of(&trace[*at].what, member))
+    trace
+        .range(end + 1..usize::MAX)
+        .map(|(at, _)| at)
+        .take_while(|at| !is_over(&trace[*at]))
+        .find(|at| is_expiry_of(&trace[*at].what, member))
 }
 
 fn times(number: usize) -> String {
     if number == 1 { "once".to_owned() } else { format!("{number} times") }
-}
-
-/// The number of records that an operation of the history polled.
-fn polled(event: &HistoryEvent) -> usize {
-    match event.ops() {
-        [MicroOp::Poll { records }] => records.values().map(|records| records.len()).sum(),
-        _ => 0,
-    }
 }

@@ -8,11 +8,13 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, ErrorName, Offset, topic_of};
 use faultline_scenario::{Action, DiskAction, Workload, format_duration};
-use faultline_trace::outcome::{FINAL_READER, NOT_AWAITED};
+use faultline_timeline::logs::{Holding, holders};
+use faultline_trace::OperationError;
+use faultline_trace::outcome::FINAL_READER;
 use faultline_trace::{CommandEvent, TraceKind, broker_of};
 use faultline_world::name::Name;
 
-use super::course::{Decision, Holding, holders};
+use super::course::Decision;
 use super::prose::{brokers, machines, seconds};
 use super::story::{ESSENTIAL, MOMENTS_MAX, Story};
 use super::{Facts, Kind};
@@ -85,7 +87,7 @@ impl<'a> Facts<'a> {
 
     pub(super) fn fate(&self, partition: Name, copy: &Stored) -> Fate {
         let (course, appended) = (self.course(partition), copy.event.0);
-        let holdings = course.holdings(&copy.batch, copy.offset, appended);
+        let holdings = course.holdings.of(&copy.batch, copy.offset, appended);
         let holds = |broker: BrokerId, at: usize| holders(&holdings, at).contains(&broker);
         let appender = broker_of(&self.machine(appended)).unwrap_or(BrokerId::NONE);
         let elections =
@@ -103,15 +105,17 @@ impl<'a> Facts<'a> {
             )
         };
         let leads = |holding: &&Holding| {
-            holding.lost.and_then(|at| course.before(at)).is_some_and(|it| it.leader == holding.broker)
+            holding.lost_event().and_then(|at| course.before(at)).is_some_and(|it| it.leader == holding.broker)
         };
-        if let Some(at) = holdings.iter().filter(leads).filter_map(|holding| holding.lost).filter(is_cleanup).min() {
+        if let Some(at) =
+            holdings.iter().filter(leads).filter_map(|holding| holding.lost_event()).filter(is_cleanup).min()
+        {
             return Fate::CopyLost(at);
         }
         let has_it = |it: &&Decision| if it.at < appended { it.leader == appender } else { holds(it.leader, it.at) };
         let last_loss = |by: Option<BrokerId>, before: usize| {
             let own = holdings.iter().filter(|holding| by.is_none_or(|broker| broker == holding.broker));
-            own.filter_map(|holding| holding.lost).filter(|at| *at < before).max()
+            own.filter_map(|holding| holding.lost_event()).filter(|at| *at < before).max()
         };
         let Some(election) = elections.rev().take_while(|election| !has_it(election)).last() else {
             return last_loss(Some(last_leader), usize::MAX).map_or(otherwise, Fate::CopyLost);
@@ -144,7 +148,7 @@ impl<'a> Facts<'a> {
         let summary = format!("{} {end}", self.outcome_text(&send, copy.offset));
         let mut story = Story::new(self, kind, partition, send.outcome.unwrap_or(send.sent), summary);
         story.about(Some(value), Some(copy.offset));
-        let holdings = self.course(partition).holdings(&copy.batch, copy.offset, copy.event.0);
+        let holdings = self.course(partition).holdings.of(&copy.batch, copy.offset, copy.event.0);
         self.show_send(&mut story, &send, "it");
         self.show_append(&mut story, &copy, "it");
         let promise = self.show_copies(&mut story, partition, &copy, &holdings, fate);
@@ -180,7 +184,7 @@ impl<'a> Facts<'a> {
         };
         let backdated_ms = match self.workload(self.machine(send.sent)) {
             Some(Workload::Produce { load, .. }) => load.timestamp_offset_ms.min(0).unsigned_abs(),
-            _ => self.trace[send.sent..].iter().find_map(stamped).unwrap_or(0),
+            _ => self.trace.iter().find_map(stamped).unwrap_or(0),
         };
         let by_age = LogStartReason::RetentionTime;
         if backdated_ms > 0
@@ -207,7 +211,9 @@ impl<'a> Facts<'a> {
                     "Record {name} of {producer} was acknowledged at {partition} offset {offset} at {time}."
                 );
             }
-            Some((_, TraceKind::Unknown { error, .. })) if error == NOT_AWAITED => " with acks=0".to_owned(),
+            Some((_, TraceKind::Unknown { error, .. })) if *error == OperationError::NotAwaited => {
+                " with acks=0".to_owned()
+            }
             Some((_, TraceKind::Unknown { error, .. })) => format!(" and never learned the outcome ({error})"),
             Some((_, TraceKind::Failed { error, .. })) => format!(" and got an error ({error})"),
             Some(_) | None => String::new(),
@@ -242,7 +248,7 @@ impl<'a> Facts<'a> {
         }
         let Some(at) = send.outcome else { return };
         match &self.trace[at].what {
-            TraceKind::Unknown { error, .. } if error == NOT_AWAITED => {
+            TraceKind::Unknown { error, .. } if *error == OperationError::NotAwaited => {
                 story.add(at, 2, format!("counted {it} as done (acks=0)"))
             }
             TraceKind::Unknown { error, .. } => story.add(at, ESSENTIAL, format!("stopped waiting for {it}: {error}")),
@@ -268,10 +274,10 @@ impl<'a> Facts<'a> {
         let (course, appended) = (self.course(partition), copy.event.0);
         let sealed = fate.at().unwrap_or(usize::MAX);
         for holding in holdings {
-            if holding.gained > appended && holding.gained < sealed {
-                story.add(holding.gained, 2, "replicated it");
+            if holding.gained.event > appended && holding.gained.event < sealed {
+                story.add(holding.gained.event, 2, "replicated it");
             }
-            if let Some(at) = holding.lost {
+            if let Some(at) = holding.lost_event() {
                 let left = match holders(holdings, at).as_slice() {
                     [] => "no copy was left".to_owned(),
                     others => format!("it was still on {}", machines(others)),
@@ -285,7 +291,7 @@ impl<'a> Facts<'a> {
             story.add(election.at, 1, format!("{text}; that broker {has} the record"));
         }
         story.show_changes(appended..sealed.max(appended), MOMENTS_MAX);
-        let leader_lost = holdings.first().and_then(|holding| holding.lost).unwrap_or(usize::MAX);
+        let leader_lost = holdings.first().and_then(|holding| holding.lost_event()).unwrap_or(usize::MAX);
         let (at, acks) = self.own(partition, appended..leader_lost).find_map(|(at, what)| match what {
             TraceKind::Observed(Observation::Response(
                 _,
@@ -368,8 +374,9 @@ impl<'a> Facts<'a> {
                 "a deposed leader cannot commit a record, because the ISR no longer fetches from it",
             ),
             Fate::Election(_) => {
-                let lacks = holdings.iter().rfind(|it| it.broker == elected && it.lost.is_some_and(|lost| lost < at));
-                earlier = lacks.and_then(|holding| Some((holding.lost?, holding)));
+                let lacks =
+                    holdings.iter().rfind(|it| it.broker == elected && it.lost_event().is_some_and(|lost| lost < at));
+                earlier = lacks.and_then(|holding| Some((holding.lost_event()?, holding)));
                 let lacks = if lacks.is_some() { "no longer had" } else { "did not have" };
                 let had = machines(&left);
                 (
@@ -379,7 +386,9 @@ impl<'a> Facts<'a> {
                     "every replica that may lead holds all committed records (leader completeness)",
                 )
             }
-            Fate::CopyLost(_) if let Some(holding) = holdings.iter().find(|holding| holding.lost == Some(at)) => {
+            Fate::CopyLost(_)
+                if let Some(holding) = holdings.iter().find(|holding| holding.lost_event() == Some(at)) =>
+            {
                 let rest = if left.is_empty() {
                     "No other broker had a copy"
                 } else {
@@ -409,7 +418,8 @@ impl<'a> Facts<'a> {
             let reason = TruncationReason::HighWatermark;
             matches!(self.trace[at].what, TraceKind::Observed(Observation::Log(_, LogEvent::Truncated { reason: of, .. })) if of == reason)
         };
-        match holdings.iter().filter_map(|holding| holding.lost).any(|lost| lost <= at && is_to_watermark(lost)) {
+        match holdings.iter().filter_map(|holding| holding.lost_event()).any(|lost| lost <= at && is_to_watermark(lost))
+        {
             true => {
                 "a follower truncates where its epochs diverge from the leader's, not at its high watermark (KIP-101)"
                     .to_owned()

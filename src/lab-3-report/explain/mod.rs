@@ -15,6 +15,7 @@ mod groups;
 mod kind;
 mod lag;
 mod loss;
+mod programs;
 mod prose;
 mod settings;
 mod story;
@@ -23,19 +24,21 @@ mod violations;
 mod waits;
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+pub(crate) use cases::subject_of_stories;
 pub use cases::{Unknown, Wanted, explain, first_of_each};
 use course::Course;
 use faultline_judge::check::Anomalies;
 use faultline_judge::{Cause, Class, Judge, Ruling, RunOutcome};
 use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation, QuorumEvent};
 use faultline_scenario::{Variant, Workload};
-use faultline_trace::{MemberEvent, Phase, TraceEvent, TraceKind};
+use faultline_timeline::retention::Subject;
+use faultline_trace::{MemberEvent, Phase, Trace, TraceKind};
 use faultline_world::name::Name;
 pub use kind::Kind;
+pub(crate) use programs::ProgramStory;
 pub use prose::{count, human, list};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
@@ -143,7 +146,9 @@ impl Explanation {
 pub(crate) struct Facts<'a> {
     variant: &'a Variant,
     outcome: &'a RunOutcome,
-    trace: &'a [TraceEvent],
+    /// It has at least the events of `subject`.
+    trace: &'a Trace,
+    subject: &'a Subject,
     settings: Settings,
     anomalies: &'a Anomalies,
     /// The judge indexes every record, and the story of a pause does not need that.
@@ -154,8 +159,6 @@ pub(crate) struct Facts<'a> {
     common: Vec<usize>,
     /// The events of members and of group coordinators, and the starts and stops of clients.
     of_groups: Vec<usize>,
-    /// The client behind each process of the history.
-    clients: BTreeMap<i64, Name>,
     workload_start: usize,
     final_read: Option<usize>,
     courses: RefCell<FxHashMap<Name, Rc<Course>>>,
@@ -167,36 +170,36 @@ impl<'a> Facts<'a> {
     pub fn of(
         variant: &'a Variant,
         outcome: &'a RunOutcome,
+        (subject, trace): (&'a Subject, &'a Trace),
         anomalies: &'a Anomalies,
         judge: &'a dyn Fn() -> &'a Judge<'a>,
     ) -> Facts<'a> {
-        let (trace, settings) = (outcome.trace.as_slice(), Settings::of(variant));
-        let (by_partition, common, of_groups, clients, final_read, courses, transactions) = Default::default();
+        let settings = Settings::of(variant);
+        let (by_partition, common, of_groups, final_read, courses, transactions) = Default::default();
         let mut facts = Facts {
             variant,
             outcome,
             trace,
+            subject,
             settings,
             anomalies,
             judge,
             by_partition,
             common,
             of_groups,
-            clients,
             workload_start: 0,
             final_read,
             courses,
             transactions,
         };
-        for (at, event) in trace.iter().enumerate() {
+        for (at, event) in trace.numbered() {
             if is_of_groups(&event.what) {
                 facts.of_groups.push(at);
             }
             match event.what {
-                TraceKind::Process { process } => drop(facts.clients.insert(process, event.machine)),
                 TraceKind::Phase(Phase::Workload) => facts.workload_start = at,
                 TraceKind::Phase(Phase::FinalRead) => facts.final_read = Some(at),
-                ref what if let Some(partition) = partition_of(what) => {
+                ref what if let Some(partition) = what.partition() => {
                     facts.by_partition.entry(partition).or_default().push(at);
                 }
                 ref what if is_common(what) => facts.common.push(at),
@@ -255,32 +258,11 @@ impl<'a> Facts<'a> {
 
     /// The last event before an operation of the history completed.
     fn event_of(&self, operation: u64) -> usize {
-        self.outcome.history.get(operation as usize).map_or(self.trace.len() - 1, |operation| operation.after_event)
+        self.outcome.history.get(operation as usize).map_or(self.trace.count() - 1, |operation| operation.after_event)
     }
 
     fn client(&self, process: i64) -> Name {
-        self.clients.get(&process).copied().unwrap_or_else(|| Name::of(&format!("process {process}")))
-    }
-}
-
-/// The partition that an event is about.
-fn partition_of(what: &TraceKind) -> Option<Name> {
-    match what {
-        TraceKind::Observed(observation) => observation.partition().map(|partition| partition.name),
-        TraceKind::Sent { partition, .. }
-        | TraceKind::Acked { partition, .. }
-        | TraceKind::Failed { partition, .. }
-        | TraceKind::Unknown { partition, .. }
-        | TraceKind::BatchSent { partition, .. }
-        | TraceKind::BatchRetried { partition, .. }
-        | TraceKind::PositionReset { partition, .. }
-        | TraceKind::Processed { partition, .. }
-        | TraceKind::Unfinished { partition, .. }
-        | TraceKind::Resent { partition, .. }
-        | TraceKind::Member(MemberEvent::Placed { partition, .. } | MemberEvent::ProcessingFailed { partition, .. })
-        | TraceKind::Committed { partition, .. } => Some(*partition),
-        TraceKind::ReadFailed { partition, .. } => *partition,
-        _ => None,
+        self.outcome.timeline.client(process).unwrap_or_else(|| Name::of(&format!("process {process}")))
     }
 }
 

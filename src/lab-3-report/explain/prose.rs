@@ -60,9 +60,12 @@ fn run_text((first, last): (i64, i64)) -> String {
 }
 
 impl Explanation {
-    /// `lost-write orders-0@151 (value 151)`
+    /// `lost orders-0@151 (value 151)`
     pub fn title(&self) -> String {
-        let kinds: Vec<&str> = std::iter::once(&self.kind).chain(&self.also).map(|kind| kind.name()).collect();
+        // A loss has one name for people, whichever check has found it.
+        let name =
+            |kind: &Kind| if matches!(kind, Kind::Found(_)) && kind.is_loss() { Kind::Lost } else { *kind }.name();
+        let kinds: Vec<&str> = std::iter::once(&self.kind).chain(&self.also).map(name).collect();
         let of = self.transaction.as_ref().unwrap_or(&self.partition);
         let mut title = format!("{} {of}", kinds.join(", "));
         if let Some(offset) = self.offset {

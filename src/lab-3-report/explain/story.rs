@@ -3,10 +3,12 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_judge::Ruling;
+use faultline_config::{Scope, scopes_of};
+use faultline_judge::{Cause, Ruling};
 use faultline_protocol::observe::{BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent};
-use faultline_protocol::{BrokerId, ErrorName, Offset};
+use faultline_protocol::{BrokerId, Offset};
 use faultline_scenario::{Action, AdminAction, ProcessAction};
+use faultline_trace::OperationError;
 use faultline_trace::{SUPERVISOR, TraceKind, What, broker_of, is_controller, machine_of, reset_text};
 use faultline_world::name::Name;
 use indexmap::IndexSet;
@@ -115,6 +117,9 @@ impl<'f, 'a> Story<'f, 'a> {
     pub fn ruled(&mut self, ruling: Ruling, rule: &str) {
         let mut text = match &ruling {
             Ruling::Bug(_) => format!("Rule broken: {rule}. That is {}.", self.facts.bug()),
+            Ruling::Expected(why) if let Some(client) = self.facts.client_without(why.cause()) => {
+                format!("Expected with the client {client}: {}.", why.cause().reason())
+            }
             Ruling::Expected(_) | Ruling::KnownDefect(_) => format!("{ruling}."),
             Ruling::Unknown => "Whether it is lost is not known, because its partition could not be read.".to_owned(),
         };
@@ -192,6 +197,17 @@ impl Facts<'_> {
         self.trace[at].at.since(self.outcome.started_at).as_nanos() as u64
     }
 
+    /// The library of the run's clients, if a cause names a setting of clients that none of them has.
+    fn client_without(&self, cause: Cause) -> Option<&'static str> {
+        let key = cause
+            .setting()
+            .split('=')
+            .next()
+            .filter(|key| scopes_of(key).iter().any(|scope| matches!(scope, Scope::Producer | Scope::Consumer)))?;
+        let mut clients = self.variant.workloads.iter().map(|workload| workload.client());
+        clients.clone().next().filter(|_| clients.all(|client| !client.has(key))).map(|client| client.name)
+    }
+
     /// The time of an event since the workloads began: `1.564s`.
     pub(super) fn time(&self, at: usize) -> String {
         seconds(Duration::from_nanos(self.ns(at)))
@@ -249,12 +265,12 @@ impl Facts<'_> {
         &self,
         story: &mut Story<'_, '_>,
         events: Range<usize>,
-        is_meant: impl Fn(Name, &str) -> bool,
+        is_meant: impl Fn(Name, OperationError) -> bool,
     ) -> Option<usize> {
-        let mut hits = events.filter_map(|at| {
-            let TraceKind::FaultHit { index, .. } = self.trace[at].what else { return None };
-            let error = ErrorName(self.variant.faults.get(index)?.action.rejection()?.error).to_string();
-            is_meant(self.machine(at), &error).then_some((at, (index, self.machine(at)), error))
+        let mut hits = self.trace.range(events).filter_map(|(at, event)| {
+            let TraceKind::FaultHit { index, .. } = event.what else { return None };
+            let error = OperationError::from(self.variant.faults.get(index)?.action.rejection()?.error);
+            is_meant(self.machine(at), error).then_some((at, (index, self.machine(at)), error))
         });
         let (at, first @ (index, client), error) = hits.next()?;
         let requests = count(1 + hits.filter(|hit| hit.1 == first).count() as u64, "request");

@@ -8,8 +8,10 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, ResetReason, TopicPartition};
 use faultline_scenario::Scenario;
+use faultline_trace::history::History;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Value};
 use faultline_trace::outcome::End;
+use faultline_trace::{OperationError, TraceEvent};
 use faultline_world::Time;
 
 use super::*;
@@ -17,7 +19,7 @@ use super::*;
 /// A run written event by event; every event takes a millisecond.
 struct Run {
     trace: Vec<TraceEvent>,
-    history: Vec<HistoryEvent>,
+    history: History,
     violations: Vec<Violation>,
     scenario: Scenario,
 }
@@ -52,7 +54,7 @@ impl Run {
     /// Three replicas, broker 1 leads, consumer-1 is process 1, producer-1 process 0.
     fn with(acks: &str) -> Run {
         let scenario = faultline_scenario::parse("run", "", &SCENARIO.replace("ACKS", acks)).expect("a good scenario");
-        let run = Run { trace: Vec::new(), history: Vec::new(), violations: Vec::new(), scenario };
+        let run = Run { trace: Vec::new(), history: History::default(), violations: Vec::new(), scenario };
         run.event("producer-1", TraceKind::Process { process: 0 })
             .event("consumer-1", TraceKind::Process { process: 1 })
             .elects(1, 0, &[1, 2, 3])
@@ -172,8 +174,10 @@ impl Run {
     fn fails(self, value: u64) -> Run {
         let (partition, error) = ("orders-0".to_owned(), "NOT_ENOUGH_REPLICAS".to_owned());
         let op = MicroOp::send(partition.clone(), value.into(), None);
-        self.operation(0, EventType::Fail, op)
-            .event("producer-1", TraceKind::Failed { partition: partition.into(), value, error })
+        self.operation(0, EventType::Fail, op).event(
+            "producer-1",
+            TraceKind::Failed { partition: partition.into(), value, error: OperationError::parse(&error) },
+        )
     }
 
     fn polls(self, process: i64, records: &[(i64, u64)]) -> Run {
@@ -214,9 +218,10 @@ impl Run {
             seed: 1,
             end: End::Complete,
             history: self.history.clone(),
-            trace: self.trace.clone(),
+            dropped: None,
+            trace: std::sync::Arc::new(self.trace.clone().into()),
             faults: Vec::new(),
-            pinned: BTreeMap::new(),
+            pinned: std::collections::BTreeMap::new(),
             violations: self.violations.clone(),
             state: self.state().into(),
             groups: None,

@@ -71,7 +71,7 @@ impl<'a> Facts<'a> {
         self.transactions.get_or_init(|| {
             let (mut all, mut calls) = (Vec::<Transaction>::new(), BTreeMap::new());
             let (mut by_id, mut by_producer) = (BTreeMap::new(), BTreeMap::new());
-            for (at, event) in self.trace.iter().enumerate() {
+            for (at, event) in self.trace.numbered() {
                 match &event.what {
                     TraceKind::Transaction { id, call: TransactionCall::Begin } => drop(calls.insert(*id, at)),
                     TraceKind::Observed(Observation::Transaction(id, event)) => {
@@ -123,7 +123,7 @@ impl<'a> Facts<'a> {
 
     /// Tells the transaction of an id that was open for longest, among those of one producer epoch or of all.
     pub(super) fn tell_transaction(&self, id: &str, epoch: Option<i16>) -> Result<Explanation, Unknown> {
-        let (own, last) = (self.transactions().iter().filter(|one| *one.id == *id), self.trace.len() - 1);
+        let (own, last) = (self.transactions().iter().filter(|one| *one.id == *id), self.trace.count() - 1);
         let wanted: Vec<_> = own.clone().filter(|one| epoch.is_none_or(|epoch| one.producer_epoch == epoch)).collect();
         let lasted = |one: &Transaction| self.between(one.began, one.completed.unwrap_or(last));
         let Some(one) = wanted.iter().rev().max_by_key(|one| lasted(one)) else {
@@ -171,8 +171,8 @@ impl<'a> Facts<'a> {
     fn show_transaction(&self, story: &mut Story<'_, 'a>, one: &Transaction, until: usize) {
         story.depends_on = GROUP_MACHINES;
         let (mut is_next, mut hits) = (false, 0);
-        for at in one.called..=one.completed.unwrap_or(until).min(until) {
-            match &self.trace[at].what {
+        for (at, event) in self.trace.range(one.called..one.completed.unwrap_or(until).min(until) + 1) {
+            match &event.what {
                 // The application may begin its next transaction before this one is completed.
                 TraceKind::Transaction { id, call } if *id == one.id => {
                     is_next |= at > one.called && *call == TransactionCall::Begin;
@@ -212,7 +212,7 @@ impl<'a> Facts<'a> {
     /// Tells how the transaction ended in which the application sent a record at event `sent`.
     pub(super) fn tell_end_of_transaction(&self, story: &mut Story<'_, 'a>, id: &str, sent: usize) {
         let is_begin = |what: &TraceKind| matches!(what, TraceKind::Transaction { id: of, call: TransactionCall::Begin } if **of == *id);
-        let Some(called) = self.trace[..=sent].iter().rposition(|event| is_begin(&event.what)) else { return };
+        let Some((called, _)) = self.trace.range(0..sent + 1).rfind(|(_, event)| is_begin(&event.what)) else { return };
         let (mut own, ended) = (self.transactions().iter().filter(|one| *one.id == *id), story.told.event - 1);
         story.depends_on = GROUP_MACHINES;
         let Some(one) = own.clone().find(|one| one.called == called) else {
@@ -228,7 +228,7 @@ impl<'a> Facts<'a> {
         self.show_transaction(story, one, ended.max(one.decided.map_or(0, |(at, ..)| at)));
         let is_commit = |what: &TraceKind| matches!(what, TraceKind::Transaction { id: of, call: TransactionCall::Commit } if **of == *id);
         match one.decided {
-            Some((at, true, _)) if !self.trace[called..at].iter().any(|event| is_commit(&event.what)) => {
+            Some((at, true, _)) if !self.trace.range(called..at).any(|(_, event)| is_commit(&event.what)) => {
                 story.cause(
                     at,
                     "the coordinator committed the transaction, although its application had not asked for that yet",

@@ -1,7 +1,6 @@
 //! The account of a producer's wait, for a pause and for a send that ended with an error. The wait is split by the
 //! state of the partition and of the producer's oldest request, and the longest parts are told.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -10,17 +9,20 @@ use faultline_protocol::coordinators::TRANSACTION_TOPIC;
 use faultline_protocol::observe::{
     BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
 };
-use faultline_protocol::{BrokerId, topic_of};
+use faultline_protocol::{BrokerId, ErrorCode, topic_of};
 use faultline_scenario::{Action, ProcessAction, Workload};
+use faultline_timeline::Timeline;
+use faultline_timeline::logs::holders;
 use faultline_timeline::writes::{PAUSE_BEYOND, Pause};
-use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, NOT_AWAITED};
+use faultline_trace::ClientError;
+use faultline_trace::OperationError;
 use faultline_trace::{TraceKind, broker_of, is_controller};
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 
-use super::course::{Decision, holders};
+use super::course::Decision;
 use super::loss::ended_value;
-use super::prose::{brokers, count, machines, seconds};
+use super::prose::{brokers, count, list, machines, seconds};
 use super::story::{ESSENTIAL, MOMENTS_MAX, Story};
 use super::{Explanation, Facts, Kind};
 
@@ -29,7 +31,7 @@ pub(super) const PART_MIN: u32 = 8;
 
 /// The thing that a producer waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Wait<'a> {
+enum Wait {
     NoLeader,
     /// The controller's leader does not run.
     LeaderDown(BrokerId),
@@ -38,7 +40,7 @@ enum Wait<'a> {
     Replication(BrokerId, usize),
     Unanswered(BrokerId),
     /// The producer retries after responses with this error.
-    Error(&'a str),
+    Error(OperationError),
     Backoff,
     /// The leader keeps acknowledging earlier records.
     Queued,
@@ -71,7 +73,7 @@ struct Request<'a> {
 struct Requests<'a> {
     in_flight: Vec<Request<'a>>,
     /// The last error since an acknowledgement.
-    error: Option<(usize, &'a str)>,
+    error: Option<(usize, OperationError)>,
 }
 
 impl<'a> Requests<'a> {
@@ -97,7 +99,7 @@ impl<'a> Requests<'a> {
             }
             TraceKind::BatchRetried { crc, error, .. } => {
                 self.in_flight.retain(|request| request.crc != *crc);
-                self.error = Some((at, error));
+                self.error = Some((at, *error));
             }
             what if let Some(value) = ended_value(what) => {
                 self.in_flight.retain(|request| request.values.last() != Some(&value));
@@ -109,16 +111,23 @@ impl<'a> Requests<'a> {
 }
 
 /// Whether a broker sent this error. The producer itself reports the others.
-fn is_response(error: &str) -> bool {
-    !matches!(error, "NETWORK_EXCEPTION" | "REQUEST_TIMED_OUT")
+fn is_response(error: OperationError) -> bool {
+    !matches!(error.code(), Some(ErrorCode::NetworkException | ErrorCode::RequestTimedOut))
+}
+
+/// The pauses of each partition. The partition with the longest sum comes first.
+pub(super) fn longest_first(timeline: &Timeline) -> Vec<Vec<Pause>> {
+    let mut all = timeline.pauses();
+    all.sort_by_key(|pauses| std::cmp::Reverse(pauses.iter().map(Pause::length).sum::<Duration>()));
+    all
 }
 
 impl<'a> Facts<'a> {
     /// Tells the longest pause of each partition, the longest first.
     pub(super) fn pauses(&self) -> impl Iterator<Item = Explanation> {
-        let mut all = self.outcome.timeline.pauses();
-        all.sort_by_key(|pauses| std::cmp::Reverse(pauses.iter().map(Pause::length).sum::<Duration>()));
-        all.into_iter().filter_map(|pauses| self.tell_pause(&pauses))
+        let all = longest_first(&self.outcome.timeline).into_iter();
+        all.filter(|pauses| pauses.iter().all(|pause| self.subject.has(pause.partition)))
+            .filter_map(|pauses| self.tell_pause(&pauses))
     }
 
     fn tell_pause(&self, pauses: &[Pause]) -> Option<Explanation> {
@@ -158,15 +167,15 @@ impl<'a> Facts<'a> {
 
     /// Tells the first send to each partition that ended with each error, the most frequent error first.
     pub(super) fn errors(&self) -> impl Iterator<Item = Explanation> {
-        let mut all: BTreeMap<(Name, &str, bool), Vec<usize>> = BTreeMap::new();
-        for (at, event) in self.trace.iter().enumerate() {
+        let mut all: IndexMap<(Name, OperationError, bool), Vec<usize>> = IndexMap::new();
+        for (at, event) in self.trace.numbered() {
             let (TraceKind::Failed { partition, error, .. } | TraceKind::Unknown { partition, error, .. }) =
                 &event.what
             else {
                 continue;
             };
-            if !matches!(error.as_str(), NOT_AWAITED | ABORTED) {
-                all.entry((*partition, error, matches!(event.what, TraceKind::Failed { .. }))).or_default().push(at);
+            if !matches!(*error, OperationError::NotAwaited | OperationError::Aborted) {
+                all.entry((*partition, *error, matches!(event.what, TraceKind::Failed { .. }))).or_default().push(at);
             }
         }
         let mut all: Vec<_> = all.into_iter().collect();
@@ -177,13 +186,19 @@ impl<'a> Facts<'a> {
         self.no_transactions().into_iter().chain(told)
     }
 
-    fn tell_error(&self, partition: Name, error: &str, is_certain: bool, ends: &[usize]) -> Option<Explanation> {
+    fn tell_error(
+        &self,
+        partition: Name,
+        error: OperationError,
+        is_certain: bool,
+        ends: &[usize],
+    ) -> Option<Explanation> {
         let (ended, value) = (ends[0], ended_value(&self.trace[ends[0]].what)?);
         let (send, producer) = (self.send(partition, value, ended)?, self.machine(ended));
         let appended = ends.iter().filter(|at| self.is_appended(partition, **at)).count();
         let id = self.workload(producer).and_then(|workload| workload.transactional_id());
         let own_name = self.workload(producer).and_then(|workload| workload.client().timeout_error());
-        let name = own_name.filter(|_| error == "TimeoutException").unwrap_or(error);
+        let name = own_name.filter(|_| error == OperationError::TIMEOUT).map_or(error.to_string(), str::to_owned);
         let (records, sends) = (count(ends.len() as u64, "record"), count(ends.len() as u64, "send"));
         let (kind, what) = match (is_certain, appended) {
             (true, _) if id.is_some() => {
@@ -212,7 +227,7 @@ impl<'a> Facts<'a> {
             self.outcome.timeline.record(partition, value).and_then(|record| record.sent).map(|sent| sent.wanted_at);
         // A send that ends without a partition has its `Sent` only at its end.
         let is_blocked = self.between(send.sent, ended).is_zero()
-            && matches!(error, "TimeoutException" | "BufferExhaustedException");
+            && matches!(error, OperationError::Client(ClientError::Timeout | ClientError::BufferExhausted));
         let blocked = wanted_at.zip(config).filter(|_| is_blocked);
         let began = blocked.map_or(send.sent, |(wanted_at, _)| self.trace.partition_point(|it| it.at < wanted_at));
         let mut story =
@@ -237,7 +252,7 @@ impl<'a> Facts<'a> {
         }
         // A record of a transaction waits for its application once it is appended.
         let has_waited =
-            self.between(began, ended) > PAUSE_BEYOND || (error == "TimeoutException" && is_expired.is_some());
+            self.between(began, ended) > PAUSE_BEYOND || (error == OperationError::TIMEOUT && is_expired.is_some());
         if has_waited && (id.is_none() || self.judge().copies_of(&partition, value).is_empty()) {
             self.tell_wait(&mut story, partition, producer, began..ended);
         }
@@ -249,7 +264,14 @@ impl<'a> Facts<'a> {
             story.mark(at);
         }
         match (meaning(error).filter(|_| rejected.is_none()), is_expired) {
-            (Some(meaning), _) => story.says(ended, meaning),
+            (Some(meaning), _) => {
+                let keys = limits(error).iter().filter(|key| config.is_none_or(|config| config.client.has(key)));
+                let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
+                story.says(
+                    ended,
+                    if keys.is_empty() { meaning.to_owned() } else { format!("{meaning} See {}.", list(&keys)) },
+                );
+            }
             (None, Some(ms)) => {
                 let has_own = config.is_none_or(|config| config.client.has("delivery.timeout.ms"));
                 let key = if has_own { "delivery.timeout.ms" } else { "request.timeout.ms" };
@@ -261,7 +283,7 @@ impl<'a> Facts<'a> {
             }
             (None, None)
                 if let Some(ProducerConfig { client, retries, .. }) = config
-                    && is_retriable(error)
+                    && error.code().is_some_and(|code| code.is_retriable())
                     && *retries < i32::MAX as u32 =>
             {
                 story.show_changes(send.sent..ended, MOMENTS_MAX);
@@ -278,14 +300,15 @@ impl<'a> Facts<'a> {
         Some(story.end())
     }
 
-    /// `key=value` as the library of a client spells it.
-    fn spelled(&self, client: Name, key: &str, value: impl ToString) -> String {
-        self.workload(client).map_or(ClientProfile::java(), Workload::client).spell(key, &value.to_string())
+    /// `key=ms` as the library of a client spells it, or only the time if it has no such setting.
+    fn spelled(&self, client: Name, key: &str, ms: impl std::fmt::Display) -> String {
+        let client = self.workload(client).map_or(ClientProfile::java(), Workload::client);
+        if client.has(key) { client.spell(key, &ms.to_string()) } else { format!("{ms} ms") }
     }
 
     /// Tells why no transaction could begin, if the topic of their coordinators could not be created.
     fn no_transactions(&self) -> Option<Explanation> {
-        let (at, replicas, brokers) = self.trace.iter().enumerate().find_map(|(at, event)| match &event.what {
+        let (at, replicas, brokers) = self.trace.numbered().find_map(|(at, event)| match &event.what {
             TraceKind::Observed(Observation::Broker(BrokerEvent::TopicRejected {
                 topic, replicas, brokers, ..
             })) => (topic == TRANSACTION_TOPIC && *replicas as u32 > self.variant.cluster.brokers)
@@ -318,7 +341,7 @@ impl<'a> Facts<'a> {
         story.show_changes(events, MOMENTS_MAX);
     }
 
-    fn parts_of_wait(&self, partition: Name, producer: Name, events: Range<usize>) -> IndexMap<Wait<'a>, Part> {
+    fn parts_of_wait(&self, partition: Name, producer: Name, events: Range<usize>) -> IndexMap<Wait, Part> {
         let (course, mut requests, mut parts) = (self.course(partition), Requests::default(), IndexMap::new());
         let settings = self.settings.producers.get(&*producer);
         let backoff = Duration::from_millis(settings.map_or(0, |settings| settings.retry_backoff_ms));
@@ -361,7 +384,7 @@ impl<'a> Facts<'a> {
                 classify(decided, down, is_short, &requests).unwrap_or((Wait::Unsent(decided.leader), at));
             let wait = if is_flowing(at) { Wait::Queued } else { wait };
             let mut time = if at < events.start { Duration::ZERO } else { self.between(at, next) };
-            let mut spend = |wait: Wait<'a>, shown_by: usize, time: Duration| {
+            let mut spend = |wait: Wait, shown_by: usize, time: Duration| {
                 if !time.is_zero() {
                     let part = parts.entry(wait).or_insert(Part {
                         shown_by,
@@ -400,13 +423,13 @@ impl<'a> Facts<'a> {
         (!self.own(partition, stop..at).any(|(at, what)| is_its(at) && is_role(what))).then_some(stop)
     }
 
-    fn tell_part(&self, story: &mut Story<'_, 'a>, partition: Name, producer: Name, wait: Wait<'a>, part: &Part) {
+    fn tell_part(&self, story: &mut Story<'_, 'a>, partition: Name, producer: Name, wait: Wait, part: &Part) {
         let (course, time, at) = (self.course(partition), seconds(part.time), part.shown_by);
         let Some(decided) = course.before(part.events.start + 1) else { return };
         let settings = self.settings.producers.get(&*producer);
         let errors = || {
             self.own(partition, part.events.start..part.events.end + 1).filter_map(|(at, what)| match what {
-                TraceKind::BatchRetried { error, .. } if self.machine(at) == producer => Some((at, error.as_str())),
+                TraceKind::BatchRetried { error, .. } if self.machine(at) == producer => Some((at, *error)),
                 _ => None,
             })
         };
@@ -436,7 +459,7 @@ impl<'a> Facts<'a> {
                 story.says(at, format!("For {time} {producer} waited for a response from broker-{broker}."));
                 self.tell_idle_connection(story, partition, at);
                 if let Some((settings, (at, _))) =
-                    settings.zip(errors().find(|(_, error)| *error == "REQUEST_TIMED_OUT"))
+                    settings.zip(errors().find(|(_, error)| *error == ErrorCode::RequestTimedOut.into()))
                 {
                     story.says(
                         at,
@@ -463,7 +486,8 @@ impl<'a> Facts<'a> {
             Wait::Queued => self.tell_queue(story, partition, producer, part),
             Wait::Backoff => {
                 let ms = settings.map_or(0, |settings| settings.retry_backoff_ms);
-                story.says(at, format!("For {time} {producer} waited retry.backoff.ms={ms} before it retried."));
+                let backoff = self.spelled(producer, "retry.backoff.ms", ms);
+                story.says(at, format!("For {time} {producer} waited {backoff} before it retried."));
             }
             Wait::Unsent(leader) => {
                 story.says(
@@ -626,7 +650,7 @@ impl<'a> Facts<'a> {
         let (course, time, last) = (self.course(partition), seconds(part.time), part.events.end - 1);
         let Some(((appended, batch), decided)) = part.batch.zip(course.before(last + 1)) else { return };
         let middle = appended.max(part.events.start).midpoint(last.max(appended));
-        let had = holders(&course.holdings(&batch, batch.last_offset, appended), middle);
+        let had = holders(&course.holdings.of(&batch, batch.last_offset, appended), middle);
         let late: Vec<BrokerId> = decided.isr.iter().copied().filter(|id| *id != leader && !had.contains(id)).collect();
         story.add(appended, ESSENTIAL, format!("appended the batch that waited, at offset {}", batch.base_offset));
         let moved = self.own(partition, appended..part.events.end + 1).find_map(|(at, what)| match what {
@@ -676,13 +700,10 @@ impl<'a> Facts<'a> {
 }
 
 /// The reason for a wait, and the event that shows it. `None` if the producer could send and does not.
-fn classify<'a>(
-    decided: &Decision,
-    down: Option<usize>,
-    is_short: bool,
-    requests: &Requests<'a>,
-) -> Option<(Wait<'a>, usize)> {
-    let lacks_replicas = requests.error.is_some_and(|(_, error)| error.starts_with("NOT_ENOUGH_REPLICAS"));
+fn classify(decided: &Decision, down: Option<usize>, is_short: bool, requests: &Requests<'_>) -> Option<(Wait, usize)> {
+    let lacks_replicas = requests.error.is_some_and(|(_, error)| {
+        matches!(error.code(), Some(ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend))
+    });
     Some(match (down, requests.in_flight.first(), requests.error) {
         _ if decided.leader == BrokerId::NONE => (Wait::NoLeader, decided.at),
         (Some(stop), ..) => (Wait::LeaderDown(decided.leader), stop),
@@ -699,37 +720,53 @@ fn classify<'a>(
     })
 }
 
+/// The settings of Java's producer that lead to one of its own errors.
+fn limits(error: OperationError) -> &'static [&'static str] {
+    match error {
+        OperationError::Client(ClientError::RecordTooLarge) => &["max.request.size", "buffer.memory"],
+        OperationError::Client(ClientError::BufferExhausted) => &["buffer.memory"],
+        _ => &[],
+    }
+}
+
 /// The meaning of an error that says by itself why a send ended.
-fn meaning(error: &str) -> Option<&'static str> {
+fn meaning(error: OperationError) -> Option<&'static str> {
+    use ClientError::{Broker, BufferExhausted, RecordTooLarge};
+    use ErrorCode::*;
+    use OperationError::Client;
     Some(match error {
-        EXITED => {
+        OperationError::Exited => {
             "send() only puts a record into the producer's buffer, and the program ended before flush() or close()."
         }
-        ABANDONED => "The program ended within the transaction, so the transaction could only be aborted.",
-        "UNKNOWN_MEMBER_ID" | "ILLEGAL_GENERATION" | "STALE_MEMBER_EPOCH" | "FENCED_INSTANCE_ID" => {
+        OperationError::Abandoned => {
+            "The program ended within the transaction, so the transaction could only be aborted."
+        }
+        Client(Broker(UnknownMemberId | IllegalGeneration | StaleMemberEpoch | FencedInstanceId)) => {
             "The group coordinator rejected the offsets of its transaction, because the member was outdated (KIP-447)."
         }
-        "INVALID_TXN_STATE" | "TRANSACTION_ABORTABLE" => {
+        Client(Broker(InvalidTxnState | TransactionAbortable)) => {
             "The request did not match the state of the transaction at its coordinator."
         }
-        "INVALID_PRODUCER_ID_MAPPING" => "The coordinator no longer had this producer id for the transactional.id.",
-        "PRODUCER_FENCED" | "INVALID_PRODUCER_EPOCH" => "The broker knew a later epoch of this producer id.",
-        "RecordTooLargeException" => "The record is larger than max.request.size or buffer.memory before compression.",
-        "MESSAGE_TOO_LARGE" => "The batch is larger than max.message.bytes (message.max.bytes of the broker).",
-        "RECORD_LIST_TOO_LARGE" => "The batch is larger than segment.bytes.",
-        "INVALID_TIMESTAMP" => {
+        Client(Broker(InvalidProducerIdMapping)) => {
+            "The coordinator no longer had this producer id for the transactional.id."
+        }
+        Client(Broker(ProducerFenced | InvalidProducerEpoch)) => "The broker knew a later epoch of this producer id.",
+        Client(RecordTooLarge) => "The record is larger than the producer's limit before compression.",
+        Client(Broker(MessageTooLarge)) => {
+            "The batch is larger than max.message.bytes (message.max.bytes of the broker)."
+        }
+        Client(Broker(RecordListTooLarge)) => "The batch is larger than segment.bytes.",
+        Client(Broker(InvalidTimestamp)) => {
             "The record's timestamp is too far from the leader's clock (message.timestamp.after.max.ms, \
              .before.max.ms)."
         }
-        "INVALID_RECORD" => "The leader's validation rejected the record. For example, a compacted topic needs a key.",
-        "NOT_ENOUGH_REPLICAS" => "The leader had fewer in-sync replicas than min.insync.replicas.",
-        "BufferExhaustedException" => "buffer.memory was full of unsent records, and no space became free in time.",
+        Client(Broker(InvalidRecord)) => {
+            "The leader's validation rejected the record. For example, a compacted topic needs a key."
+        }
+        Client(Broker(NotEnoughReplicas)) => "The leader had fewer in-sync replicas than min.insync.replicas.",
+        Client(BufferExhausted) => {
+            "The producer's buffer was full of unsent records, and no space became free in time."
+        }
         _ => return None,
     })
-}
-
-/// Whether a producer retries after the error with this name.
-fn is_retriable(error: &str) -> bool {
-    let mut codes = (1..200).filter_map(faultline_protocol::ErrorCode::try_from_code);
-    codes.any(|code| code.is_retriable() && faultline_protocol::ErrorName(code).to_string() == error)
 }

@@ -3,19 +3,21 @@
 //! Rust makes the data ([`Scene`]), and the modules in `js/` play it. The page needs no network,
 //! and opens from a disk. `js/data.js` has the JavaScript types of this data.
 
-mod replay;
-mod scene;
+#[cfg(test)]
+mod scene_tests;
 mod terms;
 
 use std::collections::BTreeMap;
 
 use faultline_judge::RunOutcome;
+use faultline_timeline::retention::Subject;
+use faultline_timeline::scene::Source;
+pub use faultline_timeline::scene::{Change, Focus, Reader, Removal, Scene, Span, Spans};
 use faultline_world::Time;
-pub use scene::{Change, Focus, Reader, Removal, Scene, Span, Spans};
 use serde::Serialize;
 pub use terms::chinese_term;
 
-use crate::explain::Explanation;
+use crate::explain::{Explanation, Settings};
 use crate::{modules, script};
 
 const MODULES: &[(&str, &str)] = modules!("js": data words run state sentences events view terms lane rows details board
@@ -26,6 +28,18 @@ pub const LANGUAGES: [&str; 2] = ["en", "zh"];
 
 /// A text in several languages, by their codes.
 pub type Texts = BTreeMap<&'static str, String>;
+
+/// The scene of one partition. A large run may have to be repeated for it.
+pub fn scene(settings: &Settings, outcome: &RunOutcome, focus: &Focus) -> Scene {
+    let trace = outcome.events_of(&Subject::Partitions([focus.partition.name].into()));
+    let run = Source { trace: trace.kept(), history: &outcome.history, period: outcome.started_at..outcome.ended_at };
+    let readers = settings.consumers.iter().map(|(name, consumer)| Reader {
+        name: name.clone(),
+        group: consumer.group_id.clone(),
+        broker: None,
+    });
+    Scene::of(&run, readers.collect(), focus)
+}
 
 /// A moment that the player stops at.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

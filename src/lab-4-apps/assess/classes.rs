@@ -11,8 +11,8 @@ use faultline_report::median;
 use faultline_runner::pool::lock;
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, ScenarioError};
-use faultline_trace::outcome::{End, NOT_AWAITED};
-use faultline_trace::{Phase, TraceKind};
+use faultline_timeline::records::Fate;
+use faultline_trace::outcome::End;
 use faultline_world::Time;
 use faultline_world::name::Name;
 use serde::Serialize;
@@ -178,26 +178,15 @@ impl Outcome {
 
     /// Measures each partition of a run, by its name.
     pub(super) fn all(run: &RunOutcome, play: &Play<'_>) -> BTreeMap<Name, Outcome> {
-        let final_read =
-            run.trace.iter().find(|it| it.what == TraceKind::Phase(Phase::FinalRead)).map_or(Time::ZERO, |it| it.at);
-        let polled = run.history.iter().filter(|it| it.time >= final_read.as_nanos()).flat_map(|it| it.polled());
-        let read: BTreeSet<_> = polled.map(|(partition, _, value)| (partition, value.as_u64())).collect();
         // Each record that its producer reported as done has the times of its send and of that report, in microseconds.
-        let (mut sent, mut done) = (BTreeMap::new(), BTreeMap::<Name, Vec<(u64, u64, bool)>>::new());
-        for event in &run.trace {
-            let at = event.at.since(run.started_at).as_micros() as u64;
-            match &event.what {
-                TraceKind::Sent { partition, value } => {
-                    done.entry(*partition).or_default();
-                    sent.insert((*partition, *value), at);
-                }
-                TraceKind::Unknown { error, .. } if error != NOT_AWAITED => {}
-                TraceKind::Acked { partition, value, .. } | TraceKind::Unknown { partition, value, .. } => {
-                    let is_lost = !read.contains(&(*partition, Some(*value)));
-                    done.entry(*partition).or_default().push((sent[&(*partition, *value)], at, is_lost));
-                }
-                _ => {}
-            }
+        let mut done = BTreeMap::<Name, Vec<(u64, u64, bool)>>::new();
+        let micros = |at: Time| at.since(run.started_at).as_micros() as u64;
+        for record in run.timeline.records() {
+            let Some(sent) = record.sent else { continue };
+            // No topic of an assessment removes records on purpose.
+            let is_gone = record.fate(|| None) == Fate::Gone;
+            let times = record.written.map(|written| (micros(sent.wanted_at), micros(written.at), is_gone));
+            done.entry(record.partition).or_default().extend(times);
         }
         let measure = |records: Vec<(u64, u64, bool)>| {
             let mut by_send = records.clone();

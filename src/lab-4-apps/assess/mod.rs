@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use classes::{AssessError, Pool, Verdict};
 use classes::{Bench, Cell, Outcome, Settings};
 use faultline_inventory::{Config, Inventory, Partition, Topic};
+use faultline_report::Figure;
 use faultline_report::RunReport;
 use faultline_runner::run::run_one;
 use fixes::{Proposal, TopicFix};
@@ -423,7 +424,8 @@ fn consumers(now: &Survey, bench: &Bench<'_>) -> Result<Vec<GroupResult>, Assess
     let scenarios = texts.map(|text| faultline_scenario::parse("assess", "", &text)).collect::<Result<Vec<_>, _>>()?;
     let results = bench.run(&scenarios, |nth, run| {
         let report = RunReport::figures(&scenarios[nth], 0, run);
-        ["skipped", "reprocessed", "unowned", "processing-delay"].map(|metric| report.metric(metric))
+        [Figure::Skipped, Figure::Reprocessed, Figure::Unowned, Figure::ProcessingDelay]
+            .map(|figure| report.shown(figure))
     });
     let result = |(incident, runs): (&Incident, Option<Vec<[u64; 4]>>)| {
         let runs = runs.ok_or_else(|| AssessError::Unfinished(incident.name.clone()))?;

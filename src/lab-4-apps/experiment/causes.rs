@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use faultline_fuzz::shrink::without;
-use faultline_judge::RunOutcome;
+use faultline_protocol::defect::Asked;
 use faultline_report::{Causes, Factor};
 use faultline_scenario::{Scenario, When};
 
@@ -19,17 +19,18 @@ const REST_MIN: u64 = 10;
 
 type Factors = BTreeSet<Factor>;
 
-/// Finds the causes of the damage of `outcome`. The trace links the faults at the indexes `linked` to that damage.
+/// Finds the causes of the damage of a run, which has `asked` for some defects.
+/// The trace links the faults at the indexes `linked` to that damage.
 /// Also returns the further faults without which it would be at most half as large.
 pub fn find(
     lab: &mut Lab<'_>,
     survey: &Survey,
     linked: &BTreeSet<usize>,
-    outcome: &RunOutcome,
+    asked: &Asked,
 ) -> Result<(Causes, Vec<Factor>), Spent> {
     // A defect that no decision has reached changes nothing.
-    let defects = lab.variant().cluster.defects.iter().filter(|defect| outcome.asked.contains(*defect));
-    let faults = outcome.pinned.keys().map(|index| Factor::Fault(index + 1));
+    let defects = lab.variant().cluster.defects.iter().filter(|defect| asked.contains(*defect));
+    let faults = survey.damaged[0].pinned.keys().map(|index| Factor::Fault(index + 1));
     let all: Factors = defects.map(|defect| Factor::Defect(defect.name())).chain(faults).collect();
     let is_linked = |factor: &Factor| !matches!(factor, Factor::Fault(number) if !linked.contains(&(number - 1)));
     let suspects: Factors = all.iter().copied().filter(is_linked).collect();

@@ -256,6 +256,9 @@ pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut
         reserved: budget,
         trials: BTreeMap::from([((String::new(), seed), own.clone())]),
     };
+    let asked = outcome.asked.clone();
+    // A large run must not stay in memory beside its trials.
+    drop(outcome);
     let (mut experiments, mut found) = (Vec::new(), Vec::new());
     for (nth, gauge) in gauges.iter().enumerate() {
         // The worst damage gets the largest share, and what it does not need goes to the next.
@@ -269,7 +272,7 @@ pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut
         if is_testable {
             lab.allow(reserved, 1, 2);
             let linked = stories.iter().filter(|story| gauge.is_told_by(story)).flat_map(|story| story.linked.clone());
-            let causes = causes::find(&mut lab, &survey, &linked.collect(), &outcome);
+            let causes = causes::find(&mut lab, &survey, &linked.collect(), &asked);
             experiment.is_cut_short = causes.is_err();
             (experiment.causes, experiment.worsened_by) = causes.unwrap_or_default();
             lab.reserved = reserved;

@@ -5,7 +5,6 @@
 
 pub mod course;
 mod files;
-mod progress;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,9 +16,9 @@ use faultline_report::page::{self, Origin};
 use faultline_report::player::{Change, Focus, LANGUAGES, Question, Scene, Stop, Tab, Texts, lesson_html};
 use faultline_runner::run::{run_one, run_with_files};
 use faultline_scenario::{Scenario, Shipped, ShippedScenario, When};
+use faultline_timeline::progress::Progress;
 use minijinja::context;
 use minijinja::value::Serde;
-use progress::Progress;
 use serde::Serialize;
 use toml_edit::{Document, Item, TableLike};
 
@@ -175,7 +174,8 @@ impl Lesson {
         });
         let mut differences: Vec<String> = refuted.collect();
         let is_refuted = !differences.is_empty();
-        let mut progress = Progress::of(&outcome);
+        let trace = outcome.all_events();
+        let mut progress = Progress::of(trace.kept(), outcome.started_at..outcome.ended_at);
         let mut stops = Vec::new();
         for (index, stop) in self.stops.iter().filter(applies).enumerate() {
             let mut ahead = progress.clone();
@@ -214,8 +214,13 @@ impl Lesson {
     }
 
     fn scene(&self, report: &RunReport, outcome: &RunOutcome) -> Result<Scene, String> {
-        let scene =
-            |partition| Scene::of(&report.settings, outcome, &Focus { partition, offset: None, at: outcome.ended_at });
+        let scene = |partition| {
+            faultline_report::player::scene(
+                &report.settings,
+                outcome,
+                &Focus { partition, offset: None, at: outcome.ended_at },
+            )
+        };
         let of_topic: Vec<Scene> = outcome.state.partitions_of(&self.partition).into_iter().map(scene).collect();
         let scene = match TopicPartition::parse(&self.partition) {
             _ if !of_topic.is_empty() => Scene::of_topic(&of_topic, &outcome.history)

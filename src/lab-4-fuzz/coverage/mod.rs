@@ -31,7 +31,7 @@ pub type Points = BTreeMap<(&'static str, &'static str), usize>;
 /// different decisions the run reached.
 pub fn points(variant: &Variant, outcome: &RunOutcome) -> Points {
     let decisions = outcome.asked.iter().count();
-    let hits = situations::of(&outcome.trace).into_iter();
+    let hits = situations::of(outcome.all_events().kept()).into_iter();
     let hits = hits.map(|(fault, situation)| ((situation, variant.faults[fault].action.name()), decisions));
     hits.chain(outcome.asked.iter().map(|(defect, times)| ((DECISION, defect.name()), times as usize))).collect()
 }

@@ -7,16 +7,17 @@
 mod reads;
 mod writes;
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use faultline_judge::{Broken, Failure, RunOutcome};
-use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_report::RunReport;
 use faultline_scenario::Variant;
+use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
-use faultline_trace::outcome::{ABORTED, End};
+use faultline_trace::outcome::End;
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -30,12 +31,14 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
     if outcome.end != End::Complete {
         return None;
     }
-    let run = Run::of(variant, outcome);
+    let (trace, history) = (outcome.all_events(), outcome.history.to_events());
+    let run = Run::of(variant, trace.kept(), &history);
     let (counts, own, sends) = (report.counts, run.counts(), writes::Sends::of(&run));
     let (reads, readings) = (reads::Reads::of(&run, &sends), &report.consumers.partitions);
     let latency = report.produce_latency_ms.map(|of| [of.p50, of.p99, of.max].map(|ms| ms as u64));
     let unavailable = report.unavailable_measured.then(|| sends.unavailable_ms(&run));
     let least_unavailable = writes::least_unavailable_ms(&run);
+    let groups = report.groups.unwrap_or_default();
     let figures = [
         differs("sent", counts.sent, own.sent),
         differs("acked", counts.acked, own.acked),
@@ -48,6 +51,18 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
         differs("unread", report.unread_ms, reads.unread_ms),
         differs("unprocessed", readings.iter().map(|of| of.unprocessed).sum(), reads.unprocessed),
         differs("processing-delay", readings.iter().map(|of| of.processing_delay_ms).fold(0, u64::max), reads.delay_ms),
+        differs("processed", groups.processed, reads.processed),
+        differs("reprocessed", groups.reprocessed, reads.reprocessed),
+        differs("dead-lettered", groups.dead_lettered, reads.dead_lettered),
+        differs("lag", readings.iter().map(|of| of.lag).fold(0, u64::max), reads.lag),
+        // The events do not say which records compaction has replaced, or which deletion was allowed.
+        outside("skipped", groups.skipped, reads.skipped_and_kept..=reads.skipped),
+        outside("gone", counts.gone, own.gone..=own.done_and_missing),
+        differs(
+            "unconfirmed",
+            counts.unconfirmed,
+            own.acked_and_missing + own.unknown_and_missing - own.done_and_missing,
+        ),
         differs("under-replicated", report.under_replicated_ms, run.under_replicated_ms()),
         differs("outcomes add up", counts.acked + counts.failed + counts.aborted + counts.unknown, counts.sent),
         exceeds("lost records are gone or deleted", counts.lost, counts.gone + counts.deleted),
@@ -61,6 +76,11 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
 
 fn differs<T: PartialEq + std::fmt::Debug>(figure: &str, reported: T, own: T) -> Option<Failure> {
     (reported != own).then(|| failure(figure, format!("the report has {reported:?}, and the events give {own:?}")))
+}
+
+fn outside(figure: &str, reported: u64, own: RangeInclusive<u64>) -> Option<Failure> {
+    (!own.contains(&reported))
+        .then(|| failure(figure, format!("the report has {reported}, and the events give {own:?}")))
 }
 
 fn exceeds(bound: &str, smaller: u64, larger: u64) -> Option<Failure> {
@@ -90,14 +110,18 @@ struct Counts {
     aborted: u64,
     acked_and_missing: u64,
     unknown_and_missing: u64,
+    /// Their applications treat them as written.
+    done_and_missing: u64,
+    /// Those of them whose partitions have never removed a record on purpose.
+    gone: u64,
 }
 
 impl<'a> Run<'a> {
-    fn of(variant: &'a Variant, RunOutcome { trace, history, .. }: &'a RunOutcome) -> Run<'a> {
+    fn of(variant: &'a Variant, trace: &'a [TraceEvent], history: &'a [HistoryEvent]) -> Run<'a> {
         let [began, healed, final_read] = [Phase::Workload, Phase::Healed, Phase::FinalRead].map(|phase| {
             trace.iter().position(|event| event.what == TraceKind::Phase(phase)).expect("the run is complete")
         });
-        let polls = history.iter().filter(|it| it.kind == EventType::Ok && it.time >= trace[final_read].at.as_nanos());
+        let polls = history.iter().filter(|it| it.kind == EventType::Ok && it.time > trace[final_read].at.as_nanos());
         let polled = polls.flat_map(HistoryEvent::polled);
         let read_back = polled.filter_map(|(partition, _, value)| Some((partition, value.as_u64()?))).collect();
         Run { variant, trace, history, began, healed, final_read, read_back }
@@ -113,10 +137,18 @@ impl<'a> Run<'a> {
             }
         }
         let mut counts = Counts { sent: records.len() as u64, ..Counts::default() };
+        let cleaned = self.cleaned_partitions();
         for (record, operations) in records {
             let is_missing = u64::from(!self.read_back.contains(&record));
             let (aborts, others): (Vec<_>, Vec<_>) =
-                operations.into_iter().partition(|it| it.error.as_deref() == Some(ABORTED));
+                operations.into_iter().partition(|it| it.error == Some(OperationError::Aborted));
+            let is_assumed = |it: &HistoryEvent| {
+                it.kind == EventType::Info && matches!(it.error, None | Some(OperationError::Ignored))
+            };
+            if others.iter().any(|it| it.kind == EventType::Ok || is_assumed(it)) {
+                counts.done_and_missing += is_missing;
+                counts.gone += is_missing * u64::from(!cleaned.contains(&record.0));
+            }
             let is_in_doubt = others.iter().any(|it| it.kind == EventType::Info && it.f == Function::Send);
             if others.iter().any(|it| it.kind == EventType::Ok) {
                 counts.acked += 1;
@@ -130,6 +162,17 @@ impl<'a> Run<'a> {
             }
         }
         counts
+    }
+
+    fn cleaned_partitions(&self) -> FxHashSet<Name> {
+        let cleaned = |event: &TraceEvent| match event.what {
+            TraceKind::Observed(
+                Observation::Log(partition, LogEvent::StartMoved { .. } | LogEvent::Compacted { .. })
+                | Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }),
+            ) => Some(partition.name),
+            _ => None,
+        };
+        self.trace.iter().filter_map(cleaned).collect()
     }
 
     fn under_replicated_ms(&self) -> u64 {

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::Workload;
+use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, HistoryEvent};
-use faultline_trace::outcome::NOT_AWAITED;
 use faultline_trace::{Handling, MemberEvent, TraceKind};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -20,6 +20,13 @@ pub struct Reads {
     pub unread_ms: Option<u64>,
     pub unprocessed: u64,
     pub delay_ms: u64,
+    pub processed: u64,
+    pub reprocessed: u64,
+    pub dead_lettered: u64,
+    pub lag: u64,
+    pub skipped: u64,
+    /// The skipped records that are in the log at the end.
+    pub skipped_and_kept: u64,
 }
 
 /// For each partition, the events at which some offset was set, and that offset.
@@ -36,9 +43,42 @@ impl Reads {
         for name in members.map(|member| &member.group).sorted().dedup() {
             if let Some(group) = Group::of(run, name) {
                 reads.add(run, sends, &group);
+                reads.add_counts(run, sends, &group);
             }
         }
         reads
+    }
+
+    fn add_counts(&mut self, run: &Run<'_>, sends: &Sends, group: &Group<'_>) {
+        self.processed += group.times.len() as u64;
+        self.reprocessed += group.times.values().filter(|times| **times > 1).count() as u64;
+        self.dead_lettered += group.dead_letters.len() as u64;
+        let mut steps = Vec::new();
+        for (record @ (partition, value), (acked, offset)) in written(run, sends) {
+            let is_due = sends.acked.contains_key(&record) && group.topics.contains(&topic_of(&partition));
+            let Some(offset) = offset.filter(|_| is_due) else { continue };
+            let (is_kept, owes) = (run.read_back.contains(&record), group.owes(partition, offset));
+            if !owes
+                && !group.times.contains_key(&(partition, offset, Some(value)))
+                && !group.dead_letters.contains_key(&(partition, offset))
+            {
+                self.skipped += 1;
+                self.skipped_and_kept += u64::from(is_kept && !group.processed.contains_key(&record));
+            }
+            let began_later = group.positions.get(&partition).is_some_and(|positions| positions[0].1 > offset);
+            let passed =
+                || first_above(&group.positions, partition, offset).or((owes && is_kept).then_some(usize::MAX));
+            let until = group.processed.get(&record).copied().or_else(|| passed().filter(|_| !began_later));
+            let from = acked.max(group.started);
+            if let Some(until) = until.filter(|until| *until > from) {
+                steps.extend([(partition, from, 1), (partition, until, -1)]);
+            }
+        }
+        let mut lag = 0u64;
+        for (.., step) in steps.into_iter().sorted() {
+            lag = lag.strict_add_signed(step);
+            self.lag = self.lag.max(lag);
+        }
     }
 
     fn add(&mut self, run: &Run<'_>, sends: &Sends, group: &Group<'_>) {
@@ -76,7 +116,7 @@ fn written(run: &Run<'_>, sends: &Sends) -> FxHashMap<RecordId, (usize, Option<i
     let mut written = sends.acked.clone();
     for (at, event) in run.trace.iter().enumerate() {
         if let TraceKind::Unknown { partition, value, error } = &event.what
-            && error == NOT_AWAITED
+            && *error == OperationError::NotAwaited
         {
             written.entry((*partition, *value)).or_insert((at, None));
         }
@@ -108,6 +148,8 @@ struct Group<'a> {
     topics: Vec<&'a str>,
     started: usize,
     processed: FxHashMap<RecordId, usize>,
+    /// How often it processed each value at each offset.
+    times: FxHashMap<(Name, i64, Option<u64>), u64>,
     dead_letters: FxHashMap<(Name, i64), usize>,
     positions: Offsets,
     committed: FxHashMap<Name, i64>,
@@ -134,6 +176,7 @@ impl<'a> Group<'a> {
                 TraceKind::Processed { partition, offset, value: Some(value) } => {
                     let done = if has_output[&event.machine] { commit_after(run, at) } else { Some(at) };
                     let Some(done) = done else { continue };
+                    *group.times.entry((partition, offset, Some(value))).or_default() += 1;
                     let first = group.processed.entry((partition, value)).or_insert(done);
                     *first = done.min(*first);
                     group.positions.entry(partition).or_default().push((done, offset + 1));
@@ -149,6 +192,9 @@ impl<'a> Group<'a> {
                 TraceKind::Member(MemberEvent::Placed { partition, offset, .. })
                 | TraceKind::PositionReset { partition, to: offset, .. } => {
                     group.positions.entry(partition).or_default().push((at, offset));
+                }
+                TraceKind::Processed { partition, offset, value: None } => {
+                    *group.times.entry((partition, offset, None)).or_default() += 1;
                 }
                 TraceKind::Committed { partition, offset } => {
                     group.committed.insert(partition, offset);

@@ -7,7 +7,7 @@ use faultline_config::Acks;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::Workload;
-use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, NOT_AWAITED};
+use faultline_trace::OperationError;
 use faultline_trace::{SendEvent, TraceKind, TransactionCall};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -92,9 +92,13 @@ impl Sends {
             let wanted_at = *wish.get_or_insert(run.trace[at].at);
             let has_failed = match &run.trace[next].what {
                 TraceKind::Send(SendEvent::GotNoPartition { .. }) => true,
-                TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } => {
-                    ![ABORTED, ABANDONED, EXITED, NOT_AWAITED].contains(&error.as_str())
-                }
+                TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } => ![
+                    OperationError::Aborted,
+                    OperationError::Abandoned,
+                    OperationError::Exited,
+                    OperationError::NotAwaited,
+                ]
+                .contains(error),
                 _ => false,
             };
             match run.trace[at].what {

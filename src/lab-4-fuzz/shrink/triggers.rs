@@ -59,7 +59,7 @@ fn recent_states(faults: &[Fault], index: usize, started: Time, outcome: &RunOut
     }
     let mut acked = 0;
     let mut topic = String::new();
-    for event in &outcome.trace {
+    for event in outcome.all_events().iter() {
         let Some(at) = event.at.as_nanos().checked_sub(outcome.started_at.as_nanos()).map(Time::from_nanos) else {
             continue;
         };

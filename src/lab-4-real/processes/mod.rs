@@ -39,7 +39,7 @@ use std::time::Duration;
 use faultline_broker::creatable_topic;
 use faultline_client::NewTopic;
 use faultline_judge::RunOutcome;
-use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_protocol::observe::Observation;
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_runner::clients::ExternalClients;
 use faultline_runner::cluster::{Cluster, Configs};
@@ -48,8 +48,8 @@ use faultline_runner::recorder::{Prelude, Recorder};
 use faultline_runner::run::{Programs, RunFigures, blank_state, run_in_thread, simulate, supervise};
 use faultline_runner::testbed::{Boot, Testbed};
 use faultline_scenario::{Scenario, Topic, Variant};
+use faultline_trace::Phase;
 use faultline_trace::outcome::End;
-use faultline_trace::{Phase, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::real::{RealEndpoint, RealWorld};
 use faultline_world::sim::{
@@ -168,15 +168,10 @@ type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
 fn placement(simulated: &RunOutcome) -> Placement {
     let mut placement = Placement::new();
     let first_fault = simulated.faults.iter().map(|fault| simulated.started_at + fault.at.since(Time::ZERO)).min();
-    for event in simulated.trace.iter().take_while(|event| first_fault.is_none_or(|at| event.at <= at)) {
-        if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
-            partition,
-            replicas,
-            ..
-        })) = &event.what
-        {
-            placement.entry(*partition).or_insert_with(|| replicas.clone());
-        }
+    for state in
+        simulated.timeline.leaderships().iter().take_while(|state| first_fault.is_none_or(|at| state.from.at <= at))
+    {
+        placement.entry(state.partition).or_insert_with(|| state.replicas.clone());
     }
     placement
 }

@@ -11,8 +11,10 @@ use faultline_protocol::topic_of;
 use faultline_report::RunReport;
 use faultline_runner::run::run_one;
 use faultline_scenario::name_of_command;
+use faultline_timeline::programs::Activity;
+use faultline_timeline::records::Sent;
 use faultline_trace::outcome::End;
-use faultline_trace::{CommandEvent, TraceKind};
+use faultline_world::Time;
 
 use super::TestArgs;
 use super::incidents::{INPUT_START, Incident, NO_FAULT, SHORT_PAUSE, main_topic};
@@ -66,10 +68,7 @@ impl Baseline {
         let alone = Trial::run(args, &baseline, &NO_FAULT, SHORT_RUN)?;
         baseline.outputs = alone.outputs();
         let is_input = |topic: &str| !topic.starts_with("__") && baseline.outputs.iter().all(|of| of.topic != topic);
-        let asked = alone.events(&alone.name).find_map(|(_, what)| match what {
-            TraceKind::Command(CommandEvent::Asked { topic }) if is_input(topic) => Some(topic.to_string()),
-            _ => None,
-        });
+        let asked = alone.activity(&alone.name).topics.iter().find(|topic| is_input(topic)).map(ToString::to_string);
         baseline.input = args.topic.clone().or(asked);
         if baseline.input.is_none() && baseline.outputs.is_empty() {
             bail!(
@@ -103,8 +102,7 @@ impl Baseline {
         if self.input.is_some() && trial.first_record(main_topic(self)).is_none() {
             bail!("the command of --input wrote nothing to {}", main_topic(self));
         }
-        let is_fetch = |what: &TraceKind| matches!(what, TraceKind::Command(CommandEvent::Fetched { .. }));
-        if let Some(topic) = self.input.as_ref().filter(|_| !trial.events(name).any(|(_, what)| is_fetch(what))) {
+        if let Some(topic) = self.input.as_ref().filter(|_| !trial.activity(name).has_fetched) {
             let help =
                 "If it reads another topic, say --topic. With auto.offset.reset=latest it must run before its input.";
             bail!("without any fault, {name} fetched no record of {topic}{lines}\n{help}");
@@ -131,17 +129,15 @@ impl Baseline {
 
     fn note_times(&mut self, args: &TestArgs, trial: &Trial) {
         let origin = trial.first_record(main_topic(self)).unwrap_or_default();
-        let times = |is_meant: fn(&TraceKind) -> bool| -> Vec<Duration> {
-            trial.events(&trial.name).filter(|(at, what)| *at >= origin && is_meant(what)).map(|(at, _)| at).collect()
-        };
-        let sends = times(|what| matches!(what, TraceKind::Sent { .. }));
-        let processed = times(|what| matches!(what, TraceKind::Command(CommandEvent::Processed { .. })));
-        let commits = times(|what| matches!(what, TraceKind::Command(CommandEvent::Committed { .. })));
-        let transactions = times(|what| matches!(what, TraceKind::Command(CommandEvent::CommitsInTransactions)));
+        let Activity { processed, commits, commits_in_transactions, .. } = trial.activity(&trial.name);
+        let sends = trial.own_sends().map(|(_, sent)| sent.placed.at).collect();
+        let [sends, processed, commits] = [sends, processed, commits].map(|times| -> Vec<Duration> {
+            times.into_iter().map(|at| trial.since_start(at)).filter(|at| *at >= origin).collect()
+        });
         let work = if processed.is_empty() { &sends } else { &processed };
         self.work = *work.first().unwrap_or(&origin) - origin..*work.last().unwrap_or(&origin) - origin;
         self.first_output = sends.first().copied().unwrap_or_default();
-        self.commit = commits.first().map(|_| if transactions.is_empty() { "OffsetCommit" } else { "EndTxn" });
+        self.commit = commits.first().map(|_| if commits_in_transactions { "EndTxn" } else { "OffsetCommit" });
         // A late crash comes 6 s after the work has begun.
         let begun = [work, &sends, &commits].into_iter().filter_map(|times| times.first()).max().unwrap_or(&origin);
         self.duration = *begun + Duration::from_secs(8);
@@ -188,38 +184,45 @@ impl Trial {
         if let End::Unfinished(why) | End::Panicked(why) = &outcome.end {
             bail!("{why}\n\n{WALL_CLOCK}");
         }
-        for event in &outcome.trace {
-            if let TraceKind::Command(refused @ CommandEvent::Refused { .. }) = &event.what {
-                bail!("{} {refused}. Start that service from the command, as a child.\n\n{WALL_CLOCK}", event.machine)
-            }
+        if let Some((machine, address)) = outcome.timeline.refused_connection() {
+            bail!(
+                "{machine} found nothing at {address}, which is outside the simulation. Start that service from the \
+                 command, as a child.\n\n{WALL_CLOCK}"
+            )
         }
         Ok(Trial { report: RunReport::of(&scenario, 0, &outcome), outcome, name: name_of_command(&args.command) })
     }
 
-    fn events<'a>(&'a self, machine: &'a str) -> impl Iterator<Item = (Duration, &'a TraceKind)> {
-        let own = self.outcome.trace.iter().filter(move |event| event.machine.as_str() == machine);
-        own.map(|event| (event.at.since(self.outcome.started_at), &event.what))
+    fn activity(&self, machine: &str) -> Activity {
+        self.outcome.timeline.program(&[machine]).activity()
+    }
+
+    fn since_start(&self, at: Time) -> Duration {
+        at.since(self.outcome.started_at)
+    }
+
+    /// The topic and the first send of each record.
+    fn sends(&self) -> impl Iterator<Item = (&str, Sent)> {
+        self.outcome.timeline.records().filter_map(|record| Some((topic_of(record.partition.as_str()), record.sent?)))
+    }
+
+    fn own_sends(&self) -> impl Iterator<Item = (&str, Sent)> {
+        self.sends().filter(|(_, sent)| *sent.producer == *self.name)
     }
 
     /// The time at which a command first ended without an error.
     fn end_of(&self, machine: &str) -> Option<Duration> {
-        let is_success = |what: &TraceKind| matches!(what, TraceKind::Command(CommandEvent::Exited { code: 0 }));
-        self.events(machine).find(|(_, what)| is_success(what)).map(|(at, _)| at)
+        self.activity(machine).ended_at.map(|at| self.since_start(at))
     }
 
     fn first_record(&self, topic: &str) -> Option<Duration> {
-        let is_meant =
-            |what: &TraceKind| matches!(what, TraceKind::Sent { partition, .. } if topic_of(partition) == topic);
-        let first = self.outcome.trace.iter().find(|event| is_meant(&event.what))?;
-        Some(first.at.since(self.outcome.started_at))
+        self.sends().find(|(of, _)| *of == topic).map(|(_, sent)| self.since_start(sent.placed.at))
     }
 
     fn outputs(&self) -> Vec<Output> {
         let mut sends: BTreeMap<&str, u64> = BTreeMap::new();
-        for (_, what) in self.events(&self.name) {
-            if let TraceKind::Sent { partition, .. } = what {
-                *sends.entry(topic_of(partition)).or_default() += 1;
-            }
+        for (topic, _) in self.own_sends() {
+            *sends.entry(topic).or_default() += 1;
         }
         let mut topics = Vec::from_iter(sends);
         topics.sort_by_key(|(_, sends)| std::cmp::Reverse(*sends));

@@ -15,6 +15,10 @@ pub fn measure(ledger: &mut Ledger) {
         let idle = timed(&cluster_scenario(1, 1, 2_000));
         vec![speed(IDLE, &idle), per_frame(FRAME_IDLE, &idle)]
     });
+    ledger.measure(&[QUIET], || {
+        let text = include_str!("../../../benches/week.toml").replace("192h", "1h");
+        vec![speed(QUIET, &timed(&parse("bench", "", &text).expect("the benchmark's scenario is valid")))]
+    });
     ledger.measure(&[LIGHT], || vec![speed(LIGHT, &timed(&cluster_scenario(30_000, 100, 300)))]);
     ledger.measure(&[HEAVY, FRAME_HEAVY], || {
         let heavy = timed(&cluster_scenario(60_000, 1_000, 60));
@@ -30,6 +34,7 @@ pub fn measure(ledger: &mut Ledger) {
 
 const IDLE: &str = "idle 3-broker cluster";
 const FRAME_IDLE: &str = "wire frame, idle";
+const QUIET: &str = "a quiet hour with a group";
 const LIGHT: &str = "100 unbatched records/s at acks=all";
 const HEAVY: &str = "1,000 unbatched records/s at acks=all";
 const FRAME_HEAVY: &str = "wire frame, 1,000 records/s";

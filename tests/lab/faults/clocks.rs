@@ -10,12 +10,12 @@ use super::{run, run_with, slowest_ms};
 fn refused_at(outcome: &RunOutcome) -> Vec<u64> {
     let mut sent = std::collections::BTreeMap::new();
     let mut refused = Vec::new();
-    for event in &outcome.trace {
+    for event in outcome.trace.kept() {
         if let TraceKind::Sent { value, .. } = &event.what {
             sent.insert(*value, event.at.since(outcome.started_at).as_millis() as u64);
         }
         if let TraceKind::Failed { value, error, .. } = &event.what {
-            assert!(error.contains("INVALID_TIMESTAMP"), "{error}");
+            assert_eq!(error.to_string(), "INVALID_TIMESTAMP");
             refused.push(sent[value]);
         }
     }

@@ -60,7 +60,7 @@ fn run_text(text: &str) -> (RunOutcome, RunReport) {
 fn slowest_ms(outcome: &RunOutcome) -> u64 {
     let mut sent = std::collections::BTreeMap::new();
     let mut slowest = 0;
-    for event in &outcome.trace {
+    for event in outcome.trace.kept() {
         if let TraceKind::Sent { value, .. } = &event.what {
             sent.insert(*value, event.at);
         }
@@ -83,7 +83,7 @@ fn stops_and_starts(outcome: &RunOutcome, machine: &str) -> (Vec<u64>, Vec<u64>)
 
 fn hits(outcome: &RunOutcome) -> Vec<&str> {
     let mut hits = Vec::new();
-    for event in &outcome.trace {
+    for event in outcome.trace.kept() {
         if let TraceKind::FaultHit { detail, .. } = &event.what {
             hits.push(detail.as_str());
         }
@@ -269,7 +269,7 @@ fn a_plain_consumer_reads_to_the_end_after_its_leader_lost_power() {
         [faultline_trace::history::MicroOp::Poll { records }] => Some((event.process, records.first()?.1.last()?.0)),
         _ => None,
     };
-    let ends: std::collections::BTreeMap<_, _> = outcome.history.iter().filter_map(last_offset).collect();
+    let ends: std::collections::BTreeMap<_, _> = outcome.history.to_events().iter().filter_map(last_offset).collect();
     assert!(
         matches!(Vec::from_iter(ends.values())[..], [consumer, final_reader] if consumer == final_reader),
         "{ends:?}"

@@ -3,8 +3,7 @@
 
 use std::cell::LazyCell;
 
-use faultline_trace::TraceEvent;
-use faultline_trace::history::HistoryEvent;
+use faultline_trace::history::History;
 
 use crate::Superseded;
 use crate::rules::history::poll_order::Skip;
@@ -15,13 +14,9 @@ pub const RULE: Definition =
     Definition::new("skipped-record", "a group that commits after processing skips no record").seen_by_clients();
 
 /// Returns at most one breach for each group and partition. Its first record is the first with the gravest ruling.
-pub fn check(
-    state: &ClusterState,
-    trace: &[TraceEvent],
-    history: &[HistoryEvent],
-) -> Vec<(TopicPartition, Breach, Ruling)> {
+pub fn check(state: &ClusterState, history: &History) -> Vec<(TopicPartition, Breach, Ruling)> {
     let skipped = state.groups.skipped(history);
-    let judge = LazyCell::new(|| Judge::new(state, trace, history));
+    let judge = LazyCell::new(|| Judge::new(state, history));
     // Nobody sees the cleaner of a real broker at work.
     let superseded = LazyCell::new(|| Superseded::of(state, history));
     let of_partition = |Skipped { group, partition, committed, offsets }| {

@@ -1,8 +1,7 @@
 //! After all faults have ended, consumers and groups must read to the end. Before that, a consumer without a group must
 //! not wait long for a committed record while no fault is in force.
 
-use faultline_protocol::observe::{Observation, ReplicaEvent};
-use faultline_trace::{TraceEvent, TraceKind};
+use faultline_timeline::Timeline;
 
 use super::stuck_group::{RETRIED_WITHIN, why_no_progress};
 use crate::ledger::Precedent;
@@ -17,16 +16,9 @@ pub const RULE: Definition = Definition::new("stuck-consumer", "while no fault i
     .seen_by_clients();
 
 /// `waits` is the longest time for which the consumer's own settings may keep it from a committed record.
-pub fn check(state: &ClusterState, standstill: &Standstill, waits: Duration, trace: &[TraceEvent]) -> Option<Breach> {
+pub fn check(state: &ClusterState, standstill: &Standstill, waits: Duration, timeline: &Timeline) -> Option<Breach> {
     let Standstill { consumer, partition, position, from, to } = *standstill;
-    let committed_at = trace.iter().fold(None, |since: Option<Time>, event| match event.what {
-        TraceKind::Observed(Observation::Replica(of, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }))
-            if of == partition =>
-        {
-            (position < offset).then(|| since.unwrap_or(event.at))
-        }
-        _ => since,
-    });
+    let committed_at = timeline.committed_since(partition.name, position);
     let calm = state.faults.calm(from.max(committed_at?), to, Disturbers::ServersAnd(consumer));
     (calm > Standstill::SHORTEST + waits).then_some(Breach::ConsumerStalled {
         consumer,

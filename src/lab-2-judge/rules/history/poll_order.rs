@@ -3,7 +3,7 @@
 //!
 //! The damage is done by the poll or commit that shows it. Each skipped record needs an allowance of its own.
 
-use faultline_trace::history::{EventType, HistoryEvent};
+use faultline_trace::history::{EventType, Operation};
 
 use super::lost_write::invisible;
 use crate::check::{CommittedTooFar, Jump, TombstoneMissed};
@@ -78,9 +78,9 @@ impl<'a> Skip<'a> {
     /// A rebalance of the partition after the earlier poll. Another member may have read the records meanwhile.
     fn rebalance(&self, judge: &Judge, operations: Range<u64>, process: i64) -> Option<Allowance> {
         let is_rebalance =
-            |operation: &&HistoryEvent| operation.process == process && operation.rebalance_log.is_some();
+            |operation: &Operation<'_>| operation.process == process && !operation.rebalances().is_empty();
         let later =
-            judge.history.get(operations.start as usize + 1..=operations.end as usize)?.iter().find(is_rebalance)?;
+            judge.history.range(operations.start as usize + 1..operations.end as usize + 1).find(is_rebalance)?;
         let position = Subject::Position(self.log.id.plain(), *self.consumers.first()?);
         judge.ledger.search(self.date, position, &[Cause::Rebalanced]).since(EventId(later.after_event)).find()
     }
@@ -92,8 +92,8 @@ pub fn allowance(judge: &Judge, jump: &Jump) -> Option<Allowance> {
         (*operations.first()?, *operations.last()?, Offset(offsets[0]?), Offset(offsets[1]?));
     // A transaction may poll several times, so a move within one operation follows its invocation.
     let is_invocation =
-        |operation: &&HistoryEvent| operation.process == *process && operation.kind == EventType::Invoke;
-    let invoked = || judge.history.get(..first as usize)?.iter().rfind(is_invocation).map(|operation| operation.index);
+        |operation: &Operation<'_>| operation.process == *process && operation.kind == EventType::Invoke;
+    let invoked = || judge.history.range(0..first as usize).rfind(is_invocation).map(|operation| operation.index);
     let since = judge.date_of(if first == last { invoked()? } else { first });
     let (log, consumers) = (judge.log(key)?, &[*judge.clients.get(process)?]);
     let appended = values[0].as_u64().and_then(|value| Some(log.copies(value, before).last()?.event));
@@ -113,7 +113,7 @@ pub fn allowance(judge: &Judge, jump: &Jump) -> Option<Allowance> {
 pub fn missed_tombstone(judge: &Judge, case: &TombstoneMissed) -> Option<Allowance> {
     let TombstoneMissed { key, process, operation, tombstone, tombstone_offset, .. } = case;
     let is_beyond = |(of, offset, _): (Name, Option<i64>, _)| *of == **key && offset > Some(*tombstone_offset);
-    let mut later = judge.history.get(*operation as usize..)?.iter().filter(|later| later.process == *process);
+    let mut later = judge.history.range(*operation as usize..usize::MAX).filter(|later| later.process == *process);
     let passed = later.find(|later| later.polled().any(is_beyond))?.index;
     let ((log, value), consumers) = (judge.find(key, tombstone)?, &[*judge.clients.get(process)?]);
     let skip = Skip { since: judge.date_of(*operation), ..Skip::by(judge, log, consumers, judge.date_of(passed)) };

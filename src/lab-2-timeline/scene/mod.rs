@@ -3,16 +3,17 @@
 //! Only changes are kept, so a scene is small however long its run was. The page applies them from the beginning up to
 //! any moment.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod replay;
 
-use faultline_judge::RunOutcome;
-use faultline_judge::state::Partition;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
+
 use faultline_protocol::observe::{
     BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent, TruncationReason,
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
-use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
-use faultline_trace::outcome::NOT_AWAITED;
+use faultline_trace::OperationError;
+use faultline_trace::history::{EventType, History};
 use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering, range};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -20,8 +21,7 @@ use rustc_hash::FxHashMap;
 use serde::Serialize;
 use smallvec::SmallVec;
 
-use super::replay::Replay;
-use crate::explain::Settings;
+use self::replay::Replay;
 
 /// Offsets that fit into a row beside each other on a laptop.
 const OFFSETS: i64 = 20;
@@ -119,9 +119,9 @@ pub enum Change {
     /// The producer has acks=0, so it expects no response.
     NoAck(u64),
     /// The send failed with this error.
-    Failed(u64, String),
+    Failed(u64, OperationError),
     /// The send ended with this error, and its outcome is unknown.
-    Unknown(u64, String),
+    Unknown(u64, OperationError),
     /// The broker's log has these values from this offset on, written in this epoch. An unknown value is -1.
     Has(BrokerId, Offset, LeaderEpoch, Vec<i64>),
     /// The broker's log no longer has the records from the first offset up to the second.
@@ -160,27 +160,32 @@ pub enum Change {
     Files(Spans),
 }
 
+/// The run that a scene shows.
+pub struct Source<'a> {
+    /// The events of the partition, and those that are not routine.
+    pub trace: &'a [TraceEvent],
+    pub history: &'a History,
+    /// The start of the workloads, and the end of the run.
+    pub period: Range<Time>,
+}
+
 impl Scene {
-    pub fn of(settings: &Settings, outcome: &RunOutcome, focus: &Focus) -> Scene {
-        let (from, to, log_end) = offsets(&outcome.trace, focus);
-        let mut builder = SceneBuilder::new(outcome, &focus.partition, from, to);
-        builder.wanted = wanted(&outcome.trace, &focus.partition, &builder.values, from, to);
-        let readers = settings.consumers.iter().map(|(name, consumer)| Reader {
-            name: name.clone(),
-            group: consumer.group_id.clone(),
-            broker: None,
-        });
-        builder.readers = readers.collect();
-        for at in 0..outcome.trace.len() {
+    /// `readers` are all consumers of the run.
+    pub fn of(run: &Source<'_>, readers: Vec<Reader>, focus: &Focus) -> Scene {
+        let (from, to, log_end) = offsets(run.trace, focus);
+        let mut builder = SceneBuilder::new(run, &focus.partition, from, to);
+        builder.wanted = wanted(run.trace, &focus.partition, &builder.values, from, to);
+        builder.readers = readers;
+        for at in 0..run.trace.len() {
             builder.step(at);
         }
-        builder.record_polls(&outcome.history);
+        builder.record_polls(run.history);
         builder.finish(log_end)
     }
 
     /// Joins the scenes of a topic's partitions, and leaves out replication. Returns `None` unless each partition has
     /// one replica on a broker of its own, because a broker has one row.
-    pub fn of_topic(scenes: &[Scene], history: &[HistoryEvent]) -> Option<Scene> {
+    pub fn of_topic(scenes: &[Scene], history: &History) -> Option<Scene> {
         let mut topic =
             Scene { brokers: Vec::new(), readers: Vec::new(), changes: Vec::new(), ..scenes.first()?.clone() };
         for scene in scenes {
@@ -201,10 +206,8 @@ impl Scene {
             topic.partitions.push(scene.partition.clone());
             topic.readers.extend(scene.readers.iter().map(|of| Reader { broker: Some(broker), ..of.clone() }));
         }
-        for op in history.iter().flat_map(HistoryEvent::ops) {
-            if let MicroOp::Send { value, record_key: Some(key), .. } = op {
-                topic.keys.extend(value.as_u64().map(|value| (value, key.to_string())));
-            }
+        for (_, sent) in history.sends() {
+            topic.keys.extend(sent.value.as_u64().zip(sent.record_key.map(str::to_owned)));
         }
         topic.changes.sort_by_key(|(at, _)| *at);
         Some(topic)
@@ -331,7 +334,7 @@ fn removal<'r>(replicas: impl Iterator<Item = &'r Replica>, offset: Offset) -> R
 
 /// Replays a run, and records the changes between the two offsets.
 struct SceneBuilder<'a> {
-    outcome: &'a RunOutcome,
+    run: &'a Source<'a>,
     partition: &'a TopicPartition,
     from: Offset,
     to: Offset,
@@ -372,16 +375,16 @@ struct Shown {
 }
 
 impl<'a> SceneBuilder<'a> {
-    fn new(outcome: &'a RunOutcome, partition: &'a TopicPartition, from: Offset, to: Offset) -> SceneBuilder<'a> {
+    fn new(run: &'a Source<'a>, partition: &'a TopicPartition, from: Offset, to: Offset) -> SceneBuilder<'a> {
         SceneBuilder {
-            outcome,
+            run,
             partition,
             from,
             to,
-            values: values(&outcome.trace, partition),
+            values: values(run.trace, partition),
             wanted: BTreeSet::new(),
             readers: Vec::new(),
-            replay: Replay::new(&outcome.trace, partition),
+            replay: Replay::new(run.trace, partition),
             written: FxHashMap::default(),
             places: BTreeMap::new(),
             lost: BTreeSet::new(),
@@ -400,7 +403,7 @@ impl<'a> SceneBuilder<'a> {
     }
 
     fn micros(&self, at: Time) -> u64 {
-        u64::try_from(at.since(self.outcome.started_at).as_micros()).unwrap_or(u64::MAX)
+        u64::try_from(at.since(self.run.period.start).as_micros()).unwrap_or(u64::MAX)
     }
 
     fn shown(&mut self, broker: BrokerId) -> &mut Shown {
@@ -414,7 +417,7 @@ impl<'a> SceneBuilder<'a> {
     }
 
     fn step(&mut self, index: usize) {
-        let event = &self.outcome.trace[index];
+        let event = &self.run.trace[index];
         self.replay.step(index);
         let broker = broker_of(&event.machine);
         match &event.what {
@@ -429,11 +432,14 @@ impl<'a> SceneBuilder<'a> {
                 self.record(event.at, Change::Acked(*value));
             }
             TraceKind::Failed { partition, value, error } if self.is_followed(partition, *value) => {
-                self.record(event.at, Change::Failed(*value, error.clone()));
+                self.record(event.at, Change::Failed(*value, *error));
             }
             TraceKind::Unknown { partition, value, error } if self.is_followed(partition, *value) => {
-                let change =
-                    if error == NOT_AWAITED { Change::NoAck(*value) } else { Change::Unknown(*value, error.clone()) };
+                let change = if *error == OperationError::NotAwaited {
+                    Change::NoAck(*value)
+                } else {
+                    Change::Unknown(*value, *error)
+                };
                 self.record(event.at, change);
             }
             TraceKind::Processed { partition, offset, value } if *partition == self.partition.name => {
@@ -518,11 +524,19 @@ impl<'a> SceneBuilder<'a> {
                 }
                 ReplicaEvent::IsrView { .. } | ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd => {}
             },
-            (Observation::Controller(ControllerEvent::PartitionChanged { partition, replicas, .. }), _)
-                if partition == self.partition =>
-            {
+            (
+                Observation::Controller(ControllerEvent::PartitionChanged {
+                    partition,
+                    replicas,
+                    leader,
+                    leader_epoch,
+                    isr,
+                    elr,
+                    ..
+                }),
+                _,
+            ) if partition == self.partition => {
                 self.brokers.extend(replicas);
-                let Partition { leader, leader_epoch, isr, elr, .. } = &self.replay.decided;
                 let roles = Change::Roles(*leader, *leader_epoch, isr.clone(), elr.clone());
                 if self.roles.as_ref() != Some(&roles) {
                     self.roles = Some(roles.clone());
@@ -587,7 +601,7 @@ impl<'a> SceneBuilder<'a> {
             self.record_log(at, broker);
         }
         self.record_losses(at);
-        self.record(at, Change::Roles(BrokerId::NONE, self.replay.decided.leader_epoch, Vec::new(), Vec::new()));
+        self.record(at, Change::Roles(BrokerId::NONE, self.replay.leader_epoch, Vec::new(), Vec::new()));
     }
 
     fn leader_appended(&mut self, at: Time, batch: &BatchInfo) {
@@ -645,13 +659,13 @@ impl<'a> SceneBuilder<'a> {
         if self.transactional.is_empty() {
             return;
         }
-        let Some(replica) = self.replay.replicas.get(&self.replay.decided.leader) else { return };
+        let Some(replica) = self.replay.replicas.get(&self.replay.leader) else { return };
         let holds = |(offset, epoch): &(Offset, LeaderEpoch)| {
             covering(&replica.batches, *offset).is_some_and(|batch| batch.leader_epoch == *epoch)
         };
         let open =
             self.transactional.values().flatten().map(|of| of.first).filter(holds).map(|(offset, _)| offset).min();
-        let high_watermark = Offset(self.shown(self.replay.decided.leader).high_watermark);
+        let high_watermark = Offset(self.shown(self.replay.leader).high_watermark);
         let stable = open.map_or(high_watermark, |open| self.clamp(open).min(high_watermark));
         if self.stable.replace(stable) != Some(stable) {
             self.record(at, Change::Stable(stable));
@@ -731,9 +745,9 @@ impl<'a> SceneBuilder<'a> {
     }
 
     /// Adds the reads of consumers without a group, which only the history has.
-    fn record_polls(&mut self, history: &[HistoryEvent]) {
+    fn record_polls(&mut self, history: &History) {
         let mut readers: FxHashMap<i64, usize> = FxHashMap::default();
-        for event in &self.outcome.trace {
+        for event in self.run.trace {
             if let TraceKind::Process { process } = event.what
                 && let Some(reader) = self.reader(&event.machine)
                 && self.readers[reader].group.is_none()
@@ -746,15 +760,10 @@ impl<'a> SceneBuilder<'a> {
         }
         for event in history.iter().filter(|event| event.kind == EventType::Ok) {
             let Some(reader) = readers.get(&event.process) else { continue };
-            for op in event.ops() {
-                let MicroOp::Poll { records } = op else { continue };
-                let polled = records.get(&self.partition.name).map_or(&[] as &[_], Vec::as_slice);
-                for (offset, value) in polled {
-                    let shown = offset.filter(|offset| (self.from.0..self.to.0).contains(offset));
-                    if let Some(offset) = shown {
-                        let value = value.as_i64().unwrap_or(-1);
-                        self.record(Time::from_nanos(event.time), Change::Read(*reader, Offset(offset), vec![value]));
-                    }
+            for (_, offset, value) in event.polled().filter(|(of, ..)| *of == self.partition.name) {
+                if let Some(offset) = offset.filter(|offset| (self.from.0..self.to.0).contains(offset)) {
+                    let value = value.as_i64().unwrap_or(-1);
+                    self.record(Time::from_nanos(event.time), Change::Read(*reader, Offset(offset), vec![value]));
                 }
             }
         }
@@ -773,7 +782,7 @@ impl<'a> SceneBuilder<'a> {
             Change::Read(reader, ..) | Change::Commit(reader, _) => place(reader).map(|new| *reader = new).is_some(),
             _ => true,
         });
-        let end = self.micros(self.outcome.ended_at);
+        let end = self.micros(self.run.period.end);
         if self.changes.len() > CHANGES_MAX {
             thin_out(&mut self.changes, end / MOMENTS);
         }
@@ -809,135 +818,7 @@ fn thin_out(changes: &mut Vec<(u64, Change)>, micros: u64) {
 
 #[cfg(test)]
 mod tests {
-    use faultline_runner::run::run_one;
-    use faultline_scenario::Scenario;
-
     use super::*;
-
-    fn scenario(acks: &str) -> Scenario {
-        let text = format!(
-            "# A claim.\n[cluster.config]\n\"broker.session.timeout.ms\" = 2000\n\
-             \"broker.heartbeat.interval.ms\" = 300\n\n\
-             [[topic]]\nname = \"orders\"\nreplication-factor = 3\n\n\
-             [[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 60\nrate = 30\nacks = \"{acks}\"\n\n\
-             [[fault]]\nat = \"500ms\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"500ms\"\n\
-             for = \"2s\"\n\n\
-             [[fault]]\nat = \"1s\"\ndo = \"power-loss\"\ntarget = \"leader(orders-0)\"\nfor = \"4s\"\n"
-        );
-        faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)))
-    }
-
-    /// Compares the page's last moment with the run's final read.
-    #[test]
-    fn the_last_moment_is_what_the_run_ended_with() {
-        for acks in ["1", "all"] {
-            let scenario = scenario(acks);
-            let outcome = run_one(&scenario, 0, 1);
-            let settings = Settings::of(&scenario.variants[0]);
-            let partition = TopicPartition::parse("orders-0").expect("a partition");
-            let scene =
-                Scene::of(&settings, &outcome, &Focus { partition, offset: Some(Offset(30)), at: outcome.ended_at });
-            assert_eq!(scene.to.0 - scene.from.0, OFFSETS);
-            let mut logs: BTreeMap<BrokerId, BTreeMap<i64, i64>> = BTreeMap::new();
-            for (_, change) in &scene.changes {
-                match change {
-                    Change::Has(broker, from, _, values) => {
-                        logs.entry(*broker).or_default().extend((from.0..).zip(values.iter().copied()));
-                    }
-                    Change::Gone(broker, from, to, _) => {
-                        logs.entry(*broker).or_default().retain(|offset, _| !(from.0..to.0).contains(offset));
-                    }
-                    _ => {}
-                }
-            }
-            let mut read = BTreeMap::new();
-            for op in outcome.history.iter().filter(|event| event.kind == EventType::Ok).flat_map(|event| event.ops()) {
-                let MicroOp::Poll { records } = op else { continue };
-                for (offset, value) in records.get("orders-0").into_iter().flatten() {
-                    let offset = offset.expect("polls tell offsets");
-                    if (scene.from.0..scene.to.0).contains(&offset) {
-                        read.insert(offset, value.as_i64().expect("a number"));
-                    }
-                }
-            }
-            assert_eq!(logs.len(), 3);
-            assert!(logs.values().all(|log| *log == read), "acks={acks}: {logs:?} and {read:?}");
-        }
-    }
-
-    /// Runs the playground's scenario with these faults.
-    fn played(faults: &str) -> (RunOutcome, Scene) {
-        let text = format!("{}\n{faults}", include_str!("../../lab-4-apps/playground/playground.toml"));
-        let scenario =
-            faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)));
-        let outcome = run_one(&scenario, 0, 1);
-        let partition = TopicPartition::parse("orders-0").expect("a partition");
-        let focus = Focus { partition, offset: None, at: outcome.ended_at };
-        let scene = Scene::of(&Settings::of(&scenario.variants[0]), &outcome, &focus);
-        (outcome, scene)
-    }
-
-    #[test]
-    fn a_copy_on_its_way_is_not_lost() {
-        // The power fails while the followers' copies of a record are on their way, which takes 300 ms.
-        let (_, scene) = played(
-            "[[fault]]\nat = \"1s\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"300ms\"\n\n\
-             [[fault]]\nwhen = \"sent(orders) >= 8\"\nafter = \"200ms\"\ndo = \"power-loss\"\ntarget = \"broker(1)\"\n",
-        );
-        let down = scene.changes.iter().position(|(_, change)| *change == Change::Down(BrokerId(1), true));
-        let (before, after) = scene.changes.split_at(down.expect("the power fails"));
-        let copies = |changes: &[(u64, Change)]| -> BTreeSet<i64> {
-            let copies = changes.iter().filter_map(|(_, change)| match change {
-                Change::Has(BrokerId(2 | 3), _, LeaderEpoch(0), values) => Some(values.clone()),
-                _ => None,
-            });
-            copies.flatten().collect()
-        };
-        assert!(!copies(after).is_subset(&copies(before)), "no copy was on its way: {:?}", scene.changes);
-        let lost: Vec<&(u64, Change)> =
-            scene.changes.iter().filter(|(_, change)| matches!(change, Change::Lost(..))).collect();
-        assert!(lost.is_empty(), "{lost:?}");
-    }
-
-    #[test]
-    fn records_that_no_log_ever_had_are_shown() {
-        let (outcome, scene) = played(
-            "[[fault]]\nat = \"2s\"\ndo = \"partition\"\ngroups = [[\"broker(1)\", \"broker(2)\"], [\"broker(3)\"]]\n\n\
-             [[fault]]\nat = \"6.674s\"\ndo = \"power-loss\"\ntarget = \"broker(1)\"\n\n\
-             [[fault]]\nat = \"8.376s\"\ndo = \"power-loss\"\ntarget = \"broker(2)\"\n",
-        );
-        let failed = outcome.trace.iter().filter(|event| matches!(event.what, TraceKind::Failed { .. })).count();
-        assert!(failed > 1, "{failed}");
-        let count = |is: fn(&Change) -> bool| scene.changes.iter().filter(|(_, change)| is(change)).count();
-        assert_eq!(count(|change| matches!(change, Change::Sent(_))), 24);
-        assert_eq!(count(|change| matches!(change, Change::Failed(..))), failed);
-    }
-
-    #[test]
-    fn an_open_transaction_holds_back_the_last_stable_offset() {
-        let text = include_str!("../../../scenarios/lessons/11-transactions.toml");
-        let scenario = faultline_scenario::parse("a", "a", text).expect("it is shipped");
-        let outcome = run_one(&scenario, 0, scenario.seed);
-        let partition = TopicPartition::parse("orders-0").expect("a partition");
-        let focus = Focus { partition, offset: None, at: outcome.ended_at };
-        let scene = Scene::of(&Settings::of(&scenario.variants[0]), &outcome, &focus);
-        let (mut open, mut ended, mut stable) = (BTreeSet::<u64>::new(), Vec::new(), Vec::new());
-        for (_, change) in &scene.changes {
-            match change {
-                Change::Open(values) => open.extend(values),
-                Change::Ended(_, _, is_commit, values) => {
-                    assert!(values.iter().all(|value| open.remove(value)));
-                    ended.push((*is_commit, values.len()));
-                }
-                Change::Stable(offset) => stable.push(offset.0),
-                _ => {}
-            }
-        }
-        assert!(open.is_empty(), "{open:?}");
-        assert_eq!(ended, [(true, 3), (false, 2)]);
-        assert!(stable.is_sorted() && stable.contains(&4), "the second transaction begins at offset 4: {stable:?}");
-        assert_eq!(stable.last(), Some(&scene.log_end.0));
-    }
 
     #[test]
     fn roles_that_flap_are_thinned_out() {

@@ -4,9 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use faultline_judge::state::Partition;
 use faultline_protocol::observe::{ControllerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent};
-use faultline_protocol::{BrokerId, Offset, TopicPartition};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, broker_of};
 
 /// What the controller committed last, and every replica.
@@ -15,7 +14,8 @@ pub struct Replay<'a> {
     pub partition: &'a TopicPartition,
     pub replicas: BTreeMap<BrokerId, Replica>,
     /// The controller's view.
-    pub decided: Partition,
+    pub leader: BrokerId,
+    pub leader_epoch: LeaderEpoch,
     /// The last that a leader stated.
     pub high_watermark: Offset,
     /// Its topic was deleted, and the rest is as it was then: brokers that do not know it yet mean nothing any more.
@@ -29,7 +29,8 @@ impl<'a> Replay<'a> {
             trace,
             partition,
             replicas: BTreeMap::new(),
-            decided: Partition::new(*partition),
+            leader: BrokerId::NONE,
+            leader_epoch: LeaderEpoch::NONE,
             high_watermark: Offset::ZERO,
             is_deleted: false,
             deleted_to: Offset::ZERO,
@@ -68,7 +69,9 @@ impl<'a> Replay<'a> {
                 }
             }
             TraceKind::Observed(of @ Observation::Controller(event)) if of.partition() == Some(*self.partition) => {
-                self.decided.follow(event);
+                if let ControllerEvent::PartitionChanged { leader, leader_epoch, .. } = *event {
+                    (self.leader, self.leader_epoch) = (leader, leader_epoch);
+                }
                 self.is_deleted = matches!(event, ControllerEvent::PartitionDeleted { .. });
             }
             TraceKind::Stopped { power_lost: true } => self.lost_power(at, broker),

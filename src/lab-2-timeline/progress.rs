@@ -1,9 +1,9 @@
 //! Tracks the progress of a run, for the conditions of stops and the numbers in their sentences.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
-use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
 use faultline_scenario::{CONTROLLERS, Condition, Counter, When};
@@ -33,7 +33,9 @@ struct Partition {
 /// Plays a run's trace, forwards only.
 #[derive(Clone)]
 pub struct Progress<'a> {
-    outcome: &'a RunOutcome,
+    trace: &'a [TraceEvent],
+    /// The start of the workloads, and the end of the run.
+    period: Range<Time>,
     next: usize,
     now: Time,
     partitions: BTreeMap<TopicPartition, Partition>,
@@ -44,30 +46,31 @@ pub struct Progress<'a> {
 }
 
 impl<'a> Progress<'a> {
-    pub fn of(outcome: &'a RunOutcome) -> Progress<'a> {
-        let (now, partitions, faults) = (outcome.started_at, BTreeMap::new(), BTreeMap::new());
-        Progress { outcome, next: 0, now, partitions, faults, controller: 1 }
+    /// `trace` has all events of the run.
+    pub fn of(trace: &'a [TraceEvent], period: Range<Time>) -> Progress<'a> {
+        let (now, partitions, faults) = (period.start, BTreeMap::new(), BTreeMap::new());
+        Progress { trace, period, next: 0, now, partitions, faults, controller: 1 }
     }
 
     /// Continues until the stop, and returns its time in microseconds since the workloads began. Without `when`, the
     /// stop is the end of the run. Returns `None` if the run does not reach the stop.
     pub fn reach(&mut self, when: Option<&(When, Duration)>) -> Option<u64> {
         let due = match when {
-            None => self.outcome.ended_at,
-            Some((When::At(at), _)) => self.outcome.started_at + *at,
+            None => self.period.end,
+            Some((When::At(at), _)) => self.period.start + *at,
             Some((When::Condition(condition), after)) => {
                 while !self.holds(condition) {
-                    let event = self.outcome.trace.get(self.next)?;
+                    let event = self.trace.get(self.next)?;
                     self.step(event);
                 }
                 self.now + *after
             }
         };
-        while let Some(event) = self.outcome.trace.get(self.next).filter(|event| event.at <= due) {
+        while let Some(event) = self.trace.get(self.next).filter(|event| event.at <= due) {
             self.step(event);
         }
-        let at = due.since(self.outcome.started_at).as_micros() as u64;
-        (due <= self.outcome.ended_at && due >= self.now).then_some(at)
+        let at = due.since(self.period.start).as_micros() as u64;
+        (due <= self.period.end && due >= self.now).then_some(at)
     }
 
     fn step(&mut self, event: &TraceEvent) {

@@ -1,0 +1,124 @@
+//! The facts about single records that a ruling on an anomaly may need. They are taken from the stream of events, and
+//! only appended. [`Judge`](crate::Judge) indexes them if the run has an anomaly.
+
+use std::ops::Range;
+
+use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, Sequences};
+use faultline_protocol::{BrokerId, Offset};
+use faultline_timeline::logs::is_internal;
+use faultline_trace::{TraceEvent, TraceKind};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use crate::EventId;
+use crate::ledger::Moment;
+
+#[derive(Default)]
+pub(crate) struct Journal {
+    pub entries: Vec<Entry>,
+    /// The values of all batches that producers have sent.
+    pub values: Vec<u64>,
+    /// The start of each process of the history: its event, its client and its number.
+    pub processes: Vec<(EventId, Name, i64)>,
+    /// The first event of each millisecond that has any.
+    milliseconds: Vec<(u64, EventId)>,
+}
+
+pub(crate) struct Entry {
+    pub at: Moment,
+    pub machine: Name,
+    pub partition: Name,
+    pub fact: Fact,
+}
+
+/// The numbers are values of records. The facts about whole batches are boxed to keep the others small.
+pub(crate) enum Fact {
+    Sent(u64),
+    /// Of consecutive acknowledgements for one client, only the last is kept.
+    Acked(u64),
+    InDoubt(u64),
+    Committed(Offset),
+    Batch(Box<BatchFact>),
+}
+
+pub(crate) enum BatchFact {
+    /// `values` are indexes into [`Journal::values`].
+    Sent {
+        crc: u32,
+        broker: BrokerId,
+        values: Range<usize>,
+    },
+    /// A leader has appended it.
+    Appended(BatchInfo, Option<Sequences>),
+    /// It is the last one of a log that was loaded.
+    Loaded(BatchInfo),
+    Marker {
+        offset: Offset,
+        producer_id: i64,
+        is_commit: bool,
+    },
+}
+
+impl From<BatchFact> for Fact {
+    fn from(fact: BatchFact) -> Fact {
+        Fact::Batch(Box::new(fact))
+    }
+}
+
+impl Journal {
+    /// Reserves addresses, which cost no memory until they are used.
+    pub fn reserve(&mut self, records: usize) {
+        _ = self.entries.try_reserve(4 * records);
+        _ = self.values.try_reserve(2 * records);
+    }
+
+    /// The first event in the millisecond of `time`, or after it.
+    pub fn first_event_from(&self, time: Time) -> Option<EventId> {
+        let first = self.milliseconds.partition_point(|(at, _)| *at < time.as_millis());
+        self.milliseconds.get(first).map(|(_, event)| *event)
+    }
+
+    pub fn apply(&mut self, at: Moment, &TraceEvent { machine, ref what, .. }: &TraceEvent) {
+        match *what {
+            TraceKind::Process { process } => self.processes.push((at.event, machine, process)),
+            TraceKind::Acked { .. } => {
+                self.entries.pop_if(|last| last.machine == machine && matches!(last.fact, Fact::Acked(_)));
+            }
+            _ => {}
+        }
+        let mut add = |partition, fact| self.entries.push(Entry { at, machine, partition, fact });
+        match *what {
+            TraceKind::Sent { partition, value } => add(partition, Fact::Sent(value)),
+            TraceKind::Acked { partition, value, .. } => add(partition, Fact::Acked(value)),
+            TraceKind::Unknown { partition, value, .. } => add(partition, Fact::InDoubt(value)),
+            TraceKind::Committed { partition, offset } => add(partition, Fact::Committed(Offset(offset))),
+            TraceKind::BatchSent { partition, crc, ref values, broker, .. } => {
+                let first = self.values.len();
+                self.values.extend_from_slice(values);
+                add(partition, BatchFact::Sent { crc, broker, values: first..self.values.len() }.into());
+            }
+            TraceKind::Observed(Observation::Log(id, ref change)) if !is_internal(&id.name) => match *change {
+                LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
+                    for batch in batches {
+                        add(id.name, BatchFact::Appended(*batch, sequences).into());
+                    }
+                }
+                LogEvent::Loaded { ref batches, .. } if let Some(last) = batches.last() => {
+                    add(id.name, BatchFact::Loaded(*last).into())
+                }
+                LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
+                    add(id.name, BatchFact::Marker { offset, producer_id, is_commit }.into())
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    /// Notes the time of a new event.
+    pub fn date(&mut self, Moment { event, at }: Moment) {
+        if self.milliseconds.last().is_none_or(|(last, _)| *last < at.as_millis()) {
+            self.milliseconds.push((at.as_millis(), event));
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! How the logs of each partition grew and shrank, and who held each batch when.
+//!
+//! The logs of coordinators are left out. They grow with the time that passes, and no application's record is in them.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
+use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset, topic_of};
+use faultline_trace::broker_of;
+use faultline_world::Time;
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
+
+use crate::leaders::Leadership;
+use crate::{Moment, Timeline};
+
+/// One change of a partition.
+#[derive(Clone, Debug)]
+pub struct Step {
+    pub at: Moment,
+    /// It is [`BrokerId::NONE`] for a decision of the controller.
+    pub broker: BrokerId,
+    pub change: Change,
+}
+
+#[derive(Clone, Debug)]
+pub enum Change {
+    Decided(Box<Leadership>),
+    Appended(BatchInfo),
+    /// The log now ends at this offset.
+    Truncated(Offset),
+    /// The log now begins at this offset.
+    StartMoved(Offset),
+    /// Compaction has left this part of the log.
+    Compacted(Box<Part>),
+    /// The broker has found this log on its disk.
+    Loaded(Box<Part>),
+    /// The broker has become leader or follower. With an empty disk, it reports nothing else about its log.
+    TookRole {
+        log_end: Offset,
+    },
+    /// The records below this offset are on the disk.
+    Flushed(Offset),
+    /// The broker, which believes that it leads, has moved its high watermark.
+    HighWatermark(Offset),
+    Started,
+    Stopped {
+        power_lost: bool,
+    },
+}
+
+/// The batches of a log from one offset up to another.
+#[derive(Clone, Debug)]
+pub struct Part {
+    pub from: Offset,
+    pub to: Offset,
+    pub batches: Vec<BatchInfo>,
+}
+
+/// Whether a partition belongs to a topic of coordinators.
+pub fn is_internal(partition: &str) -> bool {
+    partition.starts_with("__") && [OFFSETS_TOPIC, TRANSACTION_TOPIC].contains(&topic_of(partition))
+}
+
+impl Timeline {
+    /// The changes of a partition, in the order of time.
+    pub fn steps(&self, partition: Name) -> &[Step] {
+        self.logs.partitions.get(&partition).map_or(&[], |log| &log.steps)
+    }
+
+    /// Who held each batch of a partition when. This takes one pass over its changes.
+    pub fn holdings(&self, partition: Name) -> Holdings {
+        let (mut holdings, mut replicas) = (Holdings::default(), BTreeMap::<BrokerId, Replica>::new());
+        for step in self.steps(partition) {
+            if matches!(&step.change, Change::Decided(state) if state.is_deleted()) {
+                holdings.deleted = Some(step.at);
+                break;
+            }
+            holdings.apply(step, replicas.entry(step.broker).or_default());
+        }
+        holdings
+    }
+
+    /// The time since which the leaders' high watermark has stayed above an offset.
+    pub fn committed_since(&self, partition: Name, offset: Offset) -> Option<Time> {
+        let watermarks = self.steps(partition).iter().rev().filter_map(|step| match step.change {
+            Change::HighWatermark(watermark) => Some((step.at.at, watermark)),
+            _ => None,
+        });
+        watermarks.take_while(|(_, watermark)| offset < *watermark).last().map(|(at, _)| at)
+    }
+
+    /// The number of offsets that followers served to consumers (KIP-392). One that was served twice counts twice.
+    pub fn read_from_followers(&self) -> u64 {
+        self.logs.read_from_followers
+    }
+
+    /// Whether retention, compaction or a client has removed records of a partition.
+    pub fn has_cleaned_up(&self, partition: Name) -> bool {
+        self.logs.partitions.get(&partition).is_some_and(|log| log.has_cleaned_up)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Logs {
+    partitions: FxHashMap<Name, Log>,
+    read_from_followers: u64,
+}
+
+#[derive(Default)]
+struct Log {
+    steps: Vec<Step>,
+    /// The brokers that believe that they lead.
+    leaders: Vec<BrokerId>,
+    has_cleaned_up: bool,
+}
+
+impl Logs {
+    pub fn decide(&mut self, state: &Leadership) {
+        if !is_internal(&state.partition.name) {
+            let log = self.partitions.entry(state.partition.name).or_default();
+            log.has_cleaned_up |= state.is_deleted();
+            log.steps.push(Step {
+                at: state.from,
+                broker: BrokerId::NONE,
+                change: Change::Decided(state.clone().into()),
+            });
+        }
+    }
+
+    /// Applies the start or the stop of a machine, if that is a broker.
+    pub fn change_all(&mut self, at: Moment, machine: Name, change: &Change) {
+        let Some(broker) = broker_of(&machine) else { return };
+        for log in self.partitions.values_mut() {
+            log.steps.push(Step { at, broker, change: change.clone() });
+        }
+    }
+
+    pub fn observe(&mut self, at: Moment, machine: Name, observation: &Observation) {
+        let Some(partition) = observation.partition().filter(|of| !is_internal(&of.name)) else { return };
+        let Some(broker) = broker_of(&machine) else { return };
+        let log = self.partitions.entry(partition.name).or_default();
+        let part = |from, to, batches: &Vec<BatchInfo>| Box::new(Part { from, to, batches: batches.clone() });
+        let change = match observation {
+            Observation::Log(_, event) => match event {
+                LogEvent::Appended { batches, .. } => {
+                    return log.steps.extend(batches.iter().map(|batch| Step {
+                        at,
+                        broker,
+                        change: Change::Appended(*batch),
+                    }));
+                }
+                LogEvent::Truncated { to, .. } => Change::Truncated(*to),
+                LogEvent::StartMoved { to, .. } => Change::StartMoved(*to),
+                LogEvent::Compacted { from, to, batches, .. } => Change::Compacted(part(*from, *to, batches)),
+                LogEvent::Loaded { log_start, log_end, batches, .. } => {
+                    Change::Loaded(part(*log_start, *log_end, batches))
+                }
+                LogEvent::Flushed { offset } => Change::Flushed(*offset),
+                _ => return,
+            },
+            Observation::Replica(_, event) => match *event {
+                ReplicaEvent::HighWatermark { offset, as_leader: true, .. } => Change::HighWatermark(offset),
+                ReplicaEvent::BecameLeader { log_end, .. } | ReplicaEvent::BecameFollower { log_end, .. } => {
+                    log.leaders.retain(|leader| *leader != broker);
+                    log.leaders.extend(matches!(event, ReplicaEvent::BecameLeader { .. }).then_some(broker));
+                    Change::TookRole { log_end }
+                }
+                _ => return,
+            },
+            Observation::Response(_, ResponseEvent::Served { from, to }) if !log.leaders.contains(&broker) => {
+                self.read_from_followers += (to.0 - from.0).max(0).unsigned_abs();
+                return;
+            }
+            _ => return,
+        };
+        log.has_cleaned_up |= matches!(change, Change::StartMoved(_) | Change::Compacted(_));
+        log.steps.push(Step { at, broker, change });
+    }
+}
+
+/// The time in which one broker held one batch.
+#[derive(Clone, Debug)]
+pub struct Holding {
+    pub broker: BrokerId,
+    pub gained: Moment,
+    /// For a batch that a power loss took, this is the power loss and not the restart that revealed it.
+    pub lost: Option<Moment>,
+    pub was_flushed: bool,
+    base_offset: Offset,
+    /// The moments at which the log start moved into the batch, each with the new start.
+    trimmed: Vec<(Moment, Offset)>,
+}
+
+impl Holding {
+    pub fn lost_event(&self) -> Option<usize> {
+        self.lost.map(|lost| lost.event)
+    }
+
+    /// The same for one record of the batch.
+    fn of_record(&self, offset: Offset) -> Holding {
+        let trimmed = self.trimmed.iter().find(|(_, start)| offset < *start).map(|(at, _)| *at);
+        Holding { lost: trimmed.or(self.lost), trimmed: Vec::new(), ..*self }
+    }
+}
+
+/// Compaction changes the CRC of a batch, but keeps its last offset and its epoch.
+fn key(batch: &BatchInfo) -> (Offset, LeaderEpoch) {
+    (batch.last_offset, batch.leader_epoch)
+}
+
+/// The holders of all batches of one partition.
+#[derive(Default)]
+pub struct Holdings {
+    batches: BTreeMap<(Offset, LeaderEpoch), Vec<Holding>>,
+    longest_batch: i64,
+    /// The deletion of the topic. Brokers that do not know of it yet change nothing any more.
+    pub deleted: Option<Moment>,
+}
+
+/// One replica during the pass.
+#[derive(Default)]
+struct Replica {
+    /// By their last offsets.
+    batches: BTreeMap<Offset, BatchInfo>,
+    flushed: i64,
+    /// The power loss since which the broker has said nothing about its log.
+    lost_power: Option<Moment>,
+}
+
+impl Holdings {
+    /// Who held the record at `offset` of the batch that a leader appended at event `appended`, and when.
+    pub fn of(&self, batch: &BatchInfo, offset: Offset, appended: usize) -> SmallVec<[Holding; 3]> {
+        let all = self.batches.get(&key(batch)).into_iter().flatten();
+        all.filter(|holding| holding.gained.event >= appended).map(|holding| holding.of_record(offset)).collect()
+    }
+
+    /// The time at which the last copy of a missing record disappeared, but not before its acknowledgement. Returns
+    /// `None` if a broker still holds it.
+    pub fn gone_at(&self, offset: Offset, acked_at: Time) -> Option<Time> {
+        let near =
+            self.batches.range((offset, LeaderEpoch::NONE)..(offset + self.longest_batch + 1, LeaderEpoch::NONE));
+        let covers = |all: &&Vec<Holding>| all[0].base_offset <= offset && all[0].gained.at <= acked_at;
+        let mut batches = near.map(|(_, all)| all).filter(covers).peekable();
+        if batches.peek().is_none() {
+            return Some(acked_at);
+        }
+        let last_loss = |all: &Vec<Holding>| {
+            all.iter()
+                .try_fold(acked_at, |last, holding| Some(last.max(holding.of_record(offset).lost.or(self.deleted)?.at)))
+        };
+        batches.filter_map(last_loss).max()
+    }
+
+    fn apply(&mut self, &Step { at, broker, ref change }: &Step, replica: &mut Replica) {
+        let between = |from: Offset, to: Offset, kept: &[BatchInfo]| -> Vec<BatchInfo> {
+            let old = replica.batches.range(from..to.max(from)).map(|(_, batch)| *batch);
+            old.filter(|old| kept.binary_search_by_key(&key(old), key).is_err()).collect()
+        };
+        let (first, last) = (Offset::ZERO, Offset(i64::MAX));
+        let (gained, lost, start): (&[BatchInfo], _, _) = match change {
+            Change::Appended(batch) => (std::slice::from_ref(batch), Vec::new(), None),
+            Change::Truncated(log_end) | Change::TookRole { log_end } => (&[], between(*log_end, last, &[]), None),
+            Change::StartMoved(to) => (&[], between(first, *to, &[]), Some(*to)),
+            Change::Compacted(part) => (&[], between(part.from, part.to, &part.batches), None),
+            Change::Loaded(log) => (&log.batches, between(first, last, &log.batches), Some(log.from)),
+            Change::Flushed(offset) => return replica.flushed = offset.0,
+            Change::Stopped { power_lost: true } => return replica.lost_power = replica.lost_power.or(Some(at)),
+            Change::Decided(_) | Change::HighWatermark(_) | Change::Started | Change::Stopped { .. } => return,
+        };
+        let is_restart = matches!(change, Change::Loaded(_) | Change::TookRole { .. });
+        let lost_at = replica.lost_power.take_if(|_| is_restart).unwrap_or(at);
+        for batch in &lost {
+            replica.batches.remove(&batch.last_offset);
+            if let Some(holding) = self.current(batch, broker) {
+                (holding.lost, holding.was_flushed) = (Some(lost_at), batch.last_offset.0 < replica.flushed);
+            }
+        }
+        if let Some(first) = lost.first().filter(|first| replica.batches.range(first.last_offset..).next().is_none()) {
+            replica.flushed = replica.flushed.min(first.base_offset.0);
+        }
+        for batch @ &BatchInfo { base_offset, last_offset, .. } in gained {
+            if replica.batches.insert(last_offset, *batch).is_none() {
+                let holding =
+                    Holding { broker, gained: at, lost: None, was_flushed: false, base_offset, trimmed: Vec::new() };
+                self.batches.entry(key(batch)).or_default().push(holding);
+                self.longest_batch = self.longest_batch.max(last_offset - base_offset);
+            }
+        }
+        let first = start.zip(replica.batches.values().next()).filter(|(start, first)| first.base_offset < *start);
+        if let Some((start, holding)) = first.and_then(|(start, first)| Some((start, self.current(first, broker)?))) {
+            holding.trimmed.push((at, start));
+        }
+    }
+
+    fn current(&mut self, batch: &BatchInfo, broker: BrokerId) -> Option<&mut Holding> {
+        self.batches.get_mut(&key(batch))?.iter_mut().rfind(|holding| holding.broker == broker)
+    }
+}
+
+/// The brokers that held a record just after event `at`, in order.
+pub fn holders(holdings: &[Holding], at: usize) -> Vec<BrokerId> {
+    let holds = |holding: &&Holding| holding.gained.event <= at && holding.lost.is_none_or(|lost| at < lost.event);
+    let mut holders: Vec<BrokerId> = holdings.iter().filter(holds).map(|holding| holding.broker).collect();
+    holders.sort_unstable();
+    holders
+}

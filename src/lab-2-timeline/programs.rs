@@ -1,0 +1,202 @@
+//! What users' programs were seen to do. A program shows only its requests and the lines that it prints.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_protocol::topic_of;
+use faultline_trace::CommandEvent;
+use faultline_trace::history::{EventType, History};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use crate::{Moment, Timeline};
+
+/// A partition and an offset.
+pub type Place = (Name, i64);
+
+/// The value at each offset of a topic, as the final read found it.
+pub type FinalRecords = BTreeMap<Place, Option<u64>>;
+
+struct Act {
+    at: Moment,
+    machine: Name,
+    what: CommandEvent,
+}
+
+#[derive(Default)]
+pub(crate) struct Programs(Vec<Act>);
+
+impl Programs {
+    pub fn apply(&mut self, at: Moment, machine: Name, what: &CommandEvent) {
+        self.0.push(Act { at, machine, what: what.clone() });
+    }
+}
+
+/// The acts of the machines that run one command. Its methods name an act by the number of its event.
+pub struct Program<'a> {
+    acts: Vec<&'a Act>,
+}
+
+/// What a program did with the records of the final read.
+pub struct Work {
+    pub processed: usize,
+    /// Each record has the events at which it was processed.
+    pub repeated: Vec<(Place, Vec<usize>)>,
+    /// The records that it never processed, although it committed, processed or began at a later offset.
+    pub skipped: Vec<Place>,
+    /// The records that it never reached.
+    pub unprocessed: Vec<Place>,
+    /// No line was understood, and no restart explains that.
+    pub is_unmatched: bool,
+}
+
+/// When a program worked, and on what.
+#[derive(Default)]
+pub struct Activity {
+    /// The topics about which it asked the brokers.
+    pub topics: Vec<Name>,
+    pub has_fetched: bool,
+    pub processed: Vec<Time>,
+    pub commits: Vec<Time>,
+    pub commits_in_transactions: bool,
+    /// Its first exit without an error.
+    pub ended_at: Option<Time>,
+}
+
+impl Timeline {
+    pub fn program(&self, machines: &[&str]) -> Program<'_> {
+        Program { acts: self.programs.0.iter().filter(|act| machines.contains(&act.machine.as_str())).collect() }
+    }
+
+    /// The first machine that connected to an address outside the simulation, and that address.
+    pub fn refused_connection(&self) -> Option<(Name, &str)> {
+        self.programs.0.iter().find_map(|act| match &act.what {
+            CommandEvent::Refused { address } => Some((act.machine, address.as_str())),
+            _ => None,
+        })
+    }
+
+    pub fn final_records(&self, history: &History, topic: &str) -> FinalRecords {
+        let from = self.final_read_at().map_or(u64::MAX, |at| at.as_nanos());
+        let polls = history.iter().filter(|event| event.kind == EventType::Ok && event.time > from);
+        let records = polls.flat_map(|event| event.polled()).filter(|(key, ..)| topic_of(key) == topic);
+        records.filter_map(|(key, offset, value)| Some(((key, offset?), value.as_u64()))).collect()
+    }
+
+    /// The number of records, where those with equal keys and values count once.
+    pub fn distinct(&self, records: &FinalRecords) -> usize {
+        let equal = self.programs.0.iter().filter_map(|act| match act.what {
+            CommandEvent::Equal { number, earlier } => Some((number, earlier)),
+            _ => None,
+        });
+        let equal: BTreeMap<u64, u64> = equal.collect();
+        records.values().flatten().map(|value| equal.get(value).unwrap_or(value)).collect::<BTreeSet<_>>().len()
+    }
+}
+
+impl Program<'_> {
+    pub fn activity(&self) -> Activity {
+        let mut activity = Activity::default();
+        for Act { at: Moment { at, .. }, what, .. } in &self.acts {
+            match what {
+                CommandEvent::Asked { topic } => activity.topics.push(*topic),
+                CommandEvent::Fetched { .. } => activity.has_fetched = true,
+                CommandEvent::Processed { .. } => activity.processed.push(*at),
+                CommandEvent::Committed { .. } => activity.commits.push(*at),
+                CommandEvent::CommitsInTransactions => activity.commits_in_transactions = true,
+                CommandEvent::Exited { code: 0 } => activity.ended_at = activity.ended_at.or(Some(*at)),
+                _ => {}
+            }
+        }
+        activity
+    }
+
+    /// The events at which it printed a line.
+    pub fn printed(&self) -> Vec<usize> {
+        self.all(|what| matches!(what, CommandEvent::Printed { .. })).collect()
+    }
+
+    /// Its producers' settings, its failures and the addresses that it missed, each once, as the log has them.
+    pub fn remarks(&self) -> Vec<String> {
+        use CommandEvent::{CommitsInTransactions, Exited, Refused, RunAgain, Sends};
+        const BY_SIGTERM: i32 = 128 + 15;
+        let remarks = self.acts.iter().map(|act| &act.what).filter(|what| match what {
+            Exited { code } => ![0, BY_SIGTERM].contains(code),
+            _ => matches!(what, Sends { .. } | CommitsInTransactions | Refused { .. } | RunAgain),
+        });
+        remarks.map(ToString::to_string).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    pub fn work(&self, records: &FinalRecords) -> Work {
+        let mut reached = BTreeMap::<Name, i64>::new();
+        let mut times: BTreeMap<Place, Vec<usize>> = records.keys().map(|place| (*place, Vec::new())).collect();
+        for Act { at, what: event, .. } in &self.acts {
+            let (CommandEvent::Processed { partition, offset, .. }
+            | CommandEvent::Committed { partition, offset }
+            | CommandEvent::Began { partition, offset }) = *event
+            else {
+                continue;
+            };
+            reached.entry(partition).and_modify(|known| *known = offset.max(*known)).or_insert(offset);
+            // After a loss another record may have had this offset.
+            if let CommandEvent::Processed { value, .. } = event
+                && (value.is_none() || records.get(&(partition, offset)) == Some(value))
+            {
+                times.entry((partition, offset)).and_modify(|times| times.push(at.event));
+            }
+        }
+        if self.all(|what| *what == CommandEvent::CommitsInTransactions).next().is_some() {
+            for (place, times) in &mut times {
+                self.drop_aborted(*place, times);
+            }
+        }
+        let (done, missed): (Vec<_>, Vec<_>) = times.into_iter().partition(|(_, times)| !times.is_empty());
+        let is_passed = |(partition, offset): &Place| reached.get(partition) > Some(offset);
+        let (skipped, left): (Vec<Place>, Vec<Place>) = missed.into_iter().map(|(place, _)| place).partition(is_passed);
+        let repeated: Vec<_> = done.iter().filter(|(_, times)| times.len() > 1).cloned().collect();
+        let launches = Vec::from_iter(self.all(|what| *what == CommandEvent::Launched));
+        let last_fetch = self.all(|what| matches!(what, CommandEvent::Fetched { .. })).next_back();
+        let ended_early = last_fetch.is_some_and(|fetch| launches.last() > Some(&fetch));
+        let is_unmatched = done.is_empty() && skipped.len() + left.len() > 0 && !ended_early;
+        Work { processed: done.len(), repeated, skipped, unprocessed: left, is_unmatched }
+    }
+
+    pub fn all(&self, is_meant: impl Fn(&CommandEvent) -> bool) -> impl DoubleEndedIterator<Item = usize> {
+        self.acts.iter().filter(move |act| is_meant(&act.what)).map(|act| act.at.event)
+    }
+
+    pub fn fetches(&self, (of, offset): Place) -> impl DoubleEndedIterator<Item = usize> {
+        self.all(move |what| {
+            matches!(*what, CommandEvent::Fetched { partition, first, last } if partition == of && (first..=last).contains(&offset))
+        })
+    }
+
+    /// The commits, or else the processed records, of a partition with offsets that `fit`.
+    pub fn steps(
+        &self,
+        of: Name,
+        are_commits: bool,
+        fit: impl Fn(i64) -> bool,
+    ) -> impl DoubleEndedIterator<Item = usize> {
+        self.all(move |what| match *what {
+            CommandEvent::Committed { partition, offset } => are_commits && partition == of && fit(offset),
+            CommandEvent::Processed { partition, offset, .. } => !are_commits && partition == of && fit(offset),
+            _ => false,
+        })
+    }
+
+    /// Removes the times at which a record was processed in a transaction that did not commit. It then was aborted, or
+    /// the record was processed again, before any commit had passed the record.
+    fn drop_aborted(&self, (partition, offset): Place, times: &mut Vec<usize>) {
+        let committed = self.steps(partition, true, |committed| committed > offset).next().unwrap_or(usize::MAX);
+        times.drain(..times.partition_point(|at| *at < committed).saturating_sub(1));
+        let Some(&first) = times.first() else { return };
+        let later = &self.acts[self.acts.partition_point(|act| act.at.event < first)..];
+        let mut own =
+            later.iter().take_while(|act| act.at.event < committed).filter(|act| act.machine == later[0].machine);
+        // After a crash the commit may have succeeded unseen.
+        let next = own.find(|act| matches!(act.what, CommandEvent::Aborted | CommandEvent::Launched));
+        if next.is_some_and(|act| act.what == CommandEvent::Aborted) {
+            times.remove(0);
+        }
+    }
+}

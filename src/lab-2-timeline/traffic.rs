@@ -1,0 +1,173 @@
+//! The account of one partition of a server, which sees only its brokers and may run forever.
+//!
+//! It has ranges of offsets in place of a row for each record, so its size does not grow with the load. There is no
+//! final read. A record is lost when a later leader's log lacks it.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_protocol::{BrokerId, PartitionEpoch};
+
+use crate::Moment;
+use crate::leaders::Leadership;
+
+/// The records of one partition since the server's start.
+#[derive(Default)]
+pub struct Traffic {
+    pub written: Ranges,
+    pub acknowledged: Ranges,
+    pub sent: Ranges,
+    /// The number of records that were sent to consumers more than once.
+    pub sent_again: u64,
+    /// The reads of each client id.
+    pub reads: BTreeMap<String, Reads>,
+    /// The number of acknowledged records that are missing in the log of a later leader.
+    pub lost: u64,
+    pub high_watermark: i64,
+    /// The controller's latest decision.
+    pub decided: Option<(PartitionEpoch, Leadership)>,
+    /// The broker that became leader last.
+    pub leads: Option<BrokerId>,
+}
+
+/// The records of one partition that were sent to some clients.
+#[derive(Default)]
+pub struct Reads {
+    pub sent: Ranges,
+    pub again: u64,
+}
+
+impl Reads {
+    pub fn merge(&mut self, other: &Reads) {
+        self.again += other.again + other.sent.0.iter().map(|(from, to)| self.sent.add(*from, *to)).sum::<u64>();
+    }
+}
+
+impl Traffic {
+    /// The number of acknowledged records, including the lost ones.
+    pub fn acked(&self) -> u64 {
+        self.acknowledged.above(0) + self.lost
+    }
+
+    /// `broker` is the source of the observation, or `None` for a controller.
+    pub fn note(&mut self, broker: Option<BrokerId>, observation: &Observation) {
+        let is_deposed = self.leads.is_some() && self.leads != broker;
+        match observation {
+            // A leader that is cut off still acknowledges with acks=1, and nobody will ever copy these records.
+            Observation::Response(_, ResponseEvent::Acknowledged { required_acks: 1, base_offset, last_offset })
+                if is_deposed =>
+            {
+                self.lost += (last_offset.0 + 1 - base_offset.0).unsigned_abs();
+            }
+            Observation::Log(_, LogEvent::Appended { .. }) if is_deposed => {}
+            Observation::Log(_, LogEvent::Appended { as_leader: true, batches, .. }) => {
+                for batch in batches {
+                    self.written.add(batch.base_offset.0, batch.last_offset.0 + 1);
+                }
+            }
+            // The marker that was just appended is no record.
+            Observation::Log(_, LogEvent::TransactionEnded { offset, .. }) if !is_deposed => self.written.cut(offset.0),
+            // The new leader's log counts. Records that only its predecessor had are gone, and their offsets are
+            // reused.
+            Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
+                self.leads = broker;
+                self.lost += self.acknowledged.above(log_end.0);
+                self.high_watermark = self.high_watermark.min(log_end.0);
+                for ranges in [&mut self.written, &mut self.acknowledged, &mut self.sent] {
+                    ranges.cut(log_end.0);
+                }
+                for reads in self.reads.values_mut() {
+                    reads.sent.cut(log_end.0);
+                }
+            }
+            Observation::Response(_, ResponseEvent::Acknowledged { required_acks, base_offset, last_offset })
+                if *required_acks != 0 =>
+            {
+                self.acknowledged.add(base_offset.0, last_offset.0 + 1);
+            }
+            Observation::Response(_, ResponseEvent::Served { from, to }) => {
+                self.sent_again += self.sent.add(from.0, to.0);
+            }
+            Observation::Replica(_, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) => {
+                self.high_watermark = offset.0
+            }
+            Observation::Log(_, LogEvent::Loaded { high_watermark, .. }) if self.written.0.is_empty() => {
+                self.high_watermark = self.high_watermark.max(high_watermark.0);
+            }
+            // Every controller reports each change, and some do so late.
+            Observation::Controller(change @ ControllerEvent::PartitionChanged { partition_epoch, .. })
+                if self.decided.as_ref().is_none_or(|(known, _)| known <= partition_epoch) =>
+            {
+                self.decided = Leadership::of(Moment::default(), change).map(|state| (*partition_epoch, state));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// A set of offsets, as ascending half-open ranges that do not touch each other.
+#[derive(Default)]
+pub struct Ranges(Vec<(i64, i64)>);
+
+impl Ranges {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns how many of the offsets were there already.
+    pub fn add(&mut self, from: i64, to: i64) -> u64 {
+        let first = self.0.partition_point(|range| range.1 < from);
+        let end = first + self.0[first..].partition_point(|range| range.0 <= to);
+        let known = self.0[first..end].iter().map(|range| overlap(*range, (from, to))).sum();
+        let touched = self.0[first..end].iter();
+        let joined = touched.fold((from, to), |joined, range| (joined.0.min(range.0), joined.1.max(range.1)));
+        self.0.splice(first..end, [joined]);
+        known
+    }
+
+    pub fn remove(&mut self, from: i64, to: i64) {
+        let sides = self.0.iter().flat_map(|range| [(range.0, range.1.min(from)), (range.0.max(to), range.1)]);
+        self.0 = sides.filter(|range| range.0 < range.1).collect();
+    }
+
+    /// Removes all offsets from `end` on.
+    fn cut(&mut self, end: i64) {
+        self.0.truncate(self.0.partition_point(|range| range.0 < end));
+        if let Some(last) = self.0.last_mut() {
+            last.1 = last.1.min(end);
+        }
+    }
+
+    pub fn above(&self, offset: i64) -> u64 {
+        self.0.iter().map(|range| overlap(*range, (offset, i64::MAX))).sum()
+    }
+
+    /// Counts the offsets below `before` that are not in `others`.
+    pub fn without(&self, others: &Ranges, before: i64) -> u64 {
+        let own = self.0.iter().map(|range| (range.0, range.1.min(before))).filter(|range| range.0 < range.1);
+        let in_others = |range: (i64, i64)| {
+            let later = others.0[others.0.partition_point(|other| other.1 <= range.0)..].iter();
+            later.take_while(|other| other.0 < range.1).map(|other| overlap(*other, range)).sum::<u64>()
+        };
+        own.map(|range| (range.1 - range.0).unsigned_abs() - in_others(range)).sum()
+    }
+}
+
+fn overlap(a: (i64, i64), b: (i64, i64)) -> u64 {
+    (a.1.min(b.1) - a.0.max(b.0)).max(0).unsigned_abs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_join_where_they_touch() {
+        let mut ranges = Ranges::default();
+        assert_eq!([ranges.add(0, 5), ranges.add(10, 15), ranges.add(5, 10), ranges.add(3, 12)], [0, 0, 0, 9]);
+        assert_eq!(ranges.0, [(0, 15)]);
+        ranges.remove(5, 7);
+        ranges.remove(12, 15);
+        assert_eq!(ranges.0, [(0, 5), (7, 12)]);
+    }
+}

@@ -1,0 +1,115 @@
+//! The fates of the records of a run, with the judge's rulings on the missing ones.
+
+use std::cell::LazyCell;
+
+use faultline_judge::{Cause, Judge, Ruling, RunOutcome};
+use faultline_protocol::Offset;
+use faultline_timeline::records::{Fate, Outcome, Record, Removal};
+use faultline_trace::outcome::End;
+use faultline_world::Time;
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
+
+use crate::Counts;
+
+/// An acknowledged record that is gone.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct LostRecord {
+    pub key: Name,
+    pub value: Option<u64>,
+    pub offset: Option<i64>,
+    pub acked_at: Time,
+}
+
+/// The outcome of all records of a run. See [`RunReport`](crate::RunReport) for the fields.
+#[derive(Default)]
+pub(crate) struct Fates {
+    pub partitions: FxHashMap<Name, Counts>,
+    pub lost: Vec<LostRecord>,
+    pub loss: Option<Ruling>,
+}
+
+impl Fates {
+    /// Counts the records of a simulated run. `judge` is called only if a record is missing.
+    pub fn judged<'a>(outcome: &RunOutcome, judge: impl Fn() -> &'a Judge<'a>) -> Fates {
+        Fates::of(outcome, |&Record { partition, value, offset, outcome: of_send, .. }| {
+            let offset = match of_send {
+                Some(Outcome::Acked) => offset,
+                // A producer with acks=0 never learns the offset. It matters only if the log has removed records on purpose.
+                _ if outcome.timeline.has_cleaned_up(partition) => {
+                    Some(judge().copies_of(&partition, value?).last()?.offset.0)
+                }
+                _ => return None,
+            };
+            Some(judge().lost(&partition, offset, &value.into()))
+        })
+    }
+
+    /// `rule_on` rules on a missing record that its application treats as written. A run that did not complete has none.
+    pub fn of(outcome: &RunOutcome, rule_on: impl Fn(&Record) -> Option<Ruling>) -> Fates {
+        let mut fates = Fates::default();
+        for record in outcome.timeline.records() {
+            let counts = fates.partitions.entry(record.partition).or_default();
+            counts.read += u64::from(record.is_read_back);
+            let Some(of_send) = record.outcome else { continue };
+            counts.sent += 1;
+            match of_send {
+                Outcome::Acked => counts.acked += 1,
+                Outcome::Failed => counts.failed += 1,
+                Outcome::Aborted => counts.aborted += 1,
+                Outcome::Open | Outcome::InDoubt | Outcome::Assumed => counts.unknown += 1,
+            }
+            if !record.is_read_back && outcome.end == End::Complete {
+                fates.add_missing(&record, || rule_on(&record));
+            }
+        }
+        fates.lost.sort_by_key(|record| (record.acked_at, record.key.as_str(), record.offset));
+        fates
+    }
+
+    fn add_missing(&mut self, record: &Record, rule: impl FnOnce() -> Option<Ruling>) {
+        let ruling = LazyCell::new(rule);
+        let fate = record.fate(|| match ruling.as_ref()?.cause()? {
+            Cause::Compacted => Some(Removal::Compacted),
+            Cause::Expired | Cause::TopicDeleted => Some(Removal::Deleted),
+            _ => None,
+        });
+        let counts = self.partitions.entry(record.partition).or_default();
+        counts.gone += u64::from(fate == Fate::Gone);
+        counts.unconfirmed += u64::from(fate == Fate::Unconfirmed);
+        match (fate, record.acked()) {
+            (Fate::Kept | Fate::NotWritten, _) => {}
+            (_, None) => counts.sent_and_missing += 1,
+            (Fate::Removed(Removal::Compacted), Some(_)) => counts.compacted += 1,
+            (_, Some(acked)) => {
+                counts.lost += 1;
+                counts.deleted += u64::from(fate != Fate::Gone);
+                let Record { partition: key, value, offset, .. } = *record;
+                self.lost.push(LostRecord { key, value, offset, acked_at: acked.at });
+                if fate == Fate::Gone && self.loss.as_ref().map(Ruling::class) < ruling.as_ref().map(Ruling::class) {
+                    self.loss.clone_from(&ruling);
+                }
+            }
+        }
+    }
+
+    pub fn counts(&self) -> Counts {
+        let mut all = Counts::default();
+        for counts in self.partitions.values() {
+            all.add(counts);
+        }
+        all
+    }
+}
+
+/// The times at which the last copies of lost records disappeared, in ascending order.
+pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord]) -> Vec<Time> {
+    let (mut partitions, mut times) = (FxHashMap::default(), Vec::new());
+    for &LostRecord { key, offset, acked_at, .. } in lost {
+        let holdings = partitions.entry(key).or_insert_with(|| outcome.timeline.holdings(key));
+        let gone_at = offset.map_or(Some(acked_at), |offset| holdings.gone_at(Offset(offset), acked_at));
+        times.push(gone_at.unwrap_or(outcome.ended_at));
+    }
+    times.sort_unstable();
+    times
+}

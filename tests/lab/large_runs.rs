@@ -1,0 +1,62 @@
+//! A large run drops its events. Here small runs get so low a limit that they do too, and must report the same.
+
+use faultline_fuzz::{Profile, generate};
+use faultline_judge::RunOutcome;
+use faultline_report::{RunReport, tab};
+use faultline_runner::run::{Options, run_one, run_one_with};
+use faultline_scenario::Scenario;
+use faultline_testkit::sweep;
+use faultline_timeline::retention::Retention;
+
+/// The report and the player's scene.
+fn shown(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
+    let mut report = RunReport::of(scenario, 0, outcome);
+    report.wall_ms = 0;
+    let scene = tab(&report, outcome, None).map(|tab| tab.scene);
+    serde_json::to_string_pretty(&(report, scene)).unwrap().lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn a_run_that_drops_its_events_has_the_same_report() {
+    let mut differences = Vec::new();
+    for seed in 1..=sweep(2, 150) {
+        let scenario = generate::scenario(Profile::All, seed);
+        let whole = run_one(&scenario, 0, seed);
+        let expected = shown(&scenario, &whole);
+        // With the first limit the timeline gives the events back, and with the second the seed runs again.
+        for limit in [whole.trace.count() - 1, 0] {
+            let outcome =
+                run_one_with(Options { retention: Retention::UpTo(limit), progress: None }, &scenario, 0, seed);
+            assert!(outcome.trace.kept().len() <= limit);
+            assert_eq!(outcome.trace.digests(), whole.trace.digests());
+            let difference = expected.iter().zip(shown(&scenario, &outcome)).find(|(one, other)| *one != other);
+            differences.extend(difference.map(|(one, other)| format!("seed {seed}, limit {limit}:\n{one}\n{other}")));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+/// Each of these reads events for a reason of its own. Everything else asks the timeline.
+#[test]
+fn only_the_known_parts_read_events() {
+    const READERS: [&str; 9] = [
+        "lab-1-trace/",
+        "lab-2-timeline/",
+        "lab-2-judge/",
+        "lab-3-runner/",
+        "lab-3-report/explain/",
+        "lab-3-report/export.rs",
+        "lab-4-fuzz/coverage/",
+        "lab-4-fuzz/second_opinion/",
+        "lab-4-fuzz/shrink/triggers.rs",
+    ];
+    let mut paths = vec![std::path::PathBuf::from("src")];
+    while let Some(path) = paths.pop() {
+        let name = path.to_str().unwrap();
+        if path.is_dir() {
+            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        } else if name.ends_with(".rs") && !name.ends_with("tests.rs") && !READERS.iter().any(|it| name.contains(it)) {
+            assert!(!std::fs::read_to_string(&path).unwrap().contains("TraceKind"), "{name} reads events");
+        }
+    }
+}
