@@ -34,6 +34,7 @@ use super::by_topic::topic_entry;
 use super::delete_records::RecordsToDelete;
 use super::error::ClientError;
 use super::metadata::{METADATA_VERSION, choose_node};
+use super::reset_offsets::OffsetsToReset;
 use super::voters::VoterToChange;
 
 const CREATE_TOPICS_VERSION: i16 = 7;
@@ -102,6 +103,8 @@ pub enum AdminOutcome {
     LeadersElected(Vec<(TopicPartition, Option<ErrorCode>)>),
     /// The broker's unchanged response, with brokers, topics, leaders and replicas.
     Described(MetadataResponse),
+    /// The offsets that the group's coordinator has stored.
+    OffsetsReset(Vec<(TopicPartition, Offset)>),
 }
 
 impl AdminOutcome {
@@ -132,7 +135,10 @@ impl AdminOutcome {
                 .iter()
                 .find_map(|(partition, result)| result.err().map(|e| format!("{partition}: {}", ErrorName(e)))),
             AdminOutcome::TopicsDeleted(topics) => first_error(topics, Some(ErrorCode::UnknownTopicOrPartition)),
-            AdminOutcome::Done | AdminOutcome::Described(_) | AdminOutcome::ConfigsDescribed(_) => None,
+            AdminOutcome::Done
+            | AdminOutcome::OffsetsReset(_)
+            | AdminOutcome::Described(_)
+            | AdminOutcome::ConfigsDescribed(_) => None,
         };
         failure.map_or(Ok(()), Err)
     }
@@ -408,6 +414,18 @@ impl Admin {
         net: &mut Endpoint,
     ) -> AdminRequestId {
         self.call(now, RecordsToDelete::new(offsets), net)
+    }
+
+    /// Sets the offsets of a group without members. An offset outside a log becomes the nearer end of that log.
+    pub fn reset_offsets(
+        &mut self,
+        now: Time,
+        group: &str,
+        partitions: &[TopicPartition],
+        to: Offset,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        self.call(now, OffsetsToReset::new(group, partitions, to), net)
     }
 
     /// Describes the cluster and `topics` (all if none is given), without creating any.

@@ -18,6 +18,7 @@ mod metadata;
 mod partitioner;
 mod producer;
 mod records;
+mod reset_offsets;
 mod subscription;
 mod transaction_manager;
 mod transactions;

@@ -135,6 +135,10 @@ impl Scenario {
             writeback.map_or("no writeback".to_owned(), writeback_text),
             format!("{}links {}", if links.is_empty() { "" } else { "most " }, formatted::latency(link.latency)),
         ];
+        // Kafka 4.0 is the first release without ZooKeeper.
+        if self.variants.iter().any(|variant| variant.cluster.release.is_some_and(|release| release.0 < 4)) {
+            parts.push("KRaft's rules and not ZooKeeper's".to_owned());
+        }
         if racks.iter().any(|rack| *rack != racks[0]) {
             parts.push(format!("{} more between racks", format_duration(*rack_latency)));
         }

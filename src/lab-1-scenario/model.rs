@@ -1,6 +1,5 @@
 //! A parsed and validated scenario: plain data, ready to run.
 
-use crate::{ErrorHandling, OnSendError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use itertools::Itertools as _;
 use rand::RngExt;
 
 use super::{Action, AdminAction};
+use crate::{ErrorHandling, OnSendError};
 
 /// One scenario file. Everything is checked: a value of this type can be run.
 #[derive(Clone, Debug, PartialEq)]

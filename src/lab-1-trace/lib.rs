@@ -38,6 +38,20 @@ pub struct TraceEvent {
     /// Machine: `broker-1`, `controller`, `producer-1`, or `lab` for the nemesis.
     pub machine: Name,
     pub what: TraceKind,
+    /// The cause, where the code that reports the event knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub because: Option<Because>,
+}
+
+/// The recorded cause of an event.
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Because {
+    /// A fault of the schedule, by its index from 0. A stop, a start and a reset of offsets name their fault.
+    Fault(u32),
+    /// An earlier event, by its number from 0. A processing names the move of the position from which its record was
+    /// delivered.
+    Event(u32),
 }
 
 #[derive(Clone, Debug, Hash, PartialEq, Serialize, Deserialize)]
@@ -166,6 +180,12 @@ pub enum TraceKind {
     Command(CommandEvent),
     /// An application wants to send, and its record has not reached a partition's queue.
     Send(SendEvent),
+    /// An administrator has learned that the coordinator has stored this offset for a group.
+    OffsetReset {
+        group: Name,
+        partition: Name,
+        offset: i64,
+    },
 }
 
 impl TraceKind {
@@ -182,6 +202,7 @@ impl TraceKind {
             | TraceKind::PositionReset { partition, .. }
             | TraceKind::Processed { partition, .. }
             | TraceKind::Unfinished { partition, .. }
+            | TraceKind::OffsetReset { partition, .. }
             | TraceKind::Resent { partition, .. }
             | TraceKind::Member(
                 MemberEvent::Placed { partition, .. } | MemberEvent::ProcessingFailed { partition, .. },

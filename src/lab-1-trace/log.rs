@@ -53,6 +53,7 @@ pub fn event(at: Time, machine: Name, what: &TraceKind) {
         )
         | TraceKind::Send(_) => (Part::Client, Level::DEBUG),
         TraceKind::PositionReset { .. }
+        | TraceKind::OffsetReset { .. }
         | TraceKind::Command(_)
         | TraceKind::Joined { .. }
         | TraceKind::Unfinished { .. }

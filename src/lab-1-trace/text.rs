@@ -52,6 +52,7 @@ pub fn leading_up_to(trace: &[TraceEvent], until: Time, partition: Option<&str>,
         TraceKind::FaultStarted { .. }
         | TraceKind::FaultEnded { .. }
         | TraceKind::FaultHit { .. }
+        | TraceKind::OffsetReset { .. }
         | TraceKind::Started
         | TraceKind::Stopped { .. }
         | TraceKind::Phase(_) => true,
@@ -151,6 +152,9 @@ impl fmt::Display for What<'_> {
             TraceKind::Joined { generation } => write!(f, "joined generation {generation}"),
             TraceKind::Member(event) => event.fmt(f),
             TraceKind::Resent { partition, value } => write!(f, "called send() again for {value} to {partition}"),
+            TraceKind::OffsetReset { group, partition, offset } => {
+                write!(f, "reset group {group} to offset {offset} of {partition}")
+            }
             TraceKind::Command(event) => event.fmt(f),
             TraceKind::Send(event) => match event {
                 SendEvent::AwaitsPartition { topic, value } => {

@@ -136,6 +136,7 @@ causes! {
         "the leader rejects the same batch in every attempt of the transaction";
     MemberRejected: Settings("group.remote.assignor or session.timeout.ms"),
         "the brokers reject a setting of every member that subscribes to the topic";
+    OffsetsReset: Operator("a reset of offsets"), "the group continues where the operator has put it";
     RequestRejected: Operator("a rejected request"),
         "a fault made the broker respond to the client with an error";
     BelievedDeposed: Settings("a client that keeps no leader epoch (KIP-320)"),

@@ -80,8 +80,8 @@ pub enum Figure {
     P99,
     /// The longest time until a consumer had read an acknowledged record; only where there are transactions.
     ReadDelay,
-    /// Records that were written or processed after a newer one: the larger of `out-of-order` and the sends that a retry
-    /// has reordered.
+    /// Records that were written or processed after a newer one: the larger of `out-of-order` and the sends that a
+    /// retry has reordered.
     Reordered,
     /// The time without reads, if it is 20 seconds longer than a member needs for one record, and otherwise zero.
     Stalled,

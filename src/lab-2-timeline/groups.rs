@@ -18,6 +18,7 @@ use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind};
 use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
+use smallvec::SmallVec;
 
 use crate::order::Overtaken;
 use crate::records::{Record, Rising};
@@ -76,7 +77,7 @@ pub struct Reading {
     pub missed: u64,
     /// The run ended while the group was still advancing, so it might have processed the rest.
     pub is_cut_short: bool,
-    /// The most acknowledged records that waited at once, from the start of the group.
+    /// The most acknowledged records that waited at once. [`Stall`] says when a record waits.
     pub lag: u64,
     /// The longest time from the wish to send a record until it was first processed.
     pub processing_delay_ms: u64,
@@ -162,12 +163,12 @@ impl Timeline {
     /// The records of each topic that groups have processed, processed again, skipped and moved to a dead letter topic.
     /// `is_replaced` says whether compaction has replaced the record at an offset, so that no group misses it.
     pub fn group_figures(&self, is_replaced: impl Fn(Name, i64) -> bool) -> BTreeMap<Name, GroupFigures> {
-        let mut acked: FxHashMap<Name, BTreeMap<i64, Option<u64>>> = FxHashMap::default();
+        let mut acked: FxHashMap<Name, BTreeMap<i64, SmallVec<[u64; 1]>>> = FxHashMap::default();
         for record in self.records().take_while(|_| !self.groups.groups.is_empty()) {
             if let Some(offset) = record.acked().and(record.offset).filter(|at| !is_replaced(record.partition, *at)) {
-                // An unclean election can give an offset to a second record. The one that stayed counts.
+                // An unclean election can give an offset to a second record. Those that stayed count.
                 let stayed = acked.entry(record.partition).or_default().entry(offset).or_default();
-                *stayed = record.value.filter(|_| record.is_read_back).or(*stayed);
+                stayed.extend(record.value.filter(|_| record.is_read_back));
             }
         }
         let mut topics: BTreeMap<Name, GroupFigures> = BTreeMap::new();
@@ -177,7 +178,7 @@ impl Timeline {
             figures.processed += progress.repeats.len() as u64;
             figures.reprocessed += progress.repeats.values().filter(|is_repeated| **is_repeated).count() as u64;
             figures.dead_lettered += progress.dead_letters.len() as u64;
-            figures.skipped += passed.filter(|(offset, value)| !progress.has_handled(**offset, **value)).count() as u64;
+            figures.skipped += passed.map(|(offset, stayed)| progress.skipped_at(*offset, stayed)).sum::<u64>();
         }
         topics
     }
@@ -289,12 +290,16 @@ impl Progress {
         self.repeats.entry((offset, value)).and_modify(|is_repeated| *is_repeated = true).or_insert(false);
     }
 
-    /// Whether the group has finished the record at an offset, or still works on it. Without a value, any record there
-    /// counts.
-    fn has_handled(&self, offset: i64, value: Option<u64>) -> bool {
-        self.repeats.range((offset, value)..=(offset, value.or(Some(u64::MAX)))).next().is_some()
-            || self.dead_letters.contains_key(&offset)
-            || self.unfinished.iter().any(|offsets| offsets.contains(&offset))
+    /// The number of records that the group has skipped at an offset below its commit. `stayed` has the values that
+    /// were acknowledged there and are in the log at the end, where a retry may have put them at another offset.
+    fn skipped_at(&self, offset: i64, stayed: &[u64]) -> u64 {
+        if self.dead_letters.contains_key(&offset) || self.unfinished.iter().any(|offsets| offsets.contains(&offset)) {
+            return 0;
+        }
+        match stayed {
+            [] => self.repeats.range((offset, None)..=(offset, Some(u64::MAX))).next().is_none().into(),
+            _ => stayed.iter().filter(|value| !self.processed.contains_key(value)).count() as u64,
+        }
     }
 }
 
@@ -319,6 +324,11 @@ impl Groups {
     }
 
     pub fn apply(&mut self, now: Moment, event: &TraceEvent) {
+        if let TraceKind::OffsetReset { group, partition, offset } = event.what
+            && let Some(group) = self.groups.iter_mut().find(|of| *of.name == *group)
+        {
+            group.partitions.entry(partition).or_default().committed = offset;
+        }
         if let Some(Member { group_name, group, unwritten }) = self.members.get_mut(&event.machine) {
             if let TraceKind::Processed { partition, value: Some(value), .. } = event.what {
                 self.processings.push(Processing { event: now.event, group: *group_name, partition, value });
@@ -502,7 +512,7 @@ impl Group {
                 let waits = reading.longest.into_iter().chain([wait(until)]);
                 reading.longest = waits.max_by_key(|wait| (wait.lasted, wait.sent, wait.value));
             }
-            let (Some(acked), Some(offset)) = (acked, offset) else { continue };
+            let Some(offset) = offset else { continue };
             reading.acked += 1;
             let is_at_work = progress.unfinished.iter().any(|offsets| offsets.contains(&offset));
             let is_done = processed.is_some() || progress.dead_letters.contains_key(&offset);
@@ -513,13 +523,9 @@ impl Group {
                 let waits = reading.first_unprocessed.into_iter().chain([wait(end)]);
                 reading.first_unprocessed = waits.min_by_key(|wait| (wait.offset, wait.value));
             }
-            // A record stops waiting when the group moves past it. One before the first position has never waited.
-            let waits_from = acked.max(started);
-            match processed.or(progress.positions.passed(offset)) {
-                Some(_) if processed.is_none() && progress.positions.began_above(offset) => {}
-                Some(until) if until > waits_from => steps.extend([(waits_from, 1), (until, -1)]),
-                None if is_left => steps.push((waits_from, 1)),
-                Some(_) | None => {}
+            if let Some(waits) = self.wait_of(timeline, record).filter(|waits| !waits.is_empty()) {
+                steps.push((waits.start, 1));
+                steps.extend((waits.end != end).then_some((waits.end, -1)));
             }
         }
         steps.sort_unstable();

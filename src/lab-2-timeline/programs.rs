@@ -165,8 +165,9 @@ impl Program<'_> {
     }
 
     pub fn fetches(&self, (of, offset): Place) -> impl DoubleEndedIterator<Item = usize> {
-        self.all(move |what| {
-            matches!(*what, CommandEvent::Fetched { partition, first, last } if partition == of && (first..=last).contains(&offset))
+        self.all(move |what| match *what {
+            CommandEvent::Fetched { partition, first, last } => partition == of && (first..=last).contains(&offset),
+            _ => false,
         })
     }
 

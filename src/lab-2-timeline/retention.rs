@@ -140,6 +140,6 @@ impl Record {
             Some(acked) => (acked, TraceKind::Acked { partition, value, offset: self.offset }),
             None => (self.written?, TraceKind::Unknown { partition, value, error: OperationError::NotAwaited }),
         };
-        (event == number).then_some(TraceEvent { at, machine: sent.producer, what })
+        (event == number).then_some(TraceEvent { at, machine: sent.producer, what, because: None })
     }
 }

@@ -100,8 +100,8 @@ struct Topic {
     /// The demand of sends without a partition.
     demand: Demand,
     partitions: Vec<usize>,
-    /// The last producer that changed the demand.
-    producer: Option<Name>,
+    /// While that demand exists: its start, and the last producer that changed it.
+    wait: Option<(Moment, Name)>,
 }
 
 struct Partition {
@@ -273,14 +273,15 @@ impl Writes {
     }
 
     /// Changes a demand, and begins or ends the pauses that depend on it.
-    fn change(&mut self, cause @ (_, machine): Cause, target: Target, change: impl FnOnce(&mut Demand)) {
+    fn change(&mut self, cause @ (now, machine): Cause, target: Target, change: impl FnOnce(&mut Demand)) {
         if self.producer(machine).never_waits {
             return;
         }
         let affected = match &target {
             Target::Topic(topic) => {
-                change(&mut self.topics[*topic].demand);
-                self.topics[*topic].producer = Some(machine);
+                let Topic { demand, wait, .. } = &mut self.topics[*topic];
+                change(demand);
+                *wait = demand.exists().then(|| (wait.map_or(now, |(from, _)| from), machine));
                 &self.topics[*topic].partitions[..]
             }
             Target::Partition(partition) => {
@@ -301,7 +302,7 @@ impl Writes {
 
     fn add_topic(&mut self, name: Name) -> usize {
         self.topics.iter().position(|topic| topic.name == name).unwrap_or_else(|| {
-            self.topics.push(Topic { name, demand: Demand::default(), partitions: Vec::new(), producer: None });
+            self.topics.push(Topic { name, demand: Demand::default(), partitions: Vec::new(), wait: None });
             self.topics.len() - 1
         })
     }
@@ -315,9 +316,9 @@ impl Writes {
         let index = *self.indexes.entry(address(first)).or_insert(self.partitions.len());
         if index == self.partitions.len() {
             let topic = self.add_topic(Name::of(topic_of(&name)));
-            let Topic { demand, partitions, producer, .. } = &mut self.topics[topic];
-            let waiting = producer.filter(|_| demand.exists());
-            let current = waiting.map(|producer| Pause { partition: name, producer, from: now, until: now });
+            let Topic { partitions, wait, .. } = &mut self.topics[topic];
+            // A send that waits already may go to the new partition, and then has waited all this time for it.
+            let current = wait.map(|(from, producer)| Pause { partition: name, producer, from, until: now });
             partitions.push(index);
             let linger = self.lingers.get(&self.topics[topic].name);
             let limit = linger.map_or(PAUSE_BEYOND, |linger| PAUSE_BEYOND.max(*linger * 2));

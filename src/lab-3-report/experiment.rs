@@ -291,6 +291,10 @@ pub struct Experiment {
     /// The damage recurs often enough to tell an effect from chance.
     pub is_testable: bool,
     pub causes: Causes,
+    /// If there are several sets of causes and the budget has lasted: the damage with all factors, and with each set
+    /// alone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub alone: Vec<Effect>,
     /// A workload ends or crashes a client. That is no factor, so it stays in every trial.
     pub keeps_endings: bool,
     /// The faults that the damage does not need, and that at least double it.
@@ -352,6 +356,7 @@ impl RunReport {
             recurs,
             is_testable,
             causes,
+            alone,
             keeps_endings,
             worsened_by,
             in_vain,
@@ -369,7 +374,7 @@ impl RunReport {
             let why = if recurs == seeds { "Those are too few" } else { "That is too rare" };
             return vec![format!("{head} {why} to tell a cause or a remedy from chance.{more}")];
         }
-        head += &match (self.causes_text(causes), keeps_endings) {
+        head += &match (self.causes_text(causes, alone), keeps_endings) {
             (text, false) => format!(" {text}"),
             (text, true) => format!(
                 " {} Every trial kept the ends and crashes of clients.",
@@ -403,17 +408,24 @@ impl RunReport {
         list(&Vec::from_iter(factors.iter().map(name)))
     }
 
-    fn causes_text(&self, causes: &Causes) -> String {
+    fn causes_text(&self, causes: &Causes, alone: &[Effect]) -> String {
         let Causes::Sets(sets) = causes else { return "The faults that it needs are not known.".to_owned() };
         let common = Vec::from_iter(sets[0].iter().copied().filter(|it| sets.iter().all(|set| set.contains(it))));
         let rest = |set: &Vec<Factor>| {
             self.factors_text(&Vec::from_iter(set.iter().copied().filter(|it| !common.contains(it))))
         };
-        let choice = sets.iter().map(rest).join("; ");
+        let amount = |nth: usize| match alone.get(nth) {
+            Some(&Effect { damage, before, after }) if damage.is_time() => {
+                format!(", {} of {}", seconds(after), seconds(before))
+            }
+            Some(Effect { before, after, .. }) => format!(", {after} of {before}"),
+            None => String::new(),
+        };
+        let choice = sets.iter().enumerate().map(|(nth, set)| rest(set) + &amount(nth)).join("; ");
         match (sets.len(), common.is_empty()) {
             (1, true) => "It needs no fault.".to_owned(),
             (1, false) => format!("It needs {}.", self.factors_text(&common)),
-            (_, true) => format!("Each of these is enough for it: {choice}."),
+            (_, true) => format!("Each of these does such damage alone: {choice}."),
             (_, false) => format!("It needs {}, and one of these: {choice}.", self.factors_text(&common)),
         }
     }

@@ -35,7 +35,8 @@ impl Fates {
         Fates::of(outcome, |&Record { partition, value, offset, outcome: of_send, .. }| {
             let offset = match of_send {
                 Some(Outcome::Acked) => offset,
-                // A producer with acks=0 never learns the offset. It matters only if the log has removed records on purpose.
+                // A producer with acks=0 never learns the offset. It matters only if the log has removed records on
+                // purpose.
                 _ if outcome.timeline.has_cleaned_up(partition) => {
                     Some(judge().copies_of(&partition, value?).last()?.offset.0)
                 }
@@ -45,7 +46,8 @@ impl Fates {
         })
     }
 
-    /// `rule_on` rules on a missing record that its application treats as written. A run that did not complete has none.
+    /// `rule_on` rules on a missing record that its application treats as written. A run that did not complete has
+    /// none.
     pub fn of(outcome: &RunOutcome, rule_on: impl Fn(&Record) -> Option<Ruling>) -> Fates {
         let mut fates = Fates::default();
         for record in outcome.timeline.records() {

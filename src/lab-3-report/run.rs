@@ -235,7 +235,7 @@ impl RunReport {
             unread_ms: None,
             harms: Vec::new(),
             warning: None,
-            unavailable_measured: waits_for_acks(variant, None),
+            unavailable_measured: waits_for_acks(variant, outcome, None),
             expectations: Vec::new(),
             not_observed: Vec::new(),
             faults: fault_reports(variant, outcome),
@@ -243,7 +243,7 @@ impl RunReport {
             accounts: Vec::new(),
             experiments: Vec::new(),
             remedies: Vec::new(),
-            pauses: if waits_for_acks(variant, None) { Pauses::worst(pauses) } else { Pauses::default() },
+            pauses: if waits_for_acks(variant, outcome, None) { Pauses::worst(pauses) } else { Pauses::default() },
             produce_latency_ms: service::produce_latency(outcome),
             read_delay_ms: variant.has_transactions().then(|| service::read_delay(&outcome.history)),
             under_replicated_ms: under_replicated.as_millis() as u64,
@@ -299,6 +299,10 @@ impl RunReport {
             }
             if let Some(Damage::Anomaly(anomaly)) = judged.damage {
                 self.anomalies.entry(anomaly).or_insert(0);
+            }
+            // Readers of the JSON know a loss under its former name.
+            if judged.metric == Figure::Lost.name() {
+                self.anomalies.entry(Anomaly::LostWrite).or_insert(0);
             }
             self.expectations.push(judged);
         }

@@ -1,5 +1,7 @@
 //! The reports of a hand-made run: a leader loses power with records that only it had.
 
+use std::sync::Arc;
+
 use faultline_judge::breach::Breach;
 use faultline_judge::{ClusterState, RunOutcome};
 use faultline_protocol::defect::Asked;
@@ -9,12 +11,10 @@ use faultline_protocol::observe::{
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::Scenario;
 use faultline_timeline::Timeline;
-use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Value};
 use faultline_trace::outcome::{End, FiredFault};
-use faultline_trace::{Phase, TraceEvent, TraceKind};
+use faultline_trace::{OperationError, Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
-use std::sync::Arc;
 
 use super::files::{self, Keep, Kept};
 use super::{Detail, Look, Report, RunReport, Verdict, human, junit, markdown};
@@ -201,7 +201,7 @@ fn send(value: i64, offset: Option<i64>) -> MicroOp {
 }
 
 fn at(ms: u64, machine: &str, what: TraceKind) -> TraceEvent {
-    TraceEvent { at: Time::from_millis(ms), machine: machine.into(), what }
+    TraceEvent { at: Time::from_millis(ms), machine: machine.into(), what, because: None }
 }
 
 fn orders() -> TopicPartition {

@@ -49,7 +49,7 @@ impl TopicReport {
         pauses: &[Pauses],
     ) -> IndexMap<String, TopicReport> {
         let begin = |name: &String| {
-            let unavailable_ms = waits_for_acks(variant, Some(name)).then_some(0);
+            let unavailable_ms = waits_for_acks(variant, outcome, Some(name)).then_some(0);
             (name.clone(), TopicReport { unavailable_ms, ..TopicReport::default() })
         };
         let mut topics: IndexMap<_, _> = variant.topics.iter().map(|topic| begin(&topic.name)).collect();
@@ -160,9 +160,12 @@ impl RunReport {
     }
 }
 
-/// Whether a producer waits for acknowledgements, of `topic` or of any topic.
-pub(crate) fn waits_for_acks(variant: &Variant, topic: Option<&String>) -> bool {
-    variant.producers().any(|(own, _, config)| config.acks != Acks::Zero && topic.is_none_or(|of| of == own))
+/// Whether a producer waits for acknowledgements, of `topic` or of any topic. A command shows that by getting one.
+pub(crate) fn waits_for_acks(variant: &Variant, outcome: &RunOutcome, topic: Option<&String>) -> bool {
+    let is_wanted = |own: &str| topic.is_none_or(|topic| topic == own);
+    let mut acked = outcome.timeline.latencies();
+    variant.producers().any(|(own, _, config)| config.acks != Acks::Zero && is_wanted(own))
+        || (!variant.commands.is_empty() && acked.any(|of| is_wanted(&topic_of(&of.partition))))
 }
 
 fn topic_of(partition: &str) -> Name {

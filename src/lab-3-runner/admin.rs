@@ -63,6 +63,9 @@ pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminC
             let offsets = partitions.iter().map(|partition| (*partition, before.unwrap_or(HIGH_WATERMARK)));
             admin.delete_records(now, offsets.collect(), net);
         }
+        AdminAction::ResetOffsets { group, to, .. } => {
+            admin.reset_offsets(now, group, partitions, Offset(*to as i64), net);
+        }
         AdminAction::Reassign { replicas, .. } => {
             let replicas: Vec<BrokerId> = replicas.iter().map(|id| BrokerId(*id as i32)).collect();
             admin.reassign(now, partitions, Some(&replicas), net);

@@ -9,13 +9,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use faultline_broker::{Broker, BrokerOptions, CLUSTER_ID};
-use faultline_client::{Admin, AdminResult, NewTopic};
+use faultline_client::{Admin, AdminOutcome, AdminResult, NewTopic};
 use faultline_config::BrokerConfig;
 use faultline_controller::{Controller, ControllerConfig};
 use faultline_protocol::{BrokerId, TopicPartition};
 use faultline_scenario::topology::{combined, controllers};
 use faultline_scenario::{AdminAction, Topic, Variant};
-use faultline_trace::machine_of;
+use faultline_trace::{Because, TraceKind, machine_of};
 use faultline_world::name::Name;
 use faultline_world::sim::{ProcessFuture, Simulation};
 use faultline_world::{Endpoint, Event, HostPort, Process, Time, World, poll_process};
@@ -269,7 +269,8 @@ fn program<P: Process + 'static>(mut net: Endpoint, open: impl FnOnce() -> Optio
 pub enum AdminRequest {
     CreateTopics(Vec<NewTopic>),
     /// An action of a scenario, with what it refers to.
-    Act(AdminAction, AdminContext),
+    /// The action of the fault with this index.
+    Act(usize, AdminAction, AdminContext),
 }
 
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -285,10 +286,26 @@ struct AdminProcess {
 }
 
 impl AdminProcess {
+    /// No server reports a reset of offsets, because it looks like any commit there.
+    fn record(&self, outcome: &AdminOutcome) {
+        let AdminRequest::Act(fault, AdminAction::ResetOffsets { group, .. }, _) = &self.request else { return };
+        let AdminOutcome::OffsetsReset(offsets) = outcome else { return };
+        let mut state = self.recorder.state();
+        for (partition, offset) in offsets {
+            let (group, partition) = (Name::of(group), state.topics.latest(partition.plain()).name);
+            let what = TraceKind::OffsetReset { group, partition, offset: offset.0 };
+            state.push_because(self.world.now(), Name::of(&self.machine), what, Some(Because::Fault(*fault as u32)));
+        }
+    }
+
     fn step(&mut self) {
         let overdue = self.world.now() >= self.give_up_at;
-        let result = match self.admin.take_results().next() {
-            Some(AdminResult { outcome: Ok(outcome), .. }) => outcome.check(),
+        let result = self.admin.take_results().next();
+        let result = match result {
+            Some(AdminResult { outcome: Ok(outcome), .. }) => {
+                self.record(&outcome);
+                outcome.check()
+            }
             Some(AdminResult { outcome: Err(error), .. }) => Err(error.to_string()),
             None if overdue => Err("no response".to_owned()),
             None => return,
@@ -306,7 +323,7 @@ impl Process for AdminProcess {
             AdminRequest::CreateTopics(topics) => {
                 self.admin.create_topics(now, topics, net);
             }
-            AdminRequest::Act(action, context) => admin::send(action, &mut self.admin, now, context, net),
+            AdminRequest::Act(_, action, context) => admin::send(action, &mut self.admin, now, context, net),
         }
         self.step();
     }

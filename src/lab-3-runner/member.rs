@@ -9,10 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_client::{CommitId, CommitResult, GroupError, GroupNotice, ProducerRecord, RebalanceEvent};
 use faultline_config::{Commits, ConsumerConfig, GroupProtocol, Heartbeats, OffsetReset, ProducerConfig, Stores};
+use faultline_judge::state::groups::DeliveryGuarantee;
 use faultline_protocol::detail::Detail;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::{CommitStyle, Ending, EndingKind, Membership, Pause, Seek, SeekTo};
-use faultline_trace::{MemberEvent, TraceKind};
+use faultline_trace::{Because, MemberEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, Process, Rng, Time, World};
 use kafka_protocol::messages::TopicName;
@@ -24,7 +25,6 @@ use super::clients::{Clients, Consumer};
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
 use super::transactions::{End, RESTART_DELAY, Writer};
 use super::workload::{into_value, payload, sample_of, sample_value, trace_resets_and_errors};
-use faultline_judge::state::groups::DeliveryGuarantee;
 
 /// The settings of one member.
 #[derive(Clone, Debug)]
@@ -131,6 +131,8 @@ enum ConsumerCall {
 
 /// A polled record, reduced to what the application needs.
 pub struct Work {
+    /// The move of the position from which the record was delivered.
+    placement: Option<Because>,
     partition: TopicPartition,
     offset: Offset,
     value: Json,
@@ -309,6 +311,7 @@ impl MemberProcess {
         let samples = samples.into_iter().chain(std::iter::repeat(None));
         let queued = self.batch.len();
         self.batch.extend(records.into_iter().zip(samples).map(|((partition, offset, value), sample)| Work {
+            placement: self.recorder.state().placement(self.spec.name, partition),
             partition,
             offset,
             value,
@@ -425,7 +428,7 @@ impl MemberProcess {
     }
 
     fn process(&mut self, now: Time, work: Work) {
-        let Work { partition, offset, value, sample, .. } = work;
+        let Work { partition, offset, value, sample, placement, .. } = work;
         let group = &self.spec.membership.group;
         let number = value.as_u64();
         {
@@ -435,7 +438,7 @@ impl MemberProcess {
                 state.cluster.groups.processed(group, &partition, offset, number);
             }
             let what = TraceKind::Processed { partition: partition.name, offset: offset.0, value: number };
-            state.push(now, self.spec.name, what);
+            state.push_because(now, self.spec.name, what, placement);
         }
         if let Some(number) = number.filter(|_| self.writer.is_some()) {
             self.unwritten.push((partition, offset, number));

@@ -13,8 +13,7 @@ use faultline_protocol::codec::Reader;
 use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, read_offset_commit};
 use faultline_protocol::wire::{RequestFrame, decode_response};
 use faultline_protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
-use faultline_trace::OperationError;
-use faultline_trace::{CommandEvent, TraceKind};
+use faultline_trace::{CommandEvent, OperationError, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{ConnId, Time};
 use kafka_protocol::messages::{

@@ -16,12 +16,11 @@ use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, Observer, 
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_timeline::Timeline;
 use faultline_timeline::retention::{EVENTS_MAX, Retention};
-use faultline_trace::OperationError;
 use faultline_trace::history::{
     EventType, Function, History, HistoryEvent, MicroOp, Operation, Ops, Rebalance, Records, Value,
 };
 use faultline_trace::outcome::{Content, Contents, FiredFault};
-use faultline_trace::{Phase, SUPERVISOR, Trace, TraceEvent, TraceKind, log};
+use faultline_trace::{Because, OperationError, Phase, SUPERVISOR, Trace, TraceEvent, TraceKind, log};
 use faultline_world::name::Name;
 use faultline_world::{Time, is_logging};
 use serde_json::Value as Json;
@@ -110,6 +109,9 @@ pub struct RunState {
     pub admin_done: BTreeMap<String, Result<(), String>>,
     /// The records in the retry topic of each group, in the order in which they are due.
     pub(crate) retry_topics: BTreeMap<String, VecDeque<Work>>,
+    /// The end of the last pause of each machine that a fault has paused.
+    pub(crate) resumed_at: BTreeMap<Name, Time>,
+    placements: BTreeMap<(Name, TopicPartition), Because>,
     processes: i64,
 }
 
@@ -247,7 +249,23 @@ impl RunState {
 
     /// Hands an event to the judge, the timeline and the trace.
     pub fn push(&mut self, at: Time, machine: impl Into<Name>, what: TraceKind) {
-        let (id, event) = (EventId(self.trace.count()), TraceEvent { at, machine: machine.into(), what });
+        self.push_because(at, machine.into(), what, None);
+    }
+
+    /// Records an event that moves a consumer's position. The records that it delivers from there name that event.
+    pub fn push_placement(&mut self, at: Time, consumer: Name, partition: TopicPartition, what: TraceKind) {
+        self.placements.insert((consumer, partition.plain()), Because::Event(self.trace.count() as u32));
+        self.push(at, consumer, what);
+    }
+
+    /// The last event that has moved a consumer's position.
+    pub fn placement(&self, consumer: Name, partition: TopicPartition) -> Option<Because> {
+        self.placements.get(&(consumer, partition.plain())).copied()
+    }
+
+    /// As [`RunState::push`], with the cause of the event.
+    pub fn push_because(&mut self, at: Time, machine: Name, what: TraceKind, because: Option<Because>) {
+        let (id, event) = (EventId(self.trace.count()), TraceEvent { at, machine, what, because });
         if is_logging() {
             log::event(at, event.machine, &event.what);
         }
@@ -263,7 +281,7 @@ impl RunState {
         if is_logging() {
             log::observation(at, machine, &observation);
         }
-        self.cluster.apply(last, &TraceEvent { at, machine, what: TraceKind::Observed(observation) });
+        self.cluster.apply(last, &TraceEvent { at, machine, what: TraceKind::Observed(observation), because: None });
         self.trace_violations();
     }
 
@@ -307,7 +325,7 @@ impl RunState {
             let detail = violation.breach.to_string();
             let what = TraceKind::Violated { name, partition, detail };
             log::event(violation.at, SUPERVISOR.into(), &what);
-            let event = TraceEvent { at: violation.at, machine: SUPERVISOR.into(), what };
+            let event = TraceEvent { at: violation.at, machine: SUPERVISOR.into(), what, because: None };
             self.retention.add(event, &mut self.trace, &self.timeline);
             self.traced_violations += 1;
         }

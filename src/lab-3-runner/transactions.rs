@@ -5,9 +5,8 @@ use std::time::Duration;
 use faultline_client::{ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState};
 use faultline_config::{ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
-use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, MicroOp, Records, Value};
-use faultline_trace::{SendEvent, TraceKind, TransactionCall};
+use faultline_trace::{OperationError, SendEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, Process, Time, World};
 
@@ -443,7 +442,12 @@ impl TransactionalProcess {
                 }
                 if self.spec.load.rate.is_some() && self.due() < now {
                     let value = self.writer.writes[self.writer.sent].sent.value;
-                    self.trace(now, SendEvent::Overdue { value, due: self.due() });
+                    // An application whose own process is paused has no wishes.
+                    let resumed_at = self.recorder.state().resumed_at.get(&self.spec.name).copied();
+                    self.trace(
+                        now,
+                        SendEvent::Overdue { value, due: resumed_at.map_or(self.due(), |at| at.max(self.due())) },
+                    );
                 }
                 let (spec, world) = (&self.spec, &self.world);
                 let record = |write: &Write| spec.produced(&write.sent, Some(write.partition.partition), world);

@@ -16,9 +16,8 @@ use faultline_judge::state::Standstill;
 use faultline_protocol::detail::{Detail, PositionStep};
 use faultline_protocol::{ErrorCode, Offset, Placement, TopicPartition};
 use faultline_scenario::{OnSendError, ProduceLoad, Rate, ValueFormat};
-use faultline_trace::OperationError;
 use faultline_trace::outcome::FINAL_READER;
-use faultline_trace::{MemberEvent, SendEvent, TraceKind};
+use faultline_trace::{MemberEvent, OperationError, SendEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, HostPort, Process, Rng, Time, World};
 use kafka_protocol::messages::TopicName;
@@ -768,14 +767,14 @@ pub(super) fn trace_resets_and_errors(
             state.cluster.final_read_from.insert(partition.name, offset);
         } else if is_member && by != Placement::Reset {
             let placed = MemberEvent::Placed { partition: partition.name, offset: offset.0, by };
-            state.push(now, name, TraceKind::Member(placed));
+            state.push_placement(now, name, partition, TraceKind::Member(placed));
         }
     }
     for PositionReset { partition, from, to, reason } in consumer.take_resets() {
         let mut state = recorder.state();
-        let partition = state.topics.latest(partition).name;
-        let what = TraceKind::PositionReset { partition, from: from.0, to: to.0, reason };
-        state.push(now, name, what);
+        let partition = state.topics.latest(partition);
+        let what = TraceKind::PositionReset { partition: partition.name, from: from.0, to: to.0, reason };
+        state.push_placement(now, name, partition, what);
     }
     let mut thrown = None;
     for error in consumer.take_errors() {

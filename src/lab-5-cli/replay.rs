@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     fn event(ms: u64, what: TraceKind) -> TraceEvent {
-        TraceEvent { at: Time::from_millis(ms), machine: "broker-1".into(), what }
+        TraceEvent { at: Time::from_millis(ms), machine: "broker-1".into(), what, because: None }
     }
 
     fn saved(trace: &[TraceEvent]) -> String {

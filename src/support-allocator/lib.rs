@@ -48,8 +48,8 @@ pub fn keep_memory() {
     unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, 3_600_000) };
 }
 
-/// Undoes [`keep_memory`] for runs with this many records, if that is large. Their tables differ in size, so kept memory
-/// would add up and not be used again. Call this while there is only one thread.
+/// Undoes [`keep_memory`] for runs with this many records, if that is large. Their tables differ in size, so kept
+/// memory would add up and not be used again. Call this while there is only one thread.
 pub fn expect_records(records: usize) {
     const LARGE_RUN: usize = 200_000;
     if records >= LARGE_RUN {

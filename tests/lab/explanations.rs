@@ -9,9 +9,8 @@ use std::sync::{LazyLock, Mutex};
 use faultline_config::MetadataVersion;
 use faultline_fuzz::shrink::unexcused;
 use faultline_fuzz::{Profile, campaign};
-use faultline_judge::RunOutcome;
 use faultline_judge::check::Anomaly;
-use faultline_judge::{Cause, Finding, Ruling, examine};
+use faultline_judge::{Cause, Finding, Ruling, RunOutcome, examine};
 use faultline_protocol::BrokerId;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent};
@@ -119,7 +118,7 @@ const SHOWN_BY: &[(&str, &str)] = &[
     (r"^Cause: (__\w+) could not be created", "could not create $1"),
     (r"^A group's coordinator is the leader", "could not create __consumer_offsets"),
     (
-        r"^(send\(\)|The (producer stops|producer had no retry|program ended|group coordinator rej|request did not|coordinator no longer|broker knew|record is larger|batch is larger|record's timestamp|leader had fewer|leader's validation)|Its only attempt|buffer.memory)",
+        r"^(send\(\)|The (producer stops|producer had no retry|program ended|group coordinator rej|request did not|coordinator no longer|broker knew|record is larger|batch is larger|record's timestamp|leader had fewer|leader's validation)|Its only attempt|The producer's buffer)",
         "failed to send|does not know what became",
     ),
     // Transactions
@@ -139,6 +138,7 @@ const SHOWN_BY: &[(&str, &str)] = &[
     (r"^The client .* commits ", " committed "),
     (r"^The client .* does not detect", " processed "),
     (r"^Cause: (broker-\d+) began to lead with a shorter log", "$1 leads"),
+    (r"^Cause: an operator reset the group to offset (\d+)", "to offset $1 of"),
     (r"^The session of (\S+) had ended", "because $1 sent no heartbeat"),
     (r"^Cause: (\S+) could not process the record in (\d+) attempts", r"$1 could not process .*\(attempt $2\)"),
     (

@@ -286,3 +286,40 @@ fn no_story_names_a_setting_that_the_client_lacks() {
     }
     assert!(named.is_empty(), "{named:#?}");
 }
+
+/// A campaign found that `skipped` counted offsets here, and not records.
+#[test]
+fn two_skipped_records_that_were_acknowledged_at_one_offset_count_twice() {
+    let scenario = load(Path::new("tests/fixtures/skipped-at-one-offset.toml")).unwrap();
+    assert!(checked(&scenario, scenario.seed).shown(Figure::Skipped) > 0);
+}
+
+#[test]
+fn a_send_keeps_its_wait_when_it_goes_to_a_partition_that_was_created_meanwhile() {
+    let scenario = load(Path::new("tests/fixtures/wait-for-a-new-partition.toml")).unwrap();
+    assert!(checked(&scenario, scenario.seed).unavailable_ms > 10_400);
+}
+
+/// The group reads nothing from 5 s to 35 s, and each partition gets a record a second. A deletion empties the backlog.
+#[test]
+fn lag_counts_a_record_until_it_is_deleted() {
+    for absence in ["pause-at = '5s'\npause-for = '30s'", "end = 'stop'\nend-at = '5s'"] {
+        for deleted_at in [10u64, 20, 30] {
+            let rest = format!(
+                "config = {{ 'partitioner.class' = 'org.apache.kafka.clients.producer.RoundRobinPartitioner' }}\n\
+                 [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'app'\n{absence}\n\
+                 [[fault]]\nat = '{deleted_at}s'\ndo = 'delete-records'\ntarget = 't'"
+            );
+            let lag = checked(&own("records = 70\nrate = 2\nacks = 'all'", &rest), 1).shown(Figure::Lag);
+            assert!(lag.abs_diff((deleted_at - 5).max(35 - deleted_at)) <= 1, "{absence}, {deleted_at}: {lag}");
+        }
+    }
+}
+
+#[test]
+fn the_pause_of_its_own_process_is_no_latency_of_a_producer() {
+    for keys in ["", TRANSACTIONS] {
+        let pause = format!("{keys}[[fault]]\nat = '5800ms'\ndo = 'pause'\ntarget = 'client(producer-1)'\nfor = '20s'");
+        assert!(checked(&own(STEADY, &pause), 1).shown(Figure::P99) < 3_000, "{keys}");
+    }
+}

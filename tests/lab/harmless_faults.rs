@@ -326,7 +326,7 @@ impl Leaders {
     fn of(trace: &[TraceEvent]) -> BTreeMap<TopicPartition, Leaders> {
         let mut all: BTreeMap<TopicPartition, Leaders> = BTreeMap::new();
         let mut replicas: BTreeMap<_, Replica> = BTreeMap::new();
-        for TraceEvent { at, machine, what } in trace {
+        for TraceEvent { at, machine, what, .. } in trace {
             let TraceKind::Observed(observation) = what else { continue };
             let Some(id) = observation.partition() else { continue };
             let (leaders, replica) = (all.entry(id).or_default(), replicas.entry((id, *machine)).or_default());

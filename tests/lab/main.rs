@@ -9,6 +9,7 @@ mod harmless_faults;
 mod large_runs;
 mod lessons;
 mod library;
+mod operators;
 mod own_scenarios;
 mod scenario_errors;
 mod schema;

@@ -162,6 +162,12 @@ keys! {
     /// of `delete-records`: the first offset that stays
     "before-offset": at_least(0), Means("the high watermark"), like 3
         => |fault| pick!(fault.action, Admin(AdminAction::DeleteRecords { before, .. }) => before);
+    /// of `reset-offsets`: the `group.id`
+    "group": Custom(|| json!({"type": "string"})), NEEDED, like "billing"
+        => |fault| pick!(fault.action, Admin(AdminAction::ResetOffsets { group, .. }) => group);
+    /// of `reset-offsets`: an offset, "earliest" or "latest". An offset outside a log becomes its nearer end
+    "to-offset": Custom(|| json!({"anyOf": [{"enum": ["earliest", "latest"]}, {"type": "integer", "minimum": 0}]})),
+        NEEDED, like 3 => |fault| pick!(fault.action, Admin(AdminAction::ResetOffsets { to, .. }) => to);
     /// for `move-replica`: the node id of the broker
     "broker": BROKERS, NEEDED, like 1
         => |fault| pick!(fault.action, Admin(AdminAction::MoveReplica { broker, .. }) => broker);

@@ -25,6 +25,8 @@ pub enum AdminAction {
     CreatePartitions { topic: String, count: i32 },
     /// DeleteRecords (KIP-107) deletes the records of a topic or partition below `before`, or below the high watermark.
     DeleteRecords { of: String, before: Option<u64> },
+    /// OffsetCommit without a member id moves a group to an offset, or to the nearer end of each log (KIP-122).
+    ResetOffsets { of: String, group: String, to: u64 },
     /// DeleteTopics deletes the topic with its records and committed offsets.
     DeleteTopic { topic: String },
     /// CreateTopics creates a deleted topic again. These values override those of its `[[topic]]`.
@@ -61,6 +63,9 @@ actions! {
     /// an administrator deletes the records of a topic or partition below the offset, or below the high watermark
     /// (`kafka-delete-records`). Not possible if the topic is only compacted
     Self::DeleteRecords { .. } => "delete-records", ["target"], ["before-offset"];
+    /// an administrator moves a group's offsets in a topic or partition (`kafka-consumer-groups --reset-offsets`).
+    /// The coordinator refuses that while the group has members
+    Self::ResetOffsets { .. } => "reset-offsets", ["target", "group", "to-offset"], [];
     /// an administrator raises the number of partitions of a topic to `count` (`kafka-topics --alter`); clients learn
     /// of it with their next metadata (`metadata.max.age.ms`)
     Self::CreatePartitions { .. } => "create-partitions", ["target", "count"], [];
@@ -167,12 +172,40 @@ pub(super) fn read(
             let text = format!("{}{pairs}", topic.as_deref().unwrap_or(BROKERS));
             (AdminAction::AlterConfig { topic, config }, text)
         }
+        "reset-offsets" => reset_offsets(section, what, names, diagnostics)?,
         "move-replica" => move_replica(section, what, names, diagnostics)?,
         "unregister-broker" | "add-controller" | "remove-controller" => of_node(section, what, names, diagnostics)?,
         "upgrade" => upgrade(section, diagnostics)?,
         other => unreachable!("`{other}` is no entry of this family"),
     };
     Some((Action::Admin(action), None, text))
+}
+
+fn reset_offsets(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<(AdminAction, String)> {
+    section.require("to-offset", "\"earliest\"", diagnostics);
+    let to = match section.text("to-offset", &mut Diagnostics::default()) {
+        None => section.integer("to-offset", 0..=i64::MAX, diagnostics).map(|offset| offset.value),
+        Some(word) if word.value == "earliest" => Some(0),
+        Some(word) if word.value == "latest" => Some(i64::MAX),
+        Some(word) => {
+            diagnostics.add(&word.span, "`to-offset` must be a number, \"earliest\" or \"latest\"");
+            None
+        }
+    };
+    let group = section.needed_text("group", "billing", diagnostics);
+    let (of, group, to) = (topic_or_partition(section, what, names, diagnostics)?, group?.value, to?);
+    let place = match to {
+        0 => "earliest".to_owned(),
+        i64::MAX => "latest".to_owned(),
+        offset => offset.to_string(),
+    };
+    let text = format!("{of} of group {group} to {place}");
+    Some((AdminAction::ResetOffsets { of, group, to: to.unsigned_abs() }, text))
 }
 
 fn move_replica(
@@ -248,6 +281,17 @@ pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'
                 found.help("a broker refuses it unless the topic's `cleanup.policy` includes `delete`");
             }
         }
+        AdminAction::ResetOffsets { group, .. } => {
+            let members = variant.workloads.iter().filter_map(|workload| workload.membership());
+            let groups: Vec<&String> = members.map(|member| &member.group).sorted().dedup().collect();
+            // A command does not say to which group it belongs.
+            if !groups.contains(&group) && variant.commands.is_empty() {
+                let found = diagnostics.add(&section.span_of("group"), format!("no consumer is in group `{group}`"));
+                if !groups.is_empty() {
+                    found.help(format!("the groups are: {}", groups.iter().join(", ")));
+                }
+            }
+        }
         // The controller never removes partitions (`ReplicationControlManager.createPartitions`).
         AdminAction::CreatePartitions { topic: name, count } => {
             let topic = variant.topics.iter().find(|topic| topic.name == *name);
@@ -318,6 +362,7 @@ impl AdminAction {
         match self {
             AdminAction::ElectPreferred { of }
             | AdminAction::DeleteRecords { of, .. }
+            | AdminAction::ResetOffsets { of, .. }
             | AdminAction::Reassign { of, .. }
             | AdminAction::MoveReplica { of, .. }
             | AdminAction::CancelReassignment { of } => Some(of),

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::RunOutcome;
 use faultline_config::{Acks, Isolation, OffsetReset, ProducerConfig};
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_scenario::{Action, AdminAction, Variant};
 use faultline_trace::history::{EventType, Function, HistoryConfig, HistoryEvent, Operation};
 use faultline_trace::{TraceEvent, TraceKind, machine_of};
+
+use crate::RunOutcome;
 
 /// A retention below this limit may take effect during a run.
 const SHORT_RETENTION_MS: i64 = 3_600_000;

@@ -179,6 +179,30 @@ impl ClusterState {
         }
     }
 
+    /// An operator has asked to move a group to `to` in a topic or a partition. That may take effect although the
+    /// response is lost. A move forwards allows the group to pass the records below `to` that exist now.
+    pub(super) fn reset_began(&mut self, group: Name, of: &str, to: Offset) {
+        let partitions = self.partitions.values().filter(|partition| partition.id.is_of(of));
+        for (id, to) in partitions.map(|of| (of.id, to.min(of.high_watermark))).collect::<Vec<_>>() {
+            self.allow_reset(group, id, to);
+        }
+    }
+
+    /// The coordinator has stored an operator's offset.
+    pub(super) fn offset_reset(&mut self, group: Name, partition: Name, offset: Offset) {
+        let Some(id) = self.partition_named(partition) else { return };
+        self.allow_reset(group, id, offset);
+        self.groups.reset(&group, id, offset);
+    }
+
+    fn allow_reset(&mut self, group: Name, partition: TopicPartition, to: Offset) {
+        self.groups.sought_back(&group, &partition, to);
+        let from = self.groups.committed_offset(&group, &partition).unwrap_or(Offset::ZERO).min(to);
+        for (member, _) in self.settings.members(group) {
+            self.ledger.note(self.now, Subject::Position(partition, member), Cause::OffsetsReset).over(from..to);
+        }
+    }
+
     /// Notes that the application of a member has moved its position: back to an offset, or to the end.
     pub fn sought(&mut self, (group, member): (&str, &str), partition: &TopicPartition, back_to: Option<Offset>) {
         self.ledger.note(self.now, Subject::Position(*partition, Name::of(member)), Cause::Sought);

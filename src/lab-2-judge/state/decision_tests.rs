@@ -25,7 +25,7 @@ impl Run {
     }
 
     fn event(mut self, machine: &str, what: TraceKind) -> Run {
-        self.0.apply(EventId::FIRST, &TraceEvent { at: self.1, machine: Name::of(machine), what });
+        self.0.apply(EventId::FIRST, &TraceEvent { at: self.1, machine: Name::of(machine), what, because: None });
         self
     }
 

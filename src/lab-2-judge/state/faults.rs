@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
-use faultline_protocol::{BrokerId, ErrorCode};
-use faultline_scenario::Action;
+use faultline_protocol::{BrokerId, ErrorCode, Offset};
+use faultline_scenario::{Action, AdminAction};
 use faultline_trace::{broker_of, is_controller, machine_of};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -101,6 +101,9 @@ impl ClusterState {
                 (Action::Disk { what, on }, Some(broker)) => self.disturb_disk(index, broker, what, on, file),
                 _ => {}
             }
+        }
+        if let Action::Admin(AdminAction::ResetOffsets { of, group, to }) = &action {
+            self.reset_began(Name::of(group), of, Offset(*to as i64));
         }
         self.settings.start(index, action);
     }

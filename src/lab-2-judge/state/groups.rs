@@ -497,6 +497,19 @@ impl Groups {
         progress.late = Some(progress.late.map_or(to.0, |late| late.min(to.0)));
     }
 
+    /// Notes that an operator has set the group's offset. If a member has begun from there already, its state is newer.
+    pub(super) fn reset(&mut self, group: &str, partition: TopicPartition, to: Offset) {
+        let is_unowned = self.owners(group, &partition.plain()) == 0;
+        if let Some(group) = self.groups.get_mut(group).filter(|_| is_unowned) {
+            group.polled.insert(partition, to.0);
+            group.committed.insert(partition, to.0);
+        }
+    }
+
+    pub(super) fn committed_offset(&self, group: &str, partition: &TopicPartition) -> Option<Offset> {
+        self.groups.get(group)?.committed.get(partition).copied().map(Offset)
+    }
+
     /// Notes that a commit failed or was retried, so a copy of it may arrive late.
     pub fn maybe_committed(&mut self, group: &str, partition: &TopicPartition, offset: Offset) {
         let Some(group) = self.groups.get_mut(group) else { return };
@@ -751,8 +764,8 @@ impl Groups {
         }
     }
 
-    /// The rebalances, the windows and the time without an owner of all groups, or `None` if the run has no group. Members
-    /// report these only to the judge. The timeline counts the records.
+    /// The rebalances, the windows and the time without an owner of all groups, or `None` if the run has no group.
+    /// Members report these only to the judge. The timeline counts the records.
     pub fn figures(&self) -> Option<GroupFigures> {
         let mut all = GroupFigures::default();
         for group in self.groups.values() {

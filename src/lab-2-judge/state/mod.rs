@@ -131,6 +131,9 @@ impl ClusterState {
             TraceKind::PositionReset { partition, from, to, reason } => {
                 self.position_reset(machine, *partition, Offset(*from), Offset(*to), *reason);
             }
+            TraceKind::OffsetReset { group, partition, offset } => {
+                self.offset_reset(*group, *partition, Offset(*offset))
+            }
             TraceKind::Resent { partition, value } => self.resent(*partition, *value),
             TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, then, .. }) => {
                 self.processing_failed(machine, *partition, Offset(*offset), *then);

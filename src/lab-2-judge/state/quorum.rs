@@ -143,7 +143,7 @@ impl ClusterState {
         let mut latest = LeaderEpoch::NONE;
         let terms = std::mem::take(&mut self.quorum.terms);
         let mut slowed: BTreeSet<&str> = BTreeSet::new();
-        for TraceEvent { at, machine, what } in &terms {
+        for TraceEvent { at, machine, what, .. } in &terms {
             match what {
                 TraceKind::FaultStarted { index, targets } => match &variant.faults[*index].action {
                     Action::Network(NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Heal)

@@ -2,6 +2,7 @@
 
 use faultline_protocol::TopicPartition;
 use faultline_trace::outcome::GroupFigures;
+use faultline_trace::{TraceEvent, TraceKind};
 
 use super::story::{Story, told};
 
@@ -177,8 +178,18 @@ stories! {
         c2 begins 2 offset={2|1} in=orders#2-0 ! offset-rewind{=TopicRecreated|}";
 }
 
+/// The figures if the run ended now. The timeline learns of unfinished work from the judge.
 fn figures(story: &Story) -> GroupFigures {
-    story.state.groups.figures().expect("there is a group")
+    let mut timeline = faultline_timeline::Timeline::replay(&story.variant, &story.trace, &story.history);
+    for (member, (of, offsets)) in story.state.groups.unfinished() {
+        let what = TraceKind::Unfinished { partition: of.name, from: *offsets.start(), to: *offsets.end() };
+        timeline.apply(story.trace.len(), &TraceEvent { at: story.now, machine: member.into(), what, because: None });
+    }
+    let mut figures = story.state.groups.figures().expect("there is a group");
+    for of_topic in timeline.group_figures(|_, _| false).into_values() {
+        figures.add(of_topic);
+    }
+    figures
 }
 
 #[test]

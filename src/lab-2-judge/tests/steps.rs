@@ -427,6 +427,10 @@ impl Story {
                 };
                 self.push(client, TraceKind::PositionReset { partition, from: step.at(2), to: step.at(3), reason });
             }
+            "is-reset" => self.push(
+                "admin-2",
+                TraceKind::OffsetReset { group: group.expect("a member"), partition: id.name, offset: step.at(2) },
+            ),
             "seeks" => self.state.sought((&group.expect("a member"), client), &id, Some(Offset(step.at(2)))),
             "is-command" => self.state.settings.clients.entry(consumer).or_default().is_command = true,
             "stays-at" => {
@@ -475,8 +479,9 @@ impl Story {
             "begins" => state.began(now, who, step.at(2), &id, Offset(step.option("offset").expect("an offset"))),
             "processes" => {
                 for (value, offset) in records(step) {
-                    state.groups.polled(group, &id, Offset(offset + 1));
-                    state.groups.processed(group, &id, Offset(offset), Some(value));
+                    self.state.groups.polled(group, &id, Offset(offset + 1));
+                    self.state.groups.processed(group, &id, Offset(offset), Some(value));
+                    self.push(who.1, TraceKind::Processed { partition: id.name, offset, value: Some(value) });
                 }
             }
             verb @ ("skips" | "dead-letters" | "postpones" | "retries") => {

@@ -240,7 +240,7 @@ impl Story {
     }
 
     pub fn push(&mut self, machine: &str, what: TraceKind) {
-        let event = TraceEvent { at: self.now, machine: machine.into(), what };
+        let event = TraceEvent { at: self.now, machine: machine.into(), what, because: None };
         self.state.apply(EventId(self.trace.len()), &event);
         self.trace.push(event);
     }

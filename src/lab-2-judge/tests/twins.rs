@@ -95,6 +95,9 @@ fn story_of(cause: Cause) -> Option<&'static str> {
             "healthy; c1 polls a@0 b@1; {*c1 polls rebalanced|}; c1 polls b@1
              finds nonmonotonic-poll ! nonmonotonic-poll"
         }
+        Cause::OffsetsReset => {
+            "healthy; c1 subscribes; {*c1 is-reset 1|}; c1 processes b@1; c1 commits 2; check skips ! skipped-record"
+        }
         Cause::Sought => {
             "healthy; c1 polls a@0 b@1; b1 serves 2; {*c1 seeks 0|}; c1 polls a@0; b1 serves 2
              finds nonmonotonic-poll ! nonmonotonic-poll"

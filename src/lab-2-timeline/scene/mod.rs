@@ -12,9 +12,10 @@ use faultline_protocol::observe::{
     BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent, TruncationReason,
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
-use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, History};
-use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering, range};
+use faultline_trace::{
+    Gone, OperationError, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering, range,
+};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
@@ -476,6 +477,7 @@ impl<'a> SceneBuilder<'a> {
             | TraceKind::BatchSent { .. }
             | TraceKind::BatchRetried { .. }
             | TraceKind::Resent { .. }
+            | TraceKind::OffsetReset { .. }
             | TraceKind::Send(_)
             | TraceKind::PositionReset { .. }
             | TraceKind::Processed { .. }

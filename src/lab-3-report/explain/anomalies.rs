@@ -5,8 +5,7 @@ use faultline_judge::check::{AbortedRead, Anomaly, Duplicate, Evidence, Inconsis
 use faultline_judge::{Ruling, Stored};
 use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{ErrorCode, Offset, ResetReason};
-use faultline_trace::OperationError;
-use faultline_trace::{TraceKind, broker_of};
+use faultline_trace::{OperationError, TraceKind, broker_of};
 use faultline_world::name::Name;
 
 use super::loss::Send;

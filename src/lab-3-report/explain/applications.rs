@@ -5,8 +5,7 @@ use std::ops::Range;
 use faultline_judge::Stored;
 use faultline_protocol::Offset;
 use faultline_scenario::{OnSendError, Workload};
-use faultline_trace::OperationError;
-use faultline_trace::{Handling, MemberEvent, TraceKind};
+use faultline_trace::{Handling, MemberEvent, OperationError, TraceKind};
 use faultline_world::name::Name;
 
 use super::cases::same_fate;

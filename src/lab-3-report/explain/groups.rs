@@ -9,7 +9,7 @@ use faultline_protocol::{Offset, Placement, topic_of};
 use faultline_scenario::{Action, AdminAction, CommitStyle, Membership, Workload, format_duration};
 use faultline_timeline::order::{Overtaken, Reordered};
 use faultline_trace::history::EventType;
-use faultline_trace::{Handling, MemberEvent, TraceKind, TransactionCall};
+use faultline_trace::{Because, Handling, MemberEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
 
 use super::cases::same_fate;
@@ -55,18 +55,25 @@ impl<'a> Facts<'a> {
         for (at, event) in self.trace.numbered().take(if groups.is_empty() { 0 } else { usize::MAX }) {
             let (TraceKind::Processed { partition, .. }
             | TraceKind::Committed { partition, .. }
+            | TraceKind::OffsetReset { partition, .. }
             | TraceKind::Member(MemberEvent::ProcessingFailed { partition, .. })
             | TraceKind::Unfinished { partition, .. }) = event.what
             else {
                 continue;
             };
-            let Some(group) = groups.get(&*event.machine) else { continue };
+            let group = match event.what {
+                TraceKind::OffsetReset { group, .. } => group.as_str(),
+                _ if let Some(group) = groups.get(&*event.machine) => group,
+                _ => continue,
+            };
             let work = all.entry((group, partition)).or_default();
             match event.what {
                 TraceKind::Processed { offset, value, .. } => {
                     work.processed.entry((offset, value)).or_default().push(at)
                 }
-                TraceKind::Committed { offset, .. } => work.commits.push((at, offset)),
+                TraceKind::Committed { offset, .. } | TraceKind::OffsetReset { offset, .. } => {
+                    work.commits.push((at, offset))
+                }
                 TraceKind::Unfinished { from, to, .. } => work.unfinished.push(from..=to),
                 TraceKind::Member(MemberEvent::ProcessingFailed { offset, then: Handling::DeadLetter, .. }) => {
                     work.dead_letters.insert(offset);
@@ -194,6 +201,10 @@ impl<'a> Facts<'a> {
         (story.depends_on, story.told.same_fate) =
             (GROUP_MACHINES, same_fate(offsets.iter().map(|offset| Some(*offset))));
         story.add(acked, 1, format!("got the acknowledgement of offset {offset}"));
+        if self.is_reset(commit) {
+            story.cause(commit, format!("an operator reset the group to offset {to}"));
+            return Some(story.end());
+        }
         story.add(commit, ESSENTIAL, format!("committed {to}"));
         let replaced =
             work.processed.range((offset, None)..=(offset, Some(u64::MAX))).next().map(|(_, times)| times[0]);
@@ -237,6 +248,11 @@ impl<'a> Facts<'a> {
             (None, _) => story.cause_unknown(),
         }
         Some(story.end())
+    }
+
+    /// Whether a commit is an operator's.
+    fn is_reset(&self, commit: usize) -> bool {
+        matches!(self.trace[commit].what, TraceKind::OffsetReset { .. })
     }
 
     /// The key that a record deletes, if it is a tombstone.
@@ -411,22 +427,43 @@ impl<'a> Facts<'a> {
         story.add(first, ESSENTIAL, "processed it");
         story.add(second, ESSENTIAL, "processed it again");
         let (before, after) = (self.machine(first), self.machine(second));
-        // The second member may have set its position before the first one was done with the record.
-        let placed = self.placement(group, partition, 0..second, |position| position <= offset);
-        let placed = placed.filter(|(at, _)| first < *at || before != after);
-        // A seek moves only the member that calls it.
-        let is_seek =
-            |what: &TraceKind| matches!(what, TraceKind::Member(MemberEvent::Placed { by: Placement::Sought, .. }));
-        let placed = placed.filter(|(at, what)| !is_seek(what) || self.machine(*at) == after);
+        // Each delivery has come from a move of a position, and the later move has made it a repetition.
+        let placement = |at: usize| {
+            if let Some(Because::Event(placed)) = self.trace[at].because { Some(placed as usize) } else { None }
+        };
+        let placed = placement(first)
+            .zip(placement(second))
+            .filter(|(one, other)| one != other)
+            .map(|(one, other)| one.max(other));
+        let placed = placed.map(|at| (at, &self.trace[at].what));
         self.show_group(&mut story, before, placed.map_or(first, |(at, _)| at.min(first))..second);
         match placed {
+            Some((at, TraceKind::Member(MemberEvent::Placed { by: Placement::Committed, offset: position, .. })))
+                if let Some(&(reset, to)) = work.commits.iter().rfind(|(commit, _)| *commit < at)
+                    && to == *position
+                    && self.is_reset(reset) =>
+            {
+                story.show(at);
+                story.cause(reset, format!("an operator reset the group to offset {to}"));
+            }
             Some((at, TraceKind::Member(MemberEvent::Placed { offset: position, .. })))
                 if before != after && self.machine(at) == before =>
             {
                 story
                     .cause(at, format!("{after} still had the record in work, so {before} began at offset {position}"));
-                if let Some((ended, _)) = self.of_groups(0..at).rfind(|(_, what)| is_expiry_of(what, after)) {
-                    story.says(ended, format!("The session of {after} had ended."));
+                // Only the time since its own delivery can explain why the member no longer owned the partition.
+                for (ended, what) in self.of_groups(placement(second).unwrap_or(at)..at) {
+                    if is_expiry_of(what, after) {
+                        story.says(ended, format!("The session of {after} had ended."));
+                    } else if self.machine(ended) == after && *what == TraceKind::Member(MemberEvent::PollOverdue) {
+                        story.says(
+                            ended,
+                            format!(
+                                "{after} had left the group, because it did not call poll() within \
+                            max.poll.interval.ms."
+                            ),
+                        );
+                    }
                 }
             }
             Some((at, TraceKind::Member(MemberEvent::Placed { by, offset: position, .. }))) => match by {

@@ -7,11 +7,10 @@ use faultline_protocol::observe::{
     ControllerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
 };
 use faultline_protocol::{BrokerId, ErrorName, Offset, topic_of};
-use faultline_scenario::{Action, DiskAction, Workload, format_duration};
+use faultline_scenario::{Workload, format_duration};
 use faultline_timeline::logs::{Holding, holders};
-use faultline_trace::OperationError;
 use faultline_trace::outcome::FINAL_READER;
-use faultline_trace::{CommandEvent, TraceKind, broker_of};
+use faultline_trace::{CommandEvent, OperationError, TraceKind, broker_of};
 use faultline_world::name::Name;
 
 use super::course::Decision;
@@ -326,9 +325,8 @@ impl<'a> Facts<'a> {
 
     /// Says how a broker lost its copy at event `at`. The broker is the subject.
     fn loss_text(&self, holding: &Holding, at: usize) -> String {
-        let action = self.fault_behind(at).map(|index| &self.variant.faults[index].action);
         match &self.trace[at].what {
-            _ if matches!(action, Some(Action::Disk { what: DiskAction::Replace, .. })) => "lost its disk".to_owned(),
+            _ if self.is_disk_replaced(at) => "lost its disk".to_owned(),
             TraceKind::Stopped { .. } if holding.was_flushed => {
                 "lost power, and lost the record although it was flushed".to_owned()
             }

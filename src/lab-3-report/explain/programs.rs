@@ -6,8 +6,7 @@ use faultline_judge::RunOutcome;
 use faultline_protocol::topic_of;
 use faultline_scenario::{Service, Variant};
 use faultline_timeline::programs::{Place, Program};
-use faultline_trace::OperationError;
-use faultline_trace::{CommandEvent, TraceEvent, TraceKind, seconds};
+use faultline_trace::{CommandEvent, OperationError, TraceEvent, TraceKind, seconds};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
@@ -144,7 +143,7 @@ impl<'a> ProgramStory<'a> {
     }
 
     pub fn line(&self, at: usize) -> String {
-        let TraceEvent { at, machine, what } = &self.trace[at];
+        let TraceEvent { at, machine, what, .. } = &self.trace[at];
         let time = seconds(at.since(self.started_at).as_millis() as u64);
         match what {
             TraceKind::FaultStarted { index, targets } => {

@@ -3,9 +3,8 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use faultline_protocol::BrokerId;
-
 use faultline_judge::Damage;
+use faultline_protocol::BrokerId;
 
 use super::{Explanation, Kind, Moment, SameFate};
 use crate::{Look, wrap};

@@ -7,9 +7,10 @@ use faultline_config::{Scope, scopes_of};
 use faultline_judge::{Cause, Ruling};
 use faultline_protocol::observe::{BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{BrokerId, Offset};
-use faultline_scenario::{Action, AdminAction, ProcessAction};
-use faultline_trace::OperationError;
-use faultline_trace::{SUPERVISOR, TraceKind, What, broker_of, is_controller, machine_of, reset_text};
+use faultline_scenario::{Action, AdminAction, DiskAction, ProcessAction};
+use faultline_trace::{
+    Because, OperationError, SUPERVISOR, TraceKind, What, broker_of, is_controller, machine_of, reset_text,
+};
 use faultline_world::name::Name;
 use indexmap::IndexSet;
 
@@ -167,12 +168,17 @@ impl<'f, 'a> Story<'f, 'a> {
                 || depends_on.iter().any(|prefix| machine.starts_with(prefix))
                 || (has_controller && is_controller(machine))
         };
-        for (began, what) in facts.common(0..last + 1) {
+        for (began, what) in facts.common(0..usize::MAX) {
             let TraceKind::FaultStarted { index, targets } = what else { continue };
             let ends = |(_, what): &(usize, &TraceKind)| matches!(what, TraceKind::FaultEnded { index: of, .. } if of == index);
             let ended = facts.common(began..usize::MAX).find(ends).map_or(usize::MAX, |(at, _)| at);
+            let is_named = self.moments.iter().any(|moment| moment.fault == Some(*index));
             let leaves_mark = is_short || facts.variant.faults.get(*index).is_some_and(|it| leaves_mark(&it.action));
-            if (targets.is_empty() || targets.iter().any(takes_part)) && (first <= ended || leaves_mark) {
+            if is_named
+                || (began <= last
+                    && (targets.is_empty() || targets.iter().any(takes_part))
+                    && (first <= ended || leaves_mark))
+            {
                 self.told.linked.push(*index);
                 self.add(began, if first <= ended { 1 } else { 3 }, facts.fault_text("started", *index, targets));
                 if (first..=last).contains(&ended) && facts.ns(ended) > facts.ns(began) {
@@ -242,21 +248,21 @@ impl Facts<'_> {
         }
     }
 
-    /// The index of the fault that an event belongs to. A stop or a start belongs to the last fault of that process.
+    /// The index of the fault that an event belongs to.
     pub(super) fn fault_behind(&self, at: usize) -> Option<usize> {
-        let aims_at_it = |(_, what): (usize, &TraceKind)| {
-            let TraceKind::FaultStarted { index, targets } = what else { return None };
-            let action = &self.variant.faults.get(*index)?.action;
-            let can_stop = matches!(action, Action::Process(_) | Action::Disk { .. }) && leaves_mark(action);
-            (can_stop && targets.iter().any(|target| **target == *self.machine(at))).then_some(*index)
-        };
         match self.trace[at].what {
             TraceKind::FaultStarted { index, .. }
             | TraceKind::FaultEnded { index, .. }
             | TraceKind::FaultHit { index, .. } => Some(index),
-            TraceKind::Stopped { .. } | TraceKind::Started => self.common(0..at).rev().find_map(aims_at_it),
+            _ if let Some(Because::Fault(index)) = self.trace[at].because => Some(index as usize),
             _ => None,
         }
+    }
+
+    /// Whether an event belongs to the replacement of a disk.
+    pub(super) fn is_disk_replaced(&self, at: usize) -> bool {
+        let action = self.fault_behind(at).map(|index| &self.variant.faults[index].action);
+        matches!(action, Some(Action::Disk { what: DiskAction::Replace, .. }))
     }
 
     /// Tells of the requests that faults rejected within a range, and returns the event of the first. `is_meant`
@@ -291,6 +297,7 @@ impl Facts<'_> {
     pub(super) fn notable(&self, partition: Name, at: usize) -> Option<(u8, String)> {
         let observation = match &self.trace[at].what {
             TraceKind::Observed(observation) => observation,
+            TraceKind::Stopped { .. } if self.is_disk_replaced(at) => return Some((1, "lost its disk".into())),
             TraceKind::Stopped { power_lost } => {
                 return Some((1, if *power_lost { "lost power" } else { "stopped" }.into()));
             }

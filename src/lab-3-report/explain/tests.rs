@@ -8,8 +8,7 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, ResetReason, TopicPartition};
 use faultline_scenario::Scenario;
-use faultline_trace::history::History;
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Value};
+use faultline_trace::history::{EventType, Function, History, HistoryEvent, MicroOp, Value};
 use faultline_trace::outcome::End;
 use faultline_trace::{OperationError, TraceEvent};
 use faultline_world::Time;
@@ -68,7 +67,7 @@ impl Run {
 
     fn event(mut self, machine: &str, what: TraceKind) -> Run {
         let at = self.now();
-        self.trace.push(TraceEvent { at, machine: machine.into(), what });
+        self.trace.push(TraceEvent { at, machine: machine.into(), what, because: None });
         self
     }
 

@@ -14,9 +14,7 @@ use faultline_scenario::{Action, ProcessAction, Workload};
 use faultline_timeline::Timeline;
 use faultline_timeline::logs::holders;
 use faultline_timeline::writes::{PAUSE_BEYOND, Pause};
-use faultline_trace::ClientError;
-use faultline_trace::OperationError;
-use faultline_trace::{TraceKind, broker_of, is_controller};
+use faultline_trace::{ClientError, OperationError, TraceKind, broker_of, is_controller};
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 

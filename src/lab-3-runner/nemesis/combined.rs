@@ -17,7 +17,7 @@ impl Nemesis {
     pub(super) fn end_half_nodes(&mut self) {
         let testbed = &self.cluster.testbed;
         for (broker, controller) in &self.cluster.combined {
-            let is_orderly = self.shutting_down.contains(broker) || self.restarts.contains(broker);
+            let is_orderly = self.shutting_down.contains(broker) || self.awaits_restart(broker);
             match (testbed.is_running(broker), testbed.is_running(controller)) {
                 (false, true) if is_orderly => {
                     if self.stopping_controllers.insert(controller.clone()) {

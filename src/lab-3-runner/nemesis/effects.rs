@@ -47,7 +47,7 @@ impl Machines for Nemesis {
         let is_stopping = self.shutting_down.extract_if(.., |other| other == machine).count() > 0;
         // Otherwise another fault has started it again.
         if is_stopping || !self.cluster.testbed.is_running(machine) {
-            self.restarts.push(machine.to_owned());
+            self.restarts.push((machine.to_owned(), self.schedule.acting));
         }
         self.boot_after_shutdown();
     }
@@ -57,6 +57,7 @@ impl Machines for Nemesis {
     }
 
     fn resume(&mut self, machine: &str) {
+        self.cluster.recorder.state().resumed_at.insert(machine.into(), self.cluster.testbed.now());
         self.cluster.testbed.resume(machine);
     }
 

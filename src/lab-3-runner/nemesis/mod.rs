@@ -18,8 +18,8 @@ use std::rc::Rc;
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_scenario::topology::{others_in_racks, whole_nodes};
 use faultline_scenario::{AdminAction, Counter, DiskAction, Link, Target, Topic, Variant, Workload};
-use faultline_trace::TraceKind;
 use faultline_trace::outcome::FiredFault;
+use faultline_trace::{Because, TraceKind};
 use faultline_world::Time;
 use faultline_world::sim::{DiskScope, Load, RuleId, Survivors};
 
@@ -54,7 +54,8 @@ pub(crate) struct Nemesis {
     /// Machines that were asked to shut down in an orderly way and may still be at it.
     shutting_down: Vec<String>,
     /// Machines to boot again once their orderly shutdown is complete.
-    restarts: Vec<String>,
+    /// Each has the fault that starts it.
+    restarts: Vec<(String, Option<usize>)>,
     /// Controllers of combined nodes that were asked to stop after their broker.
     stopping_controllers: BTreeSet<String>,
 }
@@ -68,7 +69,8 @@ impl Nemesis {
         let racks = brokers.iter().cloned().zip(variant.cluster.racks.clone()).chain(others).collect();
         let member = |of: &Workload| Some((of.name().clone(), of.membership()?.group.clone()));
         let members = variant.workloads.iter().filter_map(member).collect();
-        let schedule = Schedule { entries, brokers, racks, controllers, clients, members, awaits_topics: false };
+        let schedule =
+            Schedule { entries, brokers, racks, controllers, clients, members, awaits_topics: false, acting: None };
         let has_message_faults = needs_frame_reader(variant);
         if has_message_faults {
             let recorder = cluster.recorder.clone();
@@ -148,13 +150,13 @@ impl Nemesis {
             self.cluster.testbed.resume(machine);
         }
         // A process that still shuts down in an orderly way is booted when that is done.
-        self.restarts.append(&mut self.shutting_down);
+        self.restarts.extend(self.shutting_down.drain(..).map(|machine| (machine, None)));
         let with_failed_dirs = self.cluster.recorder.state().cluster.with_failed_dirs();
         for machine in &with_failed_dirs {
             self.stop(machine, None, now);
         }
         for machine in self.cluster.server_machines() {
-            if !self.restarts.contains(&machine) && !self.is_in_broker(&machine) {
+            if !self.awaits_restart(&machine) && !self.is_in_broker(&machine) {
                 self.boot(&machine);
             }
         }
@@ -197,14 +199,24 @@ impl Nemesis {
 
     fn boot_after_shutdown(&mut self) {
         let testbed = self.cluster.testbed.clone();
-        let (ready, waiting) = std::mem::take(&mut self.restarts).into_iter().partition(|m| {
+        let (ready, waiting) = std::mem::take(&mut self.restarts).into_iter().partition::<Vec<_>, _>(|(m, _)| {
             !testbed.is_running(m) && !self.controller_in(m).is_some_and(|half| testbed.is_running(half))
         });
         self.restarts = waiting;
-        let ready: Vec<String> = ready;
-        for machine in &ready {
-            self.boot(machine);
+        let acting = self.schedule.acting;
+        for (machine, fault) in ready {
+            self.schedule.acting = fault;
+            self.boot(&machine);
         }
+        self.schedule.acting = acting;
+    }
+
+    fn awaits_restart(&self, machine: &str) -> bool {
+        self.restarts.iter().any(|(other, _)| other == machine)
+    }
+
+    fn cause(&self) -> Option<Because> {
+        self.schedule.acting.map(|index| Because::Fault(index as u32))
     }
 
     /// Kills the process, or cuts the machine's power. `power_loss` says which unsynced writes survive.
@@ -215,7 +227,12 @@ impl Nemesis {
             Some(survivors) => self.cluster.testbed.power_off_leaving(machine, survivors),
         }
         let power_lost = power_loss.is_some();
-        self.cluster.recorder.state().push(now, machine, TraceKind::Stopped { power_lost });
+        self.cluster.recorder.state().push_because(
+            now,
+            machine.into(),
+            TraceKind::Stopped { power_lost },
+            self.cause(),
+        );
     }
 
     fn boot(&mut self, machine: &str) {
@@ -224,8 +241,13 @@ impl Nemesis {
         }
         // The process that was asked to stop is gone, so nothing may wait for the new one to end.
         self.shutting_down.retain(|other| other != machine);
-        self.restarts.retain(|other| other != machine);
-        self.cluster.recorder.state().push(self.cluster.testbed.now(), machine, TraceKind::Started);
+        self.restarts.retain(|(other, _)| other != machine);
+        self.cluster.recorder.state().push_because(
+            self.cluster.testbed.now(),
+            machine.into(),
+            TraceKind::Started,
+            self.cause(),
+        );
         self.cluster.testbed.start(machine);
         if let Some(controller) = self.controller_in(machine).cloned() {
             self.boot(&controller);
@@ -279,7 +301,8 @@ impl Injector for Nemesis {
 
     fn administer(&mut self, index: usize, action: &AdminAction) {
         let partitions = action.partitions_of().map(|of| self.partitions_of(of)).unwrap_or_default();
-        let request = AdminRequest::Act(action.clone(), self.cluster.admin_context(partitions, self.topics.clone()));
+        let request =
+            AdminRequest::Act(index, action.clone(), self.cluster.admin_context(partitions, self.topics.clone()));
         let administrator = self.cluster.administer(request);
         self.administrators.insert(administrator, index);
     }

@@ -12,6 +12,8 @@ use super::view::ClusterView;
 /// The faults for one cluster, and the machines that their targets can mean.
 #[derive(Default)]
 pub struct Schedule {
+    /// The fault whose effects are being applied at this moment.
+    pub acting: Option<usize>,
     pub entries: Vec<Entry>,
     pub brokers: Vec<String>,
     /// The machines that are in a rack, each with that rack.
@@ -154,6 +156,13 @@ pub trait Injector: Machines + ClusterView + Sized {
 
 /// Returns whether the fault has changed its state.
 fn step(injector: &mut impl Injector, index: usize, now: Time) -> bool {
+    injector.schedule_mut().acting = Some(index);
+    let has_changed = advance(injector, index, now);
+    injector.schedule_mut().acting = None;
+    has_changed
+}
+
+fn advance(injector: &mut impl Injector, index: usize, now: Time) -> bool {
     let entry = &injector.schedule().entries[index];
     match entry.state {
         EntryState::Waiting => {

@@ -61,7 +61,7 @@ pub trait ClusterView {
 
     /// The brokers, controllers and clients that a target means now.
     fn resolve(&self, target: &Target) -> Vec<String> {
-        let Schedule { entries, brokers, racks, controllers, clients, members, awaits_topics: _ } = self.schedule();
+        let Schedule { entries, brokers, racks, controllers, clients, members, .. } = self.schedule();
         let replicas = |partition: &str, choose: fn(Roles<'_>) -> Vec<BrokerId>| -> Vec<String> {
             self.with_roles(partition, choose).into_iter().flatten().map(machine_of).collect()
         };

@@ -12,6 +12,7 @@ use faultline_report::{Harm, RunReport};
 use faultline_scenario::{CommitStyle, Membership, OnError, OnSendError, ProduceLoad, Topic, Variant, Workload};
 
 use super::edit::{Change, Edit, Place};
+use super::schedule::Procedure;
 use super::{Lab, Survey};
 
 /// The order in which candidates are tried. A later rank is tried only if no earlier one is enough.
@@ -233,10 +234,13 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
         topics: topics.clone(),
         caveat: None,
     };
-    let one = |edit| Change { edits: vec![edit], parts: 1 };
+    let one = |edit| Change { edits: vec![edit], procedure: None, parts: 1 };
     let fixes = [edit(Place::Cluster, "defects", "none"), edit(Place::Cluster, "kafka", "4.4")];
     let mut all: Vec<(Rank, Change)> =
         fixes.into_iter().filter(|_| has_defect).map(|fix| (Rank::Fix, one(fix))).collect();
+    for procedure in Procedure::all(variant, run) {
+        all.push((Rank::Usual, Change { edits: Vec::new(), procedure: Some(procedure), parts: 1 }));
+    }
     // The changes that help a late record can also end a stall.
     let remedied = if harm == Harm::Stalled { Harm::Late } else { harm };
     let is_of_rule = matches!(harm, Harm::Rule(..)) && !run.findings.iter().any(|finding| finding.ruling.is_bug());
@@ -266,7 +270,7 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
         if seen.iter().any(|it| it.topic.replication_factor == 1) {
             edits.push(edit(Place::Topic, "min.insync.replicas", "2"));
         }
-        all.extend((edits.len() > 2).then_some((Rank::Package, Change { parts: edits.len(), edits })));
+        all.extend((edits.len() > 2).then_some((Rank::Package, Change { parts: edits.len(), edits, procedure: None })));
     }
     // A producer that hears of new partitions later moves its keys all the same.
     let postpones = |key: &str| harm == Harm::Reordered && key == "metadata.max.age.ms";

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use faultline_fuzz::shrink::without;
 use faultline_protocol::defect::Asked;
-use faultline_report::{Causes, Factor};
+use faultline_report::{Causes, Effect, Factor};
 use faultline_scenario::{Scenario, When};
 
 use super::{Lab, Spent, Survey, Trial};
@@ -28,10 +28,7 @@ pub fn find(
     linked: &BTreeSet<usize>,
     asked: &Asked,
 ) -> Result<(Causes, Vec<Factor>), Spent> {
-    // A defect that no decision has reached changes nothing.
-    let defects = lab.variant().cluster.defects.iter().filter(|defect| asked.contains(*defect));
-    let faults = survey.damaged[0].pinned.keys().map(|index| Factor::Fault(index + 1));
-    let all: Factors = defects.map(|defect| Factor::Defect(defect.name())).chain(faults).collect();
+    let all = factors(lab, survey, asked);
     let is_linked = |factor: &Factor| !matches!(factor, Factor::Fault(number) if !linked.contains(&(number - 1)));
     let suspects: Factors = all.iter().copied().filter(is_linked).collect();
     let mut search = Search { lab, survey, all: &all, rest_min: REST_MIN };
@@ -65,6 +62,28 @@ pub fn find(
     sets.sort();
     let worsening = search.worsening(&suspects, &sets.iter().flatten().copied().collect())?;
     Ok((Causes::Sets(sets.into_iter().map(Vec::from_iter).collect()), worsening))
+}
+
+/// The mean damage of each set alone, beside that of all factors together.
+pub fn alone(lab: &mut Lab<'_>, survey: &Survey, sets: &[Vec<Factor>], asked: &Asked) -> Result<Vec<Effect>, Spent> {
+    let (all, gauge) = (factors(lab, survey, asked), survey.gauge);
+    let mut search = Search { lab, survey, all: &all, rest_min: REST_MIN };
+    let mean = |trials: &[Rc<Trial>]| {
+        trials.iter().map(|trial| gauge.amount(trial)).sum::<u64>().div_ceil(trials.len() as u64)
+    };
+    let of_set = |set: &Vec<Factor>| {
+        let set = set.iter().copied().collect();
+        let trials = survey.damaged.iter().map(|before| search.trial(&set, before)).collect::<Result<Vec<_>, _>>()?;
+        Ok(Effect { damage: gauge.harm, before: mean(&survey.damaged), after: mean(&trials) })
+    };
+    sets.iter().map(of_set).collect()
+}
+
+fn factors(lab: &Lab<'_>, survey: &Survey, asked: &Asked) -> Factors {
+    // A defect that no decision has reached changes nothing.
+    let defects = lab.variant().cluster.defects.iter().filter(|defect| asked.contains(*defect));
+    let faults = survey.damaged[0].pinned.keys().map(|index| Factor::Fault(index + 1));
+    defects.map(|defect| Factor::Defect(defect.name())).chain(faults).collect()
 }
 
 struct Search<'s, 'a> {

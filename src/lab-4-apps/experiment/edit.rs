@@ -6,6 +6,8 @@ use faultline_scenario::{Scenario, Variant, Workload};
 use itertools::Itertools as _;
 use toml_edit::{Array, DocumentMut, InlineTable, Item, Table, TableLike, Value, value};
 
+use super::schedule::Procedure;
+
 /// The table that a key belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Place {
@@ -30,6 +32,7 @@ pub struct Edit {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Change {
     pub edits: Vec<Edit>,
+    pub procedure: Option<Procedure>,
     /// The number of candidates that it combines.
     pub parts: usize,
 }
@@ -38,8 +41,12 @@ impl Change {
     /// Combines two changes, unless they set the same key.
     pub fn and(&self, other: &Change) -> Option<Change> {
         let is_apart = self.edits.iter().all(|edit| other.edits.iter().all(|other| other.key != edit.key));
-        is_apart
-            .then(|| Change { edits: [&self.edits[..], &other.edits[..]].concat(), parts: self.parts + other.parts })
+        let procedure = self.procedure.iter().chain(&other.procedure).at_most_one().ok()?.cloned();
+        is_apart.then(|| Change {
+            procedure,
+            edits: [&self.edits[..], &other.edits[..]].concat(),
+            parts: self.parts + other.parts,
+        })
     }
 
     pub fn is_combined(&self) -> bool {
@@ -57,12 +64,16 @@ impl Change {
                 false => names.join(" and "),
             }
         };
-        self.edits.iter().map(name).join(" and ")
+        self.procedure.iter().map(Procedure::name).chain(self.edits.iter().map(name)).join(" and ")
     }
 
     pub fn caveats(&self, variant: &Variant) -> Vec<&'static str> {
         let note = |edit: &Edit| edit.clients(variant).find_map(|client| client.note(&edit.key));
-        self.edits.iter().flat_map(|edit| edit.caveat.into_iter().chain(note(edit))).collect()
+        self.edits
+            .iter()
+            .flat_map(|edit| edit.caveat.into_iter().chain(note(edit)))
+            .chain(self.procedure.iter().map(Procedure::caveat))
+            .collect()
     }
 
     /// The changed topics, or nothing if the change concerns all.
@@ -100,16 +111,19 @@ impl Change {
         for edit in &self.edits {
             edit.apply(&mut document)?;
         }
+        if let Some(procedure) = &self.procedure {
+            procedure.apply(&mut document)?;
+        }
         let text = document.to_string();
         let scenario = faultline_scenario::parse(&original.name, &original.file, &text).ok()?;
         let (new, old) = (&scenario.variants[0], &original.variants[0]);
         let is_same = (&new.cluster, &new.topics, &new.workloads) == (&old.cluster, &old.topics, &old.workloads);
-        (!is_same).then_some((text, scenario))
+        (!is_same || (self.procedure.is_some() && self.edits.is_empty())).then_some((text, scenario))
     }
 }
 
 /// The entries of an array of tables, which a scenario may also write inline.
-fn tables<'a>(document: &'a mut DocumentMut, name: &str) -> Vec<&'a mut dyn TableLike> {
+pub fn tables<'a>(document: &'a mut DocumentMut, name: &str) -> Vec<&'a mut dyn TableLike> {
     match document.get_mut(name) {
         Some(Item::ArrayOfTables(tables)) => tables.iter_mut().map(|table| table as _).collect(),
         Some(Item::Value(Value::Array(all))) => {

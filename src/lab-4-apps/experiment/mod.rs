@@ -10,6 +10,7 @@ mod candidates;
 mod causes;
 mod edit;
 mod remedies;
+mod schedule;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -234,6 +235,7 @@ pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut
         is_testable: false,
         causes: Causes::NotKnown,
         keeps_endings,
+        alone: Vec::new(),
         worsened_by: Vec::new(),
         in_vain: Vec::new(),
         others_in_vain: 0,
@@ -277,6 +279,12 @@ pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut
             (experiment.causes, experiment.worsened_by) = causes.unwrap_or_default();
             lab.reserved = reserved;
             found.extend(remedies::find(&mut lab, &survey, &mut experiment));
+            if let Causes::Sets(sets) = &experiment.causes
+                && sets.len() > 1
+                && let Ok(alone) = causes::alone(&mut lab, &survey, sets, &asked)
+            {
+                experiment.alone = alone;
+            }
         }
         experiment.is_cut_short &= budget != Budget::EXPLAIN;
         experiments.push(experiment);

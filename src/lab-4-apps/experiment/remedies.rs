@@ -21,7 +21,24 @@ const AT_LEAST_ONCE: &str = "Delivery stays at least once: a crash before a comm
 pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> Vec<Remedy> {
     let is_defect = |factor: &Factor| matches!(factor, Factor::Defect(_));
     let has_defect = matches!(&experiment.causes, Causes::Sets(sets) if sets.iter().flatten().any(is_defect));
-    let all = candidates::all(lab, survey, has_defect);
+    let mut all = candidates::all(lab, survey, has_defect);
+    let is_refusal = |factor: &Factor| match factor {
+        Factor::Fault(number) => {
+            lab.variant().faults[number - 1].action.rejection().is_some_and(|of| !of.error.is_retriable())
+        }
+        Factor::Defect(_) => false,
+    };
+    // No client retries after a refused permission, so no timeout can help.
+    if let Causes::Sets(sets) = &experiment.causes
+        && sets.iter().all(|set| !set.is_empty() && set.iter().all(is_refusal))
+    {
+        all.retain(|(_, change)| {
+            !change.edits.iter().any(|edit| {
+                edit.key.ends_with("timeout.ms")
+                    || ["retries", "max.block.ms", "replica.lag.time.max.ms"].contains(&edit.key.as_str())
+            })
+        });
+    }
     let of = |rank: Rank| Vec::from_iter(all.iter().filter(|(own, _)| *own == rank).map(|(_, change)| change.clone()));
     let (usual, defaults, last) = (of(Rank::Usual), of(Rank::Default), of(Rank::LastResort));
     let paired = &usual[..usual.len().min(PAIRED_MAX)];
@@ -97,7 +114,10 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
     let (gauge, mut pairs) = (survey.gauge, Vec::new());
     for before in &survey.damaged {
         let after = lab.trial(&text, before.report.seed, &scenario)?;
-        if !after.is_like(before) {
+        // A fault that was postponed beyond all work would seem harmless.
+        let is_too_late =
+            change.procedure.is_some() && after.report.warning.is_some() && before.report.warning.is_none();
+        if !after.is_like(before) || is_too_late {
             return Ok(Tested::NotPossible);
         }
         if gauge.amount(&after) * 2 > gauge.amount(before) {

@@ -126,7 +126,8 @@ fn a_change_settles_the_defaults_that_depend_on_it() {
     };
     let is_idempotent = |text: &str| {
         let scenario = faultline_scenario::parse("test", "", text).expect("it is valid");
-        let (_, changed) = edit::Change { edits: vec![acks.clone()], parts: 1 }.apply(text, &scenario)?;
+        let (_, changed) =
+            edit::Change { edits: vec![acks.clone()], procedure: None, parts: 1 }.apply(text, &scenario)?;
         Some(matches!(&changed.variants[0].workloads[0], Workload::Produce { config, .. } if config.enable_idempotence))
     };
     assert_eq!(is_idempotent(&SINGLE.replace("acks = \"all\"", "config = { acks = 1 }")), Some(true));

@@ -83,7 +83,7 @@ struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    fn note(&mut self, TraceEvent { at, machine, what }: &'a TraceEvent) {
+    fn note(&mut self, TraceEvent { at, machine, what, .. }: &'a TraceEvent) {
         match what {
             TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
                 partition,
@@ -176,8 +176,12 @@ mod tests {
             (500, "lab", fault(0)),
             (5_000, "lab", fault(1)),
         ];
-        let trace =
-            events.map(|(ms, machine, what)| TraceEvent { at: Time::from_millis(ms), machine: machine.into(), what });
+        let trace = events.map(|(ms, machine, what)| TraceEvent {
+            at: Time::from_millis(ms),
+            machine: machine.into(),
+            what,
+            because: None,
+        });
         let alone = "leader: alone in the ISR";
         assert_eq!(of(&trace), BTreeSet::from([(0, alone), (0, "leader: just elected"), (1, alone)]));
     }

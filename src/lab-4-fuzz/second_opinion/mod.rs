@@ -4,6 +4,7 @@
 //! adds them up. It also checks bounds that follow from the scenario alone, which holds even if an event is missing.
 //! A campaign asks it about every seed, and shrinks a difference like any other failure.
 
+mod links;
 mod reads;
 mod writes;
 
@@ -15,10 +16,9 @@ use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_report::RunReport;
 use faultline_scenario::Variant;
-use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
 use faultline_trace::outcome::End;
-use faultline_trace::{Phase, TraceEvent, TraceKind};
+use faultline_trace::{OperationError, Phase, TraceEvent, TraceKind};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -70,6 +70,7 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
         exceeds("kept records were read", counts.acked, counts.read + counts.lost + counts.compacted),
         exceeds("silence under load is a pause", least_unavailable, report.unavailable_ms),
         exceeds("pauses fit into the run", report.unavailable_ms, report.sim_ms),
+        links::first_wrong(&run).map(|line| failure("causes", format!("event {line} names no possible cause"))),
     ];
     figures.into_iter().flatten().next()
 }

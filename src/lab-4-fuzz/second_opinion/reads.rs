@@ -5,9 +5,8 @@ use std::ops::RangeInclusive;
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::Workload;
-use faultline_trace::OperationError;
 use faultline_trace::history::{EventType, HistoryEvent};
-use faultline_trace::{Handling, MemberEvent, TraceKind};
+use faultline_trace::{Handling, MemberEvent, OperationError, TraceKind};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
@@ -53,8 +52,8 @@ impl Reads {
         self.processed += group.times.len() as u64;
         self.reprocessed += group.times.values().filter(|times| **times > 1).count() as u64;
         self.dead_lettered += group.dead_letters.len() as u64;
-        let mut steps = Vec::new();
-        for (record @ (partition, value), (acked, offset)) in written(run, sends) {
+
+        for (record @ (partition, value), (_, offset)) in written(run, sends) {
             let is_due = sends.acked.contains_key(&record) && group.topics.contains(&topic_of(&partition));
             let Some(offset) = offset.filter(|_| is_due) else { continue };
             let (is_kept, owes) = (run.read_back.contains(&record), group.owes(partition, offset));
@@ -65,19 +64,6 @@ impl Reads {
                 self.skipped += 1;
                 self.skipped_and_kept += u64::from(is_kept && !group.processed.contains_key(&record));
             }
-            let began_later = group.positions.get(&partition).is_some_and(|positions| positions[0].1 > offset);
-            let passed =
-                || first_above(&group.positions, partition, offset).or((owes && is_kept).then_some(usize::MAX));
-            let until = group.processed.get(&record).copied().or_else(|| passed().filter(|_| !began_later));
-            let from = acked.max(group.started);
-            if let Some(until) = until.filter(|until| *until > from) {
-                steps.extend([(partition, from, 1), (partition, until, -1)]);
-            }
-        }
-        let mut lag = 0u64;
-        for (.., step) in steps.into_iter().sorted() {
-            lag = lag.strict_add_signed(step);
-            self.lag = self.lag.max(lag);
         }
     }
 
@@ -91,7 +77,7 @@ impl Reads {
         for (record @ (partition, _), (written, offset)) in written(run, sends) {
             let from = written.max(group.started);
             if let Some(processed) = group.processed.get(&record) {
-                waits.push(from..*processed);
+                waits.push((record, from..*processed));
                 continue;
             }
             let Some(offset) = offset.filter(|_| group.topics.contains(&topic_of(&partition))) else { continue };
@@ -102,11 +88,18 @@ impl Reads {
                 if is_in_log { Some(run.final_read) } else { first_above(&log_starts, partition, offset) };
             let began_later = group.positions.get(&partition).is_some_and(|positions| positions[0].1 > offset);
             if let Some(until) = exists_until.filter(|_| !began_later) {
-                waits.push(from..first_above(&group.positions, partition, offset).unwrap_or(until).min(until));
+                waits
+                    .push((record, from..first_above(&group.positions, partition, offset).unwrap_or(until).min(until)));
             }
         }
+        let acked = waits.iter().filter(|(record, wait)| sends.acked.contains_key(record) && !wait.is_empty());
+        let mut lag = 0u64;
+        for (.., step) in acked.flat_map(|((of, _), wait)| [(*of, wait.start, 1), (*of, wait.end, -1)]).sorted() {
+            lag = lag.strict_add_signed(step);
+            self.lag = self.lag.max(lag);
+        }
         let finished: Vec<usize> = group.processed.values().chain(group.dead_letters.values()).copied().collect();
-        let longest = run.stretches(waits.into_iter(), &finished).into_iter().max();
+        let longest = run.stretches(waits.into_iter().map(|(_, wait)| wait), &finished).into_iter().max();
         self.unread_ms = self.unread_ms.max(Some(longest.map_or(0, |time| time.as_millis() as u64)));
     }
 }
@@ -168,7 +161,13 @@ impl<'a> Group<'a> {
                 has_output.insert(Name::of(name), member.output.is_some());
             }
         }
-        let events = || run.trace.iter().enumerate().filter(|(_, event)| has_output.contains_key(&event.machine));
+        let is_reset = |what: &TraceKind| matches!(what, TraceKind::OffsetReset { group, .. } if **group == *wanted);
+        let events = || {
+            run.trace
+                .iter()
+                .enumerate()
+                .filter(|(_, event)| has_output.contains_key(&event.machine) || is_reset(&event.what))
+        };
         events().find(|(_, event)| matches!(event.what, TraceKind::Member(_)))?;
         group.started = events().find(|(_, event)| matches!(event.what, TraceKind::Process { .. }))?.0;
         for (at, event) in events() {
@@ -196,7 +195,7 @@ impl<'a> Group<'a> {
                 TraceKind::Processed { partition, offset, value: None } => {
                     *group.times.entry((partition, offset, None)).or_default() += 1;
                 }
-                TraceKind::Committed { partition, offset } => {
+                TraceKind::Committed { partition, offset } | TraceKind::OffsetReset { partition, offset, .. } => {
                     group.committed.insert(partition, offset);
                 }
                 TraceKind::Unfinished { partition, from, to } => group.unfinished.push((partition, from..=to)),

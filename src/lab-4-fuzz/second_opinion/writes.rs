@@ -7,8 +7,7 @@ use faultline_config::Acks;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::Workload;
-use faultline_trace::OperationError;
-use faultline_trace::{SendEvent, TraceKind, TransactionCall};
+use faultline_trace::{OperationError, SendEvent, TraceKind, TransactionCall};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -131,7 +130,11 @@ impl Sends {
         for (partition, created) in created(run) {
             let waits = || self.waits.iter().filter(|wait| [partition, (partition.0, None)].contains(&wait.place));
             let Some(last) = waits().map(|wait| end(wait).unwrap_or(wait.events.end)).max() else { continue };
-            let ranges = waits().map(|wait| wait.events.start.max(created)..end(wait).unwrap_or(last));
+            let ranges = || waits().map(|wait| wait.events.start..end(wait).unwrap_or(last));
+            // Of the time before its creation, a partition inherits the wait that is still going on.
+            let earlier = ranges().filter(|range| range.start < created).sorted_by_key(|range| range.start).rev();
+            let first = earlier.fold(created, |first, range| if range.end >= first { range.start } else { first });
+            let ranges = ranges().map(|range| range.start.max(first)..range.end);
             let own = run
                 .variant
                 .producers()

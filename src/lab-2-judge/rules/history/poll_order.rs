@@ -13,6 +13,7 @@ use crate::rules::prelude::*;
 /// The causes for which a consumer may have moved its own position. Only justified moves are in the ledger.
 pub const RESETS: &[Cause] = &[
     Cause::Sought,
+    Cause::OffsetsReset,
     Cause::RequestRejected,
     Cause::BeginsEarlier,
     Cause::BeganAtEnd,
