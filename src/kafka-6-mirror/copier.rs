@@ -10,7 +10,7 @@ use faultline_client::{
 use faultline_config::ProducerConfig;
 use faultline_protocol::defect::Release;
 use faultline_protocol::detail::PositionStep;
-use faultline_protocol::{Offset, TopicPartition};
+use faultline_protocol::{Offset, Placement, TopicPartition};
 use faultline_world::{Endpoint, Time, World};
 
 use crate::internal::{self, Entry, Pair, Reader};
@@ -172,9 +172,18 @@ impl Copier {
             }
         }
         for (partition, step) in self.consumer.take_steps() {
-            if let PositionStep::Placed { offset, by, .. } = step {
-                steps.push(Step::Placed { partition, offset, by });
-            }
+            let (offset, by) = match step {
+                PositionStep::Placed { offset, by, .. } => (offset, by),
+                // The source was truncated, and the consumer has gone back to where its log diverges (KIP-320).
+                PositionStep::Validated { position, next: Some(next), .. } if next != position => {
+                    (next, Placement::Reset)
+                }
+                PositionStep::Validated { .. }
+                | PositionStep::Read { .. }
+                | PositionStep::Fetches { .. }
+                | PositionStep::OutOfRange { .. } => continue,
+            };
+            steps.push(Step::Placed { partition, offset, by });
         }
         // MirrorMaker only logs these.
         self.consumer.take_resets();

@@ -40,6 +40,31 @@ fn what_the_fuzzer_has_found_stays_fixed() {
     }
 }
 
+/// The judge does not compare offsets after a loss on the source, so it would hide most such gaps in the record.
+#[test]
+fn a_mirror_goes_back_only_to_a_recorded_position() {
+    let text = include_str!("../fixtures/mirror/source-reuses-expired-offsets.toml");
+    let mut rewinds = 0;
+    for (seed, (retention, records)) in (1..).zip(itertools::iproduct!(["3815", "-1"], [12, 20, 40])) {
+        let text = text.replace("3815", retention).replace("records = 20", &format!("records = {records}"));
+        let mut position = 0;
+        for event in run_one(&read(&text), 0, seed).trace.iter() {
+            match event.what {
+                TraceKind::Mirror(MirrorEvent::Placed { offset, .. }) => {
+                    rewinds += u32::from(offset < position);
+                    position = offset;
+                }
+                TraceKind::Mirror(MirrorEvent::Copied { offset, .. }) => {
+                    assert!(position <= offset, "seed {seed}: {offset} is copied at position {position}\n{text}");
+                    position = offset + 1;
+                }
+                _ => {}
+            }
+        }
+    }
+    assert!(rewinds > 0);
+}
+
 #[test]
 fn a_target_that_cannot_be_read_gives_no_figures_and_is_a_bug_only_without_a_reason() {
     let scenario = load("tests/fixtures/mirror/target-loses-transaction.toml".as_ref()).expect("it is valid");

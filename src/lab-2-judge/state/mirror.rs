@@ -47,7 +47,7 @@ pub(crate) struct Flow {
     pub unseen: BTreeMap<i64, u64>,
     is_recreated: bool,
     has_target_reused_offsets: bool,
-    /// `auto.offset.reset` has sent the mirror back.
+    /// `auto.offset.reset` or a truncation of the source has sent the mirror back.
     has_rewound: bool,
 }
 
