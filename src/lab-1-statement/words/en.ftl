@@ -358,8 +358,8 @@ share = {$alone ->
    *[other] {" "}(alone: {$alone})
     }
 alone = {$floor_ms ->
-    [null] {$after} of {$before}
-   *[other] {SECONDS($after)} of {SECONDS($before)}
+    [null] {$after}; together: {$before}
+   *[other] {SECONDS($after)}; together: {SECONDS($before)}
     }
 remedy = {$change}{$topics_count ->
     [0] {""}
