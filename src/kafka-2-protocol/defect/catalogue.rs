@@ -432,25 +432,25 @@ catalogue! {
         sentence: "MirrorMaker adds a group's distance from the last offset sync to the translated offset, as if every \
             offset in between had been copied.",
         source: "KAFKA-12468: OffsetSyncStore.translateDownstream",
-        scenario: None,
+        scenario: Some("mirror/mirror-defects"),
         releases: since(2, 4).until(3, 4)
     }
     MirrorKeepsOffset = "mirror-keeps-offset" {
         sentence: "MirrorMaker uses a group's offset on the source unchanged if the partition has no offset sync.",
         source: "KAFKA-12635: OffsetSyncStore.translateDownstream",
-        scenario: None,
+        scenario: Some("mirror/mirror-defects"),
         releases: since(2, 4).until(3, 3)
     }
     MirrorDropsZero = "mirror-drops-zero" {
         sentence: "MirrorMaker writes no checkpoint for a group whose translated offset is 0.",
         source: "KAFKA-10048: MirrorCheckpointTask.checkpointsForGroup",
-        scenario: None,
+        scenario: Some("mirror/mirror-defects"),
         releases: since(2, 4).until(2, 7)
     }
     MirrorKeepsOneSync = "mirror-keeps-one-sync" {
         sentence: "MirrorMaker keeps only the newest offset sync, so a group behind it gets no checkpoint.",
         source: "KAFKA-14666: OffsetSyncStore",
-        scenario: None,
+        scenario: Some("mirror/mirror-defects"),
         releases: since(2, 4).until(3, 4)
     }
 }
