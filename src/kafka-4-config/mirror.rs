@@ -37,6 +37,7 @@ pub const PROPERTIES: &[(&str, &str)] = &[
     ("refresh.groups.interval.seconds", "600"),
     ("exactly.once.source.support", "disabled"),
     ("consumer.isolation.level", "read_uncommitted"),
+    ("producer.max.request.size", "1048576"),
 ];
 
 /// One flow. An interval is `None` if its work is switched off.
@@ -60,6 +61,8 @@ pub struct MirrorConfig {
     pub group_refresh_interval: Option<Duration>,
     pub is_exactly_once: bool,
     pub isolation: Isolation,
+    /// The largest copy that the producer accepts, in bytes. A larger one fails the task.
+    pub max_request_size: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -97,6 +100,7 @@ impl MirrorConfig {
             topic_refresh_interval: values.interval("refresh.topics")?,
             group_refresh_interval: values.interval("refresh.groups")?,
             is_exactly_once: support == "enabled",
+            max_request_size: values.number("producer.max.request.size", 0, i32::MAX)? as usize,
             isolation: match values.choice("consumer.isolation.level", &["read_uncommitted", "read_committed"])? {
                 "read_committed" => Isolation::ReadCommitted,
                 _ => Isolation::ReadUncommitted,

@@ -47,6 +47,7 @@ impl Copier {
 
     pub fn new(world: &World, options: Rc<Options>) -> Copier {
         let (config, mut of_copies) = (&options.config, internal::connect_producer());
+        of_copies.max_request_size = config.max_request_size;
         if let Some(id) = options.transactional_id() {
             (of_copies.enable_idempotence, of_copies.transactional_id) = (true, id);
         }

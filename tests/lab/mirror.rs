@@ -257,6 +257,15 @@ fn a_users_file_gives_one_flow_and_its_other_keys_are_named() {
     assert!(scenario.notes[0].ends_with(others), "{:?}", scenario.notes);
 }
 
+/// The suite `kafka-mirror` checks the same claims with MirrorMaker itself.
+#[test]
+fn a_large_record_is_copied_only_with_a_larger_request_size() {
+    let scenario = read(&include_str!("../kafka/mirror/large-records.toml").replace("command =", "# command ="));
+    for (variant, missing) in [(0, 3), (1, 0)] {
+        assert_eq!(checked(&scenario, variant).failover.expect("it has a mirror").missing, missing);
+    }
+}
+
 #[test]
 fn two_flows_that_keep_their_names_are_rejected() {
     let file = tempfile::NamedTempFile::new().unwrap();

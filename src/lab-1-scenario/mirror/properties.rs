@@ -121,6 +121,9 @@ fn spellings(key: &str, source: &str, target: &str) -> Vec<String> {
     match key {
         "consumer.isolation.level" => vec![format!("{source}.{key}")],
         "offset.flush.interval.ms" | "exactly.once.source.support" => vec![format!("{target}.{key}")],
+        "producer.max.request.size" => {
+            vec![format!("{target}.{key}"), format!("{source}->{target}.producer.override.max.request.size")]
+        }
         "offset.storage.replication.factor" => vec![format!("{target}.{key}"), key.to_owned()],
         _ => vec![key.to_owned(), format!("{source}->{target}.{key}")],
     }

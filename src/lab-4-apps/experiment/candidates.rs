@@ -232,6 +232,9 @@ const MIRROR_ROWS: &[Row] = {
         row(&[MISSING], Remote, "min.insync.replicas", |it| when(it.hits_target(), 2)),
         row(&[MISSING], Remote, "unclean.leader.election.enable", |it| when(it.hits_target(), false))
             .but("stays-offline"),
+        row(&[MISSING], Mirror, "producer.max.request.size", |it| {
+            roomier(it.record_bytes()?, it.variant.mirror.as_ref()?.config().max_request_size as u64)
+        }),
         row(&[MISSING], Remote, "message.max.bytes", |it| {
             let limit = it.topic.effective_config(&it.variant.mirror.as_ref()?.target.config).log.max_message_bytes;
             when(limit < it.config.log.max_message_bytes, it.config.log.max_message_bytes)

@@ -222,6 +222,7 @@ pub const SUITES: &[Suite] = &[
         steps: &[
             "tests/kafka/mirror/mirror-maker install",
             "$FAULTLINE run tests/kafka/mirror/crash.toml --out target/kafka-mirror/reports",
+            "$FAULTLINE run tests/kafka/mirror/large-records.toml --out target/kafka-mirror/reports",
             "$XTASK mirror",
         ],
     },
