@@ -1,6 +1,6 @@
 """Bills orders, with confluent-kafka.
 
-Its bug: it commits its position before it has billed the orders. With the argument `mended` it commits afterwards.
+Its bug: it commits its position before it has billed the orders. With the argument `fixed` it commits afterwards.
 """
 import os
 import sys
@@ -8,7 +8,7 @@ import time
 
 from confluent_kafka import Consumer, KafkaException
 
-is_mended = "mended" in sys.argv
+is_fixed = "fixed" in sys.argv
 consumer = Consumer({
     "bootstrap.servers": os.environ.get("BOOTSTRAP_SERVERS", "localhost:9092"),
     "group.id": "billing",
@@ -28,10 +28,10 @@ def commit():
 consumer.subscribe(["orders"])
 while True:
     orders = [order for order in consumer.consume(50, timeout=1) if not order.error()]
-    if orders and not is_mended:
+    if orders and not is_fixed:
         commit()
     for order in orders:
         time.sleep(0.01)  # This is where an order is billed.
         print("billed", order.value().decode())
-    if orders and is_mended:
+    if orders and is_fixed:
         commit()

@@ -1,6 +1,6 @@
 // Prints a receipt for each order, with kafkajs.
 //
-// Its bug: the handler does not await its work, so kafkajs commits too early. With the argument `mended` it does.
+// Its bug: the handler does not await its work, so kafkajs commits too early. With the argument `fixed` it does.
 import { setTimeout as sleep } from "node:timers/promises";
 import { Kafka } from "kafkajs";
 
@@ -17,6 +17,6 @@ await consumer.subscribe({ topic: "orders", fromBeginning: true });
 await consumer.run({
   eachMessage: async ({ message }) => {
     const printed = print(message);
-    if (process.argv.includes("mended")) await printed;
+    if (process.argv.includes("fixed")) await printed;
   },
 });

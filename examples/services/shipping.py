@@ -1,12 +1,12 @@
 """Writes a shipment for each order, with kafka-python.
 
-Its bug: it trusts the leader alone (acks=1). With the argument `mended` it waits for all replicas.
+Its bug: it trusts the leader alone (acks=1). With the argument `fixed` it waits for all replicas.
 """
 import sys
 
 from kafka import KafkaConsumer, KafkaProducer
 
-safety = {"acks": "all"} if "mended" in sys.argv else {"acks": 1, "enable_idempotence": False}
+safety = {"acks": "all"} if "fixed" in sys.argv else {"acks": 1, "enable_idempotence": False}
 producer = KafkaProducer(bootstrap_servers="localhost:9092", **safety)
 consumer = KafkaConsumer(
     "orders",

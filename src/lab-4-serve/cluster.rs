@@ -466,10 +466,10 @@ impl Member {
                 | faults.rules.remove(&manual_rule(self.id)).is_some_and(|rule| !rule.is_spent())
                 | faults.heal(|link| link.0 == name || link.1 == name)
         };
-        let is_mended = action == NodeAction::Resume && self.network.faults(mend);
+        let is_healed = action == NodeAction::Resume && self.network.faults(mend);
         match (action, &mut self.node) {
             (NodeAction::Resume | NodeAction::Unpause, Some(node)) if node.is_paused() => node.resume(),
-            (NodeAction::Resume, _) if is_mended => {}
+            (NodeAction::Resume, _) if is_healed => {}
             (NodeAction::Start, None) => self.start().await?,
             (NodeAction::PowerLoss, None) if self.unpowered.is_none() => self.disk.lose_power(real::now())?,
             (_, None) => bail!("{name} is not running"),

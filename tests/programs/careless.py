@@ -1,6 +1,6 @@
 """A service that copies most orders to `invoices`, and never waits in its work. The argument names its mistake.
 
-mended           has none.
+fixed           has none.
 commits-first    commits before it works.
 acks-1           takes the leader's word for a copy.
 ignores-errors   does not look at the results of its sends.

@@ -1,6 +1,6 @@
 """Copies `orders` to `invoices` in transactions, with confluent-kafka.
 
-It aborts its third transaction. The argument is `mended`, or a bug: `commits-outside` or `does-not-seek`.
+It aborts its third transaction. The argument is `fixed`, or a bug: `commits-outside` or `does-not-seek`.
 """
 import sys
 import time
@@ -31,7 +31,7 @@ while True:
     elif count == 3:
         producer.flush()
         producer.abort_transaction()
-        if kind == "mended":
+        if kind == "fixed":
             consumer.seek(TopicPartition("orders", 0, orders[0].offset()))
     else:
         positions = consumer.position(consumer.assignment())

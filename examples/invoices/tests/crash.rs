@@ -28,7 +28,7 @@ fn every_order_has_an_invoice(topics: &BTreeMap<String, Vec<Record>>) -> Result<
 #[test]
 fn with_the_offset_stored_last_no_order_is_skipped() {
     test_of("crash.toml")
-        .program("invoices", invoices::run_mended)
+        .program("invoices", invoices::run_fixed)
         .verify(every_order_has_an_invoice)
         .seeds(1..=5)
         .run();
@@ -49,7 +49,7 @@ fn a_crash_skips_an_order() {
 
 #[test]
 fn the_history_has_what_the_service_sends_reads_and_commits() {
-    let history = test_of("crash.toml").program("invoices", invoices::run_mended).run_once().history();
+    let history = test_of("crash.toml").program("invoices", invoices::run_fixed).run_once().history();
     let events: Vec<Value> = history.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let commit = events.iter().rfind(|event| event.get("committed").is_some()).expect("the service commits");
     assert_eq!(commit["group"], "invoices");

@@ -24,7 +24,7 @@ async fn an_order_gets_its_invoice() {
     }
     let reader: StreamConsumer = config.set("group.id", "test").set("auto.offset.reset", "earliest").create().unwrap();
     reader.subscribe(&["invoices"]).unwrap();
-    let service = tokio::spawn(invoices::run_mended(vec![brokers]));
+    let service = tokio::spawn(invoices::run_fixed(vec![brokers]));
     for expected in ["start", "invoice for 7"] {
         let record = tokio::time::timeout(Duration::from_secs(60), reader.recv()).await.unwrap().unwrap();
         assert_eq!(record.payload_view(), Some(Ok(expected)));

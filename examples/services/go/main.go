@@ -1,6 +1,6 @@
 // Sends a mail for each order, with franz-go.
 //
-// Its bug: it only queues the orders for a worker, and the client commits them meanwhile. With the argument "mended"
+// Its bug: it only queues the orders for a worker, and the client commits them meanwhile. With the argument "fixed"
 // the client commits only what the worker has marked.
 package main
 
@@ -23,7 +23,7 @@ func main() {
 		kgo.SessionTimeout(6 * time.Second),
 		kgo.AutoCommitInterval(time.Second),
 	}
-	if slices.Contains(os.Args, "mended") {
+	if slices.Contains(os.Args, "fixed") {
 		options = append(options, kgo.AutoCommitMarks())
 	}
 	client, err := kgo.NewClient(options...)

@@ -72,23 +72,23 @@ impl FromStr for Release {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Releases {
     first: Option<Release>,
-    mended: Option<Release>,
+    fixed: Option<Release>,
 }
 
 /// No release has the defect. Either we removed a rule to show its purpose, or Kafka fixed the bug within its line.
-pub(super) const NEVER: Releases = Releases { first: None, mended: None };
+pub(super) const NEVER: Releases = Releases { first: None, fixed: None };
 
 pub(super) const fn since(major: u8, minor: u8) -> Releases {
-    Releases { first: Some(Release(major, minor)), mended: None }
+    Releases { first: Some(Release(major, minor)), fixed: None }
 }
 
 impl Releases {
     pub(super) const fn until(self, major: u8, minor: u8) -> Releases {
-        Releases { mended: Some(Release(major, minor)), ..self }
+        Releases { fixed: Some(Release(major, minor)), ..self }
     }
 
     pub fn contain(self, release: Release) -> bool {
-        self.first.is_some_and(|first| first <= release) && self.mended.is_none_or(|mended| release < mended)
+        self.first.is_some_and(|first| first <= release) && self.fixed.is_none_or(|fixed| release < fixed)
     }
 }
 
@@ -97,7 +97,7 @@ impl fmt::Display for Releases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(first) = self.first else { return Ok(()) };
         let last = Release::ALL.into_iter().rev().find(|release| self.contain(*release));
-        match (self.mended, last) {
+        match (self.fixed, last) {
             (Some(_), Some(last)) if last == first => write!(f, "{first}"),
             (Some(_), Some(last)) if first < Release::ALL[0] => write!(f, "until {last}"),
             (Some(_), Some(last)) => write!(f, "{first} to {last}"),

@@ -85,7 +85,7 @@ pub trait Machines {
     fn add_clock_drift(&mut self, machine: &str, ppm: i64);
     fn freeze_clock(&mut self, machine: &str);
     fn thaw_clock(&mut self, machine: &str);
-    /// Cuts a link. It stays cut until it has been mended as often as it was cut.
+    /// Cuts a link. It stays cut until it has been healed as often as it was cut.
     fn cut(&mut self, link: &Link);
     fn mend(&mut self, link: &Link);
     /// Sets or removes the conditions that a fault adds to its links.

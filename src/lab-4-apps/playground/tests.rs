@@ -35,11 +35,11 @@ fn a_click_adds_a_fault_that_a_second_one_ends() {
     assert!(broken.text.ends_with("\n\n[[fault]]\nat = \"1.5s\"\ndo = \"power-loss\"\ntarget = \"broker(1)\"\n"));
     assert_eq!(stops(played(&broken))[0], (1_500_000, "power lost"));
 
-    let mended = asked(&broken.text, json!({ "end": { "fault": 0, "lasts": 1_200_000 } }));
-    assert!(mended.text.ends_with("target = \"broker(1)\"\nfor = \"1200ms\"\n"), "{}", mended.text);
-    assert_eq!(stops(played(&mended)), [(1_500_000, "power lost"), (2_700_000, "started")]);
+    let fixed = asked(&broken.text, json!({ "end": { "fault": 0, "lasts": 1_200_000 } }));
+    assert!(fixed.text.ends_with("target = \"broker(1)\"\nfor = \"1200ms\"\n"), "{}", fixed.text);
+    assert_eq!(stops(played(&fixed)), [(1_500_000, "power lost"), (2_700_000, "started")]);
 
-    let healthy = asked(&mended.text, json!({ "remove": 0 }));
+    let healthy = asked(&fixed.text, json!({ "remove": 0 }));
     assert_eq!(stops(played(&healthy)), []);
     assert_eq!(played(&healthy).runs[0].headline["en"], "nothing lost");
     let claimed = format!("{PLAYGROUND}\n[expect]\n\"*\" = {{ lost = \"> 0\" }}\n");

@@ -192,7 +192,7 @@ pub struct Sweep {
     pub failing: Vec<(u64, String)>,
     /// The seeds that failed in an earlier build, and pass now.
     #[serde(default)]
-    mended: Vec<(u64, String)>,
+    fixed: Vec<(u64, String)>,
     /// The progress of each defect that has not shown yet.
     open: BTreeMap<String, Tried>,
     /// The time of the search and the shrinking together.
@@ -343,7 +343,7 @@ impl Sweep {
             generator: fingerprint(profile).to_owned(),
             tried: 0,
             failing: Vec::new(),
-            mended: Vec::new(),
+            fixed: Vec::new(),
             open: open.iter().map(|defect| (defect.name().to_owned(), Tried::default())).collect(),
             wall_ms: 0,
         }
@@ -352,7 +352,7 @@ impl Sweep {
     fn try_failing_again(&mut self) {
         let profile = Profile::named(&self.profile).expect("it was made for a profile");
         let passes = |(seed, _): &mut (u64, String)| Trial::of(profile, Defects::NONE, *seed).failure.is_none();
-        self.mended.extend(self.failing.extract_if(.., passes));
+        self.fixed.extend(self.failing.extract_if(.., passes));
     }
 
     /// Tries one block of seeds and their variations. Returns the campaigns that ended.
@@ -542,7 +542,7 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
 /// Writes the table of the runs without defects.
 fn runs_without_defects(sweeps: &[Sweep]) -> String {
     let mut text = String::from(
-        "\nWithout any defect, the same seeds:\n\n| Profile | Runs | Failing | Mended since |\n|---|---|---|---|\n",
+        "\nWithout any defect, the same seeds:\n\n| Profile | Runs | Failing | Fixed since |\n|---|---|---|---|\n",
     );
     for profile in Profile::ALL {
         let of_profile = || sweeps.iter().filter(move |sweep| sweep.profile == profile.name());
@@ -552,8 +552,8 @@ fn runs_without_defects(sweeps: &[Sweep]) -> String {
             let seeds: Vec<String> = seeds.map(|(seed, signature)| format!("{signature} (seed {seed})")).collect();
             if seeds.is_empty() { "0".to_owned() } else { seeds.join(", ") }
         };
-        let (failing, mended) = (list(|sweep| &sweep.failing), list(|sweep| &sweep.mended));
-        let _ = writeln!(text, "| {} | {runs} | {failing} | {mended} |", profile.name());
+        let (failing, fixed) = (list(|sweep| &sweep.failing), list(|sweep| &sweep.fixed));
+        let _ = writeln!(text, "| {} | {runs} | {failing} | {fixed} |", profile.name());
     }
     text
 }
