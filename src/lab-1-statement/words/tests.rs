@@ -126,7 +126,7 @@ fn an_experiment_gives_its_amounts() {
     let factors = vec![crate::Suspect { fault: Some(1), name: "crash".into() }];
     let needed =
         Fact::Needed { need: crate::Need::Enough, factors, alone: Some(pause.clone()), release: None, does: None };
-    assert!(Language::English.fact(&needed).ends_with("with only fault 1 (crash) (alone: 8.0 s of 62.0 s)."));
+    assert!(Language::English.fact(&needed).ends_with("with only fault 1 (crash) (alone: 8.0 s; together: 62.0 s)."));
     let costs = vec![crate::Amounts { harm: "gone".into(), before: 0, after: 3, floor_ms: None }];
     let caveats = vec!["resend-repeats".into()];
     let remedy = Fact::Remedy {
