@@ -253,7 +253,8 @@ fn a_users_file_gives_one_flow_and_its_other_keys_are_named() {
     let scenario = read(&CRASH.replace("[mirror]", &format!("[mirror]\nproperties = {:?}", file.path())));
     assert_eq!(scenario.variants[0].mirror.as_ref().unwrap().config().offset_lag_max, 7);
     // MirrorMaker ignores this key of the worker unless it has the target's prefix.
-    let others = "not simulated: west->east.offset.lag.max, offset.flush.interval.ms";
+    let others = "not simulated: west->east.offset.lag.max, \
+                  offset.flush.interval.ms (write `west.offset.flush.interval.ms`)";
     assert!(scenario.notes[0].ends_with(others), "{:?}", scenario.notes);
 }
 
@@ -263,6 +264,41 @@ fn a_large_record_is_copied_only_with_a_larger_request_size() {
     let scenario = read(&include_str!("../kafka/mirror/large-records.toml").replace("command =", "# command ="));
     for (variant, missing) in [(0, 3), (1, 0)] {
         assert_eq!(checked(&scenario, variant).failover.expect("it has a mirror").missing, missing);
+    }
+}
+
+#[test]
+fn no_written_topic_is_silently_left_out_of_the_comparison() {
+    // Each topic has the releases whose MirrorMaker copies it.
+    let topics =
+        [("bills", "3.9 4.0"), ("a.internal", "4.0"), ("a-internal", "4.0"), ("a.replica", ""), ("west.a", "")];
+    for (text, release, (topic, copied_by)) in itertools::iproduct!([CRASH, BACKLOG], ["3.9", "4.0"], topics) {
+        let text = text.replace("[cluster]", &format!("[cluster]\nkafka = '{release}'"))
+            + &format!(
+                "[[topic]]\nname = '{topic}'\nreplication-factor = 1\n\
+                 [[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 1\nacks = 'all'"
+            );
+        let refusal = parse("test", "", &text).err().map(|error| error.render(false, 400));
+        assert_eq!(refusal.is_none(), copied_by.contains(release), "{topic} with {release}: {refusal:?}");
+        assert!(refusal.is_none_or(|said| said.contains(&format!("does not copy `{topic}`"))));
+    }
+}
+
+#[test]
+fn a_later_failover_does_not_change_why_a_record_is_missing() {
+    let shipped = include_str!("../../scenarios/mirror/mirror-behind-retention.toml");
+    let time = regex::Regex::new(r"at [0-9.]+ s").unwrap();
+    let deletion = "[[fault]]\nat = '12s'\ndo = 'delete-records'\ntarget = 'orders'\n";
+    for (records, (variant, fault)) in itertools::iproduct!([200, 800], [(0, ""), (1, deletion)]) {
+        let text = shipped.replace("records = 800", &format!("records = {records}")) + fault;
+        let [without, with] = ["", "[[fault]]\nat = '80s'\ndo = 'failover'"].map(|failover| {
+            checked(&read(&format!("{text}{failover}")), variant)
+                .answer(Language::English)
+                .cause
+                .expect("it has a cause")
+        });
+        // With a failover, the target creates one more topic, which moves time zero by milliseconds.
+        assert_eq!(time.replace_all(&without, ""), time.replace_all(&with, ""), "{text}");
     }
 }
 
@@ -279,9 +315,13 @@ fn two_flows_that_keep_their_names_are_rejected() {
 fn no_spelling_of_a_key_that_selects_records_is_ignored() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let text = CRASH.replace("[mirror]", &format!("[mirror]\nproperties = {:?}", file.path()));
-    for line in
-        ["topics.blacklist=orders", "topics.exclude orders", "consumer.auto.offset.reset=latest", "transforms=x"]
-    {
+    for line in [
+        "topics.blacklist=orders",
+        "topics.exclude orders",
+        "consumer.auto.offset.reset=latest",
+        "transforms=x",
+        "value.converter=x",
+    ] {
         for (prefix, counts) in [("", true), ("east->west.", true), ("west->east.", false)] {
             std::fs::write(&file, format!("clusters east, west\neast->west.enabled=true\n{prefix}{line}")).unwrap();
             assert_eq!(parse("test", "", &text).is_err(), counts, "{prefix}{line}");

@@ -102,10 +102,10 @@ fn wrong_setup(mirror: &Mirror, source: &Variant, target: &Variant, config: &Mir
     if let Some(topic) = target.topics.iter().find(|topic| topic.replication_factor as u32 > mirror.target.brokers) {
         return Some(format!("[remote] has too few brokers for `{}`: declare it as a [[remote.topic]]", topic.name));
     }
-    let copied = || source.topics.iter().filter(|topic| config.copies_topic(&topic.name));
-    let mut topics = copied().map(|topic| (topic, source)).chain(target.topics.iter().map(|topic| (topic, target)));
-    let why = if copied().next().is_none() {
-        "the mirror copies no topic of this scenario"
+    let copied = source.topics.iter().filter(|topic| config.copies_topic(&topic.name));
+    let mut topics = copied.map(|topic| (topic, source)).chain(target.topics.iter().map(|topic| (topic, target)));
+    let why = if !source.topics.iter().any(|topic| config.copies_topic(&topic.name)) {
+        "the mirror copies no topic of this scenario: see its `topics` and `topics.exclude`"
     } else if topics.any(|(topic, of)| topic.effective_config(&of.cluster.config).log.cleanup_policy.compacts()) {
         "a mirror of a compacted topic is not simulated"
     } else if config.is_exactly_once && config.isolation != Isolation::ReadCommitted {
@@ -131,6 +131,12 @@ fn wrong_workload(workload: &Workload, variant: &Variant, config: &MirrorConfig)
     if matches!(workload, Workload::Produce { load, .. } if load.records > 1_000_000) {
         return Some(format!("{name}: a producer beside a mirror can send at most a million records"));
     }
+    if let Some(why) = why_not_copied(workload.topic(), variant.cluster.release, config) {
+        let topic = workload.topic();
+        return Some(format!(
+            "{name}: MirrorMaker does not copy `{topic}`, so the target lacks all its records. {why}"
+        ));
+    }
     variant.failover()?;
     // The simulated mirror knows a group from the start, so the default would silently give a command another result.
     let is_blind = |mirror: &Mirror| mirror.command.is_some() && !mirror.settings.contains_key(GROUP_REFRESH);
@@ -141,7 +147,6 @@ fn wrong_workload(workload: &Workload, variant: &Variant, config: &MirrorConfig)
         ));
     }
     let what = match workload {
-        _ if !config.copies_topic(workload.topic()) => "a client whose topic is not mirrored",
         _ if workload.is_past() => return None,
         Workload::Produce { load, .. } if load.polls.is_some() => "a producer that polls",
         Workload::Produce { load, .. } if load.exits_after.is_some() => "a producer with `exit-after`",
@@ -154,6 +159,17 @@ fn wrong_workload(workload: &Workload, variant: &Variant, config: &MirrorConfig)
         Workload::Produce { .. } | Workload::Consume { .. } => return None,
     };
     Some(format!("{name}: a failover of {what} is not simulated"))
+}
+
+/// The figures count only copied topics, so a claim would hold although a whole topic is missing.
+fn why_not_copied(topic: &str, release: Option<Release>, config: &MirrorConfig) -> Option<&'static str> {
+    let looks_internal = topic.ends_with(".internal") || topic.ends_with("-internal");
+    if looks_internal && release.is_some_and(|release| release < Release(4, 0)) {
+        return Some("Before Kafka 4.0, every name with that ending counts as internal (KAFKA-17200)");
+    }
+    (!config.copies_topic(topic)).then_some(
+        "A name must match `topics` and not `topics.exclude`, and must not be internal or have the target's prefix",
+    )
 }
 
 const ONLY_MIRROR: &str =

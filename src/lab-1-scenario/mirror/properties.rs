@@ -16,9 +16,11 @@ const FORMER_NAMES: [(&str, &str); 3] = [
     ("config.properties.exclude", "config.properties.blacklist"),
 ];
 
-/// The ends of the keys that decide which records or offsets are copied, each with the only value that is simulated.
+/// The ends of the keys that decide what reaches the target, each with the only value that is simulated.
 /// A note is not enough for them, because the run would pass where MirrorMaker loses records.
-const SELECTING: [(&str, &str); 8] = [
+const SELECTING: [(&str, &str); 10] = [
+    ("key.converter", "org.apache.kafka.connect.converters.ByteArrayConverter"),
+    ("value.converter", "org.apache.kafka.connect.converters.ByteArrayConverter"),
     ("producer.acks", "all"),
     ("producer.override.acks", "all"),
     ("consumer.auto.offset.reset", "earliest"),
@@ -106,13 +108,19 @@ fn flow(text: &str, source: &str, target: &str) -> Result<(BTreeMap<String, Stri
         let value = if value == "-1" { "all" } else { value };
         if SELECTING.iter().any(|(end, simulated)| key.ends_with(end) && !value.eq_ignore_ascii_case(simulated)) {
             return Err(format!(
-                "line {line}: `{key}={value}` can keep records or offsets from the target, and is not simulated. \
+                "line {line}: `{key}={value}` can change what reaches the target, and is not simulated. \
                  Remove it to see what happens without it"
             ));
         }
     }
     let others = entries.into_iter().map(|Entry { key, .. }| key);
-    Ok((settings, others.filter(|key| !used.contains(key) && !key.ends_with(".bootstrap.servers")).collect()))
+    let others = others.filter(|key| !used.contains(key) && !key.ends_with(".bootstrap.servers"));
+    // A modelled key is among them if it lacks the prefix that it needs.
+    let with_hint = |key: String| match super::is_modelled(&key) {
+        true => format!("{key} (write `{}`)", spellings(&key, source, target)[0]),
+        false => key,
+    };
+    Ok((settings, others.map(with_hint).collect()))
 }
 
 /// The keys that set a property. A later one overrides an earlier one. The consumer belongs to the source and the

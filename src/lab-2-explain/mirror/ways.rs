@@ -193,14 +193,22 @@ impl<'r, 'a> Crossings<'r, 'a> {
         self.records.get(&value)?;
         let Some((partition, stored)) = self.stored(value) else { return Some(Way::Unwritten) };
         let has_stopped = self.last(|_, step| matches!(step, FailedOver | Failed { .. })).is_some();
-        let newest = self.last_copies.get(&partition).and_then(|at| self.appended(*at));
+
         if self.predecessor(value).is_some() {
             Some(Way::OffsetReused)
-        } else if !self.is_found(partition) || has_stopped && newest < Some(stored.event.0) {
+        } else if !self.is_found(partition) || has_stopped && !self.has_passed(partition, &stored) {
             Some(Way::Behind)
         } else {
             self.removal(value).map(Way::Removed)
         }
+    }
+
+    /// Whether the mirror's position has moved beyond a record. It moves with a copy, and when it is set.
+    fn has_passed(&self, partition: Name, stored: &Stored) -> bool {
+        let newest = self.last_copies.get(&partition).and_then(|at| self.appended(*at));
+        let is_beyond =
+            |step| matches!(step, Placed { partition: of, offset, .. } if of == partition && offset > stored.offset.0);
+        newest >= Some(stored.event.0) || self.last(|at, step| at > stored.event.0 && is_beyond(step)).is_some()
     }
 
     /// Whether the mirror may have begun to read a partition of this name. A command does not say so.
