@@ -2,6 +2,7 @@
 //! everywhere; an epoch has one leader (KIP-595).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use faultline_protocol::detail::LogEnd;
 use faultline_protocol::observe::{Observation, QuorumEvent};
@@ -126,20 +127,22 @@ impl ClusterState {
     }
 
     /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's
-    /// election (`LeaderState.timeUntilCheckQuorumExpires`). A controller that was slowed down, or got fetches late, is
-    /// not checked.
+    /// election (`LeaderState.timeUntilCheckQuorumExpires`). A delay of its links adds to that time. A controller that
+    /// was slowed down by an unknown amount is not checked.
     pub fn check_resignations(&mut self, variant: &Variant) {
         // A fault of a combined node names only its broker.
         if self.quorum.leaders.len() < 2 || variant.cluster.is_combined {
             return;
         }
-        let limit = variant.cluster.config.quorum.fetch_timeout * 2;
+        let usual = variant.cluster.config.quorum.fetch_timeout * 2;
+        let mut longer: BTreeMap<&str, Duration> = BTreeMap::new();
         // Active controllers, and when another one was elected after each.
         let mut active: BTreeMap<Name, Option<Time>> = BTreeMap::new();
         let mut latest = LeaderEpoch::NONE;
         let terms = std::mem::take(&mut self.quorum.terms);
         let mut slowed: BTreeSet<&str> = BTreeSet::new();
         for TraceEvent { at, machine, what, .. } in &terms {
+            let limit = |controller: &Name| longer.get(controller.as_str()).copied().unwrap_or(usual);
             match what {
                 TraceKind::FaultStarted { index, targets } => match &variant.faults[*index].action {
                     Action::Network(NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Heal)
@@ -147,12 +150,20 @@ impl ClusterState {
                     | Action::Process(ProcessAction::Crash | ProcessAction::PowerLoss(_))
                     | Action::Admin(_) => {}
                     _ if targets.is_empty() => return,
+                    Action::Network(NetworkAction::Delay { by, jitter, .. }) => {
+                        // A fetch on a new connection follows the round trips of TCP and ApiVersions.
+                        for target in targets.iter() {
+                            *longer.entry(target).or_insert(usual) += (*by + *jitter) * 5;
+                        }
+                    }
                     _ => slowed.extend(targets.iter().map(String::as_str)),
                 },
                 // Fetches that a partition has held back arrive now.
                 TraceKind::FaultEnded { .. } => {
-                    for since in active.values_mut().flatten().filter(|since| at.since(**since) <= limit) {
-                        *since = *at;
+                    for (controller, since) in &mut active {
+                        if since.is_some_and(|since| at.since(since) <= limit(controller)) {
+                            *since = Some(*at);
+                        }
                     }
                 }
                 TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { leader_epoch, .. }))
@@ -166,7 +177,8 @@ impl ClusterState {
                 }
                 TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) | TraceKind::Stopped { .. } => {
                     let stayed = active.remove(machine).flatten().map(|since| at.since(since));
-                    if let Some(stayed) = stayed.filter(|stayed| *stayed > limit && !slowed.contains(machine.as_str()))
+                    if let Some(stayed) =
+                        stayed.filter(|stayed| *stayed > limit(machine) && !slowed.contains(machine.as_str()))
                     {
                         let ms = stayed.as_millis() as u64;
                         self.violate(*at, metadata(), Breach::NotResigned { controller: *machine, ms });
