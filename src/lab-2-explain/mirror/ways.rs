@@ -266,9 +266,11 @@ impl<'r, 'a> Crossings<'r, 'a> {
         let (true, &TraceKind::Processed { partition, offset, .. }) = (is_ahead, &self.run.trace[first].what) else {
             return self.duplication(value).filter(|_| self.places(value).count() > 1);
         };
+        // The story tells of the acknowledged copy. A resent record may have been processed in a deleted topic instead.
+        let (_, told) = self.stored(value).filter(|(of, _)| *of == partition)?;
         let distance = match self.translation(began, value) {
             Some((at, translated)) if offset < translated => Distance::Translated(at),
-            _ if self.commit_beyond(group, partition, offset).is_none() => Distance::Uncommitted,
+            _ if self.commit_beyond(group, partition, offset.min(told.offset.0)).is_none() => Distance::Uncommitted,
             Some((at, _)) => Distance::Stale(at),
             None => Distance::Untranslated,
         };
