@@ -152,7 +152,7 @@ impl ClusterState {
                     _ if targets.is_empty() => return,
                     Action::Network(NetworkAction::Delay { by, jitter, .. }) => {
                         // A fetch on a new connection follows the round trips of TCP and ApiVersions.
-                        for target in targets.iter() {
+                        for target in targets {
                             *longer.entry(target).or_insert(usual) += (*by + *jitter) * 5;
                         }
                     }
