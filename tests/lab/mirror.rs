@@ -66,6 +66,21 @@ fn a_mirror_goes_back_only_to_a_recorded_position() {
 }
 
 #[test]
+fn a_run_ends_whatever_the_mirror_is_doing_when_its_source_halts_for_good() {
+    let text = include_str!("../fixtures/mirror/source-stays-fenced.toml");
+    let exactly_once = "'exactly.once.source.support' = 'enabled'\n'consumer.isolation.level' = 'read_committed'";
+    let settings = ["", exactly_once, "'refresh.topics.enabled' = false"];
+    for (restart, setting, records) in itertools::iproduct!(["1s", "4s", "8s", "15s"], settings, [10, 150]) {
+        let text = text
+            .replace("15s", restart)
+            .replace("[mirror.config]", &format!("[mirror.config]\n{setting}"))
+            .replace("records = 10", &format!("records = {records}"));
+        let report = checked(&read(&text), 0);
+        assert!(report.expectations.iter().all(|it| it.passed), "{text}");
+    }
+}
+
+#[test]
 fn a_target_that_cannot_be_read_gives_no_figures_and_is_a_bug_only_without_a_reason() {
     let scenario = load("tests/fixtures/mirror/target-loses-transaction.toml".as_ref()).expect("it is valid");
     let mut outcome = run_one(&scenario, 0, scenario.seed);

@@ -149,7 +149,7 @@ impl<'a> Remote<'a> {
         source.recorder.state().mirroring.is_awaited = true;
         let mut before = copies();
         while let Err(what) = source.wait("the mirror to catch up", source.testbed.now() + patience, is_done).await {
-            if before == copies() && self.may_stall(behind) {
+            if before == copies() && self.may_stall(&partitions, behind) {
                 break;
             }
             if std::mem::replace(&mut before, copies()) == copies() || source.testbed.now() >= bound {
@@ -163,8 +163,9 @@ impl<'a> Remote<'a> {
     }
 
     /// Whether a judge knows why the mirror gets no further, such as a transaction whose coordinator has lost it.
-    /// `behind` lists what a resting mirror has yet to read. Any other mirror waits for the target.
-    fn may_stall(&self, behind: impl Fn(&RunState) -> Option<Vec<TopicPartition>>) -> bool {
+    /// `behind` lists the partitions of `read` that a resting mirror has yet to read. Any other mirror waits for the
+    /// target, or has yet to reach the source.
+    fn may_stall(&self, read: &[TopicPartition], behind: impl Fn(&RunState) -> Option<Vec<TopicPartition>>) -> bool {
         let is_halted = |RunState { cluster, .. }: &RunState, id: &TopicPartition| {
             cluster.partitions.get(id).is_some_and(|partition| cluster.why_not_readable(partition).is_some())
         };
@@ -173,7 +174,7 @@ impl<'a> Remote<'a> {
         let (source, target) = (self.source.recorder.state(), self.target.recorder.state());
         match behind(&source) {
             Some(unread) => unread.iter().all(|id| is_halted(&source, id)),
-            None => written.iter().any(|id| is_halted(&target, id)),
+            None => written.iter().any(|id| is_halted(&target, id)) || read.iter().all(|id| is_halted(&source, id)),
         }
     }
 
