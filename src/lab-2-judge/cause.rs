@@ -102,7 +102,7 @@ causes! {
     CoordinatorLimits: Settings("a timeout or a size limit that is too small for the group's coordinator");
     OffsetsReset: Operator("a reset of offsets");
     RequestRejected: Operator("a rejected request");
-    BelievedDeposed: Settings("a client that keeps no leader epoch (KIP-320)");
+    BelievedDeposed: Settings("a position without a leader epoch (KIP-320)");
     DiskReplaced: Operator("a replaced disk");
     Unregistered: Operator("an unregistered broker");
     IdChanged: Operator("a changed broker id");

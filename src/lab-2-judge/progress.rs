@@ -32,6 +32,11 @@ impl ClusterState {
             .or_else(|| others.find_map(|other| self.corruption(other.id, broker, FileKind::ALL, ALL_OFFSETS)))
     }
 
+    /// Why a follower may copy nothing: its broker is absent, or its fetcher has given the partition up.
+    fn why_not_following(&self, partition: &Partition, broker: BrokerId) -> Option<Allowance> {
+        self.why_absent(partition, broker).or_else(|| self.halt(Subject::Replica(partition.id, broker)))
+    }
+
     /// Why a partition may have no leader that serves. Kafka has no reason to replace a leader with corrupt files.
     fn why_not_led(&self, partition: &Partition) -> Option<Allowance> {
         let mut needed = partition.candidates().filter(|broker| [BrokerId::NONE, *broker].contains(&partition.leader));
@@ -44,18 +49,18 @@ impl ClusterState {
     pub(crate) fn why_not_in_sync(&self, partition: &Partition) -> Option<Allowance> {
         let epochs = |of| self.corruption(partition.id, of, &[FileKind::LeaderEpochs], ALL_OFFSETS);
         let reasons = out_of_sync(partition).map(|broker| {
-            let stopped = self.halt(Subject::Replica(partition.id, broker));
             // An index misleads only the fetches and truncations at the offsets that it had when it was damaged.
             let end = partition.log_end(broker);
             let misled = |of| epochs(of).or(self.corruption(partition.id, of, &[FileKind::Index], end..end + 1));
-            self.why_absent(partition, broker).or(stopped).or(misled(broker)).or(misled(partition.leader))
+            self.why_not_following(partition, broker).or(misled(broker)).or(misled(partition.leader))
         });
         self.why_not_led(partition).or_else(|| reasons.collect::<Option<Vec<_>>>()?.first().copied())
     }
 
     /// Why a partition may commit nothing. Its high watermark also stands still below `min.insync.replicas` (KIP-966).
     fn why_not_committing(&self, partition: &Partition) -> Option<Allowance> {
-        let absent = Vec::from_iter(out_of_sync(partition).filter_map(|broker| self.why_absent(partition, broker)));
+        let absent =
+            Vec::from_iter(out_of_sync(partition).filter_map(|broker| self.why_not_following(partition, broker)));
         let (replicas, required) = (partition.replicas.len(), self.settings.highest_min_isr(partition.id));
         let too_few = absent.first().copied().filter(|_| replicas - absent.len() < required.min(replicas));
         too_few.or_else(|| self.why_not_led(partition))

@@ -148,6 +148,15 @@ fn the_fixtures_of_known_defects_show_them() {
     }
 }
 
+/// The partition also had two owners earlier in this run, which did not cause the rewind.
+#[test]
+fn a_rewind_is_blamed_on_the_move_that_was_recorded() {
+    let scenario = load("tests/fixtures/no-bugs/position-without-epoch.toml".as_ref()).expect("it is valid");
+    let report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed));
+    let causes = Vec::from_iter(report.findings.iter().filter_map(|finding| finding.ruling.cause()));
+    assert_eq!(causes, [faultline_judge::Cause::BelievedDeposed]);
+}
+
 /// In each of these scenarios a defect does harm, and the judge once accepted an unrelated event as the reason.
 #[test]
 fn unrelated_events_excuse_nothing() {

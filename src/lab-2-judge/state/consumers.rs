@@ -153,7 +153,7 @@ impl ClusterState {
         let of_kafka = match reason {
             ResetReason::OutOfRangeAtFollower => Some(Cause::LateResponse),
             ResetReason::StaleLeader => Some(Cause::EpochForgotten),
-            ResetReason::OutOfRange if self.settings.is(client, |of| of.skips_validation) => {
+            ResetReason::OutOfRange if self.cannot_detect_deposed_leader(client, id) => {
                 let is_short = |of: &Partition| of.leaders_before(of.leader_epoch).any(|it| it.log.log_end() < from);
                 self.known(id).is_some_and(is_short).then_some(Cause::BelievedDeposed)
             }
@@ -186,6 +186,13 @@ impl ClusterState {
             let wrong = consumer_position::Wrong::MovedWithoutReason(from, to);
             self.report(id, Some(Breach::ConsumerPosition { consumer: client, wrong }));
         }
+    }
+
+    /// Whether the client keeps no leader epochs, or has just asked an old leader for a position that has none.
+    fn cannot_detect_deposed_leader(&self, client: Name, id: TopicPartition) -> bool {
+        let believed = self.decisions.positions.get(&(client, id.plain())).and_then(|position| position.believed);
+        self.settings.is(client, |of| of.skips_validation)
+            || believed.zip(self.known(id)).is_some_and(|(believed, partition)| believed < partition.leader_epoch)
     }
 
     /// An operator has asked to move a group to `to` in a topic or a partition. That may take effect although the

@@ -19,7 +19,7 @@ pub(crate) struct Decisions {
     pub registered: BTreeMap<(BrokerId, BrokerEpoch), Offset>,
     /// The controller that last changed each partition, and the `min.insync.replicas` that it knew then.
     min_isr: BTreeMap<TopicPartition, (Name, Option<usize>)>,
-    positions: BTreeMap<(Name, TopicPartition), Position>,
+    pub positions: BTreeMap<(Name, TopicPartition), Position>,
     /// The producer ids and epochs that coordinators have begun to end, by transactional id.
     pub fencings: BTreeMap<Name, Vec<(i64, i16)>>,
     pub members: BTreeMap<Name, Member>,

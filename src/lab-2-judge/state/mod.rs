@@ -160,6 +160,7 @@ impl ClusterState {
             TraceKind::FaultStarted { index, targets } => self.fault_started(*index, targets),
             TraceKind::FaultEnded { index, targets } => self.fault_ended(*index, targets),
             TraceKind::FaultHit { index, .. } => self.fault_hit(*index, machine),
+            TraceKind::ReadFailed { partition: Some(partition), .. } => self.read_failed(*partition),
             TraceKind::Phase(Phase::Workload) => self.workloads_began = Some(event.at),
             TraceKind::Phase(Phase::Healed) => {
                 self.faults.healed_at = Some(event.at);
@@ -177,7 +178,7 @@ impl ClusterState {
             | TraceKind::Member(_)
             | TraceKind::Command(_)
             | TraceKind::Committed { .. }
-            | TraceKind::ReadFailed { .. }
+            | TraceKind::ReadFailed { partition: None, .. }
             | TraceKind::Violated { .. } => {}
         }
     }

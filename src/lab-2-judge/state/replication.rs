@@ -485,12 +485,23 @@ impl ClusterState {
         }
     }
 
-    /// A consumer may stop at a corrupt batch, or pass over a hole together with the rest of its segment.
-    #[cold]
-    fn served_from_bad_disk(&mut self, id: TopicPartition, broker: BrokerId, served: Range<Offset>) {
+    /// A broker reports no offsets for bytes that are no batch at all, so only the consumer shows that they were read.
+    pub(super) fn read_failed(&mut self, partition: Name) {
+        if let Some(known) = self.partition_named(partition).and_then(|id| self.known(id)) {
+            self.may_have_served_corrupt_batch(known.id, known.leader);
+        }
+    }
+
+    fn may_have_served_corrupt_batch(&mut self, id: TopicPartition, broker: BrokerId) {
         if let Some(corruption) = self.corruption(id, broker, &[FileKind::Log, FileKind::Index], ALL_OFFSETS) {
             self.ledger.follow(self.now, Progress, Subject::Records(id.plain()), corruption);
         }
+    }
+
+    /// A consumer may stop at a corrupt batch, or pass over a hole together with the rest of its segment.
+    #[cold]
+    fn served_from_bad_disk(&mut self, id: TopicPartition, broker: BrokerId, served: Range<Offset>) {
+        self.may_have_served_corrupt_batch(id, broker);
         let holes = self.suspension(Order, Subject::File(broker, Some(id), FileKind::Log));
         if let Some((lie, first)) = holes.lowest() {
             self.ledger.follow(self.now, Order, Subject::Offsets(id), lie).over(first..served.end);

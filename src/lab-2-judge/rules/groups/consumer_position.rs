@@ -31,17 +31,23 @@ pub enum Wrong {
 pub(crate) struct Position {
     epoch: LeaderEpoch,
     confirmed_in: LeaderEpoch,
+    /// The epoch of the leader that last called a position out of range, if that position had no epoch to validate.
+    /// A seek and a reset give it none (`SubscriptionState.seekUnvalidated`), and neither does a commit after them.
+    pub believed: Option<LeaderEpoch>,
 }
 
 impl Position {
-    pub const UNKNOWN: Position = Position { epoch: LeaderEpoch::NONE, confirmed_in: LeaderEpoch::NONE };
+    pub const UNKNOWN: Position =
+        Position { epoch: LeaderEpoch::NONE, confirmed_in: LeaderEpoch::NONE, believed: None };
 
     /// Applies a step, and checks it.
     pub fn check(&mut self, step: PositionStep) -> Option<Wrong> {
         let before = *self;
         match step {
-            PositionStep::Placed { epoch, .. } => *self = Position { epoch, ..Position::UNKNOWN },
-            PositionStep::Read { epoch, leader_epoch } => *self = Position { epoch, confirmed_in: leader_epoch },
+            PositionStep::Placed { epoch, .. } => *self = Position { epoch, confirmed_in: LeaderEpoch::NONE, ..before },
+            PositionStep::Read { epoch, leader_epoch } => {
+                *self = Position { epoch, confirmed_in: leader_epoch, ..before }
+            }
             PositionStep::Fetches { leader_epoch } => {
                 self.confirmed_in = leader_epoch;
                 let can_validate = before.epoch != LeaderEpoch::NONE && leader_epoch != LeaderEpoch::NONE;
@@ -49,7 +55,7 @@ impl Position {
                     .then_some(Wrong::NotValidated(leader_epoch));
             }
             PositionStep::Validated { epoch, leader_epoch, end: (end_epoch, end), position, next } => {
-                *self = Position { epoch: if end < position { end_epoch } else { epoch }, confirmed_in: leader_epoch };
+                (self.epoch, self.confirmed_in) = (if end < position { end_epoch } else { epoch }, leader_epoch);
                 // The leader responds with the highest epoch up to the requested one.
                 if epoch != before.epoch || epoch < end_epoch {
                     return Some(Wrong::ValidatedOtherEpoch(epoch.max(end_epoch), before.epoch));
@@ -59,6 +65,7 @@ impl Position {
                 return (!is_right).then_some(Wrong::NotMovedBack(position, end));
             }
             PositionStep::OutOfRange { is_from_preferred_replica, is_kept } => {
+                self.believed = (before.epoch == LeaderEpoch::NONE).then_some(before.confirmed_in);
                 return (is_from_preferred_replica && !is_kept).then_some(Wrong::BelievedFollower);
             }
         }

@@ -37,8 +37,9 @@ fn allowance(case: &Case) -> Option<Allowance> {
         .covering(Offset(committed - 1));
     case.deletion()
         .or_else(|| reused.find())
-        .or_else(|| why_overlapping(case, id, group))
         .or_else(|| case.suspension(Order, Subject::Position(id, Name::of(member))).covering(offset).find())
+        // A recorded move to this offset is better evidence than a second owner at some time.
+        .or_else(|| why_overlapping(case, id, group))
         .or_else(|| committed_for_namesake(case, id, group, offset))
 }
 
