@@ -154,7 +154,8 @@ fn a_rewind_is_blamed_on_the_move_that_was_recorded() {
     let scenario = load("tests/fixtures/no-bugs/position-without-epoch.toml".as_ref()).expect("it is valid");
     let report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed));
     let causes = Vec::from_iter(report.findings.iter().filter_map(|finding| finding.ruling.cause()));
-    assert_eq!(causes, [faultline_judge::Cause::BelievedDeposed]);
+    // The second finding is an ordinary repetition in another partition.
+    assert_eq!(causes, [faultline_judge::Cause::BelievedDeposed, faultline_judge::Cause::Rebalanced]);
 }
 
 /// In each of these scenarios a defect does harm, and the judge once accepted an unrelated event as the reason.
