@@ -41,7 +41,7 @@ jobs:
         if: github.ref_type == 'tag'
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: src/packages/build program
+      - run: packages/build program
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ matrix.runner }}
@@ -58,7 +58,7 @@ jobs:
           pattern: dist-*
           merge-multiple: true
           path: target/dist
-      - run: src/packages/build libraries
+      - run: packages/build libraries
       - uses: actions/upload-artifact@v4
         with:
           name: packages
@@ -87,7 +87,7 @@ jobs:
       - name: Allow the user namespaces that `faultline test` needs
         if: runner.os == 'Linux'
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: tests/packages/run target/dist
+      - run: tests/suites/packages/run target/dist
 
   image:
     needs: test
@@ -101,11 +101,11 @@ jobs:
         with:
           name: packages
           path: target/dist
-      - run: src/packages/build unpack
+      - run: packages/build unpack
       - uses: docker/setup-buildx-action@v3
       - name: The image runs a scenario
         run: |
-          docker buildx build --file src/packages/Containerfile --load --tag faultline target/packages/programs
+          docker buildx build --file packages/Containerfile --load --tag faultline target/packages/programs
           docker run --rm faultline run leader-power-loss
       - name: Publish it for both processors
         if: github.ref_type == 'tag'
@@ -113,7 +113,7 @@ jobs:
           TOKEN: ${{ github.token }}
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          docker buildx build --file src/packages/Containerfile --platform linux/amd64,linux/arm64 --push \
+          docker buildx build --file packages/Containerfile --platform linux/amd64,linux/arm64 --push \
               --tag "ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}" target/packages/programs
 
   site:
@@ -121,7 +121,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target wasm32-unknown-unknown
-      - run: cargo rustc -p faultline-apps --lib --crate-type cdylib --profile web --target wasm32-unknown-unknown
+      - run: cargo rustc -p faultline-teach --lib --crate-type cdylib --profile web --target wasm32-unknown-unknown
       - run: cargo xtask site --out target/site
       - uses: actions/upload-pages-artifact@v4
         with:

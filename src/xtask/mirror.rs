@@ -1,4 +1,4 @@
-//! `cargo xtask mirror`: runs the cases of `tests/kafka/mirror` with the simulated mirror and with MirrorMaker itself.
+//! `cargo xtask mirror`: runs the cases of `tests/suites/kafka/mirror` with the simulated mirror and with MirrorMaker itself.
 //!
 //! Brokers and clients are simulated on both sides, so a difference is one of the mirror.
 
@@ -15,7 +15,7 @@ use minijinja::{Environment, Value};
 
 use crate::root;
 
-const CASES: &str = "tests/kafka/mirror";
+const CASES: &str = "tests/suites/kafka/mirror";
 /// Receives the scenarios, so that `faultline run` can repeat each of them.
 const OUT: &str = "target/kafka-mirror";
 /// The cases that differ, each with its figure. `docs/mirror.md` explains them.
@@ -24,7 +24,7 @@ const KNOWN: [(&str, &str); 1] = [("long-intervals", "repeated")];
 /// Compare the simulated mirror with MirrorMaker 2. The suite kafka-mirror installs it first.
 #[derive(clap::Args, Debug)]
 pub struct MirrorArgs {
-    /// Names from tests/kafka/mirror/cases.tsv [default: all]
+    /// Names from tests/suites/kafka/mirror/cases.tsv [default: all]
     cases: Vec<String>,
 }
 

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use faultline_apps::clients::{Case, Cell, INCIDENTS, profiles};
-use faultline_apps::experiment::{Budget, investigate};
-use faultline_apps::table::IN_TURN;
+use faultline_clients::{Case, Cell, INCIDENTS, profiles};
 use faultline_config::{Acks, ClientProfile};
+use faultline_experiment::{Budget, investigate};
 use faultline_report::RunReport;
 use faultline_runner::run::run_one;
+use faultline_runner::table::IN_TURN;
 use faultline_scenario::{Scenario, Workload, parse, render};
 
 fn read(path: &str) -> String {

@@ -1,4 +1,4 @@
-//! Unmodified programs on simulated time. These tests need only a shell. `tests/programs/run` has real clients.
+//! Unmodified programs on simulated time. These tests need only a shell. `tests/suites/programs/run` has real clients.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};

@@ -6,10 +6,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use faultline_apps::durability::{Cluster, Depth, Durability, Inversion, Plan, Results, Timing};
-use faultline_apps::table::IN_TURN;
+use faultline_durability::{Cluster, Depth, Durability, Inversion, Plan, Results, Timing};
 use faultline_report::Verdict;
 use faultline_runner::run::run_one;
+use faultline_runner::table::IN_TURN;
 
 const STALE: &str = "is stale: run `cargo xtask test durability`";
 

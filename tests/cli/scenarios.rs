@@ -48,14 +48,15 @@ fn a_scenario_has_a_short_name_and_a_claim_of_one_sentence() {
 /// `# Checked: …` says how we know that the real Kafka does the same.
 #[test]
 fn every_scenario_says_how_its_claim_was_checked() {
-    let claims = include_str!("../kafka/claims/claims.py");
+    let claims = include_str!("../suites/kafka/claims/claims.py");
     for ShippedScenario { folder, name, text } in shipped() {
         let mut lines = text.lines().filter_map(|line| line.strip_prefix("# Checked: "));
         let (Some(how), None) = (lines.next(), lines.next()) else {
             panic!("{folder}/{name} needs one `# Checked: ` line")
         };
         if let Some(by) = how.strip_prefix("on Apache Kafka 4.4, by `") {
-            let claim = by.strip_suffix("` in tests/kafka/claims.").unwrap_or_else(|| panic!("{folder}/{name}: {how}"));
+            let claim =
+                by.strip_suffix("` in tests/suites/kafka/claims.").unwrap_or_else(|| panic!("{folder}/{name}: {how}"));
             assert!(claims.contains(&format!("def {claim}(")), "{folder}/{name}: there is no claim `{claim}`");
             continue;
         }

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Mutex;
 
-use faultline_apps::experiment::{Budget, investigate};
+use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::{Profile, campaign};
 use faultline_protocol::defect::Defects;
 use faultline_report::{Causes, Factor, Harm, RunReport};

@@ -5,8 +5,8 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use faultline_apps::durability::{Cluster, Plan};
-use faultline_apps::explore::{Explored, Kind, Options, Outcome, Reductions, Space, Tally};
+use faultline_durability::{Cluster, Plan};
+use faultline_explore::{Explored, Kind, Options, Outcome, Reductions, Space, Tally};
 use faultline_fuzz::shard::Shard;
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_scenario::{Scenario, parse};

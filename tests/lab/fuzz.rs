@@ -228,7 +228,7 @@ fn a_defect_is_found_and_its_failure_becomes_a_scenario_that_shows_it() {
 
 proptest! {
     // `PROPTEST_CASES=1000 cargo test --test lab fuzz::` looks further, `PROPTEST_RNG_SEED` elsewhere. What fails is
-    // kept in tests/regressions and tried first ever after.
+    // kept in tests/fixtures/regressions and tried first ever after.
     #![proptest_config(ProptestConfig {
         cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(sweep(2, 16)),
         rng_seed: match ProptestConfig::default().rng_seed {
@@ -236,7 +236,7 @@ proptest! {
             fixed @ RngSeed::Fixed(_) => fixed,
         },
         max_shrink_iters: 30,
-        failure_persistence: Some(Box::new(FileFailurePersistence::Direct("tests/regressions/fuzz.txt"))),
+        failure_persistence: Some(Box::new(FileFailurePersistence::Direct("tests/fixtures/regressions/fuzz.txt"))),
         ..ProptestConfig::default()
     })]
 

@@ -1,9 +1,9 @@
 //! The model answers of the shipped homework, and the ways in which a student might try to pass without one.
 
-use faultline_apps::homework::{Grade, Homework, SHIPPED};
-use faultline_apps::playground::respond_in_json;
 use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
+use faultline_teach::homework::{Grade, Homework, SHIPPED};
+use faultline_teach::playground::respond_in_json;
 use serde_json::{Value, json};
 
 /// For each homework: the model answer, a near miss, and a cheat that `faultline run` accepts after that near miss.

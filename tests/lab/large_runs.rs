@@ -41,17 +41,17 @@ fn a_run_that_drops_its_events_has_the_same_report() {
 fn only_the_known_parts_read_events() {
     const READERS: [&str; 10] = [
         // It compares an exported trace with a new one.
-        "lab-5-cli/replay.rs",
+        "cli/replay.rs",
         // It puts faults between events.
-        "lab-4-apps/explore/",
-        "lab-1-trace/",
-        "lab-2-timeline/",
-        "lab-2-judge/",
-        "lab-3-runner/",
-        "lab-2-explain/",
-        "lab-4-fuzz/coverage/",
-        "lab-4-fuzz/second_opinion/",
-        "lab-4-fuzz/shrink/triggers.rs",
+        "lab/explore/",
+        "lab/trace/",
+        "lab/timeline/",
+        "lab/judge/",
+        "lab/runner/",
+        "lab/explain/",
+        "lab/fuzz/coverage/",
+        "lab/fuzz/second_opinion/",
+        "lab/fuzz/shrink/triggers.rs",
     ];
     let mut paths = vec![std::path::PathBuf::from("src")];
     while let Some(path) = paths.pop() {

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use faultline_apps::lesson::Lesson;
 use faultline_protocol::TopicPartition;
 use faultline_report::player::{Tab, Texts};
 use faultline_runner::run::{run_one, run_with_files};
 use faultline_scenario::find_files;
+use faultline_teach::lesson::Lesson;
 use regex::Regex;
 
 /// A lesson fits a row of the player without scrolling.
@@ -68,7 +68,7 @@ struct Terms {
 
 impl Terms {
     fn new() -> Terms {
-        let list = include_str!("../../src/lab-3-report/player/terms.toml");
+        let list = include_str!("../../src/lab/report/player/terms.toml");
         let list: toml_edit::DocumentMut = list.parse().expect("it is TOML");
         let compile = |pattern: &str| Regex::new(&format!(r"(?i)\b(?:{pattern})\b"));
         let explained = list["term"].as_array_of_tables().expect("it has terms").iter().map(|term| {

@@ -321,7 +321,7 @@ fn a_users_file_gives_one_flow_and_its_other_keys_are_named() {
 /// The suite `kafka-mirror` checks the same claims with MirrorMaker itself.
 #[test]
 fn a_large_record_is_copied_only_with_a_larger_request_size() {
-    let scenario = read(&include_str!("../kafka/mirror/large-records.toml").replace("command =", "# command ="));
+    let scenario = read(&include_str!("../suites/kafka/mirror/large-records.toml").replace("command =", "# command ="));
     for (variant, missing) in [(0, 3), (1, 0)] {
         assert_eq!(checked(&scenario, variant).failover.expect("it has a mirror").missing, missing);
     }

@@ -1,6 +1,6 @@
 //! The actions of operators: as the cause of harm, and as its remedy.
 
-use faultline_apps::experiment::{Budget, investigate};
+use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::second_opinion;
 use faultline_report::{Causes, Factor, RunReport};
 use faultline_runner::run::run_one;

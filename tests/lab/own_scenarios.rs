@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use faultline_apps::experiment::{self, investigate};
+use faultline_experiment::{self as experiment, investigate};
 use faultline_explain::{Wanted, explain};
 use faultline_fuzz::campaign::{Campaign, Found, UserScenario};
 use faultline_fuzz::found::{self, Origin};

@@ -11,7 +11,7 @@ use regex::{Captures, Regex};
 const WIDTH_MAX: usize = 120;
 
 /// These folders are about to be rewritten. Remove each from the list when that is done.
-const EXEMPT: [&str; 2] = ["src/lab-3-report", "src/lab-4-apps/experiment"];
+const EXEMPT: [&str; 2] = ["src/lab/report", "src/lab/experiment"];
 
 /// The numbers of the lines that are too wide. A raw string cannot be continued on the next line, so it does not count.
 fn wide_lines(source: &str) -> Vec<usize> {

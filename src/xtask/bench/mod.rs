@@ -11,7 +11,7 @@ use std::hint::black_box;
 use std::sync::atomic::AtomicBool;
 
 use clap::Args;
-use faultline_apps::assess::Assessment;
+use faultline_assess::Assessment;
 use faultline_fuzz::Profile;
 use faultline_fuzz::campaign::{self, Campaign, Part};
 use faultline_inventory::{Inventory, Known, Node, NodeId, Partition, Topic};
@@ -184,7 +184,8 @@ fn measure_assess(ledger: &mut Ledger) {
                 ..Inventory::default()
             };
             let clock = crate::stopwatch();
-            let assessment = Assessment::of(&cluster, 3, faultline_apps::table::IN_TURN).expect("it can be simulated");
+            let assessment =
+                Assessment::of(&cluster, 3, faultline_runner::table::IN_TURN).expect("it can be simulated");
             let detail = format!("9 brokers in 3 zones, {} classes, on one core", assessment.simulated);
             vec![Row { name, value: clock.elapsed().as_secs_f64(), unit: "s", detail }]
         });

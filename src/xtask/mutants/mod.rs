@@ -120,12 +120,12 @@ fn mutated_files(mutants: &[Mutant]) -> Result<BTreeMap<&str, String>> {
     let read = |file: &str| fs::read_to_string(root().join(file)).with_context(|| file.to_owned());
     let mut files = BTreeMap::from([
         (
-            "src/kafka-3-log/lib.rs",
-            read("src/kafka-3-log/lib.rs")? + "pub mod switch;\nextern crate self as faultline_log;\n",
+            "src/kafka/log/lib.rs",
+            read("src/kafka/log/lib.rs")? + "pub mod switch;\nextern crate self as faultline_log;\n",
         ),
-        ("src/kafka-3-log/switch.rs", read("src/xtask/mutants/switch.rs")?),
-        ("src/lab-5-mutated/src/main.rs", read("src/xtask/mutants/driver.rs")?),
-        ("src/lab-5-mutated/Cargo.toml", DRIVER_MANIFEST.to_owned()),
+        ("src/kafka/log/switch.rs", read("src/xtask/mutants/switch.rs")?),
+        ("src/lab/mutated/src/main.rs", read("src/xtask/mutants/driver.rs")?),
+        ("src/lab/mutated/Cargo.toml", DRIVER_MANIFEST.to_owned()),
     ]);
     for (number, Mutant { name, edits, .. }) in mutants.iter().enumerate() {
         for Edit { file, text, becomes } in edits {

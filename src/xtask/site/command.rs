@@ -12,11 +12,11 @@ use super::Site;
 use crate::{root, shipped};
 
 /// The file that [`BUILD_MODULE`] writes.
-pub const MODULE: &str = "target/wasm32-unknown-unknown/web/faultline_apps.wasm";
+pub const MODULE: &str = "target/wasm32-unknown-unknown/web/faultline_teach.wasm";
 /// The commands that build the simulator as a WebAssembly module.
 pub const BUILD_MODULE: &str = "\
 rustup target add wasm32-unknown-unknown
-  cargo rustc -p faultline-apps --lib --crate-type cdylib --profile web --target wasm32-unknown-unknown";
+  cargo rustc -p faultline-teach --lib --crate-type cdylib --profile web --target wasm32-unknown-unknown";
 
 /// Write a web site: the playground, the lessons, and the documents with navigation and search.
 ///

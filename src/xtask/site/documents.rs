@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::Context as _;
-use faultline_apps::playground;
+use faultline_teach::playground;
 
 use super::{File, Site};
 use crate::root;

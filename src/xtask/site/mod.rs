@@ -8,10 +8,10 @@ mod documents;
 
 use std::io::{self, Write as _};
 
-use faultline_apps::homework;
-use faultline_apps::lesson::{self, Lesson};
-use faultline_apps::playground::{self, PLAYGROUND, PlayRequest};
 use faultline_scenario::{Shipped, ShippedScenario};
+use faultline_teach::homework;
+use faultline_teach::lesson::{self, Lesson};
+use faultline_teach::playground::{self, PLAYGROUND, PlayRequest};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use minijinja::{Environment, context};

@@ -5,14 +5,14 @@ use super::Suite;
 use crate::site::BUILD_MODULE;
 
 /// The code of the program `faultline`, as pathspecs of git.
-const PROGRAM: &str = "Cargo.toml Cargo.lock .cargo src/kafka-* src/lab-* src/support-allocator";
+const PROGRAM: &str = "Cargo.toml Cargo.lock .cargo src/kafka src/lab src/tools src/cli src/support/allocator";
 /// The part of that code which decides how `faultline serve` treats a client.
-const SERVER: &str = "Cargo.lock src/kafka-* src/lab-1-scenario/faults src/lab-3-runner/nemesis src/lab-4-serve \
-    src/lab-5-cli/serve src/support-allocator";
+const SERVER: &str = "Cargo.lock src/kafka src/lab/scenario/faults src/lab/runner/nemesis src/tools/serve \
+    src/cli/serve src/support/allocator";
 
-const CLIENTS: &str = "tests/clients/install";
-const KAFKA: &str = "tests/kafka/kafka install";
-const BUILD_PACKAGES: &str = "src/packages/build";
+const CLIENTS: &str = "tests/suites/clients/install";
+const KAFKA: &str = "tests/suites/kafka/kafka install";
+const BUILD_PACKAGES: &str = "packages/build";
 
 pub const SUITES: &[Suite] = &[
     Suite {
@@ -20,7 +20,7 @@ pub const SUITES: &[Suite] = &[
         about: "JavaScript, Python and shell scripts",
         schedule: EveryChange,
         needs: &["node", "npm"],
-        steps: &["tests/lint/run"],
+        steps: &["tests/suites/lint/run"],
     },
     Suite {
         name: "wasm-check",
@@ -30,7 +30,7 @@ pub const SUITES: &[Suite] = &[
         needs: &["clang"],
         steps: &[
             "rustup target add wasm32-unknown-unknown",
-            "CARGO_INCREMENTAL=0 cargo check --quiet -p faultline-apps --lib --target wasm32-unknown-unknown",
+            "CARGO_INCREMENTAL=0 cargo check --quiet -p faultline-teach --lib --target wasm32-unknown-unknown",
         ],
     },
     Suite {
@@ -43,46 +43,46 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "pages",
         about: "pages in a real browser",
-        schedule: Rotation(&[PROGRAM, "scenarios reports/durability src/xtask/site tests/pages"]),
+        schedule: Rotation(&[PROGRAM, "scenarios reports/durability src/xtask/site tests/suites/pages"]),
         needs: &["chromium"],
-        steps: &["tests/pages/run $FAULTLINE"],
+        steps: &["tests/suites/pages/run $FAULTLINE"],
     },
     Suite {
         name: "clients",
         about: "real clients against faultline serve",
-        schedule: Rotation(&[SERVER, "tests/clients scenarios/lessons/18-python.toml"]),
+        schedule: Rotation(&[SERVER, "tests/suites/clients scenarios/lessons/18-python.toml"]),
         needs: &[],
-        steps: &[CLIENTS, "tests/clients/run"],
+        steps: &[CLIENTS, "tests/suites/clients/run"],
     },
     Suite {
         name: "client-profiles",
         about: "each client profile does the same damage as the real client",
-        schedule: Rotation(&[PROGRAM, "tests/clients"]),
+        schedule: Rotation(&[PROGRAM, "tests/suites/clients"]),
         needs: &["go", "mvn", "node", "npm"],
-        steps: &[KAFKA, "tests/clients/profiles/confirm"],
+        steps: &[KAFKA, "tests/suites/clients/profiles/confirm"],
     },
     Suite {
         name: "examples",
         about: "the examples for tests in Python, JavaScript and Java",
-        schedule: Rotation(&[PROGRAM, "src/packages examples/python examples/node examples/java"]),
+        schedule: Rotation(&[PROGRAM, "packages examples/python examples/node examples/java"]),
         needs: &["node", "npm", "mvn"],
         steps: &[
             CLIENTS,
             // The sources of the packages have no program, so they run $FAULTLINE. The suite `packages` installs them.
-            "PYTHONPATH=$PWD/src/packages/python \
+            "PYTHONPATH=$PWD/packages/python \
              $PYTHON -m pytest -q -p no:cacheprovider -p faultline_sim.pytest_plugin examples/python",
             "npm install --prefix examples/node --silent --no-fund --no-audit --no-package-lock",
             "cd examples/node && node --test",
-            "mvn -q install --file src/packages/java",
+            "mvn -q install --file packages/java",
             "cd examples/java && mvn -q test",
         ],
     },
     Suite {
         name: "packages",
         about: "each package works in an empty project without Rust",
-        schedule: Rotation(&[PROGRAM, "src/packages tests/packages"]),
+        schedule: Rotation(&[PROGRAM, "packages tests/suites/packages"]),
         needs: DIST.needs,
-        steps: &["rm -rf target/dist", BUILD_PACKAGES, "tests/packages/run target/dist"],
+        steps: &["rm -rf target/dist", BUILD_PACKAGES, "tests/suites/packages/run target/dist"],
     },
     Suite {
         name: "workflow",
@@ -94,38 +94,38 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "programs",
         about: "unmodified Python programs inside the simulation",
-        schedule: Rotation(&[PROGRAM, "tests/programs examples/services"]),
+        schedule: Rotation(&[PROGRAM, "tests/suites/programs examples/services"]),
         needs: &[],
         steps: &[
             CLIENTS,
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/programs/run $FAULTLINE 1 \
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 \
              unchanged equal billing shipping transactions old forbidden session hasty timers secure purge avro",
         ],
     },
     Suite {
         name: "services",
         about: "the results of services with PostgreSQL, SQLite and Kafka Streams",
-        schedule: Rotation(&[PROGRAM, "tests/programs examples/postgres examples/streams"]),
+        schedule: Rotation(&[PROGRAM, "tests/suites/programs examples/postgres examples/streams"]),
         needs: &["psql", "sqlite3", "redis-server", "mvn"],
         steps: &[
             CLIENTS,
             "examples/streams/build",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/programs/run $FAULTLINE 1 steps postgres streams ledgers",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/programs/run $FAULTLINE 1 calls parsed unstarted blame slow",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/programs/run $FAULTLINE 1 composed handlers",
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 steps postgres streams ledgers",
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 calls parsed unstarted blame slow",
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 composed handlers",
         ],
     },
     Suite {
         name: "all-programs",
         about: "services in four languages and published programs inside the simulation, with 50 seeds",
-        schedule: Rotation(&[PROGRAM, "tests/programs examples/services"]),
+        schedule: Rotation(&[PROGRAM, "tests/suites/programs examples/services"]),
         needs: &["go", "node", "npm", "mvn"],
         steps: &[
             CLIENTS,
             KAFKA,
             "examples/services/build",
             "GOBIN=$PWD/target/published go install github.com/IBM/sarama/tools/kafka-producer-performance@v1.62.0",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/programs/run $FAULTLINE 50 \
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 50 \
              billing shipping mail receipts payments unchanged equal impatient fuzz published \
              transactions old forbidden session hasty careless",
         ],
@@ -133,115 +133,119 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "slurm",
         about: "a small campaign through Slurm",
-        schedule: Rotation(&[PROGRAM, "tests/campaigns"]),
+        schedule: Rotation(&[PROGRAM, "tests/suites/campaigns"]),
         needs: &[],
-        steps: &["tests/campaigns/run $FAULTLINE"],
+        steps: &["tests/suites/campaigns/run $FAULTLINE"],
     },
     Suite {
         name: "attacks",
         about: "attacks on faultline serve",
-        schedule: Rotation(&[SERVER, "tests/attacks"]),
+        schedule: Rotation(&[SERVER, "tests/suites/attacks"]),
         needs: &[],
-        steps: &["tests/attacks/run $FAULTLINE"],
+        steps: &["tests/suites/attacks/run $FAULTLINE"],
     },
     Suite {
         name: "frames",
         about: "broken frames against faultline serve",
-        schedule: Rotation(&[SERVER, "tests/attacks tests/kafka"]),
+        schedule: Rotation(&[SERVER, "tests/suites/attacks tests/suites/kafka"]),
         needs: &["mvn"],
-        steps: &[KAFKA, "tests/attacks/frames $FAULTLINE 200000"],
+        steps: &[KAFKA, "tests/suites/attacks/frames $FAULTLINE 200000"],
     },
     Suite {
         name: "kills",
         about: "faultline serve survives kill -9",
-        schedule: Rotation(&[SERVER, "tests/attacks"]),
+        schedule: Rotation(&[SERVER, "tests/suites/attacks"]),
         needs: &[],
         steps: &[
             CLIENTS,
-            "$PYTHON tests/attacks/kills $FAULTLINE 100 --brokers 3",
-            "$PYTHON tests/attacks/kills $FAULTLINE 100 --brokers 1",
+            "$PYTHON tests/suites/attacks/kills $FAULTLINE 100 --brokers 3",
+            "$PYTHON tests/suites/attacks/kills $FAULTLINE 100 --brokers 1",
         ],
     },
     Suite {
         name: "kafka-responses",
         about: "the same responses as Apache Kafka",
-        schedule: Rotation(&[SERVER, "tests/kafka"]),
+        schedule: Rotation(&[SERVER, "tests/suites/kafka"]),
         needs: &["mvn"],
-        steps: &[KAFKA, "tests/kafka/compare/run $FAULTLINE 1650"],
+        steps: &[KAFKA, "tests/suites/kafka/compare/run $FAULTLINE 1650"],
     },
     Suite {
         name: "kafka-tools",
         about: "the same output from Kafka's tools and Java clients",
-        schedule: Rotation(&[SERVER, "tests/kafka"]),
+        schedule: Rotation(&[SERVER, "tests/suites/kafka"]),
         needs: &["mvn"],
-        steps: &[KAFKA, "tests/kafka/compare/run tools $FAULTLINE 81", "tests/kafka/compare/run clients $FAULTLINE 69"],
+        steps: &[
+            KAFKA,
+            "tests/suites/kafka/compare/run tools $FAULTLINE 81",
+            "tests/suites/kafka/compare/run clients $FAULTLINE 69",
+        ],
     },
     Suite {
         name: "kafka-controllers",
         about: "Kafka's tools on three brokers and three controllers",
-        schedule: Rotation(&[SERVER, "tests/kafka"]),
+        schedule: Rotation(&[SERVER, "tests/suites/kafka"]),
         needs: &["mvn"],
-        steps: &[KAFKA, "tests/kafka/controllers/run $FAULTLINE"],
+        steps: &[KAFKA, "tests/suites/kafka/controllers/run $FAULTLINE"],
     },
     Suite {
         name: "kafka-directories",
         about: "the same data directories as Apache Kafka",
-        schedule: Rotation(&[SERVER, "tests/kafka"]),
+        schedule: Rotation(&[SERVER, "tests/suites/kafka"]),
         needs: &["mvn"],
-        steps: &[KAFKA, "tests/kafka/directories/run $FAULTLINE"],
+        steps: &[KAFKA, "tests/suites/kafka/directories/run $FAULTLINE"],
     },
     Suite {
         name: "kafka-assess",
         about: "faultline assess predicts which topics of Apache Kafka stop with a rack, and its fixes work",
-        schedule: Rotation(&[PROGRAM, "tests/kafka"]),
+        schedule: Rotation(&[PROGRAM, "tests/suites/kafka"]),
         needs: &["mvn", "openssl", "python3"],
-        steps: &[KAFKA, "tests/kafka/restart $FAULTLINE", "tests/kafka/assess $FAULTLINE"],
+        steps: &[KAFKA, "tests/suites/kafka/restart $FAULTLINE", "tests/suites/kafka/assess $FAULTLINE"],
     },
     Suite {
         name: "kafka-scenario",
         about: "scenarios on Apache Kafka, with our client and with Kafka's",
-        schedule: Rotation(&[PROGRAM, "scenarios tests/kafka"]),
+        schedule: Rotation(&[PROGRAM, "scenarios tests/suites/kafka"]),
         needs: &["mvn"],
         steps: &[
             "$FAULTLINE run leader-power-loss --on kafka --out target/on-kafka",
-            "$FAULTLINE run tests/kafka/java-client.toml --on kafka --java-client --out target/on-kafka",
+            "$FAULTLINE run tests/suites/kafka/java-client.toml --on kafka --java-client --out target/on-kafka",
         ],
     },
     Suite {
         name: "kafka-repeats",
         about: "a finding replays on Apache Kafka with the same bytes",
-        schedule: Rotation(&[PROGRAM, "scenarios tests/kafka"]),
+        schedule: Rotation(&[PROGRAM, "scenarios tests/suites/kafka"]),
         needs: &["mvn"],
-        steps: &["tests/kafka/repeats $FAULTLINE 10 missed-replacement"],
+        steps: &["tests/suites/kafka/repeats $FAULTLINE 10 missed-replacement"],
     },
     Suite {
         name: "kafka-mirror",
         about: "a failover costs the same with MirrorMaker 2 as with the simulated mirror",
-        schedule: Rotation(&[PROGRAM, "src/xtask/mirror.rs tests/kafka/mirror"]),
+        schedule: Rotation(&[PROGRAM, "src/xtask/mirror.rs tests/suites/kafka/mirror"]),
         needs: &["mvn"],
         steps: &[
-            "tests/kafka/mirror/mirror-maker install",
-            "$FAULTLINE run tests/kafka/mirror/crash.toml --out target/kafka-mirror/reports",
-            "$FAULTLINE run tests/kafka/mirror/large-records.toml --out target/kafka-mirror/reports",
+            "tests/suites/kafka/mirror/mirror-maker install",
+            "$FAULTLINE run tests/suites/kafka/mirror/crash.toml --out target/kafka-mirror/reports",
+            "$FAULTLINE run tests/suites/kafka/mirror/large-records.toml --out target/kafka-mirror/reports",
             "$XTASK mirror",
         ],
     },
     Suite {
         name: "kafka-fuzz",
         about: "a generated scenario of each profile agrees with Apache Kafka",
-        schedule: Rotation(&[PROGRAM, "tests/kafka"]),
+        schedule: Rotation(&[PROGRAM, "tests/suites/kafka"]),
         needs: &["mvn"],
         steps: &["$FAULTLINE fuzz --on kafka --seeds 5 --no-shrink --out target/kafka-fuzz"],
     },
     Suite {
         name: "transactions",
         about: "transactions of real clients",
-        schedule: Rotation(&[SERVER, "tests/clients scenarios/lessons/18-python.toml"]),
+        schedule: Rotation(&[SERVER, "tests/suites/clients scenarios/lessons/18-python.toml"]),
         needs: &["mvn"],
         steps: &[
             CLIENTS,
-            "tests/clients/spring/run $FAULTLINE",
-            "$PYTHON tests/clients/exactly_once.py $FAULTLINE 600",
+            "tests/suites/clients/spring/run $FAULTLINE",
+            "$PYTHON tests/suites/clients/exactly_once.py $FAULTLINE 600",
         ],
     },
     Suite {
@@ -260,16 +264,16 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "web",
         about: "the same digests in a WebAssembly module",
-        schedule: Rotation(&[PROGRAM, "scenarios tests/web"]),
+        schedule: Rotation(&[PROGRAM, "scenarios tests/suites/web"]),
         needs: &["clang", "node"],
-        steps: &["tests/web/run $FAULTLINE"],
+        steps: &["tests/suites/web/run $FAULTLINE"],
     },
     Suite {
         name: "web-pages",
         about: "the playground with that module, in a real browser",
-        schedule: Rotation(&[PROGRAM, "scenarios src/xtask/site tests/pages"]),
+        schedule: Rotation(&[PROGRAM, "scenarios src/xtask/site tests/suites/pages"]),
         needs: &["clang", "chromium"],
-        steps: &[BUILD_MODULE, "tests/pages/run $FAULTLINE $MODULE"],
+        steps: &[BUILD_MODULE, "tests/suites/pages/run $FAULTLINE $MODULE"],
     },
     Suite {
         name: "sweeps",
@@ -280,13 +284,13 @@ pub const SUITES: &[Suite] = &[
             // The skipped tests mostly wait for real time, and `cargo test` runs them in full.
             "cargo test --release --quiet --test lab --test cli -- --skip agreement:: --skip commands:: --skip serve::",
             // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-apps -p faultline-cli -p xtask",
+            "cargo test --release --quiet --lib -p faultline-assess -p faultline-experiment -p faultline-explore -p faultline-cli -p xtask",
         ],
     },
     Suite {
         name: "unit-sweeps",
         about: "the sweeps among the tests of single crates, which need an optimised build of their own",
-        schedule: Rotation(&[PROGRAM, "src/support-testkit src/xtask/defects"]),
+        schedule: Rotation(&[PROGRAM, "src/support/testkit src/xtask/defects"]),
         needs: &[],
         steps: &[
             "cargo test --release --quiet --lib -p faultline-controller -p faultline-judge \
@@ -361,14 +365,14 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "madsim",
         about: "Rust programs inside the simulation, and the same digests of all scenarios on madsim's runtime",
-        schedule: Rotation(&[PROGRAM, "scenarios src/library src/support-rdkafka src/support-tokio examples/invoices"]),
+        schedule: Rotation(&[PROGRAM, "scenarios src/library src/library/rdkafka src/library/tokio examples/invoices"]),
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo madsim --release --quiet"],
     },
     Suite {
         name: "rdkafka",
         about: "the example of such a program on the real rdkafka crate",
-        schedule: Rotation(&[SERVER, "src/library src/support-rdkafka src/support-tokio examples/invoices"]),
+        schedule: Rotation(&[SERVER, "src/library src/library/rdkafka src/library/tokio examples/invoices"]),
         // It brings Debian's librdkafka. Linking that saves the minutes that the crate's own copy takes to build.
         needs: &["kcat"],
         steps: &["host=$(rustc --print host-tuple); cargo test --quiet -p invoices --test real \
@@ -431,5 +435,5 @@ pub const COVERAGE: Suite = Suite {
     about: "the lines that a campaign reaches",
     schedule: OnRequest,
     needs: &[],
-    steps: &["tests/campaigns/coverage"],
+    steps: &["tests/suites/campaigns/coverage"],
 };

@@ -22,7 +22,7 @@ use crate::{root, stopwatch};
 ///
 /// Missing programs are installed with apt-get, which needs Debian and root. On other systems, install them first.
 /// A suite that fails does not stop the others. A long suite that passes on committed code gets its line in
-/// tests/suites.tsv.
+/// tests/suites/passes.tsv.
 #[derive(Args, Debug)]
 pub struct TestArgs {
     /// The suites to run, in this order.

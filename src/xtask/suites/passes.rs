@@ -1,4 +1,4 @@
-//! Reads and writes `tests/suites.tsv`, which has the last pass of each long suite.
+//! Reads and writes `tests/suites/passes.tsv`, which has the last pass of each long suite.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Suite;
 use crate::git::Repository;
 
-const FILE: &str = "tests/suites.tsv";
+const FILE: &str = "tests/suites/passes.tsv";
 const HEADER: &str = "# The last pass of each long suite. Only a passing `cargo xtask test SUITE` writes its line.\n\
     # suite\tcommit\tseconds\thash of its commands\n";
 

@@ -1,4 +1,4 @@
-//! `faultline assess` on inputs that once got a wrong answer. They are in `tests/assess`.
+//! `faultline assess` on inputs that once got a wrong answer. They are in `tests/fixtures/assess`.
 
 mod generated;
 
@@ -43,7 +43,7 @@ impl Answer {
 }
 
 fn assess(line: &str) -> Answer {
-    Answer::of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/assess"), line)
+    Answer::of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/assess"), line)
 }
 
 #[test]

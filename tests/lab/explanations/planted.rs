@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use faultline_apps::experiment::{Budget, investigate};
+use faultline_experiment::{Budget, investigate};
 use faultline_explain::Explanation;
 use faultline_report::{Causes, Factor, Harm, MirrorHarm, RunReport};
 use faultline_runner::run::run_one;

@@ -1,0 +1,124 @@
+//! `faultline durability`: what each value of acks risks and costs, as one picture.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use clap::Args;
+use faultline_durability::{Cluster, Depth, Durability, Plan, PlanError, Results};
+use faultline_report::SCHEMA;
+
+use super::pool;
+use super::{Exit, HumanOrJson, announce_report, inform, print, stdout_look};
+
+/// Chart how many failures acks=0, 1 and all survive, at what cost.
+///
+/// There are five settings, from acks=0 to acks=all with min.insync.replicas=2 and flush.messages=1. The search of
+/// `faultline explore` finds the smallest loss of each, and incidents at random moments say how often it loses.
+/// The result is one picture for a design document, and a report with a page for each loss.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline durability
+  faultline durability --properties server.properties --scenario our-load.toml --out design/kafka
+
+Exit codes:
+  0  the report is written
+  2  wrong usage, or a bad file
+  3  runs could not finish")]
+pub struct DurabilityArgs {
+    #[command(flatten)]
+    cluster: ClusterFiles,
+    /// Try all schedules with two failures, and more seeds and timings. That takes many minutes instead of one.
+    #[arg(long)]
+    deep: bool,
+    /// Runs at random moments, for each incident and setting [default: 4, or 20 with --deep]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    seeds: Option<u64>,
+    /// The maximum number of schedules that the search tries, for each setting and number of failures.
+    #[arg(long, value_name = "N")]
+    schedules: Option<usize>,
+    /// The number of parallel runs [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+    /// Directory for the picture, as SVG and PNG, and for the report.
+    #[arg(long, value_name = "DIR", default_value = "reports/durability")]
+    out: PathBuf,
+    /// Open the report in the browser.
+    #[arg(long)]
+    open: bool,
+}
+
+// These options describe the user's cluster.
+#[derive(Args, Debug)]
+struct ClusterFiles {
+    /// The release of Apache Kafka, with its defaults and known defects [default: 4.4, or what the scenario says]
+    #[arg(long, value_name = "RELEASE")]
+    kafka: Option<String>,
+    /// The server.properties of your brokers.
+    #[arg(long, value_name = "FILE")]
+    properties: Option<PathBuf>,
+    /// The properties file of your producers.
+    #[arg(long, value_name = "FILE")]
+    producer: Option<PathBuf>,
+    /// A scenario with your brokers, topics and load. Its faults are not used.
+    #[arg(long, value_name = "FILE")]
+    scenario: Option<PathBuf>,
+}
+
+impl ClusterFiles {
+    fn cluster(&self) -> Cluster<'_> {
+        Cluster {
+            kafka: self.kafka.as_deref(),
+            properties: self.properties.as_deref(),
+            producer: self.producer.as_deref(),
+            scenario: self.scenario.as_deref(),
+        }
+    }
+
+    /// The options as they are typed, each after a space.
+    fn options(&self) -> String {
+        let files = [("properties", &self.properties), ("producer", &self.producer), ("scenario", &self.scenario)];
+        let files =
+            files.into_iter().filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())));
+        self.kafka.iter().map(|kafka| format!(" --kafka {kafka}")).chain(files).collect()
+    }
+}
+
+pub fn durability(args: &DurabilityArgs) -> anyhow::Result<Exit> {
+    let plan = match Plan::of(&args.cluster.cluster()) {
+        Err(PlanError::Files(mistakes)) => return Err(mistakes.into()),
+        plan => plan?,
+    };
+    for note in plan.notes() {
+        inform(&format!("note: {note}"));
+    }
+    let cannot_write = || format!("cannot write the report to {}", args.out.display());
+    fs::create_dir_all(args.out.join("losses")).with_context(cannot_write)?;
+    let usual = if args.deep { Depth::DEEP } else { Depth::QUICK };
+    let (seeds, schedules) = (args.seeds.unwrap_or(usual.seeds), args.schedules.unwrap_or(usual.schedules));
+    let (depth, pool) =
+        (Depth { seeds, schedules, samples: usual.samples.min(schedules), ..usual }, pool::of(args.jobs));
+    let search = |setting| {
+        inform(&format!("searching setting {} of {}", setting + 1, Plan::SETTINGS));
+        plan.search(setting, depth, &pool)
+    };
+    let mut command = format!("faultline durability{}", args.cluster.options());
+    command.extend(args.deep.then_some(" --deep"));
+    command.extend(args.seeds.map(|seeds| format!(" --seeds {seeds}")));
+    command.extend(args.schedules.map(|schedules| format!(" --schedules {schedules}")));
+    let searches = (0..Plan::SETTINGS).map(search).collect();
+    let results = Results { schema: SCHEMA, command, searches, cells: plan.table(depth, &pool) };
+    let report = Durability { plan: &plan, results: &results };
+    report.write(&args.out).with_context(cannot_write)?;
+    print(&match args.format {
+        HumanOrJson::Human => report.text(stdout_look()),
+        HumanOrJson::Json => report.json(),
+    })?;
+    inform(&format!("picture: {}", args.out.join("durability.png").display()));
+    announce_report(&args.out.join("report.html"), args.open);
+    Ok(if results.cells.iter().all(|cell| cell.unfinished == 0) { Exit::AsExpected } else { Exit::Broken })
+}

@@ -1,0 +1,349 @@
+//! `faultline explore` tries each fault at each moment, and finds the fewest failures that lose a record.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use faultline_explore::{Explored, Kind, Options, Reductions, Round, Space, Tally};
+use faultline_fuzz::shard::{Block, Plan, Shard};
+use faultline_report::chart::counted;
+use faultline_report::page::quote;
+use faultline_report::{SCHEMA, wrap};
+use faultline_scenario::{Scenario, Shipped, parse_duration};
+use itertools::Itertools as _;
+use serde::{Deserialize, Serialize};
+
+use super::shard::Log;
+use super::{Exit, HumanOrJson, inform, note_new_name, pool, print, stdout_look, stop_on_signal, to_json};
+
+/// Each block of a sharded search has this share of every round.
+const BLOCKS: u64 = 256;
+
+/// Find the fewest failures that lose a record, by trying each fault at each moment.
+///
+/// Each fault is put between every two events of a run, and each further fault between the events of that run. Slow
+/// messages are tried too, and do not count as failures. The file's own faults stay and are not counted, and its
+/// claims are ignored. Keep the scenario small: with three records, one failure takes seconds and two take minutes.
+/// If there are too many schedules, a sample is drawn, and the result says so. `faultline help fuzzing.md` has more.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline explore three-records
+  faultline explore mine.toml --faults 2 --variant acks=all
+  faultline explore mine.toml --faults 3 --only crash,power-loss
+  faultline explore mine.toml --faults 4 --with reassign,elect-preferred,min-isr --time 10m
+  faultline explore mine.toml --faults 2 --shard 1/8 --out search; faultline merge search
+
+Exit codes:
+  0  no schedule that was tried lost a record or broke a rule
+  1  one did
+  2  wrong usage, or a bad file
+  3  a run could not finish, or the search was stopped before its first failure")]
+pub struct ExploreArgs {
+    /// A scenario: a file, or the name of a shipped one.
+    #[arg(value_name = "SCENARIO")]
+    scenario: PathBuf,
+    /// The maximum number of failures in a schedule. An operator's action counts as one.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=20))]
+    faults: u8,
+    /// Try only these kinds of failure, and slow messages.
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = kinds(|_| true))]
+    only: Vec<Kind>,
+    /// Leave out these kinds.
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = kinds(|_| true))]
+    #[arg(hide_possible_values = true)]
+    without: Vec<Kind>,
+    /// Add these actions of an operator.
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = kinds(Kind::is_of_operator))]
+    with: Vec<Kind>,
+    /// Only the variants with these values.
+    #[arg(long, value_name = "K=V,…", value_delimiter = ',')]
+    variant: Vec<String>,
+    /// The seed of all runs [default: the scenario's]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Sample a number of failures that has more schedules than this [default: up to 200,000, fewer for a large run]
+    #[arg(long, value_name = "N")]
+    schedules: Option<usize>,
+    /// The size of each sample [default: up to 2,000, fewer for a large run]
+    #[arg(long, value_name = "N")]
+    samples: Option<usize>,
+    /// After a loss, still try all schedules with more failures, and not only a sample. They may break a rule.
+    #[arg(long)]
+    keep_going: bool,
+    /// Also try the moments and brokers that are equivalent to one already tried.
+    #[arg(long)]
+    no_reductions: bool,
+    /// Stop after this time, and say how far the search was complete. Ctrl-C does the same.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    time: Option<Duration>,
+    /// The number of parallel runs [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    /// Run the I-th of N parts, for `faultline merge`. The same command continues a part that was interrupted.
+    #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["time", "format"])]
+    shard: Option<Shard>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+    /// Directory for the scenarios that were found, and their pages [default: reports/explore/NAME]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+fn kinds(is_allowed: fn(Kind) -> bool) -> impl TypedValueParser<Value = Kind> {
+    let names = Kind::all().filter(|kind| is_allowed(*kind)).map(Kind::name);
+    PossibleValuesParser::new(names).try_map(|name| name.parse::<Kind>())
+}
+
+impl ExploreArgs {
+    fn options(&self) -> Options {
+        let mut kinds = match self.only.is_empty() {
+            true => Options::up_to(0).kinds,
+            false => BTreeSet::from_iter(self.only.iter().copied().chain([Kind::Slow])),
+        };
+        kinds.extend(&self.with);
+        kinds.retain(|kind| !self.without.contains(kind));
+        Options {
+            failures: self.faults.into(),
+            kinds,
+            schedules: self.schedules,
+            samples: self.samples,
+            keeps_going: self.keep_going,
+            reductions: if self.no_reductions { Reductions::NONE } else { Reductions::ALL },
+        }
+    }
+
+    /// The command line, with the options that decide the result.
+    fn command(&self) -> String {
+        let names = |kinds: &[Kind]| kinds.iter().map(|kind| kind.name()).join(",");
+        let values = [
+            ("faults", self.faults.to_string()),
+            ("only", names(&self.only)),
+            ("without", names(&self.without)),
+            ("with", names(&self.with)),
+            ("variant", self.variant.join(",")),
+            ("seed", self.seed.iter().join("")),
+            ("schedules", self.schedules.iter().join("")),
+            ("samples", self.samples.iter().join("")),
+        ];
+        let mut command = format!("faultline explore {}", quote(&self.scenario.display().to_string()));
+        command
+            .extend(values.iter().filter(|it| !it.1.is_empty()).map(|(name, it)| format!(" --{name} {}", quote(it))));
+        command.extend(self.keep_going.then_some(" --keep-going"));
+        command.extend(self.no_reductions.then_some(" --no-reductions"));
+        command
+    }
+
+    /// The indexes of the chosen variants.
+    fn variants(&self, scenario: &Scenario) -> anyhow::Result<Vec<usize>> {
+        let labels = scenario.variants.iter().map(|variant| variant.label()).collect_vec();
+        let is_chosen = |label: &String| self.variant.iter().all(|wanted| label.split(',').contains(&wanted.trim()));
+        let chosen = labels.iter().positions(is_chosen).collect_vec();
+        if chosen.is_empty() {
+            bail!("no variant has {}; the variants are: {}", self.variant.join(","), labels.join("; "));
+        }
+        Ok(chosen)
+    }
+}
+
+/// All that decides the result of a search.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Search {
+    command: String,
+    name: String,
+    file: String,
+    text: String,
+    seed: u64,
+    variants: Vec<usize>,
+    options: Options,
+}
+
+/// The result of one block, for each variant.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Share {
+    variants: Vec<Tally>,
+}
+
+impl Plan for Search {
+    const NAME: &'static str = "explore";
+    type Result = Share;
+
+    fn blocks(&self) -> u64 {
+        BLOCKS
+    }
+
+    fn command(&self) -> String {
+        self.command.clone()
+    }
+
+    fn changed_input(&self, _: &Search) -> String {
+        format!("the scenario {}", self.name)
+    }
+}
+
+/// One variant during a search.
+struct Part {
+    /// `None` if the scenario has no matrix.
+    label: Option<String>,
+    space: Space,
+}
+
+impl Search {
+    fn parts(&self) -> anyhow::Result<Vec<Part>> {
+        let scenario = Scenario { seed: self.seed, ..faultline_scenario::parse(&self.name, &self.file, &self.text)? };
+        if scenario.variants[0].mirror.is_some() {
+            bail!("cannot explore {}: the search does not know a second cluster", self.name);
+        }
+        let part = |index: &usize| {
+            let (variant, space) = (&scenario.variants[*index], Space::of(&scenario, *index, self.options.clone()));
+            let label = (!variant.point.is_empty()).then(|| variant.label());
+            if let Some(reason) = space.vacuous() {
+                bail!("cannot explore {}: {reason}", [&self.name].into_iter().chain(&label).join(" with "));
+            }
+            Ok(Part { label, space })
+        };
+        self.variants.iter().map(part).collect()
+    }
+}
+
+impl Part {
+    fn announce(&self, round: &Round) {
+        let size = counted(round.size as u64, if round.is_sampled() { "sampled schedule" } else { "schedule" });
+        let line = format!("{size} with {}", counted(round.failures as u64, "failure"));
+        if round.failures > 0 {
+            inform(&self.label.iter().chain([&line]).join(": "));
+        }
+    }
+}
+
+pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    note_new_name(&args.scenario, shipped);
+    let source = shipped.find(&args.scenario)?;
+    let scenario = source.load()?;
+    for note in &scenario.notes {
+        inform(&format!("note: {note}"));
+    }
+    let out = args.out.clone().unwrap_or_else(|| Path::new("reports/explore").join(&scenario.name));
+    let search = Search {
+        command: args.command(),
+        text: source.text()?,
+        seed: args.seed.unwrap_or(scenario.seed),
+        variants: args.variants(&scenario)?,
+        options: args.options(),
+        name: scenario.name,
+        file: scenario.file,
+    };
+    let parts = search.parts()?;
+    fs::create_dir_all(&out).with_context(|| format!("cannot write to {}", out.display()))?;
+    match args.shard {
+        Some(shard) => run_shard(search, &parts, shard, args.jobs, &out),
+        None => conclude(&search, &parts, &run_whole(&parts, args), &out, args.format),
+    }
+}
+
+/// The variants take turns, so that a search that is stopped has got about equally far with each.
+fn run_whole(parts: &[Part], args: &ExploreArgs) -> Vec<Tally> {
+    let (pool, stop) = (pool::of(args.jobs), stop_on_signal());
+    if let Some(time) = args.time {
+        std::thread::spawn(move || {
+            #[allow(clippy::disallowed_methods, reason = "the limit is in real time")]
+            std::thread::sleep(time);
+            stop.store(true, Ordering::Relaxed);
+        });
+    }
+    let mut searches = parts.iter().map(|part| (part.space.rounds(&pool, stop), Tally::default())).collect_vec();
+    for _ in 0..=args.faults {
+        for (part, (rounds, tally)) in parts.iter().zip(&mut searches) {
+            let round = rounds.next().expect("each number of failures has a round");
+            if !stop.load(Ordering::Relaxed) {
+                part.announce(&round);
+            }
+            tally.add(&part.space.run(&round, Shard::WHOLE, &pool, stop));
+        }
+    }
+    searches.into_iter().map(|(_, tally)| tally).collect()
+}
+
+fn run_shard(search: Search, parts: &[Part], shard: Shard, jobs: Option<u16>, out: &Path) -> anyhow::Result<Exit> {
+    let (pool, stop) = (pool::of(jobs), stop_on_signal());
+    let log = Log::open(search, shard, out, stop)?;
+    let rounds = |part: &Part| part.space.rounds(&pool, stop).inspect(|round| part.announce(round)).collect_vec();
+    let rounds = std::cell::LazyCell::new(|| parts.iter().map(rounds).collect_vec());
+    for block in (log.done()..shard.share(BLOCKS)).map(|index| shard.block(index)) {
+        let share = Shard::new(block + 1, BLOCKS).expect("it is one of the blocks");
+        let mut variants = vec![Tally::default(); parts.len()];
+        for ((part, rounds), tally) in parts.iter().zip(&*rounds).zip(&mut variants) {
+            for round in rounds {
+                tally.add(&part.space.run(round, share, &pool, stop));
+            }
+        }
+        if stop.load(Ordering::Relaxed) {
+            break;
+        }
+        log.add(Block { block, result: Share { variants } });
+    }
+    log.finish(|blocks| {
+        let schedules: usize = blocks.iter().flat_map(|block| &block.result.variants).map(Tally::schedules).sum();
+        counted(schedules as u64, "schedule")
+    })
+}
+
+/// Reports a search from the shares of all its blocks.
+pub fn merge<'a>(
+    search: &Search,
+    shares: impl Iterator<Item = &'a Share>,
+    out: &Path,
+    format: HumanOrJson,
+) -> anyhow::Result<Exit> {
+    let mut tallies = vec![Tally::default(); search.variants.len()];
+    for (variant, tally) in shares.flat_map(|share| share.variants.iter().enumerate()) {
+        tallies[variant].add(tally);
+    }
+    conclude(search, &search.parts()?, &tallies, out, format)
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    schema: u32,
+    command: &'a str,
+    variants: &'a [Explored],
+}
+
+fn conclude(
+    search: &Search,
+    parts: &[Part],
+    tallies: &[Tally],
+    out: &Path,
+    format: HumanOrJson,
+) -> anyhow::Result<Exit> {
+    let of_part = |(part, tally): (&Part, &Tally)| {
+        let is_unfit = |letter: char| !letter.is_ascii_alphanumeric() && !"=,._-".contains(letter);
+        let name = part.label.as_ref().unwrap_or(&search.name).replace(is_unfit, "_");
+        part.space.conclude(tally, &format!("{}-", out.join(name).display()))
+    };
+    let variants = parts.iter().zip(tallies).map(of_part).collect_vec();
+    let json = to_json(&Report { schema: SCHEMA, command: &search.command, variants: &variants })?;
+    let cannot_write = || format!("cannot write to {}", out.display());
+    fs::create_dir_all(out).and_then(|()| fs::write(out.join("report.json"), &json)).with_context(cannot_write)?;
+    let mut text = variants.iter().map(|variant| variant.text(stdout_look())).join("\n");
+    let left_out = variants.iter().flat_map(|variant| &variant.left_out).sorted().dedup().join("; ");
+    if !left_out.is_empty() {
+        text.push('\n');
+        wrap(&mut text, &format!("Left out: {left_out}."), "", stdout_look());
+    }
+    print(if format == HumanOrJson::Json { &json } else { &text })?;
+    let witnesses = || variants.iter().flat_map(Explored::witnesses);
+    for witness in witnesses() {
+        witness.write(Path::new("")).with_context(cannot_write)?;
+        inform(&format!("report: {}", witness.page()));
+    }
+    let exits = witnesses().map(|it| if it.outcomes[0].is_unknown() { Exit::Broken } else { Exit::Unexpected });
+    let has_begun = |it: &Explored| it.rounds[search.options.failures.min(1)].tried > 0;
+    Ok(exits.chain((!variants.iter().all(has_begun)).then_some(Exit::Broken)).min().unwrap_or(Exit::AsExpected))
+}

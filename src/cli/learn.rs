@@ -1,0 +1,127 @@
+//! `faultline learn` shows lessons about Kafka. Each lesson is a simulated run to watch in the browser.
+
+use std::fmt::Write as _;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use faultline_scenario::{Shipped, ShippedScenario};
+use faultline_teach::homework;
+use faultline_teach::lesson::{self, Lesson, course};
+
+use super::{Exit, inform, open_page, print, stdout_look};
+
+const DIRECTORY: &str = "reports/lessons";
+
+/// Learn how Kafka keeps or loses records, in animated lessons.
+///
+/// Without NUMBER, it lists the lessons. A lesson is a page in English and Chinese, with a simulated run that pauses
+/// where something happens. It needs no network. In a terminal, the page opens in the browser.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline learn                                  the list
+  faultline learn 0                                what Kafka is
+  faultline learn 3                                lesson 3
+  faultline learn 3 --out lesson.html              only write the page
+  faultline learn 3 --print > mine.toml            its scenario, to change it
+  faultline learn 1a-keep-orders --print           the file of a homework
+  faultline learn my/lesson.toml                   one of your own; see `faultline help teaching.md`")]
+pub struct LearnArgs {
+    /// Number of the lesson, or a scenario file with stops.
+    #[arg(value_name = "NUMBER|FILE")]
+    lesson: Option<String>,
+    /// Write only this page, and do not open it. Without NUMBER, write all lessons into this directory.
+    #[arg(long, value_name = "FILE|DIR")]
+    out: Option<PathBuf>,
+    /// Print the scenario file of the lesson instead.
+    #[arg(long, requires = "lesson", conflicts_with = "out")]
+    print: bool,
+}
+
+pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    let lessons: Vec<&ShippedScenario> = lesson::shipped(shipped).collect();
+    let Some(wanted) = &args.lesson else {
+        print(&list(&lessons)?)?;
+        if let Some(directory) = &args.out {
+            write_course(directory, shipped)?;
+            inform(&format!("lessons: {}", directory.join(course::INDEX).display()));
+        }
+        return Ok(Exit::AsExpected);
+    };
+    if let Some(homework) = homework::shipped(wanted) {
+        anyhow::ensure!(args.print, "{wanted} is homework: open it with `faultline play {wanted}`, or add --print");
+        print(homework.text)?;
+        return Ok(Exit::AsExpected);
+    }
+    let last = lessons.len() - 1;
+    let number = wanted.parse::<usize>().ok();
+    let (name, text) = match number.and_then(|number| lessons.get(number)) {
+        Some(shipped) => (shipped.name.to_owned(), shipped.text.to_owned()),
+        None if number.is_some() => bail!("there is no lesson {wanted}; they are numbered from 0 to {last}"),
+        None => {
+            let path = Path::new(wanted);
+            let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {wanted}"))?;
+            (path.file_stem().map_or_else(|| wanted.clone(), |stem| stem.to_string_lossy().into_owned()), text)
+        }
+    };
+    if args.print {
+        print(&text)?;
+        return Ok(Exit::AsExpected);
+    }
+    let lesson = Lesson::parse(&name, &text)?;
+    let default = || match number {
+        Some(_) => Path::new(DIRECTORY).join(format!("{name}.html")),
+        // A changed copy must not replace a page of the course.
+        None => Path::new("reports").join(&name).join("lesson.html"),
+    };
+    let path = args.out.clone().unwrap_or_else(default);
+    if number.is_some() && args.out.is_none() {
+        // The page links to its neighbours and to the list, so all lessons are written.
+        write_course(Path::new(DIRECTORY), shipped)?;
+    } else {
+        let (tabs, differences) = lesson.play_changed()?;
+        for what in &differences {
+            inform(&format!("warning: {what}"));
+        }
+        if !differences.is_empty() {
+            inform("The page shows the changed run. Its texts may no longer be true.");
+        }
+        write(&path, &lesson.page(&tabs, number.map(|number| (number, last)), None))?;
+    }
+    inform(&format!("lesson: {}", path.display()));
+    if args.out.is_none() && io::stdout().is_terminal() {
+        open_page(&path);
+    }
+    Ok(Exit::AsExpected)
+}
+
+fn write_course(directory: &Path, shipped: Shipped) -> anyhow::Result<()> {
+    course::files(shipped)?.iter().try_for_each(|(name, text)| write(&directory.join(name), text))
+}
+
+fn write(path: &Path, text: &str) -> anyhow::Result<()> {
+    let written = path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| std::fs::write(path, text));
+    written.with_context(|| format!("cannot write {}", path.display()))
+}
+
+fn list(lessons: &[&ShippedScenario]) -> anyhow::Result<String> {
+    let language = stdout_look().language.code();
+    let (homework, start) = match language {
+        "zh" => ("作业：", "没接触过 Kafka：faultline learn 0\n已有基础：faultline learn 1"),
+        _ => ("homework: ", "If Kafka is new to you: faultline learn 0\nOtherwise: faultline learn 1"),
+    };
+    let mut text = String::new();
+    for (index, shipped) in lessons.iter().enumerate() {
+        let lesson = Lesson::parse(shipped.name, shipped.text)?;
+        if let Some(lecture) = &lesson.lecture {
+            let _ = writeln!(text, "\n{}", stdout_look().bold(&lecture[language]));
+        }
+        let _ = writeln!(text, "{index:>4}  {}", lesson.title[language]);
+        if let Some(of) = lesson.homework {
+            let _ = writeln!(text, "        {homework}faultline play {}", of.name);
+        }
+    }
+    Ok(format!("{}\n{start}\n", text.trim_start()))
+}

@@ -1,0 +1,374 @@
+//! `faultline run` runs scenarios, and writes their verdicts and reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::Context as _;
+use faultline_experiment::{Budget, has_damage, investigate};
+use faultline_fuzz::shard::{Block, Plan};
+use faultline_judge::RunOutcome;
+use faultline_report::files::{self, Kept};
+use faultline_report::page::{self, Origin, Packing};
+use faultline_report::{Detail, Report, Row, RunReport, Verdict, count, human, junit, run_name};
+use faultline_runner::pool::lock;
+use faultline_runner::results::Reference;
+use faultline_runner::run::{Options, records_of, run_one_with, scheduled_length};
+use faultline_scenario::{Scenario, Shipped, render};
+use serde::{Deserialize, Serialize};
+use tracing::level_filters::LevelFilter;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::pool::{self, Task};
+use super::shard::Log;
+use super::{
+    Exit, RunArgs, RunFormat, announce_report, inform, logging, note_new_name, print, print_errors, real, stdout_look,
+    stop_on_signal,
+};
+
+/// The scenarios of a command line, which machines can share. A block is one scenario with all its variants and seeds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Scenarios {
+    paths: Vec<String>,
+    seed: Option<u64>,
+    seeds: u64,
+    /// The name and the hash of each scenario.
+    scenarios: Vec<(String, String)>,
+}
+
+impl Scenarios {
+    fn of(args: &RunArgs, scenarios: &[Scenario]) -> Scenarios {
+        let hash = |scenario| format!("{:016x}", xxh3_64(render(scenario, &[]).as_bytes()));
+        Scenarios {
+            paths: args.paths.iter().map(|path| path.display().to_string()).collect(),
+            seed: args.seed,
+            seeds: args.seeds,
+            scenarios: scenarios.iter().map(|scenario| (scenario.name.clone(), hash(scenario))).collect(),
+        }
+    }
+
+    /// What their index was made from.
+    pub fn origin(&self) -> Origin {
+        let seeds = match (self.seed, self.seeds) {
+            (Some(first), seeds) => page::seeds(first, seeds),
+            (None, 1) => "that of each scenario".to_owned(),
+            (None, seeds) => format!("{seeds} seeds, from that of each scenario on"),
+        };
+        let input = count(self.blocks(), "scenario");
+        Origin { input, seeds: Some(seeds), command: Some(self.command()), neighbours: None }
+    }
+}
+
+impl Plan for Scenarios {
+    const NAME: &'static str = "run";
+    type Result = Row;
+
+    fn blocks(&self) -> u64 {
+        self.scenarios.len() as u64
+    }
+
+    fn command(&self) -> String {
+        let seed = self.seed.map_or_else(String::new, |seed| format!(" --seed {seed}"));
+        format!("faultline run {}{seed} --seeds {}", self.paths.join(" "), self.seeds)
+    }
+
+    fn changed_input(&self, other: &Scenarios) -> String {
+        match self.scenarios.iter().zip(&other.scenarios).find(|(ours, theirs)| ours != theirs) {
+            Some(((name, _), (other, _))) if name == other => format!("the scenario {name}"),
+            Some(_) | None => "the list of scenarios".to_owned(),
+        }
+    }
+}
+
+pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    let Some(scenarios) = load(&args.paths, shipped)? else { return Ok(Exit::Usage) };
+    if let Some(on) = args.real.on {
+        return real::run(&args, on, &scenarios);
+    }
+    args.logging.start(LevelFilter::OFF)?;
+    let records = scenarios.iter().flat_map(|scenario| &scenario.variants).map(records_of).max();
+    faultline_allocator::expect_records(records.unwrap_or(0));
+    let mut tasks = tasks(&scenarios, args.seed, args.seeds);
+    super::exit_on_sigterm();
+    let stop = stop_on_signal();
+    let mut log = None;
+    if let (Some(shard), Some(out)) = (args.shard, &args.out) {
+        let begun = Log::open(Scenarios::of(&args, &scenarios), shard, out, stop)?;
+        let next = shard.block(begun.done());
+        tasks.retain(|task| shard.has(task.scenario as u64) && task.scenario as u64 >= next);
+        log = Some(begun);
+    }
+    let text = match &scenarios[..] {
+        // Experiments take hundreds of runs, which is too slow for a command.
+        [only] if !args.no_experiments && log.is_none() && !only.variants[0].has_commands() => {
+            Some(shipped.find(Path::new(&only.file))?.text()?)
+        }
+        _ => None,
+    };
+    if Packing::of(scenarios.len()) == Packing::Compact {
+        let base = base(args.out.as_deref());
+        files::write_shared(&base).with_context(|| format!("cannot write the report to {}", base.display()))?;
+    }
+    let writer = Writer::new(&args, &scenarios, &tasks, log.as_ref(), text.is_some());
+    pool::run_until(&tasks, args.jobs, stop, |index, task| {
+        let scenario = &scenarios[task.scenario];
+        let heading = || format!("{} {}", scenario.name, run_name(&scenario.variants[task.variant].label(), task.seed));
+        let length = scenario.duration.unwrap_or_else(|| scheduled_length(&scenario.variants[task.variant]));
+        pool::with_clock(&heading(), length, |progress| {
+            let options = Options { progress, ..Options::default() };
+            let outcome = logging::of_run(heading, || run_one_with(options, scenario, task.variant, task.seed));
+            faultline_allocator::release_memory(outcome.events);
+            let mut report = RunReport::of(scenario, task.variant, &outcome);
+            report.shipped_in = shipped.scenarios.iter().find(|of| of.name == scenario.file).map(|of| of.folder);
+            // Experiments take further runs, so a sweep over seeds has none.
+            if super::test::confirm(scenario, task.variant, &mut report).is_some()
+                && tasks.len() == 1
+                && !outcome.results.is_empty()
+                && let Ok(reference) = Reference::shared(scenario, task.variant)
+            {
+                super::test::blame(scenario, task.variant, &outcome, &reference, &mut report);
+            }
+            writer.take(index, report, &outcome);
+        });
+    });
+    if log.is_some() {
+        writer.check()?;
+    }
+    if let Some(log) = log {
+        let unexpected =
+            |rows: &[Block<Row>]| rows.iter().filter(|row| row.result.verdict != Verdict::AsExpected).count();
+        return log.finish(|rows| format!("{} failed", unexpected(rows)));
+    }
+    if let Some(text) = &text {
+        writer.experiment(text, stop);
+    }
+    let (reports, page) = writer.finish()?;
+    let detail = if args.verbose { Detail::Everything } else { Detail::Brief };
+    match args.format {
+        RunFormat::Human => print(&human(&reports, stdout_look(), detail))?,
+        RunFormat::Json => print(&Report::in_language(&reports, stdout_look().language).to_json())?,
+        RunFormat::Junit => print(&junit(&reports)?)?,
+    }
+    if let Some(page) = page {
+        announce_report(&page, args.open);
+    }
+    if stop.load(Ordering::Relaxed) {
+        inform(&format!("interrupted: {} of {} runs were done", reports.len(), tasks.len()));
+        return Ok(Exit::Broken);
+    }
+    Ok(Exit::of_runs(&reports))
+}
+
+/// Loads every scenario. If any of them has errors, it prints all errors and returns `None`.
+fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenario>>> {
+    let mut scenarios = Vec::new();
+    let (mut is_good, mut noted) = (true, BTreeSet::new());
+    for path in paths {
+        note_new_name(path, shipped);
+    }
+    for source in shipped.find_all(paths)? {
+        match source.load() {
+            Ok(scenario) => {
+                for note in scenario.notes.iter().filter(|note| noted.insert((*note).clone())) {
+                    inform(&format!("note: {note}"));
+                }
+                scenarios.push(scenario);
+            }
+            Err(error) => {
+                is_good = false;
+                print_errors(&error);
+            }
+        }
+    }
+    Ok(is_good.then_some(scenarios))
+}
+
+fn tasks(scenarios: &[Scenario], seed: Option<u64>, seeds: u64) -> Vec<Task> {
+    let mut tasks = Vec::new();
+    for (index, scenario) in scenarios.iter().enumerate() {
+        let first = seed.unwrap_or(scenario.seed);
+        for variant in 0..scenario.variants.len() {
+            let seeds = (0..seeds).map(|n| first.wrapping_add(n));
+            tasks.extend(seeds.map(|seed| Task { scenario: index, variant, seed }));
+        }
+    }
+    tasks
+}
+
+/// The run with the lowest rank is kept: unexpected before expected, harmful before harmless, and then the lowest seed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_expected: bool,
+    is_harmless: bool,
+    seed: u64,
+}
+
+/// The finished runs of one scenario.
+#[derive(Default)]
+struct Collected {
+    /// The reports, by the index of their task.
+    reports: BTreeMap<usize, RunReport>,
+    /// The run of each variant that is shown in detail, with its [`Rank`] and the index of its task.
+    kept: BTreeMap<usize, (Rank, usize, Kept)>,
+    /// Its report is on the disk.
+    is_written: bool,
+}
+
+/// Writes each scenario's report as soon as its last run is done, so that memory does not grow with their number.
+struct Writer<'a> {
+    args: &'a RunArgs,
+    scenarios: &'a [Scenario],
+    tasks: &'a [Task],
+    /// The tasks of each scenario.
+    ranges: Vec<Range<usize>>,
+    collected: Vec<Mutex<Collected>>,
+    /// The file of the shard, with `--shard`.
+    log: Option<&'a Log<Scenarios>>,
+    /// The only scenario is written after its experiments.
+    awaits_experiments: bool,
+    failed: Mutex<Option<anyhow::Error>>,
+}
+
+impl<'a> Writer<'a> {
+    fn new(
+        args: &'a RunArgs,
+        scenarios: &'a [Scenario],
+        tasks: &'a [Task],
+        log: Option<&'a Log<Scenarios>>,
+        awaits_experiments: bool,
+    ) -> Writer<'a> {
+        let from = |scenario: usize| tasks.partition_point(|task| task.scenario < scenario);
+        let ranges = (0..scenarios.len()).map(|scenario| from(scenario)..from(scenario + 1)).collect();
+        let collected = scenarios.iter().map(|_| Mutex::default()).collect();
+        Writer { args, scenarios, tasks, ranges, collected, log, awaits_experiments, failed: Mutex::default() }
+    }
+
+    fn take(&self, index: usize, report: RunReport, outcome: &RunOutcome) {
+        let task = self.tasks[index];
+        let rank = Rank {
+            is_expected: report.verdict == Verdict::AsExpected,
+            is_harmless: report.is_harmless(),
+            seed: task.seed,
+        };
+        let is_first = |collected: &Collected| collected.kept.get(&task.variant).is_none_or(|(kept, ..)| rank < *kept);
+        // `Kept::of` reads the whole run, so the lock is released for other threads in the meantime.
+        let is_wanted = is_first(&lock(&self.collected[task.scenario]));
+        let kept = is_wanted.then(|| Kept::of(&report, outcome, self.args.keep()));
+        let mut collected = lock(&self.collected[task.scenario]);
+        match kept {
+            Some(Ok(kept)) if is_first(&collected) => {
+                collected.kept.insert(task.variant, (rank, index, kept));
+            }
+            Some(Err(error)) => drop(lock(&self.failed).get_or_insert(error.into())),
+            Some(Ok(_)) | None => {}
+        }
+        collected.reports.insert(index, report);
+        if collected.reports.len() == self.ranges[task.scenario].len() && !self.awaits_experiments {
+            self.write(task.scenario, &mut collected);
+        }
+    }
+
+    /// Experiments on the damaged runs that the report on the only scenario shows. They share one budget.
+    fn experiment(&self, text: &str, stop: &AtomicBool) {
+        let (scenario, collected) = (&self.scenarios[0], &self.collected[0]);
+        let mut shown = Vec::from_iter(lock(collected).kept.values().map(|(_, index, _)| *index));
+        shown.retain(|index| has_damage(&lock(collected).reports[index]));
+        let tasks = Vec::from_iter(shown.iter().map(|index| self.tasks[*index]));
+        logging::stop();
+        let budget = Budget::RUN.part(2, tasks.len().max(2) as u64);
+        pool::run_until(&tasks, self.args.jobs, stop, |nth, task| {
+            let mut report = lock(collected).reports[&shown[nth]].clone();
+            investigate(scenario, task.variant, text, &mut report, budget);
+            lock(collected).reports.insert(shown[nth], report);
+        });
+    }
+
+    fn write(&self, scenario: usize, collected: &mut Collected) {
+        let places: Vec<usize> = collected.reports.keys().copied().collect();
+        let place = |index: usize| places.iter().position(|place| *place == index).expect("what is kept was reported");
+        let kept = std::mem::take(&mut collected.kept);
+        let kept: Vec<(usize, Kept)> = kept.into_values().map(|(_, index, kept)| (place(index), kept)).collect();
+        let mut reports: Vec<RunReport> = std::mem::take(&mut collected.reports).into_values().collect();
+        let directory = self.directory(scenario);
+        let neighbours = if self.scenarios.len() == 1 && self.log.is_none() { files::UNLISTED } else { files::LISTED };
+        let written = files::write(&directory, &mut reports, kept, neighbours, Packing::of(self.scenarios.len()))
+            .with_context(|| format!("cannot write the report to {}", directory.display()));
+        match written {
+            Err(error) => drop(lock(&self.failed).get_or_insert(error)),
+            Ok(()) => {
+                if let Some(log) = self.log {
+                    let page = below(&base(self.args.out.as_deref()), &directory.join("report.html"));
+                    log.add(Block { block: scenario as u64, result: Row::of(&reports, page) });
+                }
+            }
+        }
+        collected.reports = places.into_iter().zip(reports).collect();
+        collected.is_written = true;
+    }
+
+    /// Returns the first error that occurred while writing.
+    fn check(&self) -> anyhow::Result<()> {
+        lock(&self.failed).take().map_or(Ok(()), Err)
+    }
+
+    /// Writes the reports of interrupted scenarios, and the index. Returns all reports, and the page to open.
+    fn finish(self) -> anyhow::Result<(Vec<RunReport>, Option<PathBuf>)> {
+        let (mut reports, mut done) = (Vec::new(), Vec::new());
+        for scenario in 0..self.scenarios.len() {
+            let mut collected = lock(&self.collected[scenario]);
+            if collected.reports.is_empty() {
+                continue;
+            }
+            if !collected.is_written {
+                self.write(scenario, &mut collected);
+            }
+            let from = reports.len();
+            reports.extend(std::mem::take(&mut collected.reports).into_values());
+            done.push((from..reports.len(), self.directory(scenario)));
+        }
+        self.check()?;
+        if self.scenarios.len() == 1 {
+            return Ok((reports, done.first().map(|(_, directory)| directory.join("report.html"))));
+        }
+        let base = base(self.args.out.as_deref());
+        let mut located = reports.clone();
+        let mut rows = Vec::new();
+        for (range, directory) in done {
+            for report in &mut located[range.clone()] {
+                report.trace = report.trace.as_ref().map(|name| below(&base, &directory.join(name)));
+                report.history = report.history.as_ref().map(|name| below(&base, &directory.join(name)));
+            }
+            rows.push(Row::of(&reports[range], below(&base, &directory.join("report.html"))));
+        }
+        let origin = Scenarios::of(self.args, self.scenarios).origin();
+        let json = Packing::of(self.scenarios.len()).json(&Report::of(&located))?;
+        files::write_combined(&base, &json, &rows, origin, self.args.png)
+            .with_context(|| format!("cannot write the report to {}", base.display()))?;
+        Ok((reports, Some(base.join("index.html"))))
+    }
+
+    /// Returns `--out` for a single scenario, and a directory below it for each of several. The default is
+    /// `reports/<scenario>`. Files with the same name in different directories get a number.
+    fn directory(&self, scenario: usize) -> PathBuf {
+        let out = self.args.out.as_deref();
+        if let (Some(out), [_], None) = (out, self.scenarios, self.log) {
+            return out.to_owned();
+        }
+        let name = &self.scenarios[scenario].name;
+        match self.scenarios[..scenario].iter().filter(|other| other.name == *name).count() {
+            0 => base(out).join(name),
+            earlier => base(out).join(format!("{name}-{}", earlier + 1)),
+        }
+    }
+}
+
+/// Returns the path of a file relative to `base`.
+pub fn below(base: &Path, file: &Path) -> String {
+    file.strip_prefix(base).unwrap_or(file).display().to_string()
+}
+
+fn base(out: Option<&Path>) -> PathBuf {
+    out.map_or_else(|| PathBuf::from("reports"), Path::to_owned)
+}

@@ -1,0 +1,257 @@
+//! `faultline clients`: what the defaults of each client library lose in four common incidents, and which of its
+//! settings mends that. Each incident is a shipped scenario with the libraries as its matrix, and each remedy was tried
+//! on it.
+
+use std::fmt::Write as _;
+
+use faultline_config::{ClientProfile, Trait};
+use faultline_report::chart::{Level, Matrix, Picture, counted};
+use faultline_report::{Harm, Look, Remedy, RunReport, wrap};
+use faultline_scenario::{Scenario, parse};
+use serde::Serialize;
+
+use faultline_experiment::{Budget, investigate};
+use faultline_runner::table::{self, Pool, Runs};
+
+/// The heading of each incident, and its scenario in `scenarios/clients`.
+pub const INCIDENTS: [(&str, &str); 4] = [
+    ("The leader crashes", "defaults-leader-crash"),
+    ("Rolling restart of the brokers", "defaults-rolling-restart"),
+    ("The consumer is killed", "defaults-killed-consumer"),
+    ("Each record takes 40 s", "defaults-slow-handler"),
+];
+
+/// The kinds of damage that a cell tells, the worst first. A record is missing after the first three.
+const HARMS: [Harm; 6] = [Harm::Gone, Harm::Skipped, Harm::Unprocessed, Harm::Failed, Harm::Repeated, Harm::Reordered];
+
+/// The scenario of an incident with the text of its file, and the variant of one library.
+pub struct Case<'a> {
+    pub scenario: &'a Scenario,
+    pub text: &'a str,
+    pub variant: usize,
+}
+
+/// The result of one library in one incident.
+#[derive(Clone, Debug, Serialize)]
+pub struct Cell {
+    pub client: &'static str,
+    pub scenario: String,
+    pub runs: u64,
+    /// The runs that did not reach their end, or that showed a bug.
+    pub broken: u64,
+    pub damage: Vec<Damage>,
+}
+
+/// One kind of damage that some runs of a cell had.
+#[derive(Clone, Debug, Serialize)]
+pub struct Damage {
+    pub kind: Harm,
+    pub runs: u64,
+    /// The most records in one run.
+    pub most: u64,
+    /// The best change of the client that was found.
+    pub remedy: Option<Remedy>,
+}
+
+impl Cell {
+    /// Runs each case on `seeds` seeds, and experiments on its damage.
+    pub fn all(cases: &[Case<'_>], seeds: u64, pool: Pool<'_>) -> Vec<Cell> {
+        let cells = cases.iter().map(|case| (case.scenario, case.variant));
+        let runs =
+            table::measure(pool, cells, seeds, |nth, run| RunReport::of(cases[nth].scenario, cases[nth].variant, run));
+        table::map(pool, cases.len(), |nth| Cell::of(&cases[nth], &runs[nth]))
+    }
+
+    fn of(&Case { scenario, text, variant }: &Case<'_>, Runs { finished: runs, unfinished }: &Runs<RunReport>) -> Cell {
+        let own = &scenario.variants[variant];
+        let is_of_client = |remedy: &Remedy| {
+            let changed = parse("", "", &remedy.scenario).expect("it has run").variants.remove(0);
+            (&changed.cluster, &changed.topics, changed.workloads.len())
+                == (&own.cluster, &own.topics, own.workloads.len())
+        };
+        let mut tried: Vec<RunReport> = Vec::new();
+        let damage = HARMS.into_iter().filter_map(|kind| {
+            let worst = runs.iter().rev().max_by_key(|run| kind.amount(run)).filter(|run| kind.amount(run) > 0)?;
+            if tried.iter().all(|run| kind.amount(run) == 0) {
+                investigate(scenario, variant, text, tried.push_mut(worst.clone()), Budget::EXPLAIN.part(1, 4));
+            }
+            let remedies = tried.iter().flat_map(|run| &run.remedies).filter(|remedy| remedy.effect.damage == kind);
+            // A setting is one line, and another way to commit is a change of the program.
+            let rank = |remedy: &&Remedy| (remedy.effect.after > 0, remedy.change.starts_with("commit="));
+            let remedy = remedies.filter(|remedy| is_of_client(remedy)).min_by_key(rank).cloned();
+            let hit = runs.iter().filter(|run| kind.amount(run) > 0).count() as u64;
+            Some(Damage { kind, runs: hit, most: kind.amount(worst), remedy })
+        });
+        let damage = damage.collect();
+        let is_broken = |run: &&RunReport| run.findings.iter().any(|it| it.ruling.is_bug());
+        let client = own.point.first().and_then(|(_, name)| ClientProfile::named(name)).expect("clients are the axis");
+        let broken = unfinished + runs.iter().filter(is_broken).count() as u64;
+        Cell {
+            client: client.name,
+            scenario: scenario.name.clone(),
+            runs: runs.len() as u64 + unfinished,
+            broken,
+            damage,
+        }
+    }
+
+    fn level(&self) -> Level {
+        match self.damage.first() {
+            None => Level::Good,
+            Some(damage) if HARMS[..3].contains(&damage.kind) => Level::Bad,
+            Some(_) => Level::Warning,
+        }
+    }
+
+    /// Each kind of damage, and its remedy.
+    fn lines(&self) -> Vec<[String; 2]> {
+        let line = |Damage { kind, runs, most, remedy }: &Damage| {
+            let what = kind.text(*most).replace(" records", "").replace(" record", "");
+            let how_often = if *runs < self.runs { format!(", {runs} of {} runs", self.runs) } else { String::new() };
+            let remedy = remedy.as_ref().map_or("no setting found".to_owned(), |remedy| match remedy.effect.after {
+                0 => remedy.change.clone(),
+                _ => format!("fewer with {}", remedy.change),
+            });
+            [format!("{}{what}{how_often}", if *most > 1 { "up to " } else { "" }), remedy]
+        };
+        self.damage.iter().map(line).collect()
+    }
+}
+
+/// All cells, incident by incident.
+#[derive(Serialize)]
+pub struct Table {
+    pub schema: u32,
+    pub command: String,
+    pub cells: Vec<Cell>,
+}
+
+impl Table {
+    /// Each library with its cells, in the order of the incidents.
+    fn rows(&self) -> impl Iterator<Item = (&'static ClientProfile, Vec<&Cell>)> {
+        let row = |client: &'static ClientProfile| {
+            (client, Vec::from_iter(self.cells.iter().filter(|cell| cell.client == client.name)))
+        };
+        ClientProfile::all().iter().map(row).filter(|(_, cells)| !cells.is_empty())
+    }
+
+    fn title(&self) -> String {
+        let losing = self.rows().filter(|(_, cells)| cells.iter().any(|cell| cell.level() == Level::Bad)).count();
+        format!(
+            "With their defaults, {losing} of {} lose records or never process them.",
+            counted(self.rows().count() as u64, "Kafka client version")
+        )
+    }
+
+    fn subtitle(&self) -> String {
+        format!(
+            "Simulated on three brokers with min.insync.replicas=2. Damage occurred in every run, unless a share is \
+             given. Below it is the change of the client that ended it. Made by: {}",
+            self.command
+        )
+    }
+
+    pub fn picture(&self) -> Picture {
+        let cell = |cell: &Cell| Some((cell.level(), cell.lines()));
+        let row = |(client, cells): (&ClientProfile, Vec<&Cell>)| {
+            ([client.name.to_owned(), client.version.to_owned()], cells.into_iter().map(cell).collect())
+        };
+        Matrix {
+            title: self.title(),
+            subtitle: self.subtitle(),
+            columns: INCIDENTS.iter().map(|(heading, _)| (*heading).to_owned()).collect(),
+            rows: self.rows().map(row).collect(),
+            levels: [
+                ("no damage seen", "no damage in any run"),
+                ("", "sends fail, or records are repeated or reordered"),
+                ("", "records are gone or never processed"),
+            ],
+        }
+        .draw()
+    }
+
+    pub fn text(&self, look: Look) -> String {
+        let mut text = String::new();
+        wrap(&mut text, &self.title(), "", look);
+        for (client, cells) in self.rows() {
+            let _ = writeln!(text, "\n{} (read in {})", client.name, client.version);
+            for ((heading, _), cell) in INCIDENTS.iter().zip(cells) {
+                let lines = Vec::from_iter(cell.lines().into_iter().map(|[what, remedy]| format!("{what} ({remedy})")));
+                let told = if lines.is_empty() { "no damage seen".to_owned() } else { lines.join("; ") };
+                wrap(&mut text, &format!("{heading}: {told}."), "  - ", look);
+            }
+        }
+        text
+    }
+
+    pub fn markdown(&self) -> String {
+        let mut text = format!(
+            "# What do my client's defaults lose?\n\n![{}](clients.svg)\n\n{}\n",
+            self.title(),
+            self.subtitle()
+        );
+        text += "\nEach remedy was tried alone, against one kind of damage. `commit=after` means that the program \
+            commits after its work.\n";
+        for (heading, name) in INCIDENTS {
+            let _ = writeln!(
+                text,
+                "\n## {heading}\n\n`faultline run {name}`\n\n| Client | Damage | Remedy |\n|---|---|---|"
+            );
+            for cell in self.cells.iter().filter(|cell| cell.scenario == name) {
+                for (damage, [what, otherwise]) in cell.damage.iter().zip(cell.lines()) {
+                    let remedy = damage.remedy.as_ref().map_or(otherwise, Remedy::sentence);
+                    let _ = writeln!(text, "| {} | {what} | {remedy} |", cell.client);
+                }
+                text.extend(
+                    cell.damage
+                        .is_empty()
+                        .then(|| format!("| {} | none in {} | |\n", cell.client, counted(cell.runs, "run"))),
+                );
+            }
+        }
+        text
+    }
+}
+
+/// The defaults and behaviours of all profiles, as two Markdown tables with a row for each library.
+pub fn profiles() -> String {
+    type Column = (&'static str, fn(&'static ClientProfile) -> String);
+    fn of_producer(client: &'static ClientProfile, key: &str) -> String {
+        client.producer().entries()[key].replace("2147483647", "no limit")
+    }
+    fn of_consumer(client: &'static ClientProfile, key: &str) -> String {
+        client.consumer().entries()[key].clone()
+    }
+    let producers: &[Column] = &[
+        ("Read in", |it| it.version.to_owned()),
+        ("acks", |it| of_producer(it, "acks")),
+        ("Idempotent", |it| of_producer(it, "enable.idempotence")),
+        ("Retries", |it| of_producer(it, "retries")),
+        ("A retry is used up by", |it| it.retry_counts.means().to_owned()),
+        ("Delivery timeout (ms)", |it| of_producer(it, "delivery.timeout.ms")),
+        ("In flight", |it| match it.is(Trait::OneBatchInFlight) {
+            true => "1 for each partition".to_owned(),
+            false => of_producer(it, "max.in.flight.requests.per.connection"),
+        }),
+        ("Partition of a key", |it| it.producer().partitioner.name().to_owned()),
+    ];
+    let consumers: &[Column] = &[
+        ("An automatic commit covers", |it| it.stores.means().to_owned()),
+        ("It happens", |it| it.commits.means().to_owned()),
+        ("During work, heartbeats", |it| it.heartbeats.means().to_owned()),
+        ("Session (ms)", |it| of_consumer(it, "session.timeout.ms")),
+        ("Without a commit", |it| of_consumer(it, "auto.offset.reset")),
+        ("Out of range, it", |it| it.out_of_range.means().to_owned()),
+        ("Detects truncation", |it| it.is(Trait::DetectsTruncation).to_string()),
+        ("Isolation", |it| of_consumer(it, "isolation.level")),
+        ("Assignor", |it| it.consumer().partition_assignment_strategy.assignors()[0].name().to_owned()),
+    ];
+    let table = |role: &str, columns: &[Column]| {
+        let line = |first: &str, cells: Vec<String>| format!("| {first} | {} |\n", cells.join(" | "));
+        let head = line(role, columns.iter().map(|column| column.0.to_owned()).collect());
+        let rows =
+            ClientProfile::all().iter().map(|it| line(it.name, columns.iter().map(|column| column.1(it)).collect()));
+        format!("{head}{}|\n{}", "|---".repeat(columns.len() + 1), rows.collect::<String>())
+    };
+    format!("{}\n{}", table("Producer", producers), table("Consumer", consumers))
+}

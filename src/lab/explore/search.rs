@@ -1,0 +1,213 @@
+//! The search, which has one round for each number of failures.
+//!
+//! The schedules of a round depend only on those of the round before. So each shard can list them, and run its share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use faultline_fuzz::shard::Shard;
+use serde::{Deserialize, Serialize};
+
+use super::{Outcome, Schedule, Space, Step};
+use faultline_runner::table::{self, Pool};
+
+/// The default limits of a round, for a run of a few records. They shrink as the run grows.
+const SCHEDULES: u64 = 200_000;
+const SAMPLES: u64 = 2_000;
+/// The long faults of a schedule cost about as much as this many messages and events.
+const COST_OF_FAULTS: u64 = 2_000;
+/// The runs after which a search looks whether it can stop.
+const BATCH: usize = 64;
+
+/// The schedules with one number of failures.
+#[derive(Clone)]
+pub struct Round {
+    pub failures: usize,
+    pub size: usize,
+    /// `None` if they are drawn.
+    listed: Option<Vec<Schedule>>,
+}
+
+impl Round {
+    pub fn is_sampled(&self) -> bool {
+        self.listed.is_none()
+    }
+}
+
+/// The rounds of a search, from no failure upwards. Listing one runs the schedules of the one before it.
+pub struct Rounds<'a> {
+    space: &'a Space,
+    pool: Pool<'a>,
+    stop: &'a AtomicBool,
+    last: Option<Round>,
+    /// The keys of all steps that were listed.
+    seen: BTreeSet<u64>,
+}
+
+impl Iterator for Rounds<'_> {
+    type Item = Round;
+
+    fn next(&mut self) -> Option<Round> {
+        let (space, failures) = (self.space, self.last.as_ref().map_or(0, |last| last.failures + 1));
+        if failures > space.options.failures {
+            return None;
+        }
+        let listed = match self.last.take() {
+            None => {
+                let first = space.candidates(&[], &space.run_on(&[])).into_iter().map(|it| vec![it.step]);
+                Some([Schedule::new()].into_iter().chain(first.filter(|it| space.failures(it) == 0)).collect())
+            }
+            Some(last) => last.listed.and_then(|parents| self.extend(&parents)),
+        };
+        let size = listed.as_ref().map_or(space.samples(), Vec::len);
+        self.last = Some(Round { failures, size, listed });
+        self.last.clone()
+    }
+}
+
+impl Rounds<'_> {
+    /// Adds one failure in every way. Returns `None` if that gives too many schedules.
+    fn extend(&mut self, parents: &[Schedule]) -> Option<Vec<Schedule>> {
+        let (space, mut all) = (self.space, Vec::new());
+        let mut limit = space.options.schedules.unwrap_or(space.scaled(SCHEDULES));
+        for batch in parents.chunks(BATCH) {
+            let runs = table::map(self.pool, batch.len(), |index| {
+                let (parent, run) = (&batch[index], space.run_on(&batch[index]));
+                (space.has_lost(parent, &run), space.candidates(parent, &run))
+            });
+            for (parent, (has_lost, candidates)) in batch.iter().zip(runs) {
+                // The smallest loss is known by now, so this round is worth no more than a sample.
+                if has_lost && !space.options.keeps_going {
+                    limit = limit.min(space.samples());
+                }
+                let new =
+                    candidates.into_iter().filter(|it| space.failures(&[it.step]) > 0 && self.seen.insert(it.key));
+                all.extend(new.map(|it| [parent, &[it.step][..]].concat()));
+            }
+            if all.len() > limit || self.stop.load(Ordering::Relaxed) {
+                return None;
+            }
+        }
+        all.sort_by_cached_key(|schedule| space.rank(schedule));
+        Some(all)
+    }
+}
+
+/// The results of some schedules. The sum of the shares of a search does not depend on their order.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Tally {
+    /// The index is the number of failures.
+    pub(super) rounds: Vec<Count>,
+    pub(super) found: BTreeMap<Outcome, Found>,
+}
+
+/// The schedules of one round.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Count {
+    /// The number of all of them. `None` if they were sampled.
+    pub possible: Option<usize>,
+    pub tried: usize,
+    /// Those that lost a record.
+    pub losing: usize,
+    /// Those whose run did not reach its end, and so could not be judged.
+    pub unfinished: usize,
+}
+
+/// The first schedule with some outcome.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(super) struct Found {
+    pub round: usize,
+    pub index: usize,
+    pub schedule: Schedule,
+}
+
+impl Tally {
+    pub fn add(&mut self, other: &Tally) {
+        for (round, count) in other.rounds.iter().enumerate() {
+            self.count(round, *count);
+        }
+        for (outcome, found) in &other.found {
+            self.note(outcome.clone(), found.clone());
+        }
+    }
+
+    pub fn schedules(&self) -> usize {
+        self.rounds.iter().map(|round| round.tried).sum()
+    }
+
+    fn count(&mut self, round: usize, count: Count) {
+        self.rounds.resize(self.rounds.len().max(round + 1), Count::default());
+        let sum = &mut self.rounds[round];
+        sum.possible = sum.possible.or(count.possible);
+        sum.tried += count.tried;
+        sum.losing += count.losing;
+        sum.unfinished += count.unfinished;
+    }
+
+    fn note(&mut self, outcome: Outcome, found: Found) {
+        if self.found.get(&outcome).is_none_or(|first| found < *first) {
+            self.found.insert(outcome, found);
+        }
+    }
+}
+
+impl Space {
+    /// No further round is listed completely once `stop` is set.
+    pub fn rounds<'a>(&'a self, pool: Pool<'a>, stop: &'a AtomicBool) -> Rounds<'a> {
+        Rounds { space: self, pool, stop, last: None, seen: BTreeSet::new() }
+    }
+
+    /// Runs a share of a round. No run begins after `stop` is set.
+    pub fn run(&self, round: &Round, share: Shard, pool: Pool<'_>, stop: &AtomicBool) -> Tally {
+        self.run_some(round, &Vec::from_iter((0..round.size).filter(|index| share.has(*index as u64))), pool, stop)
+    }
+
+    /// Searches until some schedule has this outcome.
+    pub fn search_for(&self, outcome: &Outcome, pool: Pool<'_>) -> Tally {
+        let (never, mut tally) = (AtomicBool::new(false), Tally::default());
+        for round in self.rounds(pool, &never) {
+            for batch in Vec::from_iter(0..round.size).chunks(BATCH) {
+                tally.add(&self.run_some(&round, batch, pool, &never));
+                if tally.found.contains_key(outcome) {
+                    return tally;
+                }
+            }
+        }
+        tally
+    }
+
+    fn run_some(&self, round: &Round, indexes: &[usize], pool: Pool<'_>, stop: &AtomicBool) -> Tally {
+        let run = |index: usize| {
+            let schedule = match &round.listed {
+                Some(all) => all[index].clone(),
+                None => self.sample(round.failures, index),
+            };
+            (self.outcomes(&schedule), Found { round: round.failures, index, schedule })
+        };
+        let runs = table::map(pool, indexes.len(), |job| (!stop.load(Ordering::Relaxed)).then(|| run(indexes[job])));
+        let (mut tally, mut count) = (Tally::default(), Count::default());
+        for (outcomes, found) in runs.into_iter().flatten() {
+            count.tried += 1;
+            count.losing += usize::from(outcomes.iter().any(Outcome::is_loss));
+            count.unfinished += usize::from(outcomes.iter().any(Outcome::is_unknown));
+            for outcome in outcomes {
+                tally.note(outcome, found.clone());
+            }
+        }
+        tally.count(round.failures, Count { possible: round.listed.as_ref().map(Vec::len), ..count });
+        tally
+    }
+
+    /// Schedules with common faults come first, because they make the most convincing witnesses.
+    fn rank(&self, schedule: &[Step]) -> impl Ord + use<> {
+        (self.kinds(schedule).max(), schedule.len())
+    }
+
+    fn samples(&self) -> usize {
+        self.options.samples.unwrap_or(self.scaled(SAMPLES))
+    }
+
+    fn scaled(&self, limit: u64) -> usize {
+        (limit * COST_OF_FAULTS).div_ceil(COST_OF_FAULTS + self.plain.messages + self.plain.events) as usize
+    }
+}

@@ -1,0 +1,31 @@
+//! Runs a scenario on a simulated cluster or another [`testbed`], with workloads, a nemesis and an invariant checker.
+//!
+//! [`run::run_one`] takes a scenario, a variant and a seed, and returns a
+//! [`RunOutcome`](faultline_judge::RunOutcome).
+
+#![cfg_attr(target_family = "wasm", allow(dead_code, reason = "a web page runs no programs"))]
+
+mod admin;
+mod causes;
+pub mod clients;
+pub mod cluster;
+#[cfg(not(target_family = "wasm"))]
+pub mod commands;
+pub mod environment;
+pub mod export;
+mod member;
+pub mod nemesis;
+pub mod pool;
+mod probe;
+pub mod programs;
+pub mod recorder;
+pub mod results;
+pub mod run;
+mod source;
+pub mod table;
+pub mod testbed;
+mod topics;
+mod transactions;
+mod waits;
+mod workload;
+mod written;

@@ -1,0 +1,177 @@
+//! Reads a TOML file into a checked [`Scenario`], and writes a scenario as a file. This crate runs nothing.
+//!
+//! `catalogue` has a row for each key. The writer (`render`), the JSON Schema and the reference are made from it. The
+//! reader is written by hand: `draft`, `machines`, `faults` and `expect` read values with their places. Then `resolve`
+//! makes one variant per point of the matrix. Reading continues after an error, so that the user sees all diagnostics
+//! at once.
+
+mod application;
+mod catalogue;
+mod clients;
+mod command;
+mod diagnostics;
+mod draft;
+mod expect;
+mod expression;
+mod faults;
+pub mod hardware;
+mod machines;
+mod mirror;
+mod model;
+mod properties;
+mod quantity;
+mod render;
+mod resolve;
+mod schema;
+pub mod settings;
+mod shipped;
+mod table;
+pub mod topology;
+pub mod vocabulary;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use application::{ErrorHandling, OnError, OnSendError, Resumption};
+pub use catalogue::{METRICS, Metric, MetricKind, TOPIC_METRICS, metric};
+pub use command::{Command, Service, is_changelog_topic, is_private_topic, name_of_command};
+use diagnostics::Diagnostics;
+pub use diagnostics::{Diagnostic, ScenarioError};
+pub use faults::disk::DiskAction;
+pub use faults::{
+    Action, AdminAction, ClockAction, Cycle, Link, Machines, Messages, NetworkAction, ProcessAction, Rejection,
+    Resolve, Strike, Subject, disk,
+};
+pub use mirror::{FailoverOffsets, MIRROR, Mirror};
+pub use model::*;
+pub use render::{fault_table, format_duration, render};
+pub use schema::schema;
+pub use shipped::{Shipped, ShippedScenario, Source, UnknownName};
+use table::Section;
+use toml_edit::Document;
+pub use vocabulary::DEFECTS_AXIS;
+
+/// Reads a scenario file; its name is the file's stem.
+pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {
+    let file = path.display().to_string();
+    let text = std::fs::read_to_string(path).map_err(|error| ScenarioError::unreadable(&file, &error))?;
+    let name = path.file_stem().map_or_else(|| file.clone(), |stem| stem.to_string_lossy().into_owned());
+    parse(&name, &file, &text)
+}
+
+/// Reads a scenario from text. `file` is for messages and [`Scenario::file`].
+pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioError> {
+    let mut diagnostics = Diagnostics::of_file(Path::new(file));
+    let document = parse_toml(file, text)?;
+    let root = Section::new(document.as_table(), "the scenario", 0..text.lines().next().map_or(0, str::len), text);
+    let draft = draft::read(&root, &mut diagnostics);
+    resolve::check_axes(&draft, &mut diagnostics);
+    let axes = resolve::axes(&draft);
+    let faults = faults::read(&root, &draft, &mut diagnostics);
+    let are_axes_known = draft.axes_are_complete && draft.workloads_are_complete;
+    let expect = expect::read(&root, &draft, are_axes_known.then_some(&axes), &mut diagnostics);
+    let variants = resolve::variants(&draft, &axes, &faults, &expect, &mut diagnostics);
+    resolve::check_faults(&variants, &root, &mut diagnostics);
+    // After a mistake, a mirror may have defaults in place of its own properties.
+    if diagnostics.is_empty() {
+        mirror::check(&variants, &root, &mut diagnostics);
+    }
+    if !diagnostics.is_empty() {
+        return Err(diagnostics.into_error(file, text));
+    }
+    Ok(Scenario {
+        name: name.to_owned(),
+        file: file.to_owned(),
+        title: draft.title,
+        duration: draft.duration,
+        seed: draft.seed,
+        matrix: axes,
+        variants,
+        notes: diagnostics.notes,
+    })
+}
+
+/// Parses a file with only `[[fault]]` tables, for a running cluster with this number of brokers and controllers.
+/// `check` returns the reason why that cluster does not support a fault.
+pub fn parse_faults(
+    path: &Path,
+    text: &str,
+    (brokers, controllers): (u32, u32),
+    check: impl Fn(&Fault) -> Result<(), &'static str>,
+) -> Result<Vec<Fault>, ScenarioError> {
+    let file = path.display().to_string();
+    let mut diagnostics = Diagnostics::of_file(path);
+    let document = parse_toml(&file, text)?;
+    let root = Section::new(document.as_table(), "the file", 0..text.lines().next().map_or(0, str::len), text);
+    root.allow(&["fault"], &mut diagnostics);
+    let faults = faults::read(&root, &draft::of_running_cluster(brokers, controllers), &mut diagnostics);
+    for (fault, section) in faults.iter().zip(root.tables("fault", &mut diagnostics)) {
+        if let Err(why) = check(fault) {
+            diagnostics.add(&section.span, why);
+        }
+    }
+    if diagnostics.is_empty() { Ok(faults) } else { Err(diagnostics.into_error(&file, text)) }
+}
+
+fn parse_toml<'a>(file: &str, text: &'a str) -> Result<Document<&'a str>, ScenarioError> {
+    Document::parse(text).map_err(|error| {
+        let mut diagnostics = Diagnostics::default();
+        diagnostics.add(&error.span().unwrap_or(0..0), format!("this is not TOML: {}", error.message().trim_end()));
+        diagnostics.into_error(file, text)
+    })
+}
+
+/// Parses a duration as scenario files write it: `2s`, `500ms`. The error says what is wrong.
+pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
+    expression::duration(text).map_err(|error| error.text())
+}
+
+/// Parses the `when` of a fault: `acked(orders) >= 9`. The error says what is wrong.
+pub fn parse_condition(text: &str) -> Result<Condition, String> {
+    expression::condition(text).map_err(|error| error.text())
+}
+
+/// Returns the given files and all `*.toml` files below the given directories, sorted and without duplicates.
+///
+/// # Errors
+/// `NotFound` for a path that does not exist and for a directory without scenario files.
+pub fn find_files(paths: &[PathBuf]) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for path in paths {
+        let kind = std::fs::metadata(path).map_err(|error| describe(&error, path))?;
+        if !kind.is_dir() {
+            found.push(path.clone());
+            continue;
+        }
+        let before = found.len();
+        collect_below(path, &mut found)?;
+        if found.len() == before {
+            let message = format!("{}: no scenario (*.toml) in this directory", path.display());
+            return Err(io::Error::new(io::ErrorKind::NotFound, message));
+        }
+    }
+    found.sort();
+    found.dedup();
+    Ok(found)
+}
+
+fn collect_below(directory: &Path, found: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in std::fs::read_dir(directory).map_err(|error| describe(&error, directory))? {
+        let entry = entry?;
+        let path = entry.path();
+        // `file_type` does not follow symbolic links, so a circle of them is not walked.
+        if entry.file_type()?.is_dir() {
+            collect_below(&path, found)?;
+        } else if path.extension().is_some_and(|extension| extension == "toml") {
+            found.push(path);
+        }
+    }
+    Ok(())
+}
+
+fn describe(error: &io::Error, path: &Path) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,188 @@
+//! Writes a [`Scenario`] as the text of a scenario file. The catalogue says which keys there are, and the writer omits
+//! those that have their default.
+//!
+//! `parse(render(s))` equals `s`, except for lines and file name. The fuzzer renders and parses every scenario before
+//! it runs it, so a generated scenario is always a valid file.
+
+pub(super) mod quantity;
+mod value;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_config::{Scope, canonical_name};
+use faultline_protocol::defect::Defect;
+pub use quantity::format_duration;
+use value::quoted;
+pub(super) use value::{ToToml, Verbatim, non_empty, scalar};
+
+use super::catalogue::{Absent, CLOCK, CLUSTER, Client, FAULT, LINK, MetricKind, TOP, TOPIC, Table, WORKLOAD, metric};
+use super::model::{Axis, Cluster, Comparison, Expectation, Scenario, Variant, Workload};
+use super::vocabulary::{CLIENT, DEFECTS_AXIS, RELEASE_AXIS};
+
+/// The values of a configuration by key.
+type Entries = BTreeMap<&'static str, String>;
+
+/// Returns the text of the file. `explanation` has the comment lines below the title, without `#`.
+pub fn render(scenario: &Scenario, explanation: &[String]) -> String {
+    let mut out = format!("# {}\n", scenario.title);
+    if !explanation.is_empty() {
+        out += "#\n";
+        out.extend(explanation.iter().map(|text| format!("{}\n", format!("# {text}").trim_end())));
+    }
+    let first = scenario.variants.first().expect("a scenario has a variant");
+    section(&mut out, "", pairs(&TOP, scenario));
+    section(&mut out, "[cluster]\n", pairs(&CLUSTER, &as_written(&first.cluster, scenario)));
+    let config = broker_settings(scenario).into_iter().map(|(key, value)| pair(&quoted(key), &scalar(&value)));
+    section(&mut out, "[cluster.config]\n", config.collect());
+    if let Some(mirror) = &first.mirror {
+        section(&mut out, "[remote]\n", pairs(&CLUSTER, &mirror.target));
+        let own =
+            settings(Scope::Broker, &[mirror.target.defaults().entries()], &[mirror.target.config.entries()], &[]);
+        section(&mut out, "[remote.config]\n", own.iter().map(|(key, it)| pair(&quoted(key), &scalar(it))).collect());
+        sections(&mut out, "remote.topic", &TOPIC, &mirror.topics);
+        section(&mut out, "[mirror]\n", pairs(&crate::catalogue::MIRROR, &mirror.without(&scenario.matrix)));
+    }
+    sections(&mut out, "link", &LINK, &first.cluster.links);
+    sections(&mut out, "clock", &CLOCK, &first.cluster.clocks);
+    sections(&mut out, "topic", &TOPIC, &first.topics);
+    let axes = scenario.matrix.iter().filter_map(|axis| Some(pair(&quoted(&axis.name), &axis.values.to_toml()?)));
+    section(&mut out, "[matrix]\n", axes.collect());
+    let clients: Vec<Client> = (0..first.workloads.len()).map(|index| client(scenario, index)).collect();
+    sections(&mut out, "workload", &WORKLOAD, &clients);
+    sections(&mut out, "fault", &FAULT, &first.faults);
+    section(&mut out, "[expect]\n", expect(&scenario.variants));
+    out
+}
+
+/// Writes a `[[fault]]` of a scenario. `trigger` has its lines `at`, or `when` and `after`.
+pub fn fault_table(trigger: &str, action: &str, target: &str, lasts: &str) -> String {
+    format!("\n[[fault]]\n{trigger}\ndo = \"{action}\"\ntarget = \"{target}\"\nfor = \"{lasts}\"\n")
+}
+
+/// Appends an empty line, the header and the body, unless the body is empty.
+fn section(out: &mut String, header: &str, body: String) {
+    if !body.is_empty() {
+        out.extend(["\n", header, &body]);
+    }
+}
+
+/// Appends one `[[name]]` for each model.
+fn sections<T>(out: &mut String, name: &str, table: &Table<T>, models: &[T]) {
+    for model in models {
+        section(out, &format!("[[{name}]]\n"), pairs(table, model));
+    }
+}
+
+/// Returns a line for each key whose value in `model` is not the default.
+fn pairs<T>(table: &Table<T>, model: &T) -> String {
+    let lines = table.keys.iter().zip(table.values).filter_map(|(key, value_in)| {
+        let value = value_in(model)?;
+        let is_default = matches!(key.default, Absent::Is(default) if scalar(default) == value);
+        (!is_default).then(|| pair(key.name, &value))
+    });
+    lines.collect()
+}
+
+fn pair(key: &str, value: &str) -> String {
+    format!("{key} = {value}\n")
+}
+
+/// Returns the cluster without what an axis sets, and without the defects that follow from the release.
+fn as_written(cluster: &Cluster, scenario: &Scenario) -> Cluster {
+    let is_axis = |name| scenario.matrix.iter().any(|axis| axis.name == name);
+    let clusters = || scenario.variants.iter().map(|variant| &variant.cluster);
+    let is_named = |defect: &Defect| {
+        !is_axis(DEFECTS_AXIS)
+            && clusters().all(|of| of.defects.contains(*defect))
+            && !clusters().all(|of| of.release_defects().contains(*defect))
+    };
+    let release = cluster.release.filter(|_| !is_axis(RELEASE_AXIS));
+    Cluster { defects: cluster.defects.iter().filter(is_named).collect(), release, ..cluster.clone() }
+}
+
+/// Returns the settings of `[cluster.config]`.
+fn broker_settings(scenario: &Scenario) -> Entries {
+    let both = |of: &Variant| (of.cluster.config.entries(), of.cluster.defaults().entries());
+    let (entries, defaults): (Vec<Entries>, Vec<Entries>) = scenario.variants.iter().map(both).unzip();
+    settings(Scope::Broker, &defaults, &entries, &scenario.matrix)
+}
+
+/// Returns workload number `index` with the properties that it sets.
+fn client(scenario: &Scenario, index: usize) -> Client {
+    let all = || scenario.variants.iter().map(|variant| &variant.workloads[index]);
+    let both = |of: &Variant| of.workloads[index].entries(of.cluster.release).into();
+    let (entries, mut defaults): (Vec<Entries>, Vec<Entries>) = scenario.variants.iter().map(both).unzip();
+    let workload = scenario.variants[0].workloads[index].clone();
+    let scope = if let Workload::Produce { .. } = workload { Scope::Producer } else { Scope::Consumer };
+    // `acks` is written even at its default, because it would become an axis otherwise.
+    for defaults in &mut defaults {
+        defaults.remove("acks");
+    }
+    let mut config = settings(scope, &defaults, &entries, &scenario.matrix);
+    config.retain(|key, _| all().any(|of| of.client().has(key)));
+    let is_named = !workload.client().is_java() || scenario.matrix.iter().any(|axis| axis.name == CLIENT);
+    let library = (is_named && all().all(|of| of.client() == workload.client())).then_some(workload.client().name);
+    // A file that sets only the first backoff also makes it the longest.
+    if config.contains_key("reconnect.backoff.ms") {
+        let max = "reconnect.backoff.max.ms";
+        config.insert(max, entries[0][max].clone());
+    }
+    let rack = scenario.variants[0].cluster.client_racks.get(workload.name()).cloned();
+    let command = scenario.variants[0].commands.get(workload.name()).cloned();
+    Client { workload, library, rack, command, acks: config.remove("acks"), config }
+}
+
+/// Returns the keys that have the same value in every variant, other than the default. Axes set the other keys.
+fn settings(scope: Scope, defaults: &[Entries], of_variants: &[Entries], axes: &[Axis]) -> Entries {
+    let on_axes: BTreeSet<&str> = axes.iter().map(|axis| canonical_name(scope, &axis.name)).collect();
+    let first = &of_variants[0];
+    let is_set = |(key, value): &(&&'static str, &String)| {
+        defaults.iter().any(|defaults| defaults.get(*key) != Some(*value))
+            && !on_axes.contains(**key)
+            && of_variants.iter().all(|other| other.get(*key) == Some(*value))
+    };
+    first.iter().filter(is_set).map(|(key, value)| (*key, value.clone())).collect()
+}
+
+/// Returns the body of `[expect]`: one selector if all variants expect the same, and otherwise one for each variant.
+fn expect(variants: &[Variant]) -> String {
+    if variants.iter().all(|variant| variant.expect == variants[0].expect) {
+        return expectations("*", &variants[0].expect);
+    }
+    variants.iter().map(|variant| expectations(&variant.label(), &variant.expect)).collect()
+}
+
+/// A table can name a metric only once, so a second expectation of a metric begins a second table. That table's
+/// selector gets a trailing blank, which makes it another TOML key with the same meaning.
+fn expectations(selector: &str, all: &[Expectation]) -> String {
+    let mut tables: Vec<Vec<&Expectation>> = Vec::new();
+    for expectation in all {
+        let fits = |other: &&Expectation| other.topic == expectation.topic && other.metric != expectation.metric;
+        match tables.last_mut().filter(|table| table.iter().all(fits)) {
+            Some(table) => table.push(expectation),
+            None => tables.push(vec![expectation]),
+        }
+    }
+    let mut out = String::new();
+    for (nth, table) in tables.iter().enumerate() {
+        let metrics: Vec<String> = table.iter().map(|expectation| expected(expectation)).collect();
+        let blanks = " ".repeat(tables[..nth].iter().filter(|other| other[0].topic == table[0].topic).count());
+        let key = match (&table[0].topic, selector) {
+            (None, _) => format!("{selector}{blanks}"),
+            (Some(topic), "*") => format!("topic={topic}{blanks}"),
+            (Some(topic), _) => format!("{selector},topic={topic}{blanks}"),
+        };
+        out += &pair(&quoted(&key), &format!("{{ {} }}", metrics.join(", ")));
+    }
+    out
+}
+
+/// Formats one metric of a table. An exact count is a number, and everything else is a string with its comparison.
+fn expected(Expectation { metric: name, topic: _, compare, value }: &Expectation) -> String {
+    let is_time = *value > 0 && metric(name).is_some_and(|metric| metric.kind == MetricKind::Millis);
+    if *compare == Comparison::Eq && !is_time {
+        return format!("{name} = {value}");
+    }
+    let value = metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(*value));
+    format!("{name} = {}", quoted(&format!("{compare} {value}")))
+}

@@ -1,0 +1,143 @@
+//! Words an assessment through the table of `faultline-statement`, whose messages for it begin with `assess-`.
+
+use std::fmt;
+
+use faultline_inventory::{NodeId, Origin, State};
+use faultline_report::Language;
+use serde::{Serialize, Serializer};
+use serde_json::{Value as Json, json};
+
+/// The same words in every language. They are printed and serialized in English.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct Text([String; Language::ALL.len()]);
+
+impl Text {
+    pub(super) fn new(words: impl FnMut(Language) -> String) -> Text {
+        Text(Language::ALL.map(words))
+    }
+
+    /// A name or a value, which no language changes.
+    pub(super) fn verbatim(text: impl fmt::Display) -> Text {
+        Text::new(|_| text.to_string())
+    }
+
+    pub(super) fn paragraph(sentences: impl IntoIterator<Item = Text>) -> Text {
+        let sentences = Vec::from_iter(sentences);
+        Text::new(|language| language.paragraph(sentences.iter().map(|it| it.get(language).to_owned())))
+    }
+
+    pub(super) fn joined(parts: &[Text]) -> Text {
+        let comma = say!("comma");
+        Text::new(|language| Vec::from_iter(parts.iter().map(|it| it.get(language))).join(comma.get(language)))
+    }
+
+    pub fn get(&self, language: Language) -> &str {
+        &self.0[language as usize]
+    }
+}
+
+impl std::ops::Deref for Text {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.get(Language::English)
+    }
+}
+
+impl fmt::Display for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self)
+    }
+}
+
+impl Serialize for Text {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self)
+    }
+}
+
+/// `say!("name", field = value, other)` words a message. A field without a value is the variable of that name.
+macro_rules! say {
+    ($message:literal $(, $field:ident $(= $value:expr)?)* $(,)?) => {{
+        $($(let $field = &$value;)?)*
+        $crate::words::Text::new(|language| {
+            let fields = serde_json::json!({
+                $(stringify!($field): $crate::words::Field::json(&$field, language)),*
+            });
+            language.say(concat!("assess-", $message), fields)
+        })
+    }};
+}
+pub(super) use say;
+
+/// A value that a message can have as an argument.
+pub(super) trait Field {
+    fn json(&self, language: Language) -> Json;
+}
+
+macro_rules! plain_fields {
+    ($($plain:ty),*) => {$(
+        impl Field for $plain {
+            fn json(&self, _: Language) -> Json {
+                json!(self)
+            }
+        }
+    )*};
+}
+plain_fields!(
+    bool,
+    i32,
+    i64,
+    u64,
+    usize,
+    str,
+    String,
+    NodeId,
+    Origin,
+    State,
+    super::Kind,
+    super::Verdict,
+    super::Standing
+);
+
+impl Field for Text {
+    fn json(&self, language: Language) -> Json {
+        self.get(language).into()
+    }
+}
+
+impl<T: Field + ?Sized> Field for &T {
+    fn json(&self, language: Language) -> Json {
+        (**self).json(language)
+    }
+}
+
+impl<T: Field> Field for Option<T> {
+    fn json(&self, language: Language) -> Json {
+        self.as_ref().map_or(Json::Null, |value| value.json(language))
+    }
+}
+
+impl<T: Field> Field for Vec<T> {
+    fn json(&self, language: Language) -> Json {
+        self.iter().map(|item| item.json(language)).collect()
+    }
+}
+
+/// `a, b, c and 12 more`, or `None` if there are no items.
+pub(super) fn some<T: Field>(items: impl IntoIterator<Item = T>, most: usize) -> Option<Text> {
+    let mut items = items.into_iter().peekable();
+    items.peek()?;
+    let first = Vec::from_iter(items.by_ref().take(most).map(|items| say!("list", items)));
+    Some(match items.count() {
+        0 => say!("list", items = first),
+        more => say!("some", first = Text::joined(&first), more),
+    })
+}
+
+/// A setting's time in the largest unit that divides it, such as `7 days`.
+pub(super) fn period(ms: u64) -> Text {
+    let units = [("days", 86_400_000), ("hours", 3_600_000), ("minutes", 60_000), ("seconds", 1_000)];
+    let (unit, size) = units.into_iter().find(|(_, size)| ms > 0 && ms.is_multiple_of(*size)).unwrap_or(("ms", 1));
+    say!("period", unit, number = ms / size)
+}
