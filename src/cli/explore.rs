@@ -19,7 +19,7 @@ use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use super::shard::Log;
-use super::{Exit, HumanOrJson, inform, note_new_name, pool, print, stdout_look, stop_on_signal, to_json};
+use super::{Exit, HumanOrJson, inform, pool, print, stdout_look, stop_on_signal, to_json};
 
 /// Each block of a sharded search has this share of every round.
 const BLOCKS: u64 = 256;
@@ -223,7 +223,6 @@ impl Part {
 }
 
 pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    note_new_name(&args.scenario, shipped);
     let source = shipped.find(&args.scenario)?;
     let scenario = source.load()?;
     for note in &scenario.notes {

@@ -1,7 +1,6 @@
 //! `faultline help` explains a command or a term of Kafka, or prints a document. This module also lays out
 //! `faultline --help`.
 
-use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -65,8 +64,7 @@ pub fn help(args: &HelpArgs) -> anyhow::Result<Exit> {
         Some(_) if wanted == "terms" => list(),
         Some(_) if wanted == "documents" => documents(),
         Some(_) if wanted.ends_with(".md") => document(&wanted)?.to_owned(),
-        Some(_) => term(&wanted)
-            .map_err(|unknown| replacement(std::env::args_os().skip(1)).map_or(unknown, anyhow::Error::msg))?,
+        Some(_) => term(&wanted)?,
     };
     print(&text)?;
     Ok(Exit::AsExpected)
@@ -102,29 +100,6 @@ fn with_sections(sections: usize) -> clap::Command {
         wrap(&mut end, &others.iter().map(|command| command.get_name()).join(", "), "  ", Look::plain(80));
     }
     cli.help_template(format!("{{about}}\n\n{{usage-heading}} {{usage}}\n{list}\n{end}"))
-}
-
-/// Says what to use now, if the arguments ask for something that was removed. The first argument is the program.
-pub fn replacement(mut arguments: impl Iterator<Item = OsString>) -> Option<&'static str> {
-    let command = arguments.nth(1)?;
-    let arguments: Vec<OsString> = arguments.collect();
-    let has =
-        |word: &str| arguments.iter().any(|argument| argument.to_string_lossy().split('=').any(|part| part == word));
-    Some(match command.to_str()? {
-        "cluster" => "`faultline cluster` was removed: use Kafka's own tools, which `faultline help failures.md` lists",
-        "transactions" => "`faultline transactions` was removed: use Kafka's kafka-transactions.sh",
-        "broker" => "`faultline broker crash 2` is now `faultline node crash broker-2`",
-        "controller" => "`faultline controller crash 2` is now `faultline node crash controller-2`",
-        "site" => "`faultline site` is now `cargo xtask site`, in Faultline's repository",
-        "bench" => "`faultline bench` is now `cargo xtask bench`, in Faultline's repository",
-        "fuzz" if has("--defects-table") => "--defects-table is now `cargo xtask defects`, in Faultline's repository",
-        "calibrate" => "`faultline calibrate` was removed: set `latency` and `disk` (faultline help differences.md)",
-        "compare" => "`faultline compare` was removed: put what differs in a `[matrix]`, and use `faultline run`",
-        "export" if has("shiviz") || has("perfetto") => {
-            "this export was removed: open the report's page, or save the events with `faultline run --keep trace`"
-        }
-        _ => return None,
-    })
 }
 
 fn list() -> String {

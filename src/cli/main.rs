@@ -381,10 +381,7 @@ impl Exit {
 }
 
 /// The scenarios that the program contains. `build.rs` lists them.
-const SHIPPED: Shipped = Shipped {
-    scenarios: include!(concat!(env!("OUT_DIR"), "/scenarios.rs")),
-    former_names: include_str!("../../scenarios/former-names.tsv"),
-};
+const SHIPPED: Shipped = Shipped { scenarios: include!(concat!(env!("OUT_DIR"), "/scenarios.rs")) };
 
 /// Parses the arguments and runs the command.
 fn main() -> ExitCode {
@@ -395,11 +392,7 @@ fn main() -> ExitCode {
             LANGUAGE.get_or_init(|| Language::of_locale(&lang.or_else(locale).unwrap_or_default()));
             command
         }
-        Err(error) => {
-            let Some(replacement) = help::replacement(std::env::args_os()) else { error.exit() };
-            complain(replacement);
-            return ExitCode::from(Exit::Usage as u8);
-        }
+        Err(error) => error.exit(),
     };
     // A server must return unused memory to the system.
     if !matches!(command, Command::Serve(_) | Command::ServeNode(_)) {
@@ -478,13 +471,6 @@ fn complain(message: &str) {
 fn print_errors(error: &ScenarioError) {
     let look = stderr_look();
     inform(&error.render(look.color, look.width));
-}
-
-/// Says what a shipped scenario is called now, if `path` is its former name.
-fn note_new_name(path: &Path, shipped: Shipped) {
-    if let Some(scenario) = shipped.renamed(path) {
-        inform(&format!("note: `{}` is now called `{}`", path.display(), scenario.name));
-    }
 }
 
 /// Returns a flag that the first Ctrl-C or SIGTERM sets, so that work can end cleanly. A second signal exits at once.

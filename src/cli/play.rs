@@ -9,7 +9,7 @@ use faultline_scenario::{Shipped, Source};
 use faultline_teach::homework::{self, Homework};
 use faultline_teach::playground::{self, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 
-use super::{Exit, inform, note_new_name, open_page};
+use super::{Exit, inform, open_page};
 use faultline_serve::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 
 /// Break a cluster in your browser, and watch its records.
@@ -43,7 +43,6 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let (name, file, text) = match args.scenario.as_ref().filter(|_| link.is_none()) {
         None => ("playground".to_owned(), String::new(), PLAYGROUND.to_owned()),
         Some(path) => {
-            note_new_name(path, shipped);
             let homework = path.to_str().and_then(homework::shipped).map(Source::Shipped);
             match homework.map_or_else(|| shipped.find(path), Ok)? {
                 Source::Shipped(of) => (of.name.to_owned(), String::new(), of.text.to_owned()),

@@ -24,8 +24,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::pool::{self, Task};
 use super::shard::Log;
 use super::{
-    Exit, RunArgs, RunFormat, announce_report, inform, logging, note_new_name, print, print_errors, real, stdout_look,
-    stop_on_signal,
+    Exit, RunArgs, RunFormat, announce_report, inform, logging, print, print_errors, real, stdout_look, stop_on_signal,
 };
 
 /// The scenarios of a command line, which machines can share. A block is one scenario with all its variants and seeds.
@@ -165,9 +164,6 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
 fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenario>>> {
     let mut scenarios = Vec::new();
     let (mut is_good, mut noted) = (true, BTreeSet::new());
-    for path in paths {
-        note_new_name(path, shipped);
-    }
     for source in shipped.find_all(paths)? {
         match source.load() {
             Ok(scenario) => {

@@ -14,7 +14,7 @@ use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, parse_duration};
 use serde::Serialize;
 
-use super::{Exit, HumanOrJson, inform, note_new_name, print, to_json};
+use super::{Exit, HumanOrJson, inform, print, to_json};
 
 /// Reduce a failing scenario to a minimal one.
 ///
@@ -60,7 +60,6 @@ struct Report {
 }
 
 pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    note_new_name(&args.scenario, shipped);
     let mut scenario = shipped.find(&args.scenario)?.load()?;
     scenario.seed = args.seed.unwrap_or(scenario.seed);
     let singles = (0..scenario.variants.len()).filter_map(|index| single(&scenario, index));

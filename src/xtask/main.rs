@@ -83,7 +83,7 @@ fn shipped() -> anyhow::Result<Shipped> {
     };
     let files = find_files(&[root().join("scenarios")])?;
     let scenarios = files.into_iter().map(read).collect::<anyhow::Result<Vec<_>>>()?;
-    Ok(Shipped { scenarios: scenarios.leak(), former_names: "" })
+    Ok(Shipped { scenarios: scenarios.leak() })
 }
 
 /// Starts a measurement in real time.

@@ -1,4 +1,4 @@
-//! Shipped scenarios have short names and plain claims, and every former name still works. The central claim (acks=1
+//! Shipped scenarios have short names and plain claims. The central claim (acks=1
 //! loses, acks=all does not) holds under many seeds. tests/cli/determinism.rs runs all the files and checks their
 //! verdicts.
 
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
-use faultline_scenario::{Scenario, Shipped, ShippedScenario, Source, find_files, load};
+use faultline_scenario::{Scenario, ShippedScenario, find_files, load};
 use faultline_testkit::sweep;
 
 const NAME_LENGTH_MAX: usize = 32;
@@ -64,22 +64,6 @@ fn every_scenario_says_how_its_claim_was_checked() {
             ["on Apache Kafka 4.4.", "in Kafka's source: ", "in KIP-", "in KAFKA-", "with the real client", "not yet."];
         assert!(how.ends_with('.') && forms.iter().any(|form| how.starts_with(form)), "{folder}/{name}: {how}");
     }
-}
-
-#[test]
-fn every_former_name_finds_its_scenario() {
-    let former_names: &str = include_str!("../../scenarios/former-names.tsv");
-    let shipped = Shipped { scenarios: shipped().leak(), former_names };
-    let mut seen = BTreeSet::new();
-    for line in former_names.lines() {
-        let (former, name) = line.split_once('\t').expect("a former and a present name");
-        assert!(seen.insert(former), "{former} is listed twice");
-        for path in [former.to_owned(), format!("scenarios/{former}.toml")] {
-            let found = shipped.find(Path::new(&path));
-            assert!(matches!(found, Ok(Source::Shipped(scenario)) if scenario.name == name), "{path}: {found:?}");
-        }
-    }
-    assert!(seen.len() >= 142, "a former name is gone");
 }
 
 #[test]

@@ -368,9 +368,6 @@ fn shipped_scenarios_are_listed_searched_and_run_by_name_without_the_repository(
     let unknown = faultline(&["run", "leader-power-los"], dir);
     assert_eq!(code(&unknown), 2);
     assert!(text(&unknown.stderr).contains("did you mean `leader-power-loss`"), "{}", text(&unknown.stderr));
-    let former = faultline(&["run", "scenarios/a_healthy_cluster_loses_nothing_under_any_acks.toml"], dir);
-    assert_eq!(code(&former), 0, "{}", text(&former.stderr));
-    assert!(text(&former.stderr).contains("is now called `healthy-cluster`"), "{}", text(&former.stderr));
 }
 
 #[test]
@@ -449,7 +446,7 @@ fn a_shrunk_scenario_keeps_its_expectations_and_still_fails() {
 }
 
 #[test]
-fn former_flags_still_work_and_removed_commands_name_their_replacement() {
+fn former_flags_still_work() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir.path());
     let cases = [
@@ -457,22 +454,12 @@ fn former_flags_still_work_and_removed_commands_name_their_replacement() {
         ("assess --properties missing.properties", "missing.properties"),
         ("fuzz --cluster missing.toml", "`missing.toml` is neither a file"),
         ("export missing.json --as csv", "error: missing.json: "),
-        ("cluster --bootstrap-server localhost:9092 quorum", "Kafka's own tools"),
-        ("transactions list", "kafka-transactions.sh"),
-        ("site public", "cargo xtask site"),
-        ("bench", "cargo xtask bench"),
-        ("fuzz --defects-table=defects.md", "cargo xtask defects"),
-        ("export reports/a --as shiviz", "--keep trace"),
-        ("export reports/a --format perfetto", "--keep trace"),
-        ("calibrate --acks-1 a.txt", "`latency`"),
-        ("compare a.toml b.toml", "[matrix]"),
-        ("help compare", "[matrix]"),
     ];
-    for (index, (line, said)) in cases.into_iter().enumerate() {
-        let (output, is_removed) = (run(line), index >= 3);
+    for (line, said) in cases {
+        let output = run(line);
         let error = text(&output.stderr);
         assert_eq!(code(&output), 2, "{line}: {error}");
-        assert!(error.contains(said) && (!is_removed || error.lines().count() == 1), "{line}: {error}");
+        assert!(error.contains(said), "{line}: {error}");
     }
 }
 

@@ -16,8 +16,6 @@ const SUGGESTIONS_MAX: usize = 3;
 pub struct Shipped {
     /// The scenarios, sorted by folder and name.
     pub scenarios: &'static [ShippedScenario],
-    /// Lines of a former name, a tab and the present name.
-    pub former_names: &'static str,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,7 +43,7 @@ pub struct UnknownName {
 }
 
 impl Shipped {
-    /// Resolves `path` to an existing path, or else to a shipped scenario by its present or former name. The folder and
+    /// Resolves `path` to an existing path, or else to a shipped scenario by its name. The folder and
     /// the extension may be left out.
     ///
     /// # Errors
@@ -54,7 +52,7 @@ impl Shipped {
         if self.is_file(path) {
             return Ok(Source::File(path.to_owned()));
         }
-        self.named(path).or_else(|| self.renamed(path)).map(Source::Shipped).ok_or_else(|| {
+        self.named(path).map(Source::Shipped).ok_or_else(|| {
             let name = bare(path);
             UnknownName { nearest: self.nearest(&name), name: path.display().to_string() }
         })
@@ -92,14 +90,6 @@ impl Shipped {
     fn is_file(self, path: &Path) -> bool {
         let has_scenarios = || find_files(&[path.to_owned()]).is_ok();
         path.is_file() || (path.is_dir() && (self.named(path).is_none() || has_scenarios()))
-    }
-
-    /// The scenario whose former name `path` is, unless there is a file of that name.
-    pub fn renamed(self, path: &Path) -> Option<&'static ShippedScenario> {
-        let name = bare(path);
-        let (_, present) =
-            self.former_names.lines().filter_map(|line| line.split_once('\t')).find(|(former, _)| *former == name)?;
-        self.scenarios.iter().find(|scenario| scenario.name == present).filter(|_| !path.exists())
     }
 
     fn named(self, path: &Path) -> Option<&'static ShippedScenario> {
@@ -190,7 +180,6 @@ mod tests {
             scenario("acks", "min-isr-1"),
             scenario("groups", "poison-record-skipped"),
         ],
-        former_names: "the_leader_loses_power\tleader-power-loss\n",
     };
 
     fn found(path: &str) -> Option<&'static str> {
@@ -207,14 +196,11 @@ mod tests {
             "leader-power-loss.toml",
             "acks/leader-power-loss",
             "no-such-place/scenarios/acks/leader-power-loss.toml",
-            "the_leader_loses_power",
-            "the_leader_loses_power.toml",
-            "./scenarios/the_leader_loses_power.toml",
         ] {
             assert_eq!(found(path), Some("leader-power-loss"), "{path}");
         }
         assert_eq!(found("groups/leader-power-loss"), None);
-        assert_eq!(found("mine/the_leader_loses_power"), None);
+        assert_eq!(found("mine/leader-power-loss"), None);
         assert_eq!(SHIPPED.find(Path::new("Cargo.toml")), Ok(Source::File("Cargo.toml".into())));
     }
 

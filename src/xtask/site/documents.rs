@@ -139,7 +139,7 @@ mod tests {
     fn links_lead_to_a_page_the_playground_or_a_copy() {
         let pages = BTreeMap::from([("docs/failures.md".to_owned(), "Failures".to_owned())]);
         let rewritten = |module, markdown: &str| {
-            let site = Site { shipped: Shipped { scenarios: &[], former_names: "" }, module };
+            let site = Site { shipped: Shipped { scenarios: &[] }, module };
             let mut files = BTreeMap::new();
             let text = map_links(markdown, |text, target| site.link("docs/a.md", text, target, &pages, &mut files));
             (text.unwrap(), files.into_keys().collect::<Vec<_>>())
