@@ -1,12 +1,22 @@
 //! Lists the files below `scenarios/` and `docs/`, so that the program contains them and nobody keeps a list by hand.
+//! It also hashes the sources, so that two programs or two shards can tell whether they are from the same build.
 
 use std::fmt::Write as _;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+/// The files and folders that decide what the two programs do.
+const SOURCES: [&str; 7] = ["Cargo.lock", "scenarios", "src/cli", "src/kafka", "src/lab", "src/support", "src/tools"];
+
 fn main() -> io::Result<()> {
+    let mut hasher = DefaultHasher::new();
+    for path in SOURCES.map(|source| Path::new("../..").join(source)) {
+        println!("cargo::rerun-if-changed={}", path.display());
+        hash(&path, &mut hasher)?;
+    }
+    println!("cargo::rustc-env=FAULTLINE_BUILD={:016x}", hasher.finish());
     let root = Path::new("../../scenarios");
-    println!("cargo::rerun-if-changed={}", root.display());
     // The tests of the program are at the top level, and read scenarios and documents from there.
     println!("cargo::rustc-env=FAULTLINE_ROOT={}", Path::new("../..").canonicalize()?.display());
     let mut list = String::from("&[\n");
@@ -24,6 +34,17 @@ fn main() -> io::Result<()> {
     fs::write(Path::new(&out).join("documents.rs"), format!("&[\n{}]", documents(&docs, &docs)?))
 }
 
+/// Hashes the names and contents of all files below `path`, except hidden ones.
+fn hash(path: &Path, hasher: &mut DefaultHasher) -> io::Result<()> {
+    if path.is_dir() {
+        let mut entries = sorted(path)?;
+        entries.retain(|entry| !stem(entry).starts_with('.'));
+        return entries.iter().try_for_each(|entry| hash(entry, hasher));
+    }
+    (path, fs::read(path)?).hash(hasher);
+    Ok(())
+}
+
 /// Returns a line of Rust for each document below `path`, with its path below `docs` and its text.
 fn documents(path: &Path, docs: &Path) -> io::Result<String> {
     if path.is_dir() {
@@ -36,7 +57,7 @@ fn documents(path: &Path, docs: &Path) -> io::Result<String> {
 /// The entries of a directory, in the order of their names without the ending.
 fn sorted(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.sort_by_key(|path| stem(path));
+    paths.sort_by_key(|path| (stem(path), path.clone()));
     Ok(paths)
 }
 

@@ -197,6 +197,7 @@ struct Part {
 impl Search {
     fn parts(&self) -> anyhow::Result<Vec<Part>> {
         let scenario = Scenario { seed: self.seed, ..faultline_scenario::parse(&self.name, &self.file, &self.text)? };
+        super::tools::hand_over_for([&scenario])?;
         if scenario.variants[0].mirror.is_some() {
             bail!("cannot explore {}: the search does not know a second cluster", self.name);
         }
@@ -225,6 +226,7 @@ impl Part {
 pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let source = shipped.find(&args.scenario)?;
     let scenario = source.load()?;
+    super::tools::hand_over_for([&scenario])?;
     for note in &scenario.notes {
         inform(&format!("note: {note}"));
     }

@@ -15,23 +15,21 @@ use faultline_fuzz::report::{FailureReport, Report, as_drawn};
 use faultline_fuzz::shard::Shard;
 use faultline_fuzz::{Profile, found};
 use faultline_protocol::defect::Defect;
-use faultline_real::campaign::RealCampaign;
 use faultline_report::RunReport;
 use faultline_report::chart::Picture;
 use faultline_report::files::{self, Keep, Kept};
 use faultline_report::page::{Neighbours, Packing};
+use faultline_runner::pool::{cores, lock};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Shipped, parse_duration};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::real;
 use super::run::below;
 use super::shard::Log;
-use super::{Exit, HumanOrJson, announce_report, inform, print, stop_on_signal};
-use faultline_runner::pool::{cores, lock};
+use super::{Exit, HumanOrJson, announce_report, inform, print, stop_on_signal, tools};
 
 /// The default of `--out`.
-const FOUND: &str = "reports/found";
+pub const FOUND: &str = "reports/found";
 
 /// Generate scenarios, run them, and shrink those that fail.
 ///
@@ -64,10 +62,10 @@ interrupted.", super::EXIT_CODES))]
 pub struct FuzzArgs {
     /// How many seeds to try. Variations of those that reach a rare decision, or a --defect, are also tried.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    seeds: Option<u64>,
+    pub seeds: Option<u64>,
     /// The time limit, for example 60s or 10m [default: 60s, unless --seeds is given]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    time: Option<Duration>,
+    pub time: Option<Duration>,
     /// Keep the cluster, topics and clients of this scenario, and generate only faults. A run fails if it breaks what
     /// the scenario expects, or shows a bug.
     #[arg(long, alias = "cluster", value_name = "FILE|NAME")]
@@ -80,17 +78,17 @@ pub struct FuzzArgs {
     coverage: Option<PathBuf>,
     /// The subject of the generated scenarios.
     #[arg(long, value_enum, default_value_t = ProfileArg::All)]
-    profile: ProfileArg,
+    pub profile: ProfileArg,
     /// Switch on a known defect; may be given several times. See `faultline defects`.
     #[arg(long = "defect", value_name = "NAME", value_parser = parse_defect)]
     defects: Vec<Defect>,
     /// The first seed. Seeds of 2^48 and above are variations of another seed's scenario.
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
-    seed: u64,
+    pub seed: u64,
     /// The number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
-    jobs: Option<u16>,
+    pub jobs: Option<u16>,
     /// Stop after this many distinct failures [default: 10. With --defect, one failure is shrunk, if possible
     /// one that harms records only with the defect]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -100,11 +98,11 @@ pub struct FuzzArgs {
     explain_all: bool,
     /// Do not shrink failures. Their scenarios are written as they were generated, and only if --out is given.
     #[arg(long)]
-    no_shrink: bool,
+    pub no_shrink: bool,
     /// Directory for the scenario and the page of each failure, or for the results of a shard [default:
     /// reports/found]
     #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     /// Also write the charts as PNG. They are always written as SVG.
     #[arg(long)]
     png: bool,
@@ -112,16 +110,16 @@ pub struct FuzzArgs {
     /// file in --out as they come, and a shard that was killed continues there. `faultline merge` joins all shards.
     #[arg(long, value_name = "I/N", requires_all = ["seeds", "out"])]
     #[arg(conflicts_with_all = ["time", "failures", "format", "png"])]
-    shard: Option<Shard>,
+    pub shard: Option<Shard>,
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
-    format: HumanOrJson,
+    pub format: HumanOrJson,
     #[command(flatten)]
-    real: real::RealArgs,
+    pub real: tools::real::RealArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-enum ProfileArg {
+pub enum ProfileArg {
     /// Leadership, ISR, high watermark and truncation
     Replication,
     /// Power losses, crashes and the data that survives them
@@ -137,7 +135,7 @@ enum ProfileArg {
 }
 
 impl ProfileArg {
-    fn profile(self) -> Profile {
+    pub fn profile(self) -> Profile {
         match self {
             ProfileArg::Replication => Profile::Replication,
             ProfileArg::Storage => Profile::Storage,
@@ -157,9 +155,6 @@ fn parse_defect(name: &str) -> Result<Defect, String> {
 }
 
 pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    if let Some(on) = args.real.on {
-        return compare(args, on);
-    }
     if args.no_shrink && args.shard.is_some() {
         bail!("--no-shrink cannot be used with --shard, because `faultline merge` shrinks the failures");
     }
@@ -213,28 +208,6 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     Ok(exit(&tally))
 }
 
-/// Runs a campaign on real processes.
-fn compare(args: &FuzzArgs, on: real::On) -> anyhow::Result<Exit> {
-    if args.profile == ProfileArg::Mirror {
-        bail!("--profile mirror cannot be used with --on, which starts only one cluster");
-    }
-    let software = args.real.software(on)?;
-    let campaign = RealCampaign {
-        on: software.name(),
-        options: args.real.text(on),
-        profile: args.profile.profile(),
-        first_seed: args.seed,
-        seeds: args.seeds.unwrap_or(u64::from(u32::MAX)),
-        shrinks: !args.no_shrink,
-    };
-    #[allow(clippy::disallowed_types, reason = "a budget in real time")]
-    let clock = std::time::Instant::now();
-    let time = args.time.or(args.seeds.is_none().then_some(Duration::from_secs(60)));
-    let (jobs, out) = (args.jobs.map_or(1, usize::from), args.out.as_deref().unwrap_or(Path::new(FOUND)));
-    let is_over = || time.is_some_and(|time| clock.elapsed() >= time);
-    real::fuzz(&campaign, &software, (args.shard, jobs), (out, args.format), is_over)
-}
-
 /// Reads the file of `--coverage`. A campaign that will be merged may be the first one.
 fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Result<Steering> {
     let file = path.display().to_string();
@@ -262,11 +235,13 @@ fn own_cluster(path: &Path, variant: &[String], shipped: Shipped) -> anyhow::Res
     let file = path.display().to_string();
     let text = shipped.find(path)?.text().with_context(|| file.clone())?;
     let own = UserScenario { file, text, variant: variant.to_vec() };
-    if own.scenario()?.variants.is_empty() {
+    let scenario = own.scenario()?;
+    tools::hand_over_for([&scenario])?;
+    if scenario.variants.is_empty() {
         let labels = Vec::from_iter(shipped.find(path)?.load()?.variants.iter().map(|variant| variant.label()));
         bail!("no variant has {}; the variants are: {}", variant.join(","), labels.join("; "));
     }
-    if own.scenario()?.variants.iter().any(|variant| variant.topics.is_empty()) {
+    if scenario.variants.iter().any(|variant| variant.topics.is_empty()) {
         bail!("{}: it has no [[topic]], and faults are aimed at topics", own.file);
     }
     Ok(own)

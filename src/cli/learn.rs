@@ -71,6 +71,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         return Ok(Exit::AsExpected);
     }
     let lesson = Lesson::parse(&name, &text)?;
+    super::tools::hand_over_for([&lesson.scenario])?;
     let default = || match number {
         Some(_) => Path::new(DIRECTORY).join(format!("{name}.html")),
         // A changed copy must not replace a page of the course.

@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use faultline_fuzz::campaign::{Campaign, Steering, Tally};
 use faultline_fuzz::coverage::{Discovery, Store};
 use faultline_fuzz::found;
 use faultline_fuzz::report::{FailureReport, Report};
-use faultline_fuzz::shard::{Joined, Kept, Plan, join};
-use faultline_real::campaign::RealCampaign;
+use faultline_fuzz::shard::{Joined, Kept, Plan, REAL_CAMPAIGN, join};
 use faultline_report::files;
 use faultline_report::page::Neighbours;
 use faultline_report::{SCHEMA, Summary, Verdict};
@@ -22,8 +21,7 @@ use super::explore::{self, Search};
 use super::fuzz::{exit, write_page};
 use super::pool::{self, Task};
 use super::run::{Scenarios, below};
-use super::shard::build;
-use super::{Exit, HumanOrJson, announce_report, inform, print, to_json};
+use super::{BUILD, Exit, HumanOrJson, announce_report, inform, print, to_json};
 
 /// Join the shards of a campaign, and shrink each failure once.
 ///
@@ -57,7 +55,7 @@ pub struct MergeArgs {
     jobs: Option<u16>,
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
-    format: HumanOrJson,
+    pub format: HumanOrJson,
     /// Also write the charts as PNG. They are always written as SVG.
     #[arg(long)]
     png: bool,
@@ -66,36 +64,60 @@ pub struct MergeArgs {
     open: bool,
 }
 
-pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
-    let from = &args.directories;
-    let (campaign, scenarios) = (read::<Campaign>(from)?, read::<Scenarios>(from)?);
-    let (compared, explored) = (read::<RealCampaign>(from)?, read::<Search>(from)?);
-    match (campaign.len(), scenarios.len(), compared.len(), explored.len()) {
-        (0, 0, 0, 0) => bail!("there is no shard; `faultline fuzz --help` tells how to run one"),
-        (_, 0, 0, 0) => merge_campaign(args, &campaign),
-        (0, _, 0, 0) => merge_scenarios(args, &scenarios),
-        (0, 0, _, 0) => {
-            let (campaign, blocks) = join_all(args, &compared)?;
-            let played = blocks.into_iter().map(|(_, block)| block.result.clone()).collect();
-            super::real::conclude(campaign, played, args.out.as_ref().unwrap_or(&from[0]), args.format)
-        }
-        (0, 0, 0, _) => {
-            let (search, blocks) = join_all(args, &explored)?;
-            let shares = blocks.into_iter().map(|(_, block)| &block.result);
-            explore::merge(search, shares, args.out.as_ref().unwrap_or(&from[0]), args.format)
-        }
+impl MergeArgs {
+    /// The directory for the result.
+    pub fn out(&self) -> &Path {
+        self.out.as_ref().unwrap_or(&self.directories[0])
+    }
+}
+
+const NO_SHARD: &str = "there is no shard; `faultline fuzz --help` tells how to run one";
+
+/// The kinds of work that can have shards.
+const PLANS: [&str; 4] = [Campaign::NAME, Scenarios::NAME, Search::NAME, REAL_CAMPAIGN];
+
+/// Whether the shards are those of `faultline fuzz --on`.
+pub fn has_real_shards(args: &MergeArgs) -> anyhow::Result<bool> {
+    Ok(plan_of(args)? == REAL_CAMPAIGN)
+}
+
+/// Returns the one of [`PLANS`] that the shards belong to.
+fn plan_of(args: &MergeArgs) -> anyhow::Result<&'static str> {
+    let paths = entries(&args.directories)?;
+    let present = PLANS.into_iter().filter(|plan| paths.iter().any(|path| is_shard(path, plan)));
+    match Vec::from_iter(present)[..] {
+        [] => bail!(NO_SHARD),
+        [only] => Ok(only),
         _ => bail!("there are shards of different commands: give each command a directory of its own"),
     }
 }
 
+fn is_shard(path: &Path, plan: &str) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.starts_with(&format!("{plan}-")) && name.ends_with(".jsonl")
+}
+
+pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
+    match plan_of(args)? {
+        Campaign::NAME => merge_campaign(args, &read(args)?),
+        Scenarios::NAME => merge_scenarios(args, &read(args)?),
+        Search::NAME => {
+            let shards = read::<Search>(args)?;
+            let (search, blocks) = join_all(args, &shards)?;
+            let shares = blocks.into_iter().map(|(_, block)| &block.result);
+            explore::merge(search, shares, args.out(), args.format)
+        }
+        plan => unreachable!("the second program merges {plan}"),
+    }
+}
+
 /// Returns the blocks of all shards. It fails if a block is missing or comes from another build.
-fn join_all<'a, P: Plan>(
+pub fn join_all<'a, P: Plan>(
     args: &MergeArgs,
     shards: &'a BTreeMap<String, Kept<P>>,
 ) -> anyhow::Result<(&'a P, Vec<Joined<'a, P>>)> {
     let joined = join(shards, &args.directories[0].display().to_string())?;
-    let build = build()?;
-    if let Some((name, _)) = shards.iter().find(|(_, kept)| kept.head.build != build) {
+    if let Some((name, _)) = shards.iter().find(|(_, kept)| kept.head.build != BUILD) {
         bail!("{name} was written by another build of Faultline: merge with that one");
     }
     Ok(joined)
@@ -114,7 +136,7 @@ struct Saved<'a> {
 
 /// Writes the list of all scenarios, as `faultline run` does it on one machine.
 fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>) -> anyhow::Result<Exit> {
-    let out = args.out.as_ref().unwrap_or(&args.directories[0]);
+    let out = args.out();
     let (mut rows, mut texts) = (Vec::new(), Vec::new());
     let (plan, blocks) = join_all(args, shards)?;
     for (file, block) in blocks {
@@ -148,8 +170,11 @@ fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>)
 }
 
 fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -> anyhow::Result<Exit> {
-    let out = args.out.as_ref().unwrap_or(&args.directories[0]);
+    let out = args.out();
     let (campaign, blocks) = join_all(args, shards)?;
+    if let Some(own) = &campaign.own {
+        super::tools::hand_over_for([&own.scenario()?])?;
+    }
     let earlier = campaign.steering.as_ref().map(|steering| steering.store.coverage.clone()).unwrap_or_default();
     let discovery =
         Discovery::of(&earlier, blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
@@ -204,20 +229,17 @@ fn add_coverage(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::R
     Ok(fs::rename(next, file)?)
 }
 
-/// Reads the files of shards in `directories`, and returns them by path.
-fn read<P: Plan>(directories: &[PathBuf]) -> anyhow::Result<BTreeMap<String, Kept<P>>> {
+/// Reads the files of shards, and returns them by path. There is at least one.
+pub fn read<P: Plan>(args: &MergeArgs) -> anyhow::Result<BTreeMap<String, Kept<P>>> {
     let mut files = BTreeMap::new();
-    for path in entries(directories)? {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if !name.starts_with(&format!("{}-", P::NAME)) || !name.ends_with(".jsonl") {
-            continue;
-        }
+    for path in entries(&args.directories)?.into_iter().filter(|path| is_shard(path, P::NAME)) {
         let name = path.display().to_string();
         let bytes = fs::read(&path).with_context(|| name.clone())?;
         let kept = Kept::parse(&String::from_utf8_lossy(&bytes));
         let kept = kept.with_context(|| format!("{name} is not the file of a shard"))?;
         files.extend(kept.map(|kept| (name, kept)));
     }
+    ensure!(!files.is_empty(), NO_SHARD);
     Ok(files)
 }
 

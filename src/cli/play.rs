@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
+use faultline_report::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 use faultline_scenario::{Shipped, Source};
 use faultline_teach::homework::{self, Homework};
 use faultline_teach::playground::{self, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 
 use super::{Exit, inform, open_page};
-use faultline_serve::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 
 /// Break a cluster in your browser, and watch its records.
 ///

@@ -16,15 +16,16 @@ use faultline_report::{Detail, Report, Row, RunReport, Verdict, count, human, ju
 use faultline_runner::pool::lock;
 use faultline_runner::results::Reference;
 use faultline_runner::run::{Options, records_of, run_one_with, scheduled_length};
-use faultline_scenario::{Scenario, Shipped, render};
+use faultline_scenario::{Scenario, Shipped, Source, render};
 use serde::{Deserialize, Serialize};
 use tracing::level_filters::LevelFilter;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::confirm::{blame, confirm};
 use super::pool::{self, Task};
 use super::shard::Log;
 use super::{
-    Exit, RunArgs, RunFormat, announce_report, inform, logging, print, print_errors, real, stdout_look, stop_on_signal,
+    Exit, RunArgs, RunFormat, announce_report, inform, logging, print, print_errors, stdout_look, stop_on_signal, tools,
 };
 
 /// The scenarios of a command line, which machines can share. A block is one scenario with all its variants and seeds.
@@ -83,9 +84,6 @@ impl Plan for Scenarios {
 
 pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let Some(scenarios) = load(&args.paths, shipped)? else { return Ok(Exit::Usage) };
-    if let Some(on) = args.real.on {
-        return real::run(&args, on, &scenarios);
-    }
     args.logging.start(LevelFilter::OFF)?;
     let records = scenarios.iter().flat_map(|scenario| &scenario.variants).map(records_of).max();
     faultline_allocator::expect_records(records.unwrap_or(0));
@@ -122,12 +120,12 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
             let mut report = RunReport::of(scenario, task.variant, &outcome);
             report.shipped_in = shipped.scenarios.iter().find(|of| of.name == scenario.file).map(|of| of.folder);
             // Experiments take further runs, so a sweep over seeds has none.
-            if super::test::confirm(scenario, task.variant, &mut report).is_some()
+            if confirm(scenario, task.variant, &mut report).is_some()
                 && tasks.len() == 1
                 && !outcome.results.is_empty()
                 && let Ok(reference) = Reference::shared(scenario, task.variant)
             {
-                super::test::blame(scenario, task.variant, &outcome, &reference, &mut report);
+                blame(scenario, task.variant, &outcome, &reference, &mut report);
             }
             writer.take(index, report, &outcome);
         });
@@ -161,24 +159,23 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
 }
 
 /// Loads every scenario. If any of them has errors, it prints all errors and returns `None`.
-fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenario>>> {
-    let mut scenarios = Vec::new();
-    let (mut is_good, mut noted) = (true, BTreeSet::new());
-    for source in shipped.find_all(paths)? {
-        match source.load() {
+pub fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenario>>> {
+    let loaded = Vec::from_iter(shipped.find_all(paths)?.iter().map(Source::load));
+    if loaded.iter().all(Result::is_ok) {
+        tools::hand_over_for(loaded.iter().flatten())?;
+    }
+    let mut noted = BTreeSet::new();
+    for result in &loaded {
+        match result {
             Ok(scenario) => {
-                for note in scenario.notes.iter().filter(|note| noted.insert((*note).clone())) {
+                for note in scenario.notes.iter().filter(|note| noted.insert(*note)) {
                     inform(&format!("note: {note}"));
                 }
-                scenarios.push(scenario);
             }
-            Err(error) => {
-                is_good = false;
-                print_errors(&error);
-            }
+            Err(error) => print_errors(error),
         }
     }
-    Ok(is_good.then_some(scenarios))
+    Ok(loaded.into_iter().map(Result::ok).collect())
 }
 
 fn tasks(scenarios: &[Scenario], seed: Option<u64>, seeds: u64) -> Vec<Task> {

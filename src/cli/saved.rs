@@ -85,5 +85,6 @@ pub fn prepare<'a>(
         };
         tasks.push(Task { scenario: index, variant, seed: run.seed });
     }
+    super::tools::hand_over_for(scenarios.values())?;
     Ok((scenarios.into_values().collect(), tasks))
 }

@@ -9,10 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, bail};
 use faultline_fuzz::shard::{Block, Head, Kept, Plan, Shard, line};
-use xxhash_rust::xxh3::xxh3_64;
-
-use super::{Exit, inform, print};
 use faultline_runner::pool::lock;
+
+use super::{BUILD, Exit, inform, print};
 
 /// The file of a shard.
 pub struct Log<P: Plan> {
@@ -33,7 +32,7 @@ struct ShardProgress<P: Plan> {
 impl<P: Plan> Log<P> {
     /// Continues the file of a shard, or creates it.
     pub fn open(plan: P, shard: Shard, directory: &Path, stop: &'static AtomicBool) -> anyhow::Result<Log<P>> {
-        let head = Head::of(plan, shard, build()?);
+        let head = Head::of(plan, shard, BUILD.to_owned());
         let path = directory.join(head.file_name());
         let place = || path.display().to_string();
         fs::create_dir_all(directory).with_context(place)?;
@@ -83,12 +82,6 @@ impl<P: Plan> Log<P> {
         print(&format!("shard {shard} {state}: {done} of {all} blocks, {}\n", summary(&kept.blocks)))?;
         Ok(if is_complete { Exit::AsExpected } else { Exit::Broken })
     }
-}
-
-/// Returns a hash of the program, which identifies the build.
-pub fn build() -> anyhow::Result<String> {
-    let program = std::env::current_exe().and_then(fs::read).context("cannot read this program")?;
-    Ok(format!("{:016x}", xxh3_64(&program)))
 }
 
 /// Opens a shard's file for appending after its last complete line. A new file gets its header.

@@ -61,6 +61,7 @@ struct Report {
 
 pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let mut scenario = shipped.find(&args.scenario)?.load()?;
+    super::tools::hand_over_for([&scenario])?;
     scenario.seed = args.seed.unwrap_or(scenario.seed);
     let singles = (0..scenario.variants.len()).filter_map(|index| single(&scenario, index));
     let fails = |single: Scenario| {

@@ -41,6 +41,7 @@ enum Command {
 
 fn main() -> ExitCode {
     faultline_lockstep::enter();
+    faultline_services::install();
     faultline_allocator::keep_memory();
     let has_passed = match Command::parse() {
         Command::Test(args) => suites::test(&args),

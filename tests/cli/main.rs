@@ -1,13 +1,9 @@
 //! Tests that start the program `faultline`. They are one program, because each program has to be linked.
 
-mod agreement;
-mod assess;
 mod clients;
-mod commands;
 mod course;
 mod determinism;
 mod documents;
 mod durability;
 mod scenarios;
-mod serve;
 mod usage;

@@ -451,7 +451,6 @@ fn former_flags_still_work() {
     let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir.path());
     let cases = [
         // These get as far as reading their file.
-        ("assess --properties missing.properties", "missing.properties"),
         ("fuzz --cluster missing.toml", "`missing.toml` is neither a file"),
         ("export missing.json --as csv", "error: missing.json: "),
     ];
@@ -460,39 +459,6 @@ fn former_flags_still_work() {
         let error = text(&output.stderr);
         assert_eq!(code(&output), 2, "{line}: {error}");
         assert!(error.contains(said), "{line}: {error}");
-    }
-}
-
-#[test]
-fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let dir = dir.path();
-    let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir);
-    let node = "node.id=7\nprocess.roles=broker,controller\ncontroller.quorum.voters=7@localhost:9093\n";
-    write(dir, "server.properties", &format!("{node}ssl.key.password=canary\n"));
-    write(dir, "application.properties", "spring.kafka.producer.acks=1\n");
-    write(dir, "policy.txt", "* survives any disk\n");
-    let output =
-        run("assess server.properties --producer application.properties --policy policy.txt --seeds 1 --format json");
-    assert_eq!(code(&output), 1, "{}", text(&output.stderr));
-    let json: Value = serde_json::from_slice(&output.stdout).expect("JSON alone is on stdout");
-    let topic = &json["topics"][0];
-    assert_eq!((&json["cluster"]["brokers"], &json["producer"]["acks"]), (&1.into(), &"1".into()));
-    assert_eq!((&topic["replication_factor"], &topic["incidents"]["disk-7"]), (&1.into(), &"loses".into()));
-    assert!(json["not_applicable"].as_array().is_some_and(|all| all.iter().any(|it| it["kind"] == "zone")));
-    for file in ["report.html", "report.md", "report.json", "cluster.toml"] {
-        assert!(!fs::read_to_string(dir.join("reports/assess").join(file)).expect("it is written").contains("canary"));
-    }
-    let watch = json["classes"][0]["watch"].as_str().expect("it has a scenario");
-    let again = run(&format!("run reports/assess/{watch} --format json"));
-    let again: Value = serde_json::from_slice(&again.stdout).expect("JSON");
-    assert!(again["runs"][0]["counts"]["lost"].as_u64() > Some(0));
-
-    write(dir, "poem.txt", "Roses are red\n");
-    assert_eq!(code(&run("assess poem.txt")), 2);
-    for (producer, said) in [("poem.txt", "are both for all topics"), ("pay.*=poem.txt", "no topic matches `pay.*`")] {
-        let output = run(&format!("assess server.properties --producer application.properties --producer {producer}"));
-        assert!(code(&output) == 2 && text(&output.stderr).contains(said), "{}", text(&output.stderr));
     }
 }
 

@@ -39,7 +39,7 @@ fn a_run_that_drops_its_events_has_the_same_report() {
 /// Each of these reads events for a reason of its own. Everything else asks the timeline.
 #[test]
 fn only_the_known_parts_read_events() {
-    const READERS: [&str; 10] = [
+    const READERS: [&str; 11] = [
         // It compares an exported trace with a new one.
         "cli/replay.rs",
         // It puts faults between events.
@@ -48,6 +48,7 @@ fn only_the_known_parts_read_events() {
         "lab/timeline/",
         "lab/judge/",
         "lab/runner/",
+        "tools/services/",
         "lab/explain/",
         "lab/fuzz/coverage/",
         "lab/fuzz/second_opinion/",

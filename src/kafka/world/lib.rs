@@ -20,6 +20,7 @@ mod time;
 pub mod writeback;
 
 use std::future::poll_fn;
+use std::str::FromStr;
 use std::task::{Poll, ready};
 use std::time::Duration;
 use std::{fmt, io};
@@ -48,6 +49,16 @@ pub struct HostPort {
 impl HostPort {
     pub fn new(host: impl Into<String>, port: u16) -> HostPort {
         HostPort { host: host.into(), port }
+    }
+}
+
+impl FromStr for HostPort {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<HostPort, String> {
+        let parts = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
+        let address = parts.and_then(|(host, port)| Some(HostPort::new(host, port.parse().ok()?)));
+        address.ok_or_else(|| format!("expected HOST:PORT, for example 127.0.0.1:9092, not `{text}`"))
     }
 }
 

@@ -14,6 +14,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+/// The [`Plan::NAME`] of `faultline fuzz --on`. That plan is among the tools, but the testbed must recognize its files.
+pub const REAL_CAMPAIGN: &str = "compared";
+
 /// Work that consists of independent blocks.
 pub trait Plan: Clone + PartialEq + Serialize + DeserializeOwned {
     /// The prefix of its file names.

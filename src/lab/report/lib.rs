@@ -1,7 +1,7 @@
 //! Reports on runs ([`RunReport::of`]) and their formats: a table for the terminal, JSON, JUnit, and a directory with
 //! an HTML page, the history and the trace.
 //!
-//! Plain data in, text out. Only [`files`] and [`chart::Picture::save`] write anything.
+//! Plain data in, text out. Only [`files`] and [`chart::Picture::save`] write anything, and only [`http`] opens a port.
 
 mod accounts;
 mod answer;
@@ -18,6 +18,8 @@ mod harms;
 mod headline;
 #[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only `files` renders whole pages"))]
 mod html;
+#[cfg(not(target_family = "wasm"))]
+pub mod http;
 mod human;
 #[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only `files` renders whole pages"))]
 mod index;

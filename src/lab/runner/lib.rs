@@ -3,13 +3,10 @@
 //! [`run::run_one`] takes a scenario, a variant and a seed, and returns a
 //! [`RunOutcome`](faultline_judge::RunOutcome).
 
-#![cfg_attr(target_family = "wasm", allow(dead_code, reason = "a web page runs no programs"))]
-
 mod admin;
 mod causes;
 pub mod clients;
 pub mod cluster;
-#[cfg(not(target_family = "wasm"))]
 pub mod commands;
 pub mod environment;
 pub mod export;

@@ -1,5 +1,5 @@
 //! Decodes the sends, reads and commits of a user's program from its frames into the history, so that the judge knows
-//! them. The program is a command (`commands`), or Rust code on madsim (feature `programs`).
+//! them. The program is a command ([`commands`](super::commands)), or Rust code on madsim (feature `programs`).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,7 +26,8 @@ use uuid::Uuid;
 
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent};
 use super::results::excerpt;
-use super::workload::{NUMBER_HEADER, value_of};
+use super::workload::NUMBER_HEADER;
+pub use super::workload::value_of;
 use super::written::{Attempt, Stage};
 
 /// The programs, by the name of the workload that each one replaces. A program receives the brokers' addresses.
@@ -40,7 +41,7 @@ pub type Program = dyn Fn(Vec<String>) -> faultline_world::sim::Life + Send + Sy
 ///
 /// A record that is retried is one operation, so a second copy of it is a duplicate. A record counts as read when its
 /// response arrives. A record of a transaction counts as acknowledged when the transaction is committed.
-pub(super) struct ProgramRecorder {
+pub struct ProgramRecorder {
     name: Name,
     process: ProcessId,
     recorder: Recorder,
@@ -100,7 +101,7 @@ impl Open {
 
 /// A record in a Fetch response.
 #[derive(Clone, Copy)]
-pub(super) struct Fetched {
+pub struct Fetched {
     pub partition: TopicPartition,
     pub offset: Offset,
     /// Equal values have the same content.
@@ -599,14 +600,14 @@ impl ProgramRecorder {
 }
 
 /// The records that a consumer at `from` takes from a Fetch response.
-pub(super) fn records_in(data: PartitionData, from: Offset, reads_committed: bool) -> FetchedRecords {
+pub fn records_in(data: PartitionData, from: Offset, reads_committed: bool) -> FetchedRecords {
     let aborted = data.aborted_transactions.into_iter().flatten();
     let aborted = aborted.map(|of| (of.producer_id.0, Offset(of.first_offset))).collect();
     FetchedRecords::new(data.records.unwrap_or_default(), from, reads_committed.then(|| Aborted::new(aborted)))
 }
 
 /// The identity of a record's value. Our tombstones have it in a header.
-pub(super) fn content_of(value: Option<&Bytes>, headers: &[RecordHeader]) -> u64 {
+pub fn content_of(value: Option<&Bytes>, headers: &[RecordHeader]) -> u64 {
     let in_header = || headers.iter().find(|of| of.key == *NUMBER_HEADER)?.value.as_ref();
     value_of(value.or_else(in_header))
 }

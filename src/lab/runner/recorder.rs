@@ -120,7 +120,7 @@ pub struct RunState {
     /// The brokers that must stay down, because `change-id` has retired their id or has not introduced it yet.
     pub(crate) absent: BTreeSet<String>,
     placements: BTreeMap<(Name, TopicPartition), Because>,
-    pub(crate) mirroring: crate::run::Mirroring,
+    pub mirroring: crate::run::Mirroring,
     pub(crate) causes: Causes,
     pub(crate) waits: Waits,
     processes: i64,

@@ -33,9 +33,10 @@ use faultline_world::sim::{SimDisk, Simulation};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
-pub(crate) use self::mirror::Mirroring;
+pub use self::mirror::Mirroring;
 use self::mirror::Remote;
 use super::cluster::{AdminRequest, Cluster, new_topic};
+use super::commands;
 use super::environment::sim_config;
 use super::member::{MemberProcess, MemberSpec};
 use super::nemesis::{Injector as _, Nemesis};
@@ -385,8 +386,10 @@ impl Supervisor {
             return Err(format!("the program `{program}`: a test has to run it (faultline help library.md)"));
         }
         self.start_workloads(false);
-        #[cfg(not(target_family = "wasm"))]
-        let commands = super::commands::Commands::start(&self.cluster, &self.variant)?;
+        let commands = match self.variant.commands.is_empty() {
+            true => None,
+            false => Some(commands::launcher()?.start(&self.cluster, &self.variant)?),
+        };
         let clients = self.variant.workloads.iter().map(|workload| workload.name().clone()).collect();
         let mut nemesis = Nemesis::new(self.cluster.clone(), &self.variant, clients, started_at);
         let until = duration.map(|d| started_at + d);
@@ -399,8 +402,9 @@ impl Supervisor {
         if let Some(remote) = &remote {
             remote.finish(duration.is_none()).await?;
         }
-        #[cfg(not(target_family = "wasm"))]
-        commands.finish(&self.cluster, &self.variant).await;
+        if let Some(finish) = commands {
+            finish.await;
+        }
         self.check_commands()?;
         self.enter(Phase::FinalRead);
         self.final_read().await;

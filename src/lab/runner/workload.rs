@@ -651,7 +651,7 @@ fn parse_payload(payload: Option<&Bytes>) -> Json {
 }
 
 /// The identity of a record in the history: its number, or else a hash of its text.
-pub(super) fn value_of(payload: Option<&Bytes>) -> u64 {
+pub fn value_of(payload: Option<&Bytes>) -> u64 {
     number_of(&parse_payload(payload))
 }
 

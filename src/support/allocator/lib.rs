@@ -1,7 +1,7 @@
-//! The allocator of the programs `faultline` and `xtask`: mimalloc, because a simulated message makes some thirty small
+//! The allocator of Faultline's programs: mimalloc, because a simulated message makes some thirty small
 //! allocations. It is a crate of its own so that it is optimised, which the programs' own code is not.
 //!
-//! Linking this crate sets the global allocator, so no library may depend on it.
+//! Linking this crate sets the global allocator, so only the crates of programs may depend on it.
 
 use std::alloc::{GlobalAlloc, Layout};
 

@@ -215,7 +215,7 @@ impl Worker {
             return Err(format!("simulated time needs Linux on x86_64, and this is {system} on {processor}"));
         }
         // A test that uses the library has no tracer of its own.
-        let program = OWN_PROGRAM.get().map_or(Path::new("faultline"), PathBuf::as_path);
+        let program = OWN_PROGRAM.get().map_or(Path::new("faultline-tools"), PathBuf::as_path);
         let mut command = Command::new(program);
         command.arg(TRACER).stdin(Stdio::piped()).stdout(Stdio::piped());
         // The first Ctrl-C lets runs finish, so it must not reach the tracer.

@@ -37,7 +37,7 @@ pub struct RealCampaign {
 }
 
 impl Plan for RealCampaign {
-    const NAME: &'static str = "compared";
+    const NAME: &'static str = faultline_fuzz::shard::REAL_CAMPAIGN;
     type Result = Played;
 
     fn blocks(&self) -> u64 {

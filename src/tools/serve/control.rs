@@ -26,24 +26,20 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The delay after a connection could not be accepted, for example for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_secs(1);
 
-/// The actions that operators can request, each with its name and its help.
-pub const ACTIONS: [(NodeAction, &str, &str); 9] = [
-    (NodeAction::Crash, "crash", "End it at once, as `kill -9` does. What it has written stays"),
-    (NodeAction::PowerLoss, "power-loss", "Cut its power. It stops responding, and loses what it has not flushed"),
-    (NodeAction::Stop, "stop", "Shut it down. Other nodes first take over what it leads"),
-    (NodeAction::Start, "start", "Start it again after a crash, a power loss or a stop"),
-    (NodeAction::Pause, "pause", "Freeze it, as `kill -STOP` does. Connections stay open, and nothing responds"),
-    (NodeAction::Isolate, "isolate", "Cut it off from clients and all other nodes, while it continues to run"),
-    (NodeAction::Slow, "slow", "Delay everything that it sends or receives by 500 ms"),
-    (
-        NodeAction::Reject(None),
-        "reject",
-        "Make a broker respond to clients with --error, and not execute their requests",
-    ),
-    (NodeAction::Resume, "resume", "End a pause, a rejection, and all faults of its network"),
+/// The actions that operators can request, by their names.
+pub const ACTIONS: [(NodeAction, &str); 9] = [
+    (NodeAction::Crash, "crash"),
+    (NodeAction::PowerLoss, "power-loss"),
+    (NodeAction::Stop, "stop"),
+    (NodeAction::Start, "start"),
+    (NodeAction::Pause, "pause"),
+    (NodeAction::Isolate, "isolate"),
+    (NodeAction::Slow, "slow"),
+    (NodeAction::Reject(None), "reject"),
+    (NodeAction::Resume, "resume"),
 ];
 
-/// An action on a node. [`ACTIONS`] describes them.
+/// An action on a node. `faultline help node` describes them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum NodeAction {
     Crash,
@@ -73,8 +69,8 @@ impl FromStr for NodeAction {
             let error = Rejection::error_named(error).map_err(wrong)?;
             return Ok(NodeAction::Reject(Some(Rejection { request, topic: None, error, count: count.parse().ok() })));
         }
-        let known = ACTIONS.iter().find(|(_, name, _)| *name == text);
-        known.map(|(action, ..)| *action).with_context(|| format!("there is no action `{text}`"))
+        let known = ACTIONS.iter().find(|(_, name)| *name == text);
+        known.map(|(action, _)| *action).with_context(|| format!("there is no action `{text}`"))
     }
 }
 

@@ -8,7 +8,6 @@
 mod cluster;
 pub mod control;
 mod faults;
-pub mod http;
 mod layout;
 mod limits;
 mod network;
@@ -33,7 +32,7 @@ use self::cluster::Cluster;
 use self::control::{Control, NodeName, NotYet, Request};
 use self::faults::Faults;
 use self::network::Network;
-pub use self::options::{Options, Settings, host_port};
+pub use self::options::{Options, Settings};
 use self::page::Page;
 pub use self::server::Server;
 pub use self::standalone::serve_node;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use faultline_config::features::{GROUP_VERSION, TRANSACTION_VERSION};
 use faultline_config::reference::SEGMENT_BYTES_MIN;
 use faultline_config::{BrokerConfig, MetadataVersion};
@@ -81,13 +81,6 @@ impl Settings {
         let listen = HostPort::new("127.0.0.1", 0);
         Settings { options, listen, advertise: None, controller_listen: None, data_dir, page: None, is_temporary: true }
     }
-}
-
-/// Parses `HOST:PORT`.
-pub fn host_port(text: &str) -> anyhow::Result<HostPort> {
-    let parts = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-    let address = parts.and_then(|(host, port)| Some(HostPort::new(host, port.parse().ok()?)));
-    address.with_context(|| format!("expected HOST:PORT, for example 127.0.0.1:9092, not `{text}`"))
 }
 
 /// Kafka's defaults, adapted to a small cluster on one machine, and then the properties of the options.

@@ -11,10 +11,10 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::cluster::{Cluster, NodeStatus};
 use super::control::{Command, NodeAction, Request};
-use super::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 use super::lock;
 use super::network::{CLIENTS, Network, SLOW};
 use super::verdict::{self, INTERNAL, Ledger};
+use faultline_report::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 
 /// The fault index of the link conditions that are set on the page.
 const MANUAL_FAULT: usize = usize::MAX;

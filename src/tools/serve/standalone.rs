@@ -20,7 +20,7 @@ use futures_util::future::{Either, select};
 use tokio::net::TcpStream;
 
 use super::node::Node;
-use super::{Ending, host_port, limits, runtime};
+use super::{Ending, limits, runtime};
 
 /// The contents of the two files.
 struct Setup {
@@ -135,7 +135,7 @@ impl Setup {
 /// Parses `PLAINTEXT://broker-1:9092`. The name of the listener is optional.
 fn address_of(text: &str) -> anyhow::Result<HostPort> {
     let address = text.split_once("://").map_or(text, |(_, address)| address);
-    host_port(address)
+    address.parse().map_err(anyhow::Error::msg)
 }
 
 /// Resolves host names through the hosts file.

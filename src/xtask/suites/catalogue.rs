@@ -4,11 +4,11 @@ use super::Schedule::{EveryChange, OnRequest, Rotation};
 use super::Suite;
 use crate::site::BUILD_MODULE;
 
-/// The code of the program `faultline`, as pathspecs of git.
+/// The code of the two programs, as pathspecs of git.
 const PROGRAM: &str = "Cargo.toml Cargo.lock .cargo src/kafka src/lab src/tools src/cli src/support/allocator";
 /// The part of that code which decides how `faultline serve` treats a client.
 const SERVER: &str = "Cargo.lock src/kafka src/lab/scenario/faults src/lab/runner/nemesis src/tools/serve \
-    src/cli/serve src/support/allocator";
+    src/tools/cli/serve src/cli/tools src/support/allocator";
 
 const CLIENTS: &str = "tests/suites/clients/install";
 const KAFKA: &str = "tests/suites/kafka/kafka install";

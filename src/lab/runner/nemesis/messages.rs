@@ -13,7 +13,7 @@ use kafka_protocol::messages::ApiKey;
 use super::{Injector, Nemesis};
 
 /// The key of the frames that open a connection between two commands. The keys of their data lie between it and zero.
-pub(crate) const TCP_OPEN: i16 = Messages::TCP_AFTER_FSYNC - 1;
+pub const TCP_OPEN: i16 = Messages::TCP_AFTER_FSYNC - 1;
 
 /// Kafka's request header begins with API key, API version and correlation id. A response begins with the correlation
 /// id.

@@ -9,7 +9,7 @@ mod disk;
 mod effects;
 mod holds;
 mod links;
-pub(crate) mod messages;
+mod messages;
 mod remote;
 mod schedule;
 mod view;
@@ -27,8 +27,8 @@ use faultline_world::sim::{DiskScope, Load, RuleId, Survivors};
 
 pub(crate) use self::holds::Holds;
 pub use self::links::LinkFaults;
-pub use self::messages::FRAME_READER;
 pub(crate) use self::messages::needs_frame_reader;
+pub use self::messages::{FRAME_READER, TCP_OPEN};
 use self::schedule::EntryState;
 pub use self::schedule::{Entry, Injector, Schedule};
 pub use self::view::{ClusterView, Roles};

@@ -26,7 +26,7 @@ use crate::workload::{into_value, number_of};
 
 /// What the mirror, the clients and the nemesis tell the supervisor.
 #[derive(Default)]
-pub(crate) struct Mirroring {
+pub struct Mirroring {
     pub failover: Option<(Time, FailoverOffsets)>,
     /// The clients that have ended for the failover and have no successor yet, each with the records that it has sent.
     pub departed: Vec<(Name, u64)>,
@@ -41,7 +41,7 @@ pub(crate) struct Mirroring {
 
 impl Recorder {
     /// Tells the supervisor where the mirror rests, if it waits for that.
-    pub(crate) fn note_rest_of_mirror(&self, resting_at: impl FnOnce() -> Option<Positions>) {
+    pub fn note_rest_of_mirror(&self, resting_at: impl FnOnce() -> Option<Positions>) {
         let mirroring = &mut self.state().mirroring;
         if mirroring.is_awaited {
             mirroring.resting_at = resting_at();
@@ -92,10 +92,9 @@ impl<'a> Remote<'a> {
         let members_left = target.variant.consumers().count();
         let remote = Remote { source, target, options, has_failed_over: false, members_left };
         match &mirror.command {
-            #[cfg(not(target_family = "wasm"))]
-            Some(command) => crate::commands::start_mirror(&source.cluster, mirror, command, &remote.options)?,
-            #[cfg(target_family = "wasm")]
-            Some(_) => return Err("the mirror's command, which a web page cannot start".to_owned()),
+            Some(command) => {
+                crate::commands::launcher()?.start_mirror(&source.cluster, mirror, command, &remote.options)?
+            }
             None => remote.start_mirror(),
         }
         remote.await_mirror().await?;

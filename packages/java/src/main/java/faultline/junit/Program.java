@@ -39,21 +39,26 @@ public final class Program {
         }
     }
 
-    /** Copies this platform's program into a private folder, which is deleted when the JVM ends. */
+    /** Copies this platform's two programs into a private folder, which is deleted when the JVM ends. */
     private static String unpack() {
         String system = System.getProperty("os.name").replace("Linux", "linux").replace("Mac OS X", "macos");
         String processor = System.getProperty("os.arch").replace("amd64", "x86_64");
-        try (InputStream bundled = Program.class.getResourceAsStream("programs/" + system + "-" + processor + "/faultline")) {
-            if (bundled == null) {
-                return "faultline";
-            }
+        String bundled = "programs/" + system + "-" + processor + "/";
+        if (Program.class.getResource(bundled + "faultline") == null) {
+            return "faultline";
+        }
+        try {
             Path folder = Files.createTempDirectory("faultline");
-            Path file = folder.resolve("faultline");
             folder.toFile().deleteOnExit();
-            file.toFile().deleteOnExit();
-            Files.copy(bundled, file);
-            file.toFile().setExecutable(true);
-            return file.toString();
+            for (String name : List.of("faultline", "faultline-tools")) {
+                Path file = folder.resolve(name);
+                file.toFile().deleteOnExit();
+                try (InputStream program = Program.class.getResourceAsStream(bundled + name)) {
+                    Files.copy(program, file);
+                }
+                file.toFile().setExecutable(true);
+            }
+            return folder.resolve("faultline").toString();
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }

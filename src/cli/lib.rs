@@ -1,0 +1,558 @@
+//! The command line. Scenario files describe behaviour, and flags only choose seeds and output.
+//!
+//! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
+//!
+//! Two programs share this library. `faultline` is little more than [`execute`]. `faultline-tools` adds the [`tools`].
+
+mod check;
+mod clients;
+pub mod confirm;
+mod defects;
+mod durability;
+mod explain;
+mod explore;
+mod export;
+pub mod fuzz;
+mod help;
+mod learn;
+pub mod logging;
+mod mark;
+pub mod merge;
+mod new;
+mod play;
+pub mod pool;
+mod replay;
+pub mod run;
+mod saved;
+mod scenarios;
+pub mod shard;
+mod shell;
+mod shrink;
+mod tally;
+pub mod tools;
+
+use std::io::{self, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::process::{self, ExitCode, Stdio};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::{Args, FromArgMatches, Parser, Subcommand, ValueEnum};
+use faultline_fuzz::shard::Shard;
+use faultline_report::{Language, Look, RunReport, Verdict, files};
+use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
+use futures_util::future::select;
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::tools::Tool;
+
+const EXIT_CODES: &str = "\
+Exit codes:
+  0  no claim is refuted, and nothing is a bug
+  1  a claim is refuted, a fault did not happen, or a bug or known defect of Kafka showed up unexpectedly
+  2  wrong usage, or a bad file
+  3  a run panicked or could not finish";
+
+const EXAMPLES: &str = "\
+Examples:
+  faultline scenarios power
+  faultline run leader-power-loss
+  faultline run scenarios --seeds 20 --jobs 4
+  faultline replay reports/leader-power-loss/report.json
+  faultline explain reports/leader-power-loss/report.json
+  faultline check history.jsonl --format json";
+
+/// Simulate a Kafka cluster, break it, and see which records are lost and why.
+#[derive(Parser, Debug)]
+#[command(name = "faultline", bin_name = "faultline", version, disable_help_subcommand = true)]
+#[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+    /// The language of explanations [default: from the locale]
+    #[arg(long, global = true, display_order = 900, value_parser = Language::ALL.map(Language::code))]
+    lang: Option<String>,
+}
+
+static LANGUAGE: OnceLock<Language> = OnceLock::new();
+
+/// The locale of messages, from the variables that POSIX names, in its order.
+fn locale() -> Option<String> {
+    ["LC_ALL", "LC_MESSAGES", "LANG"].into_iter().filter_map(|name| std::env::var(name).ok()).find(|it| !it.is_empty())
+}
+
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    Run(RunArgs),
+    New(new::NewArgs),
+    Durability(durability::DurabilityArgs),
+    Clients(clients::ClientsArgs),
+    Scenarios(scenarios::ScenariosArgs),
+    Learn(learn::LearnArgs),
+    Play(play::PlayArgs),
+    Mark(mark::MarkArgs),
+    Replay(ReplayArgs),
+    Explore(explore::ExploreArgs),
+    Fuzz(fuzz::FuzzArgs),
+    Merge(merge::MergeArgs),
+    Shrink(shrink::ShrinkArgs),
+    Check(CheckArgs),
+    Explain(ExplainArgs),
+    Export(export::ExportArgs),
+    Defects(DefectsArgs),
+    #[command(flatten)]
+    Tool(tools::Tool),
+    Schema(SchemaArgs),
+    Completions(shell::CompletionsArgs),
+    Man(shell::ManArgs),
+    Help(help::HelpArgs),
+}
+
+/// Run scenarios, and check what happened to their records.
+///
+/// A scenario file holds a cluster, workloads, faults and what is expected of them. Each point of its
+/// matrix is one variant; acks is an axis unless the workloads set it. Without --seed the scenario's own
+/// seed is used. The same scenario, seed and build give the same run, event by event.
+#[derive(Args, Debug)]
+#[command(group = clap::ArgGroup::new("real").arg("on").conflicts_with_all(["seeds", "png", "open", "shard", "log"]))]
+#[command(after_help = format!("\
+Examples:
+  faultline run leader-power-loss                  a shipped scenario; `faultline scenarios` lists them
+  faultline run scenarios                          every *.toml below this directory, or else all shipped scenarios
+  faultline run my/a.toml --seed 42                another seed
+  faultline run my/a.toml --seeds 100              seeds 1 to 100: a row per variant, details of those that fail
+  faultline run my/a.toml --log info,broker=debug  what each machine logs, with simulated time
+  faultline run scenarios --format junit > junit.xml
+
+Reports are written to reports/<scenario>/: report.html, report.json, and the charts durability.svg,
+latency.svg and timeline.svg. Several scenarios also get an
+index.html and a report.json of all runs, one directory above. With --seeds, the page shows one run of each
+variant: the first that failed, or the first that lost something. `replay` and `explain` need no more
+than the report, because they rerun what they need. Ctrl-C ends the runs, and reports what is done.
+SIGTERM ends the program at once.
+
+{EXIT_CODES}"))]
+pub struct RunArgs {
+    /// Scenario files, directories with *.toml files below them, or names of shipped scenarios or their folders.
+    #[arg(required = true, value_name = "FILE|DIR|NAME")]
+    pub paths: Vec<PathBuf>,
+    /// The seed, or the first of --seeds [default: the scenario's]
+    #[arg(long, value_name = "N")]
+    pub seed: Option<u64>,
+    /// Run every variant under this many consecutive seeds.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    pub seeds: u64,
+    /// The number of parallel runs [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub jobs: Option<u16>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = RunFormat::Human)]
+    pub format: RunFormat,
+    /// Also save the trace of all events, or the history of client operations, for the runs that a page shows.
+    /// With --on, keep both and the logs of the servers, even if the runs agree.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
+    pub keep: Vec<Keep>,
+    /// Also write the charts as PNG. They are always written as SVG.
+    #[arg(long)]
+    pub png: bool,
+    /// Print every figure and every explanation, however long.
+    #[arg(long, short)]
+    pub verbose: bool,
+    /// Do not run the scenario again to find causes and remedies. Several scenarios never get these experiments.
+    #[arg(long)]
+    pub no_experiments: bool,
+    /// Open the report in the browser.
+    #[arg(long)]
+    pub open: bool,
+    /// Directory for the reports; with several scenarios, a directory below it for each
+    /// [default: reports/NAME]
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub real: tools::real::RealArgs,
+    /// With --on: run the real processes on simulated time, so that the same command gives the same bytes however busy
+    /// the machine is. Latencies are then not compared. This needs Linux on x86-64.
+    #[arg(long, requires = "on")]
+    pub repeatable: bool,
+    /// Run one part of the scenarios, to share them between machines: 3/8 is the third of eight. A part that was killed
+    /// continues after the last scenario that it completed. `faultline merge` joins all parts.
+    #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["keep", "format", "verbose", "open"])]
+    pub shard: Option<Shard>,
+    #[command(flatten)]
+    pub logging: logging::LogArgs,
+}
+
+/// Repeat the runs of a report, and compare their digests.
+///
+/// Every run is repeated from its scenario file, variant and seed. If a digest differs, the output names the first
+/// block of a thousand events that differs, or the event itself if the trace was saved (--keep trace). Paths of
+/// scenario files are relative to the current directory.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline replay reports/leader-power-loss/report.json
+
+Exit codes:
+  0  every run gave the same digest
+  1  a run differs
+  2  wrong usage, or a bad file
+  3  a run panicked or could not finish although it did before")]
+pub struct ReplayArgs {
+    /// A report.json that `faultline run` wrote, or its directory.
+    #[arg(value_name = "REPORT")]
+    report: PathBuf,
+    /// The number of parallel runs [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+}
+
+/// Check a history of client operations for anomalies.
+///
+/// A history is JSON Lines, one event per line, as Jepsen's Kafka workload has it: {"index", "process",
+/// "type": invoke|ok|fail|info, "f": send|poll|txn|assign|subscribe|crash, "time", "value"}. The first line
+/// may be {"config": {"acks": "1", ...}}: it decides what is allowed, never what is found (only ww_deps
+/// makes writes that follow each other count for cycles). The history may come from a real cluster.
+/// `faultline help history-format.md` describes the format.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline run leader-power-loss --keep history
+  faultline check reports/leader-power-loss/history-acks=1-1.jsonl
+  faultline check history.jsonl --expect lost=0,duplicate=0
+  faultline check history.jsonl --format json
+  my-tool | faultline check -
+  kafka-verifiable-producer … >sent.json; kafka-verifiable-consumer --verbose … >read.json
+  faultline check sent.json read.json --group billing
+
+Exit codes:
+  0  no anomaly, only allowed ones, or ones that an event outside the history may allow (\"not known\")
+  1  an anomaly that is not allowed, a group that skipped records or processed none, or an unmet --expect
+  2  wrong usage, or a bad file")]
+pub struct CheckArgs {
+    /// The histories of clients of one cluster; - is stdin. A file can also be the output of kafka-verifiable-producer,
+    /// kafka-verifiable-consumer (with --verbose), kcat (with -J) or kafka-console-consumer (with print.partition and
+    /// print.offset).
+    #[arg(value_name = "HISTORY", required = true)]
+    histories: Vec<PathBuf>,
+    /// The consumer group of these tools, which do not print it.
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// A setting of the clients or the cluster, such as acks=1, as in the first line of a history.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = check::setting)]
+    config: Vec<(String, String)>,
+    /// What must hold, such as lost=0,duplicate<=5,processed>=100. Then only this decides the exit code, whatever Kafka
+    /// allows. A record is lost if it was acknowledged, and Kafka dropped it or a group did not process it. It is a
+    /// duplicate if Kafka has it twice, or a group processed it twice. A history in which nothing was processed fails.
+    #[arg(long, value_name = "FIGURE=N,…", value_delimiter = ',')]
+    expect: Vec<tally::Expectation>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// Explain why records were lost, repeated or late, and try fixes.
+///
+/// The run is repeated, and the output shows the events that mattered and the decisive one. Without --record or
+/// --transaction, it shows the first case of every kind and partition, in every variant of the report. It then runs the
+/// scenario again with one thing changed, to find the faults that the damage needs and the settings that help.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline explain reports/leader-power-loss/report.json
+  faultline explain reports/a --variant acks=1 --record orders-0@151
+  faultline explain reports/a --transaction job-1
+  faultline explain reports/a/report.json --all --format json
+
+Exit codes:
+  0  explained, or there is nothing to explain
+  2  wrong usage, a bad file, or a record or transaction that the run does not know")]
+pub struct ExplainArgs {
+    /// A report.json that `faultline run` wrote, or its directory.
+    #[arg(value_name = "REPORT")]
+    report: PathBuf,
+    /// Explain this record, whatever happened to it.
+    #[arg(long, value_name = "PARTITION@OFFSET", conflicts_with = "all")]
+    record: Option<String>,
+    /// Explain a transaction of this transactional.id: the one in this producer epoch, or the one that was open
+    /// longest.
+    #[arg(long, value_name = "ID[@EPOCH]", conflicts_with_all = ["all", "record"])]
+    transaction: Option<String>,
+    /// Explain every case, not only the first of each kind and partition.
+    #[arg(long)]
+    all: bool,
+    /// Do not run the scenario again to find causes and remedies.
+    #[arg(long)]
+    no_experiments: bool,
+    /// Only the variants with these values.
+    #[arg(long, value_name = "K=V,…")]
+    variant: Option<String>,
+    /// The run with this seed [default: the one that the page shows for each variant]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// List the known defects that a scenario can switch on.
+///
+/// Each defect breaks one of Kafka's rules in one place: it undoes a fix, or removes a guard. A scenario switches
+/// defects on with `defects = ["NAME"]` in its cluster table, or runs with and without them with `defects = ["none",
+/// "NAME"]` in its matrix. None is on by default.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline defects
+  faultline defects --format json")]
+pub struct DefectsArgs {
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// Print the JSON Schema of scenario files, for editors.
+///
+/// Editors with a TOML language server (Taplo; VS Code's Even Better TOML) complete and check scenario files
+/// with it: save it, and begin a file with the line `#:schema <path or URL>`, before the claim.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline schema > scenario.schema.json
+  #:schema ../scenario.schema.json                 the first line of a scenario file")]
+pub struct SchemaArgs {}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum RunFormat {
+    Human,
+    Json,
+    Junit,
+}
+
+/// A part of a run that can be saved beside its report.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum Keep {
+    Trace,
+    History,
+}
+
+impl RunArgs {
+    fn keep(&self) -> files::Keep {
+        let has = |what| self.keep.contains(&what);
+        files::Keep { trace: has(Keep::Trace), history: has(Keep::History), png: self.png }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum HumanOrJson {
+    Human,
+    Json,
+}
+
+/// The exit code.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Exit {
+    AsExpected = 0,
+    Unexpected = 1,
+    Usage = 2,
+    Broken = 3,
+}
+
+impl Exit {
+    fn of_verdict(verdict: Verdict) -> Exit {
+        match verdict {
+            Verdict::AsExpected => Exit::AsExpected,
+            Verdict::Unexpected => Exit::Unexpected,
+            Verdict::Unfinished | Verdict::Panicked => Exit::Broken,
+        }
+    }
+
+    /// Returns the exit code of the worst verdict.
+    pub fn of_runs(runs: &[RunReport]) -> Exit {
+        runs.iter().map(|run| Exit::of_verdict(run.verdict)).max().unwrap_or(Exit::AsExpected)
+    }
+}
+
+/// The scenarios that the program contains. `build.rs` lists them.
+pub const SHIPPED: Shipped = Shipped { scenarios: include!(concat!(env!("OUT_DIR"), "/scenarios.rs")) };
+
+/// Identifies the sources of this build. `build.rs` computes it, and both programs have the same.
+const BUILD: &str = env!("FAULTLINE_BUILD");
+
+/// Parses the arguments, lets `execute` run the command, and reports its error.
+pub fn main(execute: fn(Command) -> anyhow::Result<Exit>) -> ExitCode {
+    let cli = help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
+    let Cli { command, lang } = cli.unwrap_or_else(|error| error.exit());
+    LANGUAGE.get_or_init(|| Language::of_locale(&lang.or_else(locale).unwrap_or_default()));
+    // A server must return unused memory to the system.
+    if !matches!(command, Command::Tool(Tool::Serve(_) | Tool::ServeNode(_))) {
+        faultline_allocator::keep_memory();
+    }
+    let exit = execute(command).unwrap_or_else(|error| {
+        match error.downcast_ref::<ScenarioError>() {
+            Some(mistakes) => print_errors(mistakes),
+            None => complain(&format!("{error:#}")),
+        }
+        Exit::Usage
+    });
+    ExitCode::from(exit as u8)
+}
+
+/// Runs a command of the testbed. For a tool, this process becomes `faultline-tools`.
+pub fn execute(command: Command) -> anyhow::Result<Exit> {
+    let shipped = SHIPPED;
+    match command {
+        Command::Tool(_) => Err(tools::hand_over()),
+        Command::Run(args) if args.real.on.is_some() => Err(tools::hand_over()),
+        Command::Fuzz(args) if args.real.on.is_some() => Err(tools::hand_over()),
+        Command::Merge(args) if merge::has_real_shards(&args)? => Err(tools::hand_over()),
+        Command::Run(args) => run::run(args, shipped),
+        Command::New(args) => new::new(args, shipped),
+        Command::Clients(args) => clients::clients(&args),
+        Command::Durability(args) => durability::durability(&args),
+        Command::Scenarios(args) => scenarios::scenarios(&args, shipped),
+        Command::Learn(args) => learn::learn(&args, shipped),
+        Command::Play(args) => play::play(&args, shipped),
+        Command::Mark(args) => mark::mark(&args),
+        Command::Replay(args) => replay::replay(args, shipped),
+        Command::Explore(args) => explore::explore(&args, shipped),
+        Command::Fuzz(args) => fuzz::fuzz(&args, shipped),
+        Command::Merge(args) => merge::merge(&args),
+        Command::Shrink(args) => shrink::shrink(&args, shipped),
+        Command::Check(args) => check::check(&args),
+        Command::Explain(args) => explain::explain(args, shipped),
+        Command::Export(args) => export::export(&args, shipped),
+        Command::Defects(args) => defects::defects(&args),
+        Command::Schema(SchemaArgs {}) => schema(),
+        Command::Completions(args) => shell::completions(&args),
+        Command::Man(shell::ManArgs {}) => shell::man(),
+        Command::Help(args) => help::help(&args),
+    }
+}
+
+fn schema() -> anyhow::Result<Exit> {
+    print(&to_json(&faultline_scenario::schema())?)?;
+    Ok(Exit::AsExpected)
+}
+
+/// Prints to stdout. A closed pipe is not an error, because the exit code still gives the verdict.
+pub fn print(text: &str) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        result => result,
+    }
+}
+
+/// Formats the output of `--format json`.
+pub fn to_json(value: &impl serde::Serialize) -> serde_json::Result<String> {
+    Ok(serde_json::to_string_pretty(value)? + "\n")
+}
+
+/// Prints a line on stderr. If stderr is closed, that cannot be reported anywhere.
+pub fn inform(line: &str) {
+    let _ = writeln!(io::stderr(), "{line}");
+}
+
+pub fn complain(message: &str) {
+    inform(&format!("error: {message}"));
+}
+
+/// Prints the errors in a scenario, each with its position.
+fn print_errors(error: &ScenarioError) {
+    let look = stderr_look();
+    inform(&error.render(look.color, look.width));
+}
+
+/// Returns a flag that the first Ctrl-C or SIGTERM sets, so that work can end cleanly. A second signal exits at once.
+pub fn stop_on_signal() -> &'static AtomicBool {
+    static STOP: AtomicBool = AtomicBool::new(false);
+    std::thread::spawn(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let Ok(runtime) = runtime else { return };
+        while runtime.block_on(stop_signal()).is_ok() {
+            if STOP.swap(true, Ordering::Relaxed) {
+                std::process::exit(Exit::Broken as i32);
+            }
+            inform("The runs that have begun will finish. A second signal stops at once.");
+        }
+    });
+    &STOP
+}
+
+/// Resolves on Ctrl-C or SIGTERM.
+pub async fn stop_signal() -> io::Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let interrupt = pin!(tokio::signal::ctrl_c());
+    let terminate = pin!(terminate.recv());
+    select(interrupt, terminate).await;
+    Ok(())
+}
+
+/// Lets SIGTERM end the program at once, because a single run can take minutes. It prints nothing, since a run with
+/// `--log` may hold stderr.
+fn exit_on_sigterm() {
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
+    let Ok(mut sigterm) = runtime.block_on(async { signal(SignalKind::terminate()) }) else { return };
+    std::thread::spawn(move || {
+        runtime.block_on(sigterm.recv());
+        process::exit(Exit::Broken as i32);
+    });
+}
+
+/// Says where the page of a report is, and opens it if the user has asked for that.
+pub fn announce_report(page: &Path, open: bool) {
+    inform(&format!("report: {}", page.display()));
+    if open {
+        open_page(page);
+    }
+}
+
+/// Opens a page in the browser. A missing browser is not an error, because the path was printed.
+fn open_page(path: &Path) {
+    let opener = match std::env::consts::OS {
+        "macos" => "open",
+        "windows" => "explorer",
+        _ => "xdg-open",
+    };
+    let _ = process::Command::new(opener).arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+}
+
+/// Uses colours only on a terminal, and only if `NO_COLOR` is not set (<https://no-color.org>).
+fn look(is_terminal: bool) -> Look {
+    let color = is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    Look { color, width: width(is_terminal), language: LANGUAGE.get().copied().unwrap_or_default() }
+}
+
+/// Returns the width of the terminal, or 80 in a pipe. It is at most 100, because longer lines are hard to read.
+fn width(is_terminal: bool) -> usize {
+    let columns = console::Term::stderr().size_checked().map(|(_, columns)| usize::from(columns));
+    columns.filter(|_| is_terminal).map_or(80, |columns| columns.clamp(40, 100))
+}
+
+pub fn stdout_look() -> Look {
+    look(io::stdout().is_terminal())
+}
+
+fn stderr_look() -> Look {
+    look(io::stderr().is_terminal())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_worst_verdict_decides_the_exit_code() {
+        let order = [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished].map(Exit::of_verdict);
+        assert_eq!(order, [Exit::AsExpected, Exit::Unexpected, Exit::Broken]);
+        assert!(order.is_sorted());
+    }
+}

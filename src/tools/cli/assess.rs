@@ -1,0 +1,195 @@
+//! `faultline assess`: which topics of a cluster lose records or stop, and what to change.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, anyhow, bail};
+use faultline_assess::{AssessError, Assessment, Baseline, Kind, Restarts, Rule, View};
+use faultline_cli::tools::assess::{AssessArgs, Format};
+use faultline_cli::{Exit, announce_report, complain, pool, print, stdout_look, to_json};
+use faultline_inventory::{Inputs, Inventory};
+use faultline_report::page::{self, Origin, quote};
+
+pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
+    let (rules, per_year) = (rules(args)?, frequencies(&args.per_year)?);
+    let baseline = args.baseline.as_deref().map(baseline).transpose()?;
+    let node = args.restart.as_deref().map(str::parse).transpose().map_err(|why| anyhow!("--restart: {why}"))?;
+    let inventory = inventory(args)?;
+    if let Some(node) = node {
+        return restart(&Restarts::of(&inventory).only(node), args.format);
+    }
+    let mut assessment = match Assessment::of(&inventory, args.seeds, &pool::of(args.jobs)) {
+        Ok(assessment) => assessment,
+        Err(AssessError::Scenario(mistakes)) => return Err(mistakes.into()),
+        Err(large @ AssessError::TooLarge(_)) => return Err(large.into()),
+        Err(unfinished @ AssessError::Unfinished(_)) => {
+            complain(&unfinished.to_string());
+            return Ok(Exit::Broken);
+        }
+    };
+    assessment.policy =
+        rules.iter().map(|rule| rule.check(&assessment)).collect::<Result<_, _>>().map_err(|it| anyhow!(it))?;
+    assessment.comparison = baseline.map(|baseline| baseline.compare(&assessment));
+    let view = View {
+        directory: args.out.display().to_string(),
+        per_year,
+        is_verbose: args.verbose,
+        language: stdout_look().language,
+    };
+    write(args, &assessment, &view).with_context(|| format!("cannot write to {}", args.out.display()))?;
+    print(&match args.format {
+        Format::Human | Format::Markdown if let Some(changes) = assessment.changes(&view) => changes,
+        Format::Human => assessment.text(stdout_look(), &view),
+        Format::Markdown => assessment.markdown(&view),
+        Format::Json => to_json(&assessment)?,
+        Format::Junit => assessment.junit()?,
+    })?;
+    announce_report(&args.out.join("report.html"), args.open);
+    Ok(if assessment.fails() { Exit::Unexpected } else { Exit::AsExpected })
+}
+
+fn restart(restarts: &Restarts, format: Format) -> anyhow::Result<Exit> {
+    let (mut text, look) = (String::new(), stdout_look());
+    match format {
+        Format::Json => text = to_json(restarts)?,
+        Format::Junit => bail!("--restart answers by its exit code, and has no JUnit report"),
+        Format::Human | Format::Markdown => {
+            for line in restarts.answers() {
+                faultline_report::wrap(&mut text, line.get(look.language), "", look);
+            }
+        }
+    }
+    print(&text)?;
+    match restarts.nodes[0].safe {
+        Some(true) => Ok(Exit::AsExpected),
+        Some(false) => Ok(Exit::Unexpected),
+        None => Ok(Exit::Usage),
+    }
+}
+
+fn baseline(path: &Path) -> anyhow::Result<Baseline> {
+    let hint = || format!("--baseline {} is no report.json that `faultline assess` has written", path.display());
+    serde_json::from_str(&read(path)?).with_context(hint)
+}
+
+fn read(path: &Path) -> anyhow::Result<String> {
+    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+fn inventory(args: &AssessArgs) -> anyhow::Result<Inventory> {
+    let mut inputs = Inputs {
+        files: [&args.files[..], &args.properties[..]].concat(),
+        consumer: args.consumer.clone(),
+        client: args.client,
+        racks: args.racks.as_deref().map(faultline_inventory::parse_racks).transpose()?.unwrap_or_default(),
+        kafka: args.kafka.clone(),
+        ..Inputs::default()
+    };
+    for text in &args.producer {
+        if let Some((pattern, file)) = text.split_once('=').filter(|_| !Path::new(text).exists()) {
+            inputs.teams.push((pattern.to_owned(), file.into()));
+        } else if let Some(first) = inputs.producer.replace(text.into()) {
+            bail!("--producer {} and {text} are both for all topics. Write one as PATTERN=FILE", first.display());
+        }
+    }
+    if let Some(server) = &args.bootstrap_server {
+        let config =
+            args.command_config.as_deref().map(faultline_inventory::command_config).transpose()?.unwrap_or_default();
+        let live = faultline_inventory::live::read(server, &config)?;
+        if args.restart.is_none() {
+            let (file, json) = (args.out.join("snapshot.json"), to_json(&live)?);
+            let written = fs::create_dir_all(&args.out).and_then(|()| fs::write(&file, json));
+            written.with_context(|| format!("cannot write {}", file.display()))?;
+        }
+        inputs.live = Some(live);
+    }
+    Ok(faultline_inventory::read(&inputs)?)
+}
+
+fn rules(args: &AssessArgs) -> anyhow::Result<Vec<Rule>> {
+    let mut rules = args
+        .require
+        .iter()
+        .map(|rule| Rule::parse(rule).map_err(|it| anyhow!(it)))
+        .collect::<anyhow::Result<Vec<_>>>()?;
+    if let Some(file) = &args.policy {
+        for (number, line) in (1..).zip(read(file)?.lines().map(str::trim)) {
+            if !line.is_empty() && !line.starts_with('#') {
+                rules.push(Rule::parse(line).map_err(|error| anyhow!("{}, line {number}: {error}", file.display()))?);
+            }
+        }
+        if rules.is_empty() {
+            bail!("{} has no rule", file.display());
+        }
+    }
+    Ok(rules)
+}
+
+fn frequencies(texts: &[String]) -> anyhow::Result<BTreeMap<Kind, f64>> {
+    let frequency = |text: &String| {
+        let (name, times) = text.split_once('=')?;
+        let times = times.parse::<f64>().ok().filter(|times| times.is_finite() && *times >= 0.0);
+        Kind::ALL.into_iter().find(|kind| kind.name() == name).zip(times)
+    };
+    let kinds = Kind::ALL.map(Kind::name).join(", ");
+    texts
+        .iter()
+        .map(|text| {
+            frequency(text).with_context(|| format!("--per-year {text} is not KIND=TIMES; the kinds are {kinds}"))
+        })
+        .collect()
+}
+
+/// Names the inputs, and the options that change the page.
+fn origin(args: &AssessArgs) -> Origin {
+    let name = |path: &PathBuf| path.display().to_string();
+    let files = Vec::from_iter(args.files.iter().chain(&args.properties).map(name));
+    let options = [
+        ("bootstrap-server", args.bootstrap_server.clone()),
+        ("command-config", args.command_config.as_ref().map(name)),
+        ("consumer", args.consumer.as_ref().map(name)),
+        ("client", args.client.map(|client| client.name.to_owned())),
+        ("racks", args.racks.clone()),
+        ("kafka", args.kafka.clone()),
+        ("policy", args.policy.as_ref().map(name)),
+        ("per-year", Some(args.per_year.join(",")).filter(|all| !all.is_empty())),
+        ("seeds", Some(args.seeds.to_string())),
+    ];
+    let options = args.producer.iter().map(|text| ("producer", Some(text.clone()))).chain(options);
+    let options = options.chain(args.require.iter().map(|rule| ("require", Some(rule.clone()))));
+    let options = options.filter_map(|(option, value)| Some(format!(" --{option} {}", quote(&value?))));
+    let words: String = files.iter().map(|file| format!(" {}", quote(file))).chain(options).collect();
+    let others = args.producer.iter().cloned().chain(args.consumer.iter().chain(&args.policy).map(name));
+    let live = args.bootstrap_server.iter().map(|server| format!("the cluster at {server}"));
+    let inputs = Vec::from_iter(live.chain(files).chain(others));
+    Origin {
+        input: if inputs.is_empty() { "no file, so every setting is assumed".to_owned() } else { inputs.join(", ") },
+        seeds: Some(page::seeds(1, args.seeds)),
+        command: Some(format!("faultline assess{words}")),
+        neighbours: None,
+    }
+}
+
+fn write(args: &AssessArgs, assessment: &Assessment, view: &View) -> anyhow::Result<()> {
+    fs::create_dir_all(args.out.join("runs"))?;
+    // The fixes of an earlier assessment must not be taken for those of this one.
+    for stale in ["fixes.sh", "reassignment.json"].map(|name| args.out.join(name)) {
+        if stale.exists() && !args.files.iter().any(|input| input.canonicalize().ok() == stale.canonicalize().ok()) {
+            fs::remove_file(stale)?;
+        }
+    }
+    let reports = [
+        ("report.json", to_json(assessment)?),
+        ("report.md", assessment.markdown(view)),
+        ("report.html", assessment.page(view, &origin(args))?),
+    ];
+    for (name, text) in assessment.files.iter().cloned().chain(reports.map(|(name, text)| (name.to_owned(), text))) {
+        fs::write(args.out.join(&name), text)?;
+        #[cfg(unix)]
+        if name == "fixes.sh" {
+            fs::set_permissions(args.out.join(name), std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+        }
+    }
+    Ok(assessment.picture().save(&args.out, "topics", args.png)?)
+}

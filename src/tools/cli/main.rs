@@ -1,0 +1,45 @@
+//! The program `faultline-tools`: `serve`, `assess`, `test`, users' commands and real Kafka.
+//!
+//! `faultline` calls it for these, as git calls its subcommands. It takes the same arguments, and also has the whole
+//! testbed, because any command of the testbed can get a scenario with a user's command.
+
+mod assess;
+mod cluster;
+mod real;
+mod serve;
+mod simulate;
+mod test;
+mod topics;
+
+use std::process::ExitCode;
+
+use faultline_cli::tools::{Tool, check_caller};
+use faultline_cli::{Command, Exit, complain, merge};
+
+fn main() -> ExitCode {
+    faultline_lockstep::enter();
+    // This comes before the arguments, because another build may have other ones.
+    if let Err(error) = check_caller() {
+        complain(&error.to_string());
+        return ExitCode::from(Exit::Usage as u8);
+    }
+    faultline_services::install();
+    faultline_cli::main(execute)
+}
+
+fn execute(command: Command) -> anyhow::Result<Exit> {
+    match command {
+        Command::Tool(Tool::Test(args)) => test::test(&args),
+        Command::Tool(Tool::Simulate(args)) => simulate::simulate(&args),
+        Command::Tool(Tool::Assess(args)) => assess::assess(&args),
+        Command::Tool(Tool::Serve(args)) => serve::serve(&args),
+        Command::Tool(Tool::Node(args)) => serve::node(&args),
+        Command::Tool(Tool::Topics(args)) => topics::topics(&args),
+        Command::Tool(Tool::ServeNode(args)) => serve::serve_node(&args),
+        Command::Tool(Tool::Feed(args)) => test::feed::feed(&args),
+        Command::Run(args) if let Some(on) = args.real.on => real::run(&args, on),
+        Command::Fuzz(args) if let Some(on) = args.real.on => real::fuzz(&args, on),
+        Command::Merge(args) if merge::has_real_shards(&args)? => real::merge(&args),
+        of_testbed => faultline_cli::execute(of_testbed),
+    }
+}

@@ -1,0 +1,130 @@
+//! The signals and the output of `faultline serve` and `faultline node`. The server is in `faultline-serve`.
+
+mod process;
+
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::mpsc;
+
+use faultline_cli::logging::LogArgs;
+use faultline_cli::tools::serve::{NodeArgs, ServeArgs, ServeNodeArgs};
+use faultline_cli::{Exit, complain, print, stop_signal};
+use faultline_real::processes::NODE_STARTED;
+use faultline_serve::control::{self, NodeName};
+use faultline_serve::{Ending, Options, Settings};
+use futures_util::future::{Either, select};
+use tokio::sync::oneshot;
+use tracing::level_filters::LevelFilter;
+
+fn settings(args: ServeArgs) -> Settings {
+    let ServeArgs { brokers, controllers, combined, log_dirs, racks, config, faults, tls, logins, .. } = args;
+    let ServeArgs { listen, advertise, controller_listen, data_dir, page, temporary, .. } = args;
+    let racks = racks.iter().map(|rack| rack.trim().to_owned()).collect();
+    let options = Options { brokers, controllers, combined, log_dirs, racks, config, faults, tls, logins };
+    match temporary {
+        true => Settings { listen, advertise, controller_listen, page, ..Settings::temporary(options) },
+        false => {
+            let page = page.or(Some(0));
+            Settings { options, listen, advertise, controller_listen, data_dir, page, is_temporary: false }
+        }
+    }
+}
+
+/// Runs a server until Ctrl-C or SIGTERM.
+pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
+    args.logging.start(LevelFilter::WARN)?;
+    process::end_on_panic();
+    let settings = settings(args.clone());
+    let ending = if settings.is_temporary {
+        // If nobody reads the addresses, standard input closes soon.
+        let (ready, is_ready) = mpsc::channel();
+        let mut input = serve_input(settings.data_dir.clone(), is_ready);
+        let started = |addresses: &str| drop((print(&format!("{addresses}\n")), ready.send(())));
+        faultline_serve::serve(&settings, started, async || match select(pin!(stop_signal()), &mut input).await {
+            Either::Left((signal, _)) => signal,
+            Either::Right(_) => Ok(()),
+        })
+    } else {
+        let started = |_: &str| eprintln!("data in {}; stop with Ctrl-C", settings.data_dir.display());
+        faultline_serve::serve(&settings, started, stop_signal)
+    };
+    report(ending?)
+}
+
+pub fn serve_node(args: &ServeNodeArgs) -> anyhow::Result<Exit> {
+    LogArgs { log: None }.start(LevelFilter::WARN)?;
+    process::end_on_panic();
+    let started = || print(&format!("{NODE_STARTED}\n"));
+    report(faultline_serve::serve_node(&args.properties, &args.hosts, started, stop_signal())?)
+}
+
+pub fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
+    let (request, count) =
+        (args.request.as_deref().unwrap_or("all"), args.count.map_or("all".into(), |it| it.to_string()));
+    let action = match &args.error {
+        Some(error) => format!("{} {error} {request} {count}", args.action),
+        None => args.action.clone(),
+    };
+    action.parse::<control::NodeAction>()?;
+    let node: NodeName = args.node.parse()?;
+    match control::request(&args.data_dir, &format!("{action} {node}")) {
+        Ok(Ok(done)) => {
+            print(&format!("{done}\n"))?;
+            Ok(Exit::AsExpected)
+        }
+        Ok(Err(reason)) => {
+            complain(&reason);
+            Ok(Exit::Unexpected)
+        }
+        Err(error) => {
+            complain(&format!("{}: no server responds there: {error}", args.data_dir.display()));
+            Ok(Exit::Broken)
+        }
+    }
+}
+
+fn report(ending: Ending) -> anyhow::Result<Exit> {
+    match ending {
+        Ending::Stopped { summary, unfired } => {
+            print(&summary)?;
+            for fault in &unfired {
+                complain(fault);
+            }
+            Ok(if unfired.is_empty() { Exit::AsExpected } else { Exit::Unexpected })
+        }
+        Ending::Aborted { reason } => {
+            complain(&reason);
+            Ok(Exit::Broken)
+        }
+    }
+}
+
+/// Passes each line of standard input to the server once it is ready, and prints the response. The result resolves at
+/// the end of the input, even while a request waits.
+fn serve_input(data_dir: PathBuf, is_ready: mpsc::Receiver<()>) -> oneshot::Receiver<()> {
+    let ((closed, input), (sender, lines)) = (oneshot::channel(), mpsc::channel::<String>());
+    std::thread::spawn(move || {
+        // An error also ends the input.
+        let _ = std::io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line));
+        drop(closed);
+    });
+    std::thread::spawn(move || {
+        for line in is_ready.recv().iter().flat_map(|()| &lines) {
+            let outcome = control::request(&data_dir, &line).unwrap_or_else(|error| Err(error.to_string()));
+            let _ = print(&outcome.map_or_else(|reason| format!("error {reason}\n"), |done| format!("ok {done}\n")));
+        }
+    });
+    input
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_cli::tools::serve::NODE_ACTIONS;
+
+    use super::*;
+
+    #[test]
+    fn the_help_describes_every_action_of_the_server() {
+        assert_eq!(NODE_ACTIONS.map(|(name, _)| name), control::ACTIONS.map(|(_, name)| name));
+    }
+}

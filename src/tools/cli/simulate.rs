@@ -1,0 +1,98 @@
+//! `faultline simulate` runs a whole command on simulated time, without a simulated cluster.
+
+use std::ffi::OsString;
+use std::io;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use faultline_cli::tools::simulate::SimulateArgs;
+use faultline_cli::{Exit, complain, inform, print};
+use faultline_lockstep::{Files, Input, Launch, Machine, Output, Turn};
+use faultline_real::processes::ON_SIMULATED_TIME;
+use faultline_trace::seconds;
+
+/// 2024-01-01, as in the simulation of a scenario.
+const WALL_CLOCK_ZERO: i64 = 1_704_067_200_000_000_000;
+
+pub fn simulate(args: &SimulateArgs) -> anyhow::Result<Exit> {
+    let directory = std::env::current_dir()?;
+    let files = (!args.keep_files).then(|| Files::copy_of(&directory)).transpose().map_err(|why| anyhow!(why))?;
+    let launch = Launch {
+        command: args.command.clone(),
+        directory,
+        files: files.as_ref().map(|files| files.mount("simulated")),
+        host_name: "simulated".to_owned(),
+        seed: args.seed,
+        ..Launch::default()
+    };
+    let printed = |now, line: &str| print(&format!("{:>9} {line}\n", time(now)));
+    let Some((code, now)) = run_to_end(launch, args.limit, printed)? else { return Ok(Exit::Broken) };
+    inform(&format!("exited with code {code} after {} of simulated time", time(now)));
+    Ok(if code == 0 { Exit::AsExpected } else { Exit::Unexpected })
+}
+
+/// Runs this program again on simulated time, with the same arguments, and with `variables` from its environment. It
+/// changes the real files.
+pub fn run_self(seed: u64, variables: &[&str]) -> anyhow::Result<Exit> {
+    // The supervisor joins both output streams, so stdout takes the way through a file.
+    let stdout = tempfile::NamedTempFile::new()?;
+    let redirect = ["sh", "-c", r#"exec "$@" >"$0""#].map(OsString::from);
+    let own = [stdout.path().into(), std::env::current_exe()?.into()];
+    let command = redirect.into_iter().chain(own).chain(std::env::args_os().skip(1));
+    let environment = variables.iter().filter_map(|key| Some((key.to_string(), std::env::var(key).ok()?)));
+    let launch = Launch {
+        command: command.map(|word| word.to_string_lossy().into_owned()).collect(),
+        directory: std::env::current_dir()?,
+        environment: environment.chain([(ON_SIMULATED_TIME.to_owned(), "1".to_owned())]).collect(),
+        host_name: "simulated".to_owned(),
+        seed,
+        ..Launch::default()
+    };
+    let printed = |_, line: &str| {
+        inform(line);
+        Ok(())
+    };
+    let code = run_to_end(launch, u32::MAX, printed)?.map(|(code, _)| code);
+    print(&std::fs::read_to_string(&stdout)?)?;
+    let exits = [Exit::AsExpected, Exit::Unexpected, Exit::Usage];
+    Ok(exits.into_iter().find(|exit| Some(*exit as i32) == code).unwrap_or(Exit::Broken))
+}
+
+fn time(now: Duration) -> String {
+    seconds(now.as_millis() as u64)
+}
+
+/// Returns the exit code and its time. A command that has to be stopped has none, and the user is told why.
+fn run_to_end(
+    launch: Launch,
+    limit_seconds: u32,
+    printed: impl Fn(Duration, &str) -> io::Result<()>,
+) -> anyhow::Result<Option<(i32, Duration)>> {
+    let mut machine = Machine::start(launch).map_err(|why| anyhow!("the command cannot start: {why}"))?;
+    let (mut now, mut inputs) = (Duration::ZERO, Vec::new());
+    let why = loop {
+        let report = match machine.run(&Turn { now: now.as_nanos() as u64, wall_clock_zero: WALL_CLOCK_ZERO, inputs }) {
+            Ok(report) => report,
+            Err(why) => break why,
+        };
+        inputs = Vec::new();
+        for output in report.outputs {
+            match output {
+                Output::Printed(line) => printed(now, &line)?,
+                Output::Connect(connection, _) => inputs.push(Input::Closed(connection)),
+                _ => {}
+            }
+        }
+        if let Some(code) = report.exit_code {
+            return Ok(Some((code, now)));
+        }
+        match report.wake_at.map(Duration::from_nanos) {
+            _ if !inputs.is_empty() => {}
+            Some(next) if next.as_secs() < limit_seconds.into() => now = next,
+            Some(_) => break format!("it has not ended within {limit_seconds} simulated seconds (--limit)"),
+            None => break "all its threads wait, and nothing can wake them".to_owned(),
+        }
+    };
+    complain(&format!("the command was stopped at {}: {why}", time(now)));
+    Ok(None)
+}

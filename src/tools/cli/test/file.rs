@@ -1,0 +1,142 @@
+//! Writes an incident of `faultline test` as a scenario file. Strings and lists in JSON are also TOML.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use faultline_scenario::Scenario;
+use itertools::Itertools as _;
+use serde_json::json;
+
+use super::baseline::Baseline;
+use super::incidents::{Incident, Seeds};
+use super::{TestArgs, machine_name};
+
+/// The input begins when a new group has had the time to form.
+pub(super) const INPUT_START: Duration = Duration::from_secs(8);
+/// The machine of `--input`.
+pub(super) const INPUT: &str = "input";
+
+impl Incident {
+    /// Writes its file, and reads it back. The run lasts for `least` and the time of its faults.
+    pub fn scenario(&self, args: &TestArgs, baseline: &Baseline, least: Duration) -> anyhow::Result<Scenario> {
+        let (name, seconds) = (machine_name(args), (least + self.lasts).as_secs());
+        let mut text = match args.check {
+            Some(_) => format!("# {name} ends with the right result in the incident {}.\n", self.name),
+            None => {
+                format!("# {name} loses nothing in the incident {}, and no retry writes a record twice.\n", self.name)
+            }
+        };
+        if let Seeds::Only(seed) = self.seeds {
+            text += &format!("seed = {seed} # The faults are timed for this seed.\n");
+        }
+        text += &format!("duration = '{seconds}s'\n{}", cluster(args, baseline, self.topic.as_ref()));
+        let (own_start, input_start) =
+            if baseline.is_job { (INPUT_START, Duration::ZERO) } else { (Duration::ZERO, INPUT_START) };
+        text += &instance(args, baseline, &name, own_start);
+        text.extend(self.second_instance.map(|start| instance(args, baseline, &format!("{name}-2"), start)));
+        for (name, command) in &args.with {
+            text += &workload(args, "companion", name, &shell(command));
+        }
+        if baseline.is_at_work && baseline.input.is_some() {
+            text += &format!("{}start = '{}s'\n", input(args, baseline.main_topic())?, input_start.as_secs());
+        }
+        for fault in &self.faults {
+            let fault = fault
+                .replace("'SELF'", &format!("'client({name})'"))
+                .replace("'SECOND'", &format!("'client({name}-2)'"));
+            text += &format!("\n[[fault]]\n{}\n", fault.replace("(PARTITION)", &format!("({})", baseline.partition)));
+        }
+        text += &expectations(args, baseline);
+        let file = args.out.join(format!("{}.toml", self.name));
+        let written = fs::create_dir_all(&args.out).and_then(|()| fs::write(&file, text));
+        written.with_context(|| format!("cannot write {}", file.display()))?;
+        Ok(faultline_scenario::load(&file)?)
+    }
+}
+
+fn cluster(TestArgs { partitions, .. }: &TestArgs, baseline: &Baseline, further: Option<&String>) -> String {
+    let mut text = "\n[cluster.config]\n'default.replication.factor' = 3\n'min.insync.replicas' = 2\n".to_owned();
+    let main = baseline.main_topic();
+    for topic in std::iter::once(main)
+        .chain(baseline.topics.iter().merge(further).dedup().map(String::as_str).filter(|it| *it != main))
+    {
+        text += &format!("\n[[topic]]\nname = '{topic}'\npartitions = {partitions}\nreplication-factor = 3\n");
+    }
+    text
+}
+
+/// The keys that all commands have.
+fn workload(args: &TestArgs, kind: &str, name: &str, words: &[String]) -> String {
+    let here = json!(std::env::current_dir().unwrap_or_default());
+    let text = format!("\n[[workload]]\nkind = '{kind}'\nprogram = '{name}'\ncommand = {}\n", json!(words));
+    format!("{text}directory = {here}\n{}", table("environment", &args.env))
+}
+
+fn application(args: &TestArgs, name: &str, words: &[String], topic: &str) -> String {
+    let security = table("logins", &args.login) + &key("ca-file", &args.ca_file);
+    format!("{}topic = '{topic}'\n{security}", workload(args, "application", name, words))
+}
+
+fn instance(args: &TestArgs, baseline: &Baseline, name: &str, start: Duration) -> String {
+    let mut text = application(args, name, &args.command, baseline.main_topic());
+    if baseline.is_at_work {
+        text += &key("check", &args.check);
+        text.extend(baseline.input.is_some().then(|| key("processed", &args.processed)));
+    }
+    text + &format!("start = '{}s'\n", start.as_secs())
+}
+
+/// Each default record has a key of its own, so all partitions get their share at all times.
+fn input(args: &TestArgs, topic: &str) -> anyhow::Result<String> {
+    Ok(match &args.input {
+        Some(input) => {
+            application(args, INPUT, &super::feed::command(args, topic)?.unwrap_or_else(|| shell(input)), topic)
+        }
+        None => format!(
+            "\n[[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 1000\nkeys = 1000\nrate = 200\n\
+             acks = 'all'\n"
+        ),
+    })
+}
+
+fn shell(command: &str) -> Vec<String> {
+    ["sh", "-c", command].map(str::to_owned).into()
+}
+
+fn key(name: &str, value: &Option<String>) -> String {
+    value.iter().map(|value| format!("{name} = {}\n", json!(value))).collect()
+}
+
+/// Of two pairs with the same key, the later one counts.
+fn table(name: &str, pairs: &[(String, String)]) -> String {
+    let pairs = std::collections::BTreeMap::from_iter(pairs.iter().cloned());
+    let entries = pairs.iter().map(|(key, value)| format!("{} = {}", json!(key), json!(value))).join(", ");
+    if entries.is_empty() { entries } else { format!("{name} = {{ {entries} }}\n") }
+}
+
+/// A check decides whether a repetition has done harm.
+fn expectations(args: &TestArgs, baseline: &Baseline) -> String {
+    let mut text = "\n[expect]\n".to_owned();
+    if args.processed.is_some() && baseline.input.is_some() {
+        let once = if args.exactly_once && args.check.is_none() { ", reprocessed = 0" } else { "" };
+        text += &format!("'*' = {{ skipped = 0, unprocessed = 0{once} }}\n");
+    }
+    for output in &baseline.outputs {
+        let mut figures = "gone = 0".to_owned();
+        if args.exactly_once || args.check.is_none() {
+            figures += ", duplicate = 0";
+        }
+        if let Some((distinct @ 1.., redundant)) = output.expected {
+            figures += &format!(", distinct = '>= {distinct}'");
+            if redundant > 0 {
+                figures += &format!(", read = '>= {}'", distinct + redundant);
+            }
+            if args.exactly_once {
+                figures += &format!(", redundant = '<= {redundant}'");
+            }
+        }
+        text += &format!("'topic={}' = {{ {figures} }}\n", output.topic);
+    }
+    text
+}

@@ -1,0 +1,187 @@
+//! Decides when the services have come to rest after everything was healed. A service never says that it is done.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use faultline_protocol::{TopicPartition, topic_of};
+use faultline_scenario::{Service, Variant, is_changelog_topic};
+use faultline_trace::{CommandEvent, TraceKind};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::{Commands, stop};
+use faultline_runner::cluster::Cluster;
+use faultline_runner::recorder::RunState;
+
+/// A program that reads nothing gets this time to send its last records.
+const LAST_SENDS: Duration = Duration::from_secs(3);
+/// A service that has read everything must then be idle for this long. Relays and batchers often wait 5 or 10 s.
+const IDLE: Duration = Duration::from_secs(11);
+/// The longest time without progress. A member that replaces a crashed one waits 45 s, and a send may wait for 60 s.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// How far a service has come in each partition.
+#[derive(Default)]
+struct Progress {
+    committed: BTreeMap<Name, i64>,
+    /// The offset after the last one that was processed.
+    processed: BTreeMap<Name, i64>,
+    /// The offset after the last one that was fetched.
+    fetched: BTreeMap<Name, i64>,
+    /// The topics that it has begun to read. A repartition topic holds work that the service has left for itself.
+    inputs: BTreeSet<&'static str>,
+    /// The topics to which it has sent records.
+    outputs: BTreeSet<&'static str>,
+    /// It has not begun to read since its last launch.
+    is_starting: bool,
+    /// The last time at which it began to read, or sent or stored anything.
+    worked_at: Time,
+    /// The time of its last step forward.
+    moved_at: Time,
+    /// The time at which it was last run again.
+    launched_at: Time,
+    exited_at: Time,
+    /// The number of times that it was run again since its last step forward.
+    runs_in_vain: u32,
+    /// The number of its sends that have no result, and the time since which they have waited for any.
+    open_sends: (u64, Time),
+}
+
+impl Progress {
+    fn apply(&mut self, at: Time, event: &TraceKind) {
+        let (open, since) = self.open_sends;
+        if let TraceKind::Sent { .. } | TraceKind::Command(CommandEvent::Worked | CommandEvent::Began { .. }) = event {
+            self.worked_at = at;
+        }
+        match event {
+            TraceKind::Sent { partition, .. } => {
+                self.outputs.insert(topic_of(partition.as_str()));
+                self.open_sends = (open + 1, if open == 0 { at } else { since });
+            }
+            TraceKind::Acked { .. } | TraceKind::Failed { .. } | TraceKind::Unknown { .. } => {
+                // After a stall, the client still has to send what has gathered in its buffer.
+                if at > since + LAST_SENDS {
+                    self.moved_at = at;
+                }
+                self.open_sends = (open.saturating_sub(1), at);
+            }
+            TraceKind::Command(what) => self.apply_command(at, what),
+            _ => {}
+        }
+    }
+
+    fn apply_command(&mut self, at: Time, event: &CommandEvent) {
+        let (known, offset) = match event {
+            CommandEvent::Committed { partition, offset } => (self.committed.entry(*partition), *offset),
+            CommandEvent::Processed { partition, offset, .. } => (self.processed.entry(*partition), offset + 1),
+            CommandEvent::RunAgain => return (self.launched_at, self.runs_in_vain) = (at, self.runs_in_vain + 1),
+            CommandEvent::Exited { .. } => return self.exited_at = at,
+            CommandEvent::Fetched { partition, last, .. } => (self.fetched.entry(*partition), last + 1),
+            CommandEvent::Launched => return self.is_starting = true,
+            CommandEvent::Began { partition, .. } => {
+                self.inputs.insert(topic_of(partition.as_str()));
+                return self.is_starting = false;
+            }
+            _ => return,
+        };
+        let known = known.or_default();
+        if offset > *known {
+            (*known, self.moved_at, self.runs_in_vain) = (offset, at, 0);
+        }
+    }
+
+    /// Whether `offsets` have reached the end of each partition of a topic.
+    fn is_at_end(offsets: &BTreeMap<Name, i64>, topic: &str, state: &RunState) -> bool {
+        let is_read = |of: &TopicPartition| *offsets.get(&of.name).unwrap_or(&0) >= state.cluster.readable_end(of).0;
+        state.cluster.partitions_of(topic).iter().all(is_read)
+    }
+
+    /// The time at which a service that has ended runs again. There is none if it has processed or committed all
+    /// records, or if two more runs did not get any further.
+    fn next_run(&self, service: &Service<'_>, state: &RunState) -> Option<Time> {
+        // By this time the group has forgotten the members of all earlier runs.
+        const QUIET: Duration = Duration::from_secs(120);
+        let is_at_end = |offsets| Progress::is_at_end(offsets, service.topic, state);
+        let shows_progress = service.command.processed.is_some() || !self.committed.is_empty();
+        let has_work = shows_progress && !is_at_end(&self.processed) && !is_at_end(&self.committed);
+        let wait = if self.runs_in_vain == 0 { Duration::ZERO } else { QUIET };
+        (has_work && self.runs_in_vain < 2).then(|| self.exited_at + wait)
+    }
+
+    fn only_writes(&self, service: &Service<'_>) -> bool {
+        self.inputs.is_empty() && service.command.processed.is_none() && service.command.check.is_none()
+    }
+
+    /// Whether it has nothing left to read, and has had the time for all that follows from its last record.
+    fn is_done(&self, service: &Service<'_>, state: &RunState, now: Time) -> bool {
+        let moved_at = self.moved_at.max(self.launched_at);
+        let is_stalled = self.open_sends.0 > 0 && now >= self.open_sends.1 + Duration::from_secs(1);
+        // Its own changelog is only read to restore a store, and gets no commit.
+        let mut inputs =
+            self.inputs.iter().filter(|topic| !(self.outputs.contains(*topic) && is_changelog_topic(topic)));
+        let has_read = !self.is_starting
+            && inputs.all(|topic| Progress::is_at_end(&self.committed, topic, state))
+            && (service.command.processed.is_none() || Progress::is_at_end(&self.processed, service.topic, state));
+        let is_idle = match self.only_writes(service) {
+            true => now >= moved_at + LAST_SENDS,
+            false => has_read && now >= moved_at.max(self.worked_at) + IDLE,
+        };
+        (is_idle && !is_stalled) || now >= moved_at + PATIENCE
+    }
+}
+
+impl Commands {
+    /// Whether a machine waits for a rebalance, or for a companion to start.
+    fn is_waiting(&self, name: &str) -> bool {
+        self.host(name).is_joining.get() || self.host(name).routes.silent_companion().is_some()
+    }
+
+    /// Stops each service when it is done. Those that read nothing end first, so that the others can reach the end of
+    /// their topics. A service that has ended with work left runs again, as a periodic job would.
+    pub(super) async fn await_rest(&self, cluster: &Cluster, variant: &Variant) {
+        const SETTLING_MAX: Duration = Duration::from_secs(600);
+        let (testbed, began, mut seen) = (&cluster.testbed, cluster.testbed.now(), 0);
+        let begin = |service| (service, Progress { moved_at: began, ..Progress::default() });
+        let mut services: Vec<(Service<'_>, Progress)> = variant.services().into_iter().map(begin).collect();
+        while !services.is_empty() {
+            testbed.sleep_until(testbed.now() + Duration::from_secs(1)).await;
+            let (again, ended) = {
+                let (mut state, now) = (cluster.recorder.state(), testbed.now());
+                for (service, progress) in &mut services {
+                    for event in state.trace.kept()[seen..]
+                        .iter()
+                        .filter(|event| service.machines.contains(&event.machine.as_str()))
+                    {
+                        progress.apply(event.at.max(began), &event.what);
+                    }
+                }
+                seen = state.trace.kept().len();
+                let has_ended = |service: &Service<'_>| !service.machines.iter().any(|name| testbed.is_running(name));
+                let is_done = |(service, progress): &(Service<'_>, Progress)| match has_ended(service) {
+                    true => progress.next_run(service, &state).is_none(),
+                    false => {
+                        progress.is_done(service, &state, now)
+                            && !service.machines.iter().any(|name| self.is_waiting(name))
+                    }
+                };
+                let is_over = services.iter().all(is_done) || state.failure.is_some() || now >= began + SETTLING_MAX;
+                let ended: Vec<_> =
+                    services.extract_if(.., |of| is_over || (of.1.only_writes(&of.0) && is_done(of))).collect();
+                let is_due = |(service, progress): &&(Service<'_>, Progress)| {
+                    has_ended(service) && progress.next_run(service, &state).is_some_and(|at| at <= now)
+                };
+                let again: Vec<&str> = services.iter().filter(is_due).map(|(service, _)| service.machines[0]).collect();
+                for name in &again {
+                    state.push(now, *name, TraceKind::Command(CommandEvent::RunAgain));
+                }
+                (again, ended)
+            };
+            for name in &again {
+                testbed.start(name);
+            }
+            for (service, _) in &ended {
+                stop(cluster, service).await;
+            }
+        }
+    }
+}

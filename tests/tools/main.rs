@@ -1,0 +1,13 @@
+//! Tests of the tools. They start `faultline`, which hands over to `faultline-tools`, so build both first.
+
+mod agreement;
+mod assess;
+mod commands;
+mod hand_over;
+mod serve;
+
+/// The program `faultline`. Cargo names only the programs of the package under test, and this one lies beside them.
+const FAULTLINE: &str = {
+    let tools = env!("CARGO_BIN_EXE_faultline-tools");
+    tools.split_at(tools.len() - "-tools".len()).0
+};
