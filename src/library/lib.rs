@@ -25,19 +25,14 @@
 //!
 //! - [`schedules`] and [`scenarios`] are strategies for proptest, which draw faults and shrink those that fail.
 //! - [`Server`] serves real Kafka clients in a test, on real sockets.
-//! - With the feature `programs`, `Test` runs your own async code inside the simulation, on madsim.
+//! - In a build with `--cfg madsim`, `Test` runs your own async code inside the simulation, on madsim.
 //!
 //! `docs/library.md` is the guide, and `docs/scenario-reference.md` lists all that a scenario can say.
 
 #![warn(missing_docs)]
 
-#[cfg(all(feature = "programs", not(madsim)))]
-compile_error!(
-    "programs run in the simulation on madsim: set RUSTFLAGS='--cfg madsim', or build without the feature `programs`"
-);
-
 mod fault;
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 mod programs;
 mod run;
 mod scenario;
@@ -46,7 +41,7 @@ mod strategy;
 
 pub use fault::{Fault, Target};
 pub use faultline_report::Figure;
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 pub use programs::{Record, Test};
 pub use run::Run;
 pub use scenario::{Builder, Error, Scenario};

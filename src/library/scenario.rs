@@ -168,7 +168,7 @@ impl Builder {
 
     /// Adds the machine of a program that works on this topic. [`Test::program`](crate::Test::program) supplies its
     /// code.
-    #[cfg(feature = "programs")]
+    #[cfg(madsim)]
     pub fn application(self, program: &str, topic: &str) -> Builder {
         self.toml(&format!("[[workload]]\nkind = \"application\"\nprogram = {program:?}\ntopic = {topic:?}"))
     }

@@ -1,4 +1,4 @@
-//! Every shipped scenario runs twice: once in the program, among many parallel runs, and once here, alone. Both runs
+//! Every shipped scenario runs twice: once in the program, on madsim and among many parallel runs, and once here, alone and on our own loop. Both runs
 //! must have the same events. The run here also gets all other checks that every scenario needs.
 //!
 //! `FAULTLINE_REPORT` can name the `report.json` of a `faultline run scenarios/` that has already happened.
@@ -9,7 +9,7 @@ use std::process::Command;
 
 use faultline_fuzz::second_opinion;
 use faultline_report::{Detail, LINES_MAX, Look, RunReport, Verdict, human};
-use faultline_runner::run::run_one;
+use faultline_runner::run::{Executor, Options, run_one, run_one_with};
 use faultline_scenario::{Scenario, find_files, load};
 use faultline_testkit::{is_long, sweep};
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ fn report_of_program(seeds: u64) -> Value {
 }
 
 #[test]
-fn every_scenario_is_as_expected_fits_a_screen_and_repeats_in_another_process() {
+fn every_scenario_is_as_expected_fits_a_screen_and_repeats_on_our_own_loop() {
     let seeds = if is_long() { 2 } else { 1 };
     let report = report_of_program(seeds);
     let mut of_program = report["runs"].as_array().expect("the report has runs").iter();
@@ -64,7 +64,7 @@ fn every_scenario_is_as_expected_fits_a_screen_and_repeats_in_another_process() 
 
 /// Runs a variant, and asserts that it repeats the program's run.
 fn repeated(scenario: &Scenario, variant: usize, seed: u64, of_program: &Value) -> RunReport {
-    let outcome = run_one(scenario, variant, seed);
+    let outcome = run_one_with(Options { executor: Executor::OwnLoop, ..Options::default() }, scenario, variant, seed);
     let report = RunReport::of(scenario, variant, &outcome);
     let place = format!("faultline run {} --seed {seed}, variant {}", scenario.name, report.label);
     assert_eq!((&of_program["scenario"], &of_program["seed"]), (&json!(scenario.name), &json!(seed)));

@@ -26,7 +26,7 @@ fn a_run_that_drops_its_events_has_the_same_report() {
         // With the first limit the timeline gives the events back, and with the second the seed runs again.
         for limit in [whole.trace.count() - 1, 0] {
             let outcome =
-                run_one_with(Options { retention: Retention::UpTo(limit), progress: None }, &scenario, 0, seed);
+                run_one_with(Options { retention: Retention::UpTo(limit), ..Options::default() }, &scenario, 0, seed);
             assert!(outcome.trace.kept().len() <= limit);
             assert_eq!(outcome.trace.digests(), whole.trace.digests());
             let difference = expected.iter().zip(shown(&scenario, &outcome)).find(|(one, other)| *one != other);

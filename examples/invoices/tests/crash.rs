@@ -34,7 +34,7 @@ fn with_the_offset_stored_last_no_order_is_skipped() {
         .run();
 }
 
-/// `cargo madsim skips -- --nocapture` shows what a failing test prints.
+/// `cargo test --release --test crash skips -- --nocapture` shows what a failing test prints.
 #[test]
 fn a_crash_skips_an_order() {
     let test = |file: &str| test_of(file).program("invoices", invoices::run).verify(every_order_has_an_invoice);

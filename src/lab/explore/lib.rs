@@ -190,7 +190,7 @@ impl Space {
         let (start, nobody) = ((When::At(until), Duration::ZERO), Target::Fixed(Vec::new()));
         scenario.variants[0].faults.push(Fault::generated(start, ProcessAction::Resume, Some(nobody), None));
         scenario.duration = scenario.duration.and(Some(until));
-        run_one_with(RunOptions { retention: Retention::ALL, progress: None }, &scenario, 0, scenario.seed)
+        run_one_with(RunOptions { retention: Retention::ALL, ..RunOptions::default() }, &scenario, 0, scenario.seed)
     }
 
     fn has_lost(&self, schedule: &[Step], run: &RunOutcome) -> bool {

@@ -1,5 +1,5 @@
 //! Decodes the sends, reads and commits of a user's program from its frames into the history, so that the judge knows
-//! them. The program is a command ([`commands`](super::commands)), or Rust code on madsim (feature `programs`).
+//! them. The program is a command ([`commands`](super::commands)), or Rust code on madsim.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -31,10 +31,10 @@ pub use super::workload::value_of;
 use super::written::{Attempt, Stage};
 
 /// The programs, by the name of the workload that each one replaces. A program receives the brokers' addresses.
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 pub type Programs = BTreeMap<String, std::sync::Arc<Program>>;
 
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 pub type Program = dyn Fn(Vec<String>) -> faultline_world::sim::Life + Send + Sync;
 
 /// Records the requests and responses of one process of a program.
@@ -612,7 +612,7 @@ pub fn content_of(value: Option<&Bytes>, headers: &[RecordHeader]) -> u64 {
     value_of(value.or_else(in_header))
 }
 
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 impl faultline_world::sim::Tap for ProgramRecorder {
     fn sent(&mut self, at: Time, connection: ConnId, frame: &Bytes) {
         self.request(at, connection, frame);

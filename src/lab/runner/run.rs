@@ -29,6 +29,7 @@ use faultline_trace::outcome::{Contents, End, FINAL_READER, GROUP_PATIENCE};
 use faultline_trace::{Phase, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
+pub use faultline_world::sim::Executor;
 use faultline_world::sim::{SimDisk, Simulation};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
@@ -41,9 +42,9 @@ use super::environment::sim_config;
 use super::member::{MemberProcess, MemberSpec};
 use super::nemesis::{Injector as _, Nemesis};
 use super::probe::{Plan, Probe, Task};
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 pub use super::programs::Programs;
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 use super::programs::{Program, ProgramRecorder};
 use super::recorder::{Recorder, RunState};
 use super::testbed::Testbed;
@@ -56,8 +57,8 @@ const PHASE_MAX: Duration = Duration::from_secs(300);
 /// so only a hang reaches this limit.
 const OVERTIME_MAX: Duration = Duration::from_secs(3600);
 
-/// Without the feature `programs`, no program can replace a workload.
-#[cfg(not(feature = "programs"))]
+/// Without madsim, no program can replace a workload.
+#[cfg(not(madsim))]
 pub type Programs = BTreeMap<String, std::convert::Infallible>;
 
 /// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics, because a panic inside
@@ -73,6 +74,8 @@ pub struct Options {
     pub retention: Retention,
     /// Receives the simulated seconds that have passed.
     pub progress: Option<Arc<AtomicU64>>,
+    /// A run with commands is always on our own loop, because it starts processes of the host.
+    pub executor: Executor,
 }
 
 /// As [`run_one`], with options.
@@ -93,7 +96,7 @@ pub fn run_without_results(options: Options, scenario: &Scenario, variant: usize
         state.retention = options.retention;
     }
     run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
-        simulate(variant, duration, Programs::default(), seed, recorder)
+        simulate(options.executor, variant, duration, Programs::default(), seed, recorder)
     })
 }
 
@@ -104,7 +107,7 @@ pub fn run_with(programs: &Programs, scenario: &Scenario, variant: usize, seed: 
     state.contents = (!programs.is_empty()).then(Contents::new);
     let programs = programs.clone();
     run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
-        simulate(variant, duration, programs, seed, recorder)
+        simulate(Executor::default(), variant, duration, programs, seed, recorder)
     })
 }
 
@@ -121,7 +124,7 @@ pub fn run_with_files(
     let (sender, receiver) = mpsc::channel();
     let state = blank_state(&scenario.variants[variant]);
     let outcome = run_in_thread(state, scenario, variant, seed, move |variant, duration, mut recorder| {
-        Simulation::block_on(seed, sim_config(variant), |sim| {
+        executor_for(variant, Executor::default()).block_on(seed, sim_config(variant), |sim| {
             let watched = sim.clone();
             recorder.watcher = Some(Rc::new(move |at, machine, observation| {
                 if matches!(observation, Observation::Log(of, _) if of == partition) {
@@ -144,18 +147,6 @@ fn log_files(disk: &SimDisk, partition: TopicPartition) -> LogFiles {
         }
     }
     files
-}
-
-/// As [`run_one`], but on madsim's runtime, which replaces the host's clock and entropy. A run that differs depends on
-/// them.
-#[cfg(feature = "programs")]
-pub fn run_on_madsim(scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
-    let state = blank_state(&scenario.variants[variant]);
-    run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
-        Simulation::block_on_with_programs(seed, sim_config(variant), |sim| {
-            supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, Programs::default())
-        })
-    })
 }
 
 /// Runs a variant on its own thread, and collects its outcome.
@@ -193,7 +184,8 @@ pub fn run_in_thread(
     let dropped = state.trace.whole().is_none().then(|| {
         let (scenario, progress) = (scenario.clone(), state.progress);
         Arc::new(Dropped::new(state.retention, move |subject| {
-            let options = Options { retention: Retention::Subject(subject), progress: progress.clone() };
+            let options =
+                Options { retention: Retention::Subject(subject), progress: progress.clone(), ..Options::default() };
             // The log collects the lines of each run in such a span, so they are not printed a second time.
             tracing::error_span!("run").in_scope(|| run_one_with(options, &scenario, number, seed).trace)
         }))
@@ -310,22 +302,24 @@ pub struct RunFigures {
     messages: u64,
 }
 
+/// Simulates a variant on this thread.
 pub fn simulate(
+    executor: Executor,
     variant: &Variant,
     duration: Option<Duration>,
     programs: Programs,
     seed: u64,
     recorder: Recorder,
 ) -> (End, RunFigures) {
-    let config = sim_config(variant);
-    #[cfg(feature = "programs")]
-    let has_programs = !programs.is_empty();
+    // Async programs need madsim, even beside a command.
+    let executor = if programs.is_empty() { executor_for(variant, executor) } else { executor };
     let main = |sim| supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs);
-    #[cfg(feature = "programs")]
-    if has_programs {
-        return Simulation::block_on_with_programs(seed, config, main);
-    }
-    Simulation::block_on(seed, config, main)
+    executor.block_on(seed, sim_config(variant), main)
+}
+
+/// A command is a process of the host, and madsim would give parallel runs the same names for its temporary files.
+fn executor_for(variant: &Variant, wanted: Executor) -> Executor {
+    if variant.has_commands() { Executor::OwnLoop } else { wanted }
 }
 
 /// Takes one run through its phases. If a phase does not end, the error says what it waited for.
@@ -527,7 +521,7 @@ impl Supervisor {
     /// Starts the workloads of the past, or the others.
     fn start_workloads(&self, are_past: bool) {
         for workload in self.variant.workloads.iter().filter(|workload| workload.is_past() == are_past) {
-            #[cfg(feature = "programs")]
+            #[cfg(madsim)]
             if let Some(life) = self.programs.get(workload.name()) {
                 self.start_program(workload, life.clone());
                 continue;
@@ -603,7 +597,7 @@ impl Supervisor {
         }
     }
 
-    #[cfg(feature = "programs")]
+    #[cfg(madsim)]
     fn start_program(&self, workload: &Workload, life: Arc<Program>) {
         let name = Name::of(workload.name());
         let config = match workload {
@@ -1068,6 +1062,25 @@ mod tests {
             Breach::ProbeFailed { task, .. } if violation.ruling.is_bug() => Some(task),
             _ => None,
         })
+    }
+
+    #[cfg(madsim)]
+    #[test]
+    #[allow(clippy::disallowed_types, reason = "this test asks the host on purpose")]
+    fn a_run_does_not_see_the_clock_of_the_host() {
+        let text = "# A claim.\n[[topic]]\nname = 't'\nreplication-factor = 1\n\
+            [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 1\nacks = 'all'\n";
+        let scenario = faultline_scenario::parse("sealed", "", text).unwrap();
+        let readings = |executor| {
+            let (sender, receiver) = mpsc::channel();
+            run_in_thread(blank_state(&scenario.variants[0]), &scenario, 0, 1, move |variant, _, mut recorder| {
+                recorder.watcher = Some(Rc::new(move |_, _, _| _ = sender.send(std::time::SystemTime::now())));
+                simulate(executor, variant, None, Programs::default(), 1, recorder)
+            });
+            Vec::from_iter(receiver.try_iter())
+        };
+        assert_eq!(readings(Options::default().executor), readings(Options::default().executor));
+        assert_ne!(readings(Executor::OwnLoop), readings(Executor::OwnLoop));
     }
 
     #[test]

@@ -310,15 +310,7 @@ pub const SUITES: &[Suite] = &[
         about: "the links in the documentation of all crates",
         schedule: Rotation(&["src"]),
         needs: &[],
-        steps: &["RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps --quiet"],
-    },
-    Suite {
-        name: "madsim-check",
-        about: "the support for Rust programs compiles",
-        schedule: EveryChange,
-        needs: &[],
-        steps: &["CARGO_INCREMENTAL=0 RUSTFLAGS='--cfg madsim' cargo check --quiet --target-dir target/madsim \
-                  --tests -p invoices -p faultline-rdkafka"],
+        steps: &["RUSTDOCFLAGS='--cfg madsim -Dwarnings' cargo doc --no-deps --quiet"],
     },
     Suite {
         name: "explanations",
@@ -363,19 +355,13 @@ pub const SUITES: &[Suite] = &[
         steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab rejections::"],
     },
     Suite {
-        name: "madsim",
-        about: "Rust programs inside the simulation, and the same digests of all scenarios on madsim's runtime",
-        schedule: Rotation(&[PROGRAM, "scenarios src/library src/library/rdkafka src/library/tokio examples/invoices"]),
-        needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo madsim --release --quiet"],
-    },
-    Suite {
         name: "rdkafka",
         about: "the example of such a program on the real rdkafka crate",
         schedule: Rotation(&[SERVER, "src/library src/library/rdkafka src/library/tokio examples/invoices"]),
         // It brings Debian's librdkafka. Linking that saves the minutes that the crate's own copy takes to build.
         needs: &["kcat"],
-        steps: &["host=$(rustc --print host-tuple); cargo test --quiet -p invoices --test real \
+        steps: &["host=$(rustc --print host-tuple); \
+                  RUSTFLAGS= cargo test --quiet --target-dir target/without-madsim -p invoices --test real \
                   --config \"target.$host.rdkafka.rustc-link-lib=['dylib:+verbatim=librdkafka.so.1']\""],
     },
     Suite {

@@ -15,7 +15,7 @@ pub struct SimEndpoint {
     pub(super) machine: MachineId,
     pub(super) incarnation: Incarnation,
     /// Observes the frames that a user's program sends.
-    #[cfg(feature = "programs")]
+    #[cfg(madsim)]
     pub(super) tap: Option<Rc<std::cell::RefCell<Box<dyn super::Tap>>>>,
 }
 
@@ -29,7 +29,7 @@ impl SimEndpoint {
     /// See [`Endpoint::send`](super::super::Endpoint::send).
     #[inline]
     pub fn send(&mut self, conn: ConnId, frame: BytesList) {
-        #[cfg(feature = "programs")]
+        #[cfg(madsim)]
         if let Some(tap) = &self.tap {
             tap.borrow_mut().sent(self.core.clock.now(), conn, &frame.clone().into_bytes());
         }

@@ -1,11 +1,13 @@
 //! The simulated world: time, network, disk and randomness as a function of one seed.
 //!
 //! A run is one loop on one thread, in the order that `scheduler` decides. The supervisor controls the world through
-//! [`Simulation`]. Processes see it only through `World` and `Endpoint`. Third-party programs read clocks and random
-//! numbers directly, so they run on madsim, which intercepts those calls (`programs`).
+//! [`Simulation`]. Processes see it only through `World` and `Endpoint`. An [`Executor`] drives the loop. Users' async
+//! programs can join a run on madsim (`programs`).
 //!
 //! Equal seeds give equal runs, whatever else the host process does. Each link and process has its own random streams.
 
+#[cfg(madsim)]
+mod bridge;
 mod digest;
 pub(super) mod disk;
 mod endpoint;
@@ -18,7 +20,7 @@ mod link_tests;
 mod model;
 mod net;
 mod pace;
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 mod programs;
 mod scheduler;
 #[cfg(test)]
@@ -50,7 +52,7 @@ pub use self::model::{
     MessageRule, Ppm, SimConfig, TopicIds, TopicReader,
 };
 use self::net::{Incarnation, MachineId, Network, Stop};
-#[cfg(feature = "programs")]
+#[cfg(madsim)]
 pub use self::programs::{Host, Life, Tap};
 use self::scheduler::{Clock, Task};
 pub use self::tap::{Hit, Rejected, RuleId, Tap as MessageTap, apply_first_rule};
@@ -146,9 +148,9 @@ struct Tasks {
     current: Cell<Task>,
     /// Indexed by machine.
     programs: RefCell<Vec<Program>>,
-    /// The link to madsim, if third-party programs run in this world.
-    #[cfg(feature = "programs")]
-    bridge: RefCell<std::rc::Weak<programs::MadsimBridge>>,
+    /// The link to madsim, if this world runs on it.
+    #[cfg(madsim)]
+    bridge: RefCell<std::rc::Weak<bridge::Bridge>>,
 }
 
 struct Program {
@@ -175,9 +177,37 @@ impl Wake for WakeFlag {
     }
 }
 
+/// What drives the loop of a simulated world. Both give the same run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Executor {
+    /// madsim's runtime, which also hides the host's clock, entropy and threads. It needs `--cfg madsim`.
+    #[cfg(madsim)]
+    #[default]
+    Madsim,
+    /// A plain loop, which works in any build.
+    #[cfg_attr(not(madsim), default)]
+    OwnLoop,
+}
+
+impl Executor {
+    /// Like [`Simulation::block_on`], on this executor.
+    pub fn block_on<T: 'static, F: Future<Output = T> + 'static>(
+        self,
+        seed: u64,
+        config: SimConfig,
+        main: impl FnOnce(Simulation) -> F,
+    ) -> T {
+        match self {
+            #[cfg(madsim)]
+            Executor::Madsim => bridge::block_on(seed, config, main),
+            Executor::OwnLoop => Simulation::block_on(seed, config, main),
+        }
+    }
+}
+
 // The world as a whole.
 impl Simulation {
-    /// Runs the supervisor `main` to completion in a new simulated world, then drops all remaining processes. Panics if
+    /// Runs the supervisor `main` to completion in a new simulated world, on our own loop, then drops all remaining processes. Panics if
     /// a process or `main` panics, or if all tasks wait forever.
     pub fn block_on<T, F: Future<Output = T>>(seed: u64, config: SimConfig, main: impl FnOnce(Simulation) -> F) -> T {
         let (simulation, _end) = Simulation::new(seed, &config);
@@ -188,7 +218,7 @@ impl Simulation {
         let tasks = Rc::new(Tasks {
             current: Cell::new(Task::Supervisor),
             programs: RefCell::default(),
-            #[cfg(feature = "programs")]
+            #[cfg(madsim)]
             bridge: RefCell::default(),
         });
         (Simulation { core: Rc::new(Core::new(seed, config)), tasks: tasks.clone() }, ProcessGuard(tasks))
@@ -203,7 +233,7 @@ impl Simulation {
             let task = if woken.0.load(Ordering::Relaxed) {
                 Task::Supervisor
             } else {
-                self.core.network().scheduler.advance().expect("somebody waits for something that comes")
+                self.core.network().scheduler.advance(None).expect("somebody waits for something that comes")
             };
             if let Poll::Ready(result) = self.step(task, main.as_mut(), &woken, &waker) {
                 return result;
@@ -413,7 +443,7 @@ impl Core {
             core: self.clone(),
             machine,
             incarnation,
-            #[cfg(feature = "programs")]
+            #[cfg(madsim)]
             tap: None,
         };
         (World::Sim(world), Endpoint::Sim(endpoint))

@@ -1,28 +1,23 @@
 //! Runs users' async programs in the simulated world. They use madsim's tasks and timers, and reach our network through
 //! the clients that they embed in their [`Host`]. `faultline-rdkafka` has these clients.
-//!
-//! The simulation loop is then one madsim task. It sleeps until our next event is due, which keeps both clocks in step.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::{IpAddr, Ipv4Addr};
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Poll, Waker, ready};
-use std::time::{Duration, UNIX_EPOCH};
+use std::task::{Poll, ready};
 
 use bytes::Bytes;
-use madsim::runtime::{Handle, Runtime};
+use madsim::runtime::Handle;
 use madsim::task::NodeId;
-use madsim::time::TimeHandle;
 
+use super::Simulation;
+use super::bridge::Bridge;
 use super::net::MachineId;
 use super::scheduler::Task;
-use super::wall_clock::WALL_CLOCK_EPOCH_MS;
-use super::{SimConfig, Simulation, WakeFlag};
 use crate::{ConnId, Endpoint, Event, HostPort, Process, Time, World};
 
 /// One run of a program, from the start of its machine to its exit.
@@ -41,86 +36,19 @@ thread_local! {
     static HOSTS: RefCell<BTreeMap<NodeId, Rc<Host>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// The state of the simulation loop. A program that blocks runs this loop too.
-pub(super) struct MadsimBridge {
-    madsim: TimeHandle,
-    /// The time on madsim's clock when ours began.
-    offset: Duration,
-    /// The supervisor of the run, until it has finished.
-    main: RefCell<Option<Life>>,
-    is_main_woken: Arc<WakeFlag>,
-    /// Wakes the madsim task of the loop.
-    waker: RefCell<Option<Waker>>,
-}
-
-impl MadsimBridge {
-    /// Advances madsim's clock to our epoch, so that all processes read the same date.
-    fn new() -> MadsimBridge {
-        let madsim = TimeHandle::current();
-        let date = madsim.now_time().duration_since(UNIX_EPOCH).expect("it is later");
-        madsim.advance(Duration::from_millis(WALL_CLOCK_EPOCH_MS.unsigned_abs()).saturating_sub(date));
-        let (offset, is_main_woken) = (madsim.elapsed(), Arc::new(WakeFlag(AtomicBool::new(true))));
-        MadsimBridge { madsim, offset, main: RefCell::default(), is_main_woken, waker: RefCell::default() }
-    }
-
-    fn now(&self) -> Time {
-        Time::ZERO + self.madsim.elapsed().saturating_sub(self.offset)
-    }
-
-    /// Runs our next task if `is_due` accepts its time. Returns whether a task ran.
-    fn step(&self, simulation: &Simulation, is_due: impl Fn(Time) -> bool) -> bool {
-        let mut main = self.main.borrow_mut();
-        let Some(supervisor) = &mut *main else { return false };
-        let task = if self.is_main_woken.0.load(Ordering::Relaxed) {
-            Task::Supervisor
-        } else if simulation.core.network().scheduler.next_at().is_some_and(is_due) {
-            simulation.core.network().scheduler.advance().expect("there is a next")
-        } else {
-            return false;
-        };
-        let waker = Waker::from(self.is_main_woken.clone());
-        if simulation.step(task, Pin::new(supervisor), &self.is_main_woken, &waker).is_ready() {
-            *main = None;
-        } else if let Task::Supervisor = task {
-            HOSTS.with_borrow(|hosts| {
-                for host in hosts.values() {
-                    host.follow_pause();
-                }
-            });
+/// Pauses the tasks of each program for as long as its machine is paused.
+pub(super) fn follow_pauses() {
+    HOSTS.with_borrow(|hosts| {
+        for host in hosts.values() {
+            match host.simulation.core.network().is_runnable(host.machine) {
+                true => Handle::current().resume(host.node),
+                false => Handle::current().pause(host.node),
+            }
         }
-        true
-    }
+    });
 }
 
 impl Simulation {
-    /// Like [`Simulation::block_on`], for worlds with programs ([`Simulation::add_program`]).
-    pub fn block_on_with_programs<T: 'static, F: Future<Output = T> + 'static>(
-        seed: u64,
-        config: SimConfig,
-        main: impl FnOnce(Simulation) -> F,
-    ) -> T {
-        Runtime::with_seed_and_config(seed, madsim::Config::default()).block_on(async move {
-            let (bridge, result) = (Rc::new(MadsimBridge::new()), Rc::new(Cell::new(None)));
-            let (simulation, _end) = Simulation::new(seed, &config);
-            simulation.tasks.bridge.replace(Rc::downgrade(&bridge));
-            let (main, slot) = (main(simulation.clone()), result.clone());
-            bridge.main.replace(Some(Box::pin(async move { slot.set(Some(main.await)) })));
-            let zero = bridge.madsim.now_instant() - bridge.madsim.elapsed() + bridge.offset;
-            let mut alarm = pin!(bridge.madsim.sleep(Duration::ZERO));
-            poll_fn(|context| {
-                bridge.waker.replace(Some(context.waker().clone()));
-                while bridge.step(&simulation, |at| at <= bridge.now()) {}
-                if let Some(at) = simulation.core.network().scheduler.next_at() {
-                    // The timer is reset, because madsim rounds a new sleep up to 1 ms.
-                    alarm.as_mut().reset(zero + Duration::from_nanos(at.as_nanos()));
-                    let _ = alarm.as_mut().poll(context);
-                }
-                result.take().map_or(Poll::Pending, Poll::Ready)
-            })
-            .await
-        })
-    }
-
     /// Adds a machine on which a program runs, and starts it. `life` is called again at each start, with the addresses
     /// of `servers`.
     pub fn add_program(
@@ -258,7 +186,7 @@ impl Host {
         self.simulation.core.clock.catch_up(bridge.now());
         // The machine's process must look at the deadlines of the clients again.
         self.simulation.core.network().scheduler.arm(Task::Process(self.machine), self.simulation.now());
-        bridge.waker.borrow().as_ref().inspect(|waker| waker.wake_by_ref());
+        bridge.wake();
         Some(act(self.world.now(), &mut self.endpoint.borrow_mut()))
     }
 
@@ -267,26 +195,18 @@ impl Host {
     pub fn block_until(&self, mut is_done: impl FnMut() -> bool) {
         self.act(|_, _| ());
         while let Some(bridge) = self.bridge().filter(|_| !is_done()) {
-            if !bridge.step(&self.simulation, |_| true) {
+            if !bridge.step(&self.simulation, None) {
                 break;
             }
-            bridge.madsim.advance(self.simulation.now().since(bridge.now().min(self.simulation.now())));
+            bridge.catch_up(self.simulation.now());
         }
     }
 
-    fn bridge(&self) -> Option<Rc<MadsimBridge>> {
+    fn bridge(&self) -> Option<Rc<Bridge>> {
         self.simulation.tasks.bridge.borrow().upgrade().filter(|_| self.state.get() == State::Running)
     }
 
     fn exit(&self) {
         self.act(|_, _| self.state.set(State::Exited));
-    }
-
-    /// Pauses the program's tasks for as long as its machine is paused.
-    fn follow_pause(&self) {
-        match self.simulation.core.network().is_runnable(self.machine) {
-            true => Handle::current().resume(self.node),
-            false => Handle::current().pause(self.node),
-        }
     }
 }

@@ -19,7 +19,7 @@ impl Clock {
     }
 
     /// Advances to `time`, unless it is there already.
-    #[cfg(feature = "programs")]
+    #[cfg(madsim)]
     pub(super) fn catch_up(&self, time: Time) {
         self.advance_to(time.max(self.now()));
     }
@@ -98,14 +98,13 @@ impl Scheduler {
     }
 
     /// The time of the next wake-up.
-    #[cfg(feature = "programs")]
     pub(super) fn next_at(&self) -> Option<Time> {
         self.next.iter().map(|wake| wake.at).min().filter(|at| *at != NEVER.at)
     }
 
-    /// Advances the clock to the next wake-up and returns its task, or `None` if no wake-up is pending.
-    pub(super) fn advance(&mut self) -> Option<Task> {
-        let at = self.next.iter().map(|wake| wake.at).min().filter(|at| *at != NEVER.at)?;
+    /// Advances the clock to the next wake-up and returns its task, or `None` if none is pending up to `limit`.
+    pub(super) fn advance(&mut self, limit: Option<Time>) -> Option<Task> {
+        let at = self.next_at().filter(|at| limit.is_none_or(|limit| *at <= limit))?;
         let then = self.next.iter().enumerate().filter(|(_, wake)| wake.at == at);
         let (index, _) = then.min_by_key(|(_, wake)| wake.number)?;
         self.next[index] = NEVER;
@@ -123,7 +122,7 @@ mod tests {
 
     /// Drains the scheduler, and returns each wake-up's time and task.
     fn wakes(scheduler: &mut Scheduler) -> Vec<(u64, Task)> {
-        std::iter::from_fn(|| scheduler.advance().map(|task| (scheduler.clock.now().as_nanos(), task))).collect()
+        std::iter::from_fn(|| scheduler.advance(None).map(|task| (scheduler.clock.now().as_nanos(), task))).collect()
     }
 
     #[test]
@@ -148,7 +147,7 @@ mod tests {
     fn time_does_not_go_back_for_who_is_late() {
         let mut scheduler = Scheduler::new(Clock::default());
         scheduler.arm(A, Time::from_nanos(8));
-        assert_eq!(scheduler.advance(), Some(A));
+        assert_eq!(scheduler.advance(None), Some(A));
         scheduler.arm(B, Time::from_nanos(2));
         assert_eq!(wakes(&mut scheduler), [(8, B)]);
     }

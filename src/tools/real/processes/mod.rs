@@ -45,7 +45,7 @@ use faultline_runner::clients::ExternalClients;
 use faultline_runner::cluster::{Cluster, Configs};
 use faultline_runner::environment::sim_config;
 use faultline_runner::recorder::{Prelude, Recorder};
-use faultline_runner::run::{Programs, RunFigures, blank_state, run_in_thread, simulate, supervise};
+use faultline_runner::run::{Executor, Programs, RunFigures, blank_state, run_in_thread, simulate, supervise};
 use faultline_runner::testbed::{Boot, Testbed};
 use faultline_scenario::{Scenario, Topic, Variant};
 use faultline_trace::Phase;
@@ -134,7 +134,7 @@ pub fn imitate(
     let mut state = blank_state(&scenario.variants[variant]);
     state.prelude = Some(prelude(&scenario.variants[variant], &placement(simulated), uptime));
     run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
-        simulate(variant, duration, Programs::default(), seed, recorder)
+        simulate(Executor::default(), variant, duration, Programs::default(), seed, recorder)
     })
 }
 
