@@ -11,7 +11,7 @@ use faultline_runner::pool::cores;
 use crate::suites::shell;
 use crate::{measured, root};
 
-const README_COMMANDS: [&str; 2] = ["cargo run --release -- run scenarios/", "cargo test"];
+const README_COMMANDS: [&str; 2] = ["cargo run --release -- run scenarios/", "cargo test --release"];
 
 /// One line of the file in which `.ci/run` notes its costs.
 struct Step<'a> {

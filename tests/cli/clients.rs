@@ -83,7 +83,7 @@ fn the_page_has_the_profiles_and_each_incident_has_every_library() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_saved_table_is_not_stale() {
     let saved: serde_json::Value = serde_json::from_str(&read("reports/clients/report.json")).expect("it is JSON");
     let libraries = ClientProfile::all().len();

@@ -17,7 +17,9 @@ fn documents() -> Vec<(PathBuf, String)> {
     let mut paths: Vec<PathBuf> = docs.map(|entry| entry.expect("docs is readable").path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
     paths.sort();
-    paths.extend(["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"].map(|name| Path::new(ROOT).join(name)));
+    paths.extend(
+        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "tests/README.md"].map(|name| Path::new(ROOT).join(name)),
+    );
     paths.into_iter().map(|path| (path.clone(), fs::read_to_string(path).expect("a document is readable"))).collect()
 }
 
@@ -93,8 +95,8 @@ fn wrong_commands(name: &str, document: &str) -> Vec<String> {
 #[test]
 fn commands_print_what_the_documents_show() {
     let name = |path: &Path| path.file_stem().expect("a file has a name").to_string_lossy().into_owned();
-    // Most commands make experiments, which are slow without optimisation. The suite `sweeps` runs all documents.
-    let is_wanted = |(path, _): &&(PathBuf, String)| !cfg!(debug_assertions) || path.ends_with("results.md");
+    // Some commands need the second program, or take long. The suite `sweeps` runs all documents.
+    let is_wanted = |(path, _): &&(PathBuf, String)| faultline_testkit::sweep(path.ends_with("results.md"), true);
     let wrong: Vec<String> = documents()
         .iter()
         .filter(is_wanted)

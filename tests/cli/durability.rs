@@ -48,7 +48,7 @@ fn the_picture_has_at_most_80_words() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_first_run_of_every_cell_and_a_short_search_give_the_saved_results() {
     let (plan, results) = saved();
     for (cell, saved) in plan.table(Depth { seeds: 1, ..Depth::QUICK }, IN_TURN).iter().zip(&results.cells) {
@@ -89,7 +89,7 @@ fn no_stricter_setting_and_no_milder_incident_looks_worse_by_more_than_chance() 
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn all_settings_meet_the_same_faults_at_the_same_moments() {
     let (plan, results) = saved();
     let starts = |cell: usize| {

@@ -492,7 +492,7 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn only_merge_adds_a_campaign_to_its_coverage_file() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
@@ -513,7 +513,7 @@ fn only_merge_adds_a_campaign_to_its_coverage_file() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_coverage_file_that_cannot_be_written_does_not_cost_the_campaign() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
@@ -646,7 +646,7 @@ fn acks_0_does_not_count_as_gone_what_retention_deleted() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn logging_changes_no_digest_and_keeps_the_lines_of_a_run_together() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |more: &[&str]| {
@@ -684,7 +684,7 @@ fn the_log_has_the_run_and_not_the_trials_of_its_experiments() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_log_gives_the_reasons_of_decisions() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let reasons: [(&str, &str, &[&str]); 6] = [
@@ -777,7 +777,7 @@ fn a_search_in_shards_gives_the_result_of_one_machine() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_page_of_a_fuzzed_defect_shows_a_loss_that_only_the_defect_causes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let arguments = ["fuzz", "--defect", "truncate-to-hw", "--seeds", "400", "--out", ".", "--format", "json"];
@@ -815,7 +815,7 @@ fn the_durability_report_needs_three_replicas() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "the suite `sweeps` runs it")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_answer_comes_first_and_fits_a_screen_in_both_languages() {
     let dir = tempfile::tempdir().unwrap();
     let run = |locale: &str, more: &[&str]| {

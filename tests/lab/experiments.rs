@@ -37,7 +37,7 @@ fn in_parallel<T: Send>(work: Vec<T>, check: impl Fn(T) + Sync) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn remedies_do_not_depend_on_the_quotes_around_a_property() {
     let quoted = regex::Regex::new(r#""([a-z]+(?:\.[a-z]+)+)" ="#).unwrap();
     let work = shipped().into_iter().filter(|(file, text)| file.contains("/groups/") && quoted.is_match(text));
@@ -49,7 +49,7 @@ fn remedies_do_not_depend_on_the_quotes_around_a_property() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
     let drawn = (1..=if is_long() { 100 } else { 4 }).map(|seed| {
         let scenario = Scenario { seed, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
@@ -81,7 +81,7 @@ fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
 
 /// Some timeouts also decide how long a run waits for a slow group. That must not pass for a remedy.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_remedy_for_a_backlog_gets_more_done_in_the_same_time() {
     let cases = itertools::iproduct!([12, 24], [300_000, 3_600_000], [1, 12]).collect();
     let checked = Mutex::new(0);
@@ -110,7 +110,7 @@ fn a_remedy_for_a_backlog_gets_more_done_in_the_same_time() {
 
 /// A consumer whose fetches all time out has no late records, and is no bug either.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn no_remedy_shortens_a_wait_by_ending_all_work() {
     in_parallel(itertools::iproduct!([20, 25], [100_000, 1_000_000]).collect(), |(bandwidth, bytes)| {
         let text = format!(
@@ -147,7 +147,7 @@ by = "1ms"
 "#;
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
     let some = ["one-replica-crash", "leader-power-loss", "min-isr-1", "unclean-election", "isolated-leader"];
     let is_wanted = |(file, text): &(String, String)| match is_long() {
@@ -174,7 +174,7 @@ fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn situations_from_public_reports_get_their_cause_and_their_remedy() {
     let cases = vec![
         ("one-replica-crash", Harm::Paused, "without a leader (replicas [1])", "replication.factor=3"),

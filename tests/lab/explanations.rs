@@ -200,7 +200,7 @@ fn check(scenario: &Scenario, seed: u64) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn every_lost_record_has_an_explanation_that_the_trace_confirms() {
     let scenarios = looked_at();
     let seeds = if is_long() { 4 } else { 1 };

@@ -53,7 +53,7 @@ fn setting(index: usize) -> Scenario {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn acks_0_and_1_lose_with_one_failure_and_a_crash_needs_slow_followers() {
     assert_eq!([0, 1].map(|index| fewest(&setting(index), Options::up_to(1))), [Some(1); 2]);
     let crashes = [&[Kind::Crash][..], &[Kind::Crash, Kind::Slow]];
@@ -62,7 +62,7 @@ fn acks_0_and_1_lose_with_one_failure_and_a_crash_needs_slow_followers() {
 
 /// These are the losses that a search among hand-written incidents once found, with their failed machines.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn each_common_incident_that_loses_is_found_with_no_more_failures() {
     use Kind::*;
     let single = [Stop, Crash, PowerLoss, Cut, LostDisk].map(|kind| (0..=1, 1, vec![kind, Slow]));
@@ -81,7 +81,7 @@ fn narrowed(failures: usize, kinds: &[Kind]) -> Options {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_losses_of_kip_101_and_kip_966_need_their_defect_or_release() {
     let cases =
         [("defects = ['truncate-to-hw']", &[Kind::Crash][..]), ("kafka = '3.6'", &[Kind::Cut, Kind::PowerLoss])];
@@ -97,7 +97,7 @@ fn the_losses_of_kip_101_and_kip_966_need_their_defect_or_release() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_diverged_logs_of_kip_101_and_kip_279_need_their_defect() {
     let diverged = Outcome::Broken("log-matching".to_owned().into());
     for (defect, failures) in [("truncate-to-hw", 2), ("ofle-v0", 4)].into_iter().take(if is_long() { 2 } else { 1 }) {
@@ -114,7 +114,7 @@ fn the_diverged_logs_of_kip_101_and_kip_279_need_their_defect() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_crash_of_a_member_skips_records_only_if_it_commits_first() {
     let skips = ["before", "after"].map(|commit| {
         let workloads = format!(
@@ -142,7 +142,7 @@ fn outcomes(scenario: &Scenario, options: Options) -> (usize, BTreeMap<Outcome, 
 
 /// Each kind runs alone, because a loss by one would hide that a loss by another was missed.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_reductions_hide_no_outcome_of_any_kind_of_failure() {
     let kinds = Kind::all().filter(|kind| kind.is_counted() && !kind.is_of_operator()).collect::<Vec<_>>();
     let (sizes, flushes) = (1..=if is_long() { 3 } else { 1 }, ["", "config.'log.flush.interval.messages' = 1"]);
@@ -164,7 +164,7 @@ fn no_added_failure_is_blamed_for_prolonging_a_fault_of_the_file() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn each_reduction_finds_the_outcomes_of_the_plain_search() {
     let none = Reductions::NONE;
     let reductions = [

@@ -272,7 +272,7 @@ fn a_claim_can_name_every_harm() {
 
 /// Every client meets incidents that its timeouts and its retries decide.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "the suite `sweeps` runs it")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn no_story_names_a_setting_that_the_client_lacks() {
     const KEYS: [&str; 12] = [
         "max.block.ms",
@@ -419,7 +419,7 @@ fn a_transaction_counts_only_the_records_that_it_has_sent() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_wait_that_never_ends_counts_until_the_run_does() {
     assert!(checked(&fixture("never-gets-its-id"), 1).unavailable_ms > 3_000_000);
     assert!(checked(&fixture("group-at-corrupt-batch"), 1).unread_ms > Some(290_000));

@@ -72,7 +72,7 @@ fn a_seed_means_one_scenario() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_variation_has_the_same_brokers_topics_and_clients() {
     for profile in Profile::ALL {
         let mut with_other_faults = 0;
@@ -124,7 +124,7 @@ fn former_false_alarms_stay_silent() {
 
 /// The pages in `docs/findings` link to these scenarios.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_fixtures_of_known_defects_show_them() {
     use faultline_judge::Cause::{
         ExpiredInFlight, MarkerMissed, MinIsrUnheard, RemovedLeaderNeeded, VerifiedUncommitted,
@@ -214,7 +214,7 @@ fn found_and_shrunk(defect: Defect, seeds: u64) -> (Shrunk, found::File) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_defect_is_found_and_its_failure_becomes_a_scenario_that_shows_it() {
     let (shrunk, file) = found_and_shrunk(Defect::AckAfterLeader, 30);
     assert!(shrunk.faults_after < shrunk.faults_before && shrunk.faults_after <= 5, "{}", file.text);
@@ -249,7 +249,7 @@ proptest! {
 
 /// What a search for defects skips, made after all.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_defect_that_no_decision_comes_to_changes_nothing() {
     const OF: usize = 12;
     for profile in Profile::ALL {

@@ -44,7 +44,7 @@ fn every_typed_fault_and_target_is_one_of_a_scenario() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_readme_shows_the_example_of_proptest_and_its_shrunk_failure() {
     let readme = std::fs::read_to_string("README.md").unwrap();
     let blocks = Vec::from_iter(readme.split_once("```rust\n").unwrap().1.split("```"));

@@ -169,7 +169,7 @@ fn the_second_opinion_notices_each_figure_that_is_wrong() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_fuzzer_finds_each_defect_of_a_mirror() {
     use Defect::{MirrorAddsDistance, MirrorDropsZero, MirrorKeepsOffset, MirrorKeepsOneSync};
     for defect in [MirrorAddsDistance, MirrorKeepsOffset, MirrorDropsZero, MirrorKeepsOneSync] {

@@ -87,7 +87,7 @@ fn shrunk(text: &str) -> Shrunk {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_shrunk_file_keeps_its_release_and_the_refuting_damage_but_not_its_title() {
     let shrunk = shrunk(LAST_REPLICA);
     assert_eq!(shrunk.failure.signature.rule.to_string(), "gone");
@@ -100,7 +100,7 @@ fn a_shrunk_file_keeps_its_release_and_the_refuting_damage_but_not_its_title() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn shrinking_does_not_slide_to_another_cause() {
     let shrunk = shrunk(MORE_PARTITIONS);
     assert_eq!((shrunk.faults_after, shrunk.is_certified()), (1, true));
@@ -132,7 +132,7 @@ fn a_leader_waits_only_for_followers_that_are_in_the_isr_at_that_time() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_refuting_damage_leads_and_a_defect_of_the_release_is_called_known() {
     let report = investigated(LAST_REPLICA);
     assert_eq!(
@@ -169,7 +169,7 @@ fn the_title_of_a_timeline_hides_neither_skipped_records_nor_a_lost_leader() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_late_record_of_an_added_partition_has_its_cause_and_its_remedy() {
     let report = investigated(&MORE_PARTITIONS.replace("latest", "earliest"));
     let story = &report.accounts[0].told;
@@ -183,7 +183,7 @@ fn a_late_record_of_an_added_partition_has_its_cause_and_its_remedy() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_remedy_for_repeats_gives_means_and_promises_only_at_least_once() {
     let report = investigated(
         r#"# A member crashes between two automatic commits.
@@ -215,7 +215,7 @@ fn with_group(topic: &str, producer: &str, member: &str, faults: &str) -> RunRep
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_remedy_for_a_slow_group_does_not_claim_the_time_before_its_start() {
     let report = with_group("partitions = 1", "acks = 'all'", "start = '100s', processing = '1s'", "");
     let effect = report.remedies[0].effect;
@@ -223,7 +223,7 @@ fn a_remedy_for_a_slow_group_does_not_claim_the_time_before_its_start() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_later_refresh_of_metadata_is_no_remedy_for_keys_that_move() {
     let producer = "acks = 'all', keys = 10, config = { 'metadata.max.age.ms' = 1000 }";
     let fault = "{ at = '5s', do = 'create-partitions', target = 'orders', count = 3 }";
@@ -233,7 +233,7 @@ fn a_later_refresh_of_metadata_is_no_remedy_for_keys_that_move() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_result_names_a_group_that_missed_deleted_records_and_members_without_a_partition() {
     let late = with_group("config = { 'retention.ms' = 60000 }", "acks = 'all'", "start = '10m'", "");
     assert_eq!(late.headline(), "40 records skipped");
@@ -243,7 +243,7 @@ fn the_result_names_a_group_that_missed_deleted_records_and_members_without_a_pa
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn min_insync_replicas_is_named_where_it_keeps_records_with_acks_1_from_a_group() {
     let fault = "{ at = '5s', do = 'crash', target = 'follower(orders-0)', for = '120s' }";
     let report = with_group("config = { 'min.insync.replicas' = 2 }", "acks = '1'", "clients = 1", fault);
@@ -273,7 +273,7 @@ workload = [{{ kind = "produce", topic = "orders", records = 5, acks = "{acks}" 
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_group_that_returns_to_a_compacted_topic_has_skipped_only_tombstones() {
     let file = |load: &str| {
         format!(
@@ -302,7 +302,7 @@ config = {{ "cleanup.policy" = "compact", "segment.ms" = 1000, "delete.retention
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn records_that_expired_before_a_group_began_are_blamed_on_retention() {
     let topic = "config = { 'retention.ms' = 600000 }";
     let fault = "{ at = '20s', do = 'clock-step', target = 'leader(orders-0)', by = '1h', for = '400s' }";
@@ -314,7 +314,7 @@ fn records_that_expired_before_a_group_began_are_blamed_on_retention() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_paused_owner_is_not_told_as_busy() {
     let fault = "{ at = '8s', do = 'pause', target = 'client(consumer-1)', for = '60s' }";
     let report = with_group("partitions = 1", "acks = 'all'", "clients = 2, processing = '300ms'", fault);

@@ -27,9 +27,6 @@ use super::{CleanupPolicy, CompactionConfig, LoadedLog, Log, LogConfig, LogDirec
 
 static ORDERS: LazyLock<TopicPartition> = LazyLock::new(orders);
 
-/// Cases of 200 steps in the mean.
-const CASES: u32 = sweep(40, 550);
-
 #[derive(Clone, Debug)]
 enum Op {
     AppendAsLeader(Vec<Keyed>),
@@ -603,7 +600,7 @@ fn cases() -> ProptestConfig {
     let wanted = std::env::var("FAULTLINE_LOG_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig {
         failure_persistence: None,
-        cases: wanted.unwrap_or(CASES),
+        cases: wanted.unwrap_or(sweep(40, 550)),
         rng_seed: if wanted.is_none() { RngSeed::Fixed(1) } else { RngSeed::Random },
         max_shrink_iters: 4_000,
         ..ProptestConfig::default()

@@ -28,10 +28,10 @@ pub fn partition_changed(
     })
 }
 
-/// The size of a sweep over seeds or scenarios. Without optimisation a run takes ten times as long, so `cargo test`
-/// takes only a `sample`. `cargo xtask test sweeps` takes `all`, and so does `unit-sweeps`.
-pub const fn sweep<T: Copy>(sample: T, all: T) -> T {
-    if cfg!(debug_assertions) { sample } else { all }
+/// The size of a sweep over seeds or scenarios. `cargo test` takes a `sample`. The suites `sweeps` and `unit-sweeps` set
+/// `FAULTLINE_SWEEP` and take `all`, and so do the long suites.
+pub fn sweep<T>(sample: T, all: T) -> T {
+    if std::env::var_os("FAULTLINE_SWEEP").is_some() || is_long() { all } else { sample }
 }
 
 /// Whether a long suite runs the test. Its sweeps then take all scenarios and more seeds, and many minutes.

@@ -8,7 +8,7 @@ use faultline_protocol::defect::Defect;
 use super::table::{self, CampaignResult, Kept, Search};
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test unit-sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test unit-sweeps` runs"]
 fn a_search_for_defects_continues_where_it_stopped() {
     let defects = [Defect::HwFromLeaderLogEnd, Defect::OwnedPartitionsNoGeneration];
     let shrinking = Budget { runs: 1, time: Duration::from_secs(1) };

@@ -281,78 +281,88 @@ pub const SUITES: &[Suite] = &[
         schedule: EveryChange,
         needs: &[],
         steps: &[
-            // The skipped tests mostly wait for real time, and `cargo test` runs them in full.
-            "cargo test --release --quiet --test lab --test cli -- --skip agreement:: --skip commands:: --skip serve::",
-            // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-assess -p faultline-experiment -p faultline-explore -p faultline-cli -p xtask",
+            "FAULTLINE_SWEEP=1 cargo test --release --quiet --test lab --test cli -- --include-ignored",
+            "FAULTLINE_SWEEP=1 cargo test --release --quiet --lib -- every_letter_can_be_written",
+        ],
+    },
+    Suite {
+        name: "tools",
+        about: "the unit tests and system tests of the second program, and of these chores",
+        schedule: EveryChange,
+        needs: &[],
+        steps: &[
+            // With these two among the packages, cargo chooses the features of the release build and reuses it.
+            "cargo test --release --quiet --lib -p faultline-tools -p invoices \
+             -p faultline-assess -p faultline-inventory -p faultline-real -p faultline-serve -- --include-ignored",
+            "cargo test --release --quiet --bin faultline-tools --bin xtask",
+            "FAULTLINE_SWEEP=1 cargo test --release --quiet --test tools",
         ],
     },
     Suite {
         name: "unit-sweeps",
-        about: "the sweeps among the tests of single crates, which need an optimised build of their own",
+        about: "the sweeps among the tests of single crates",
         schedule: Rotation(&[PROGRAM, "src/support/testkit src/xtask/defects"]),
         needs: &[],
-        steps: &[
-            "cargo test --release --quiet --lib -p faultline-controller -p faultline-judge \
-             -p faultline-log -p faultline-cli -p xtask",
-            "cargo test --release --quiet --bin xtask",
-        ],
+        steps: &["FAULTLINE_SWEEP=1 cargo test --release --quiet --lib --bin xtask -- --include-ignored"],
     },
     Suite {
         name: "determinism",
         about: "all scenarios with two seeds, alone and among eight parallel runs",
         schedule: Rotation(&[PROGRAM, "scenarios tests/cli/determinism.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test cli determinism::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test cli -- --include-ignored determinism::"],
     },
     Suite {
         name: "rustdoc",
         about: "the links in the documentation of all crates",
         schedule: Rotation(&["src"]),
         needs: &[],
-        steps: &["RUSTDOCFLAGS='--cfg madsim -Dwarnings' cargo doc --no-deps --quiet"],
+        steps: &["RUSTDOCFLAGS='--cfg madsim -Dwarnings' cargo doc --workspace --no-deps --quiet"],
     },
     Suite {
         name: "explanations",
         about: "the sweeps over explanations, with all scenarios, more seeds and 5,000 planted causes",
         schedule: Rotation(&[PROGRAM, "scenarios tests/lab/explanations.rs tests/lab/explanations"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab explanations::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored explanations::"],
     },
     Suite {
         name: "experiments",
         about: "the remedies and causes of all scenarios, checked on other seeds and with irrelevant faults",
         schedule: Rotation(&[PROGRAM, "scenarios tests/lab/experiments.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab experiments::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored experiments::"],
     },
     Suite {
         name: "explore",
         about: "the search finds the known losses with its whole alphabet, and its reductions hide none",
         schedule: Rotation(&[PROGRAM, "tests/lab/explore.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab explore::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored explore::"],
     },
     Suite {
         name: "durability",
         about: "all schedules with two failures; writes reports/durability",
         schedule: Rotation(&[PROGRAM]),
         needs: &[],
-        steps: &["$FAULTLINE durability --deep", "cargo test --release --quiet --test cli durability::"],
+        steps: &[
+            "$FAULTLINE durability --deep",
+            "FAULTLINE_BLESS=1 cargo test --release --quiet --test cli -- --include-ignored durability::",
+        ],
     },
     Suite {
         name: "harmless-faults",
         about: "thousands of runs in which added faults must not excuse a planted defect",
         schedule: Rotation(&[PROGRAM, "scenarios tests/lab/harmless_faults.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab harmless_faults::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored harmless_faults::"],
     },
     Suite {
         name: "rejections",
         about: "every error of every request, injected into a run",
         schedule: Rotation(&[PROGRAM, "tests/lab/faults/rejections.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab rejections::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored rejections::"],
     },
     Suite {
         name: "rdkafka",

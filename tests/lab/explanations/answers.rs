@@ -7,7 +7,7 @@ use faultline_runner::run::run_one;
 use faultline_statement::words::Language;
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_answer_names_the_true_cause() {
     let cases: [(&str, &[usize], &str); 10] = [
         ("brokers-destroyed", &[1, 2, 3], "with its replaced disk"),

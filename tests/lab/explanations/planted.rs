@@ -153,7 +153,7 @@ fn every_kind_of_fault_is_planted_in_a_valid_scenario() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_story_ends_at_the_planted_cause() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<usize>().unwrap());
     let wanted = number("FAULTLINE_CASES").unwrap_or(if is_long() { 5_000 } else { 400 });

@@ -136,7 +136,7 @@ fn add_program(outcome: &mut RunOutcome) -> Statement {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_verifier_objects_to_a_change_of_any_field() {
     let scenarios = scenarios();
     let variants = scenarios.iter().flat_map(|scenario| (0..scenario.variants.len()).map(move |at| (scenario, at)));

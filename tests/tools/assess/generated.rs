@@ -197,7 +197,7 @@ fn is_single(incident: &str) -> bool {
 #[test]
 fn restarts_agree_with_a_count_of_replicas_and_votes() {
     let mut answers = BTreeSet::new();
-    for cluster in (0..if cfg!(debug_assertions) { 8 } else { 150 }).map(Cluster::generate) {
+    for cluster in (0..faultline_testkit::sweep(8, 150)).map(Cluster::generate) {
         for node in cluster.nodes().difference(&cluster.dead) {
             let answer = cluster.assess(&format!("--restart {node} --format json"));
             let (report, blockers): (Value, _) = (answer.text.parse().expect(&answer.text), cluster.blockers(&[*node]));
@@ -219,7 +219,7 @@ fn restarts_agree_with_a_count_of_replicas_and_votes() {
 fn no_restart_passes_because_the_listing_and_the_quorum_disagree() {
     let combined = (0..).map(Cluster::generate).filter(|cluster| cluster.voters[0] == 1 && cluster.dead.is_empty());
     let mut forbidden = 0;
-    for cluster in combined.take(if cfg!(debug_assertions) { 4 } else { 40 }) {
+    for cluster in combined.take(faultline_testkit::sweep(4, 40)) {
         let cluster = Cluster { silent: Some(2), ..cluster };
         for node in cluster.nodes().into_iter().filter(|node| !cluster.blockers(&[*node]).is_empty()) {
             assert_ne!(cluster.assess(&format!("--restart {node}")).code, 0, "{node}: {cluster:?}");
@@ -230,7 +230,7 @@ fn no_restart_passes_because_the_listing_and_the_quorum_disagree() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn verdicts_agree_with_the_count_and_every_hint_keeps_its_promise() {
     let (mut scripts, mut promises) = (0, 0);
     for seed in 0..std::env::var("FAULTLINE_CLUSTERS").map_or(10, |number| number.parse().unwrap()) {

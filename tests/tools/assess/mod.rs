@@ -48,7 +48,7 @@ fn assess(line: &str) -> Answer {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_dead_node_is_dead_in_every_incident_and_plan() {
     assess("dead-voter.txt combined.properties --require audit+survives+any+broker")
         .says(1, &["audit stops in broker-1", "no vote to spare (2 of 3)"]);
@@ -59,7 +59,7 @@ fn a_dead_node_is_dead_in_every_incident_and_plan() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn nothing_invented_is_shown_as_a_fact() {
     let partial = assess("one-topic-of-many.txt").says(0, &["at least 1 broker", "Not measured"]);
     assert!(partial.json()["internal_topics"] == json!([]) && partial.file("fixes.sh").is_none());
@@ -73,7 +73,7 @@ fn nothing_invented_is_shown_as_a_fact() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn an_all_clear_covers_only_what_was_simulated_as_given() {
     let tmpfs = assess("tmpfs.yml --require *+loses+nothing+in+last-replica").says(1, &["Replace tmpfs"]).json();
     assert_eq!(tmpfs["classes"][0]["lost_ms"], json!({ "last-replica": null, "all-power": null }));
@@ -84,7 +84,7 @@ fn an_all_clear_covers_only_what_was_simulated_as_given() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_fix_is_for_what_will_be_there() {
     let moving = assess("moving-two-replicas.txt").says(0, &["2 replicas", "Wait until", "replication factor to 3"]);
     assert_eq!(moving.file("fixes.sh"), None);
@@ -95,7 +95,7 @@ fn a_fix_is_for_what_will_be_there() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_baseline_fails_only_what_became_less_safe() {
     let [good, lenient] = ["healthy.txt", "min-isr-1.txt"].map(assess);
     let after = |old: &Answer, new| assess(&format!("{new} --baseline {}/report.json", old.out.path().display()));

@@ -200,7 +200,7 @@ fn visit_all(bounds: Bounds, neglect: Neglect, mut visit: impl FnMut(&Node)) -> 
 #[test]
 fn no_order_of_events_breaks_a_promise() {
     // The larger one has some 400,000 states.
-    let (epoch, records) = if cfg!(debug_assertions) { (LeaderEpoch(1), 1) } else { (LeaderEpoch(2), 0) };
+    let (epoch, records) = faultline_testkit::sweep((LeaderEpoch(1), 1), (LeaderEpoch(2), 0));
     let bounds = Bounds { epoch, records, ..ELECTION };
     let states = explore(bounds, Neglect::Nothing).expect("every promise is kept");
     assert!(states > 10_000, "only {states} states were reached");
@@ -209,7 +209,7 @@ fn no_order_of_events_breaks_a_promise() {
 #[test]
 fn a_crash_of_any_voter_breaks_no_promise() {
     // With the election, there are some 270,000 states.
-    let bounds = Bounds { records: 1, crashes: 1, is_led: cfg!(debug_assertions), ..ELECTION };
+    let bounds = Bounds { records: 1, crashes: 1, is_led: faultline_testkit::sweep(true, false), ..ELECTION };
     explore(bounds, Neglect::Nothing).expect("every promise is kept");
     explore(bounds, Neglect::Flush).expect_err("a crash loses a record");
 }
@@ -217,7 +217,7 @@ fn a_crash_of_any_voter_breaks_no_promise() {
 #[test]
 fn a_record_across_a_leader_change_breaks_no_promise() {
     // The larger one has some 1,200,000 states.
-    let (crashes, messages) = if cfg!(debug_assertions) { (0, 1) } else { (1, 2) };
+    let (crashes, messages) = faultline_testkit::sweep((0, 1), (1, 2));
     let bounds = Bounds { epoch: LeaderEpoch(2), records: 1, crashes, is_led: true, messages, ..ELECTION };
     let mut is_inherited = false;
     let visit = |node: &Node| is_inherited |= node.bench.committed.iter().map(|record| record.epoch).eq([1, 1, 2]);
@@ -241,7 +241,7 @@ fn a_voter_that_forgets_its_vote_is_noticed() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test unit-sweeps` runs")]
+#[ignore = "a sweep, which `cargo xtask test unit-sweeps` runs"]
 fn the_removal_of_any_voter_breaks_no_promise() {
     let bounds = Bounds { removes: true, ..ELECTION };
     let without = Bounds { removes: false, ..bounds };

@@ -285,11 +285,9 @@ const WIPE: usize = 8;
 /// Random faults while voters are added and removed.
 const CHANGES: usize = 9;
 const KINDS: usize = 10;
-const SEEDS: u64 = sweep(4, 1_000);
-
 #[test]
 fn each_kind_of_scenario_keeps_the_promises_over_a_thousand_seeds() {
-    for seed in 0..SEEDS {
+    for seed in 0..sweep(4, 1_000) {
         for kind in 0..KINDS {
             let voters = if seed % 4 == 3 { 5 } else { 3 };
             let run = catch_unwind(AssertUnwindSafe(|| play(kind, voters, seed, Neglect::Nothing)));

@@ -25,6 +25,10 @@ use super::wall_clock::WALL_CLOCK_EPOCH_MS;
 use super::{ProcessFuture, SimConfig, Simulation, WakeFlag, programs};
 use crate::Time;
 
+/// A shorter wait only advances madsim's clock, unless a program has tasks that could be due earlier. Most waits are
+/// that short, and a sleep for each of them would make a run a tenth slower.
+const SLEEP_MIN: Duration = Duration::from_millis(10);
+
 /// The state of the simulation loop. A user's program that blocks runs this loop too.
 pub(super) struct Bridge {
     madsim: TimeHandle,
@@ -75,17 +79,21 @@ impl Bridge {
         let zero = self.madsim.now_instant() - self.madsim.elapsed() + self.offset;
         let mut alarm = pin!(self.madsim.sleep(Duration::ZERO));
         poll_fn(|context| {
-            let now = self.now();
-            while self.step(simulation, Some(now)) {}
-            if self.main.borrow().is_none() {
-                return Poll::Ready(());
+            let mut now = self.now();
+            loop {
+                while self.step(simulation, Some(now)) {}
+                let next = simulation.core.network().scheduler.next_at();
+                let Some(at) = next.filter(|_| self.main.borrow().is_some()) else { break };
+                if at.since(now) >= SLEEP_MIN || programs::any_runs() {
+                    // The timer is reset, because madsim rounds a new sleep up to 1 ms.
+                    alarm.as_mut().reset(zero + Duration::from_nanos(at.as_nanos()));
+                    let _ = alarm.as_mut().poll(context);
+                    break;
+                }
+                self.madsim.advance(at.since(now));
+                now = at;
             }
-            if let Some(at) = simulation.core.network().scheduler.next_at() {
-                // The timer is reset, because madsim rounds a new sleep up to 1 ms.
-                alarm.as_mut().reset(zero + Duration::from_nanos(at.as_nanos()));
-                let _ = alarm.as_mut().poll(context);
-            }
-            Poll::Pending
+            if self.main.borrow().is_none() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
     }

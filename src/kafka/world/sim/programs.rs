@@ -36,6 +36,11 @@ thread_local! {
     static HOSTS: RefCell<BTreeMap<NodeId, Rc<Host>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
+/// Whether a program is running in the world of this thread.
+pub(super) fn any_runs() -> bool {
+    HOSTS.with_borrow(|hosts| !hosts.is_empty())
+}
+
 /// Pauses the tasks of each program for as long as its machine is paused.
 pub(super) fn follow_pauses() {
     HOSTS.with_borrow(|hosts| {
