@@ -62,13 +62,14 @@ fn the_committed_pages_are_those_of_today() {
     names.extend(["example/report.html", "example/durability.svg"].map(String::from));
     let mut bytes = 0;
     for name in names {
-        let (content, path) = (fs::read(fresh.join(&name)).ok(), saved.join(&name));
+        let (content, path) =
+            (fs::read(fresh.join(&name)).ok().map(|it| crate::committed::form_of(&name, it)), saved.join(&name));
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
             fs::create_dir_all(path.parent().expect("it is in a folder")).expect("it is writable");
             content.as_ref().map_or_else(|| fs::remove_file(&path), |it| fs::write(&path, it)).expect("it is writable");
         }
         let is_current = fs::read(&path).ok() == content;
-        assert!(is_current, "reports/{name} is stale: FAULTLINE_BLESS=1 cargo test --test cli course::");
+        assert!(is_current, "reports/{name} is stale: FAULTLINE_BLESS=1 cargo test --release --test cli course::");
         bytes += content.map_or(0, |content| content.len());
     }
     assert!(bytes <= BYTES_MAX, "the pages have {bytes} bytes");

@@ -32,6 +32,7 @@ fn the_files_follow_from_the_results() {
         ["README.md", "report.html", "durability.svg", "durability.zh.svg"].map(str::to_owned).into_iter().chain(losses)
     {
         let text = fs::read(fresh.path().join(&name)).expect("it was written");
+        let text = crate::committed::form_of(&format!("durability/{name}"), text);
         // A new template or version needs no new search.
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
             fs::write(path(&name), &text).expect("the report can be written");

@@ -7,6 +7,7 @@ use faultline_fuzz::Profile;
 use faultline_fuzz::campaign::{self, try_seed};
 use faultline_fuzz::found::{self, Origin};
 use faultline_fuzz::generate::{scenario, scenarios, variation};
+use faultline_fuzz::second_opinion;
 use faultline_fuzz::shrink::{Budget, Shrunk, shrink, unexcused};
 use faultline_judge::examine;
 use faultline_protocol::defect::{Defect, Defects};
@@ -122,6 +123,21 @@ fn former_false_alarms_stay_silent() {
     }
 }
 
+/// FIXME: The fuzzer raises these alarms, and nobody has settled them. A scenario whose alarm is fixed moves to `no-bugs`.
+#[test]
+fn open_alarms_are_still_raised() {
+    let alarm = |file: &std::path::PathBuf| {
+        let scenario = load(file).expect("fixtures are valid");
+        let outcome = run_one(&scenario, 0, scenario.seed);
+        let disputed =
+            || second_opinion::check(&scenario.variants[0], &outcome, &RunReport::of(&scenario, 0, &outcome));
+        examine(&outcome).or_else(disputed).expect("the alarm is raised").signature.to_string()
+    };
+    let files = find_files(&["tests/fixtures/open-alarms".into()]).expect("fixtures exist");
+    let expected = ["second-opinion (causes)", "second-opinion (causes)", "unowned-too-long", "aborted-read"];
+    assert_eq!(Vec::from_iter(files.iter().map(alarm)), expected);
+}
+
 /// The pages in `docs/findings` link to these scenarios.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
@@ -227,7 +243,7 @@ fn a_defect_is_found_and_its_failure_becomes_a_scenario_that_shows_it() {
 }
 
 proptest! {
-    // `PROPTEST_CASES=1000 cargo test --test lab fuzz::` looks further, `PROPTEST_RNG_SEED` elsewhere. What fails is
+    // `PROPTEST_CASES=1000 cargo test --release --test lab fuzz::` looks further, `PROPTEST_RNG_SEED` elsewhere. What fails is
     // kept in tests/fixtures/regressions and tried first ever after.
     #![proptest_config(ProptestConfig {
         cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(sweep(2, 16)),

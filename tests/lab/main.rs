@@ -9,6 +9,7 @@ mod fuzz;
 mod harmless_faults;
 mod homework;
 mod large_runs;
+mod layers;
 mod lessons;
 mod library;
 mod map;

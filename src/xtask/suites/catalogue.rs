@@ -86,10 +86,10 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "workflow",
-        about: "the release workflow is valid",
+        about: "the workflows are valid",
         schedule: Rotation(&[".github"]),
         needs: &["go"],
-        steps: &["go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/release.yml"],
+        steps: &["go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"],
     },
     Suite {
         name: "programs",
