@@ -1,7 +1,7 @@
 //! A property test that fails on purpose: with acks=1, some faults lose an acknowledged order.
 //!
-//! `cargo run --release --example schedules` prints the shrunk failure as a scenario file. In your own tests, put
-//! `#[test]` before the function.
+//! `cargo run --release --example schedules` prints the shrunk failure as a scenario file. In your
+//! own tests, put `#[test]` before the function.
 
 use faultline_sim::{Profile, Scenario, schedules};
 use proptest::prelude::*;
@@ -18,9 +18,14 @@ proptest! {
     }
 }
 
-/// The README shows the result, so every search must be the same. Cargo sets this seed too, in `.cargo/config.toml`.
+/// The README shows the result, so every search must be the same. Cargo sets this seed too, in
+/// `.cargo/config.toml`.
 fn fixed_seed() -> ProptestConfig {
-    ProptestConfig { rng_seed: RngSeed::Fixed(20261122), failure_persistence: None, ..ProptestConfig::default() }
+    ProptestConfig {
+        rng_seed: RngSeed::Fixed(20261122),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    }
 }
 
 pub fn main() {

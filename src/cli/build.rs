@@ -1,5 +1,6 @@
-//! Lists the files below `scenarios/` and `docs/`, so that the program contains them and nobody keeps a list by hand.
-//! It also hashes the sources, so that two programs or two shards can tell whether they are from the same build.
+//! Lists the files below `scenarios/` and `docs/`, so that the program contains them and nobody
+//! keeps a list by hand. It also hashes the sources, so that two programs or two shards can tell
+//! whether they are from the same build.
 
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -7,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// The files and folders that decide what the two programs do.
-const SOURCES: [&str; 7] = ["Cargo.lock", "scenarios", "src/cli", "src/kafka", "src/lab", "src/support", "src/tools"];
+const SOURCES: [&str; 7] =
+    ["Cargo.lock", "scenarios", "src/cli", "src/kafka", "src/lab", "src/support", "src/tools"];
 
 fn main() -> io::Result<()> {
     let mut hasher = DefaultHasher::new();
@@ -21,10 +23,17 @@ fn main() -> io::Result<()> {
     println!("cargo::rustc-env=FAULTLINE_ROOT={}", Path::new("../..").canonicalize()?.display());
     let mut list = String::from("&[\n");
     for folder in sorted(&root.canonicalize()?)?.iter().filter(|path| path.is_dir()) {
-        for file in sorted(folder)?.iter().filter(|path| path.extension().is_some_and(|ending| ending == "toml")) {
+        for file in sorted(folder)?
+            .iter()
+            .filter(|path| path.extension().is_some_and(|ending| ending == "toml"))
+        {
             let (folder, name) = (stem(folder), stem(file));
-            writeln!(list, "ShippedScenario {{ folder: {folder:?}, name: {name:?}, text: include_str!({file:?}) }},")
-                .expect("a string can be written to");
+            writeln!(
+                list,
+                "ShippedScenario {{ folder: {folder:?}, name: {name:?}, text: \
+                 include_str!({file:?}) }},"
+            )
+            .expect("a string can be written to");
         }
     }
     let out = env::var_os("OUT_DIR").expect("cargo sets OUT_DIR");
@@ -50,13 +59,17 @@ fn documents(path: &Path, docs: &Path) -> io::Result<String> {
     if path.is_dir() {
         return sorted(path)?.iter().map(|entry| documents(entry, docs)).collect();
     }
-    let name = path.strip_prefix(docs).ok().filter(|name| name.extension().is_some_and(|ending| ending == "md"));
+    let name = path
+        .strip_prefix(docs)
+        .ok()
+        .filter(|name| name.extension().is_some_and(|ending| ending == "md"));
     Ok(name.map(|name| format!("({name:?}, include_str!({path:?})),\n")).unwrap_or_default())
 }
 
 /// The entries of a directory, in the order of their names without the ending.
 fn sorted(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    let mut paths =
+        fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     paths.sort_by_key(|path| (stem(path), path.clone()));
     Ok(paths)
 }

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
 use faultline_judge::check::{
-    self, Allowance, Anomalies, Anomaly, Context, Evidence, GroupFigures, LostWrite, Measured, Options, Percentiles,
-    Unseen, allowed, records,
+    self, Allowance, Anomalies, Anomaly, Context, Evidence, GroupFigures, LostWrite, Measured,
+    Options, Percentiles, Unseen, allowed, records,
 };
 use faultline_protocol::topic_of;
 use faultline_report::{Look, SCHEMA, wrap};
@@ -23,8 +23,8 @@ use super::{CheckArgs, Exit, HumanOrJson, print, stdout_look, to_json};
 /// The most cases of each anomaly in the text output. The JSON has every case.
 const EVIDENCE_MAX: usize = 8;
 
-/// Settings that many clients have, some by default: librdkafka has no idempotence. A history that does not name its
-/// settings is checked against safer ones.
+/// Settings that many clients have, some by default: librdkafka has no idempotence. A history that
+/// does not name its settings is checked against safer ones.
 const COMMON_SETTINGS: [(&str, &str); 3] =
     [("enable.idempotence", "false"), ("acks", "1"), ("auto.offset.reset", "latest")];
 
@@ -60,7 +60,8 @@ struct Outcome {
     table: Vec<Allowance>,
     /// The allowed anomalies of each topic that has anomalies or skipped records.
     of_topics: BTreeMap<String, Vec<Allowance>>,
-    /// Common settings that the history does not mention, each with the anomalies that it would allow.
+    /// Common settings that the history does not mention, each with the anomalies that it would
+    /// allow.
     unstated: Vec<(&'static str, &'static str, Vec<Allowance>)>,
     /// The history is from a simulated run, whose judge knew more than the history shows.
     is_judged: bool,
@@ -77,9 +78,14 @@ impl Outcome {
     }
 
     /// Returns why an anomaly is allowed, if all of these partitions allow it.
-    fn allowance<'a>(&self, name: Anomaly, keys: impl Iterator<Item = Option<&'a str>>) -> Option<&Allowance> {
+    fn allowance<'a>(
+        &self,
+        name: Anomaly,
+        keys: impl Iterator<Item = Option<&'a str>>,
+    ) -> Option<&Allowance> {
         let reasons = keys.map(|key| {
-            let table = key.and_then(|key| self.of_topics.get(topic_of(key))).unwrap_or(&self.table);
+            let table =
+                key.and_then(|key| self.of_topics.get(topic_of(key))).unwrap_or(&self.table);
             table.iter().find(|row| row.anomaly == name)
         });
         reasons.collect::<Option<Vec<&Allowance>>>()?.into_iter().min_by_key(|row| row.is_certain)
@@ -87,11 +93,13 @@ impl Outcome {
 
     /// Returns why a group may skip its records. Records that no client read are treated as lost.
     fn reason_to_skip(&self, group: &GroupFigures) -> Option<&Allowance> {
-        let name = if group.read_by_others > 0 { Anomaly::CommittedTooFar } else { Anomaly::LostWrite };
+        let name =
+            if group.read_by_others > 0 { Anomaly::CommittedTooFar } else { Anomaly::LostWrite };
         self.allowance(name, group.first_skipped.iter().map(|record| Some(record.key.as_str())))
     }
 
-    /// Returns the groups that skipped records, unless the judge of a run has already decided about them.
+    /// Returns the groups that skipped records, unless the judge of a run has already decided about
+    /// them.
     fn skipping(&self) -> impl Iterator<Item = &GroupFigures> {
         self.measured.groups.iter().filter(|group| group.skipped > 0 && !self.is_judged)
     }
@@ -103,29 +111,38 @@ impl Outcome {
         (count > 0 && !self.is_judged).then(|| format!("Kafka lost {count} acknowledged {noun}"))
     }
 
-    /// Returns the cases to print. An overwritten or skipped record is not repeated as lost, and a lost record is not
-    /// repeated as unseen.
+    /// Returns the cases to print. An overwritten or skipped record is not repeated as lost, and a
+    /// lost record is not repeated as unseen.
     fn shown_cases(&self) -> Vec<(Anomaly, Vec<&Evidence>)> {
         let mut missing: BTreeSet<(Name, i64)> =
             self.skipping().flat_map(|group| &group.all_skipped).copied().collect();
         let mut is_new = |case: &&Evidence| match case {
-            Evidence::LostWrite(LostWrite { key, value, .. }) | Evidence::Unseen(Unseen { key, value, .. })
+            Evidence::LostWrite(LostWrite { key, value, .. })
+            | Evidence::Unseen(Unseen { key, value, .. })
                 if !self.is_judged && self.tally.overwritten.contains(&record(key, value)) =>
             {
                 false
             }
             Evidence::LostWrite(LostWrite { key, offset: Some(offset), .. })
-            | Evidence::Unseen(Unseen { key, offset: Some(offset), .. }) => missing.insert((Name::of(key), *offset)),
+            | Evidence::Unseen(Unseen { key, offset: Some(offset), .. }) => {
+                missing.insert((Name::of(key), *offset))
+            }
             _ => true,
         };
-        let cases = self.anomalies.iter().map(|(name, cases)| (name, cases.iter().filter(&mut is_new).collect()));
+        let cases = self
+            .anomalies
+            .iter()
+            .map(|(name, cases)| (name, cases.iter().filter(&mut is_new).collect()));
         cases.filter(|(_, cases): &(_, Vec<&Evidence>)| !cases.is_empty()).collect()
     }
 
     /// Returns the findings that make the history invalid.
     fn problems(&self) -> Vec<String> {
-        let idle =
-            self.tally.idleness().into_iter().filter(|_| !self.is_judged && self.measured.values.acknowledged > 0);
+        let idle = self
+            .tally
+            .idleness()
+            .into_iter()
+            .filter(|_| !self.is_judged && self.measured.values.acknowledged > 0);
         idle.chain(self.findings(|it| it.is_none())).collect()
     }
 
@@ -135,18 +152,22 @@ impl Outcome {
 
     fn findings(&self, is_wanted: fn(Option<&Allowance>) -> bool) -> Vec<String> {
         let skipping = self.skipping().filter(|group| is_wanted(self.reason_to_skip(group)));
-        let skipped =
-            skipping.map(|GroupFigures { group, skipped, .. }| format!("group {group} skipped {}", records(*skipped)));
-        let anomalies = self.shown_cases().into_iter().filter(|(name, _)| is_wanted(self.reason(*name)));
-        let describe =
-            |name: Anomaly| self.loss().filter(|_| name == Anomaly::InconsistentOffsets).unwrap_or(name.to_string());
+        let skipped = skipping.map(|GroupFigures { group, skipped, .. }| {
+            format!("group {group} skipped {}", records(*skipped))
+        });
+        let anomalies =
+            self.shown_cases().into_iter().filter(|(name, _)| is_wanted(self.reason(*name)));
+        let describe = |name: Anomaly| {
+            self.loss().filter(|_| name == Anomaly::InconsistentOffsets).unwrap_or(name.to_string())
+        };
         skipped.chain(anomalies.map(|(name, _)| describe(name))).collect()
     }
 }
 
 /// Parses a setting such as `acks=1`.
 pub fn setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or_else(|| format!("expected KEY=VALUE, not `{text}`"))?;
+    let (key, value) =
+        text.split_once('=').ok_or_else(|| format!("expected KEY=VALUE, not `{text}`"))?;
     let mut config = HistoryConfig::default();
     config.set(key, value);
     match config.mistake() {
@@ -179,23 +200,31 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
     }
     let mut measured = check::measure(&events);
     let keys = anomalies.iter().flat_map(|(_, cases)| cases).filter_map(Evidence::key);
-    let skipped = measured.groups.iter().flat_map(|group| &group.first_skipped).map(|record| record.key.as_str());
+    let skipped = measured
+        .groups
+        .iter()
+        .flat_map(|group| &group.first_skipped)
+        .map(|record| record.key.as_str());
     let topics: BTreeSet<&str> = keys.chain(skipped).map(topic_of).collect();
     let table_of = |topic: &str| allowed(&Context::of_history(&config.of_topic(topic), &events));
     let of_topics = topics.into_iter().map(|topic| (topic.to_owned(), table_of(topic))).collect();
-    let unstated = COMMON_SETTINGS.into_iter().filter(|(key, _)| config.text(key).is_none()).map(|(key, value)| {
-        let mut config = config.clone();
-        config.set(key, value);
-        (key, value, allowed(&Context::of_history(&config, &events)))
-    });
+    let unstated = COMMON_SETTINGS.into_iter().filter(|(key, _)| config.text(key).is_none()).map(
+        |(key, value)| {
+            let mut config = config.clone();
+            config.set(key, value);
+            (key, value, allowed(&Context::of_history(&config, &events)))
+        },
+    );
     let unstated = unstated.collect();
     if !has_times {
-        (measured.realtime_lag_ms, measured.worst_realtime_lag, measured.end_to_end_latency_ms) = (None, None, None);
+        (measured.realtime_lag_ms, measured.worst_realtime_lag, measured.end_to_end_latency_ms) =
+            (None, None, None);
     }
     let (table, is_judged) = (allowed(&context), context.expected.is_some());
     let tally = Tally::of(&events, &anomalies);
     let unmet = (!args.expect.is_empty()).then(|| tally.unmet(&args.expect));
-    let outcome = Outcome { name, anomalies, table, of_topics, unstated, is_judged, measured, tally, unmet };
+    let outcome =
+        Outcome { name, anomalies, table, of_topics, unstated, is_judged, measured, tally, unmet };
     print(&match args.format {
         HumanOrJson::Human => human(&outcome, stdout_look()),
         HumanOrJson::Json => json(&outcome),
@@ -213,7 +242,8 @@ fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
         let name = name(path);
         if is_report(path) {
             return anyhow!(
-                "{name} is a report, not a history; `faultline run NAME --keep history` saves the history of a run"
+                "{name} is a report, not a history; `faultline run NAME --keep history` saves the \
+                 history of a run"
             );
         }
         anyhow::Error::new(error).context(name)
@@ -226,7 +256,9 @@ fn name(path: &Path) -> String {
 
 /// Returns whether this is a report.json of `faultline run`.
 fn is_report(path: &Path) -> bool {
-    let json = File::open(path).ok().and_then(|file| serde_json::from_reader::<_, serde_json::Value>(file).ok());
+    let json = File::open(path)
+        .ok()
+        .and_then(|file| serde_json::from_reader::<_, serde_json::Value>(file).ok());
     json.is_some_and(|json| json.get("runs").is_some())
 }
 
@@ -254,7 +286,8 @@ fn json(outcome: &Outcome) -> String {
 
 fn human(outcome: &Outcome, look: Look) -> String {
     let mut text = String::new();
-    let (problems, not_known, shown) = (outcome.problems(), outcome.not_known(), outcome.shown_cases());
+    let (problems, not_known, shown) =
+        (outcome.problems(), outcome.not_known(), outcome.shown_cases());
     let is_whole = shown.is_empty() && outcome.skipping().next().is_none();
     let verdict = match (problems.is_empty(), is_whole) {
         (true, true) if outcome.measured.groups.iter().any(|group| group.reprocessed > 0) => {
@@ -279,35 +312,49 @@ fn human(outcome: &Outcome, look: Look) -> String {
     for group in &outcome.measured.groups {
         write_group(&mut text, outcome, group, look);
     }
-    let (fine, bad): (Vec<_>, Vec<_>) = shown.into_iter().partition(|(name, _)| outcome.reason(*name).is_some());
+    let (fine, bad): (Vec<_>, Vec<_>) =
+        shown.into_iter().partition(|(name, _)| outcome.reason(*name).is_some());
     for (name, evidence) in bad.into_iter().chain(fine) {
         let reason = outcome.reason(name);
         let judged = format!(" ({})", reason.map_or_else(|| "not allowed".to_owned(), ruled));
         let judged = if outcome.unmet.is_none() { &judged } else { "" };
         let _ = writeln!(text);
-        wrap(&mut text, &format!("{}: {}{judged}", look.paint("1", name.name()), evidence.len()), "", look);
-        if let Some(metric) = faultline_scenario::METRICS.iter().find(|metric| metric.name == name.name()) {
+        wrap(
+            &mut text,
+            &format!("{}: {}{judged}", look.paint("1", name.name()), evidence.len()),
+            "",
+            look,
+        );
+        if let Some(metric) =
+            faultline_scenario::METRICS.iter().find(|metric| metric.name == name.name())
+        {
             wrap(&mut text, &format!("This check counts {}.", metric.description), "  ", look);
         }
         for case in evidence.iter().take(EVIDENCE_MAX) {
             wrap(&mut text, &case.to_string(), "  ", look);
         }
         if evidence.len() > EVIDENCE_MAX {
-            let _ = writeln!(text, "  … {} more (--format json has all)", evidence.len() - EVIDENCE_MAX);
+            let _ = writeln!(
+                text,
+                "  … {} more (--format json has all)",
+                evidence.len() - EVIDENCE_MAX
+            );
         }
         if name == Anomaly::Unseen {
-            let doubt =
-                "The history does not show whether Kafka has these records. The consumers may have stopped early.";
+            let doubt = "The history does not show whether Kafka has these records. The consumers \
+                 may have stopped early.";
             wrap(&mut text, doubt, "  ", look);
         }
-        // Settings do not change an expectation. After a loss, offsets also go back without any retry.
-        let is_relevant = |key: &str| outcome.unmet.is_none() && (key == "acks" || outcome.loss().is_none());
+        // Settings do not change an expectation. After a loss, offsets also go back without any
+        // retry.
+        let is_relevant =
+            |key: &str| outcome.unmet.is_none() && (key == "acks" || outcome.loss().is_none());
         let mut unstated = outcome.unstated.iter().filter(|(key, ..)| is_relevant(key));
         let unstated = unstated.find(|(.., table)| table.iter().any(|row| row.anomaly == name));
         if let (None, Some((key, value, _))) = (reason, unstated) {
             let hint = format!(
-                "Kafka allows this with {key}={value}, which is the default of some clients. If yours has it, add \
-                 --config {key}={value}."
+                "Kafka allows this with {key}={value}, which is the default of some clients. If \
+                 yours has it, add --config {key}={value}."
             );
             wrap(&mut text, &hint, "  ", look);
         }
@@ -316,7 +363,8 @@ fn human(outcome: &Outcome, look: Look) -> String {
         return text;
     }
     write_measured(&mut text, &outcome.measured, look);
-    let table: Vec<&Allowance> = outcome.table.iter().filter(|row| !row.anomaly.is_interleaving()).collect();
+    let table: Vec<&Allowance> =
+        outcome.table.iter().filter(|row| !row.anomaly.is_interleaving()).collect();
     if !table.is_empty() {
         let _ = writeln!(text, "\nWhat these settings can allow");
     }
@@ -335,16 +383,27 @@ fn ruled(row: &Allowance) -> String {
 }
 
 fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, look: Look) {
-    let GroupFigures { group, processed, reprocessed, written_twice, skipped, read_by_others, .. } = figures;
+    let GroupFigures {
+        group, processed, reprocessed, written_twice, skipped, read_by_others, ..
+    } = figures;
     let _ = writeln!(text, "\nGroup {group}");
-    let _ = writeln!(text, "  processed {}, {reprocessed} of them more than once", records(*processed));
+    let _ =
+        writeln!(text, "  processed {}, {reprocessed} of them more than once", records(*processed));
     if *written_twice > 0 {
-        let _ = writeln!(text, "    {written_twice} because a producer sent them again, so Kafka has them twice");
+        let _ = writeln!(
+            text,
+            "    {written_twice} because a producer sent them again, so Kafka has them twice"
+        );
     }
     let noun = if *skipped == 1 { "record" } else { "records" };
-    let _ = writeln!(text, "  skipped {skipped} acknowledged {noun}{}", if *skipped > 0 { ":" } else { "" });
+    let _ = writeln!(
+        text,
+        "  skipped {skipped} acknowledged {noun}{}",
+        if *skipped > 0 { ":" } else { "" }
+    );
     for record in &figures.first_skipped {
-        let _ = writeln!(text, "    {} at offset {} of {}", record.value, record.offset, record.key);
+        let _ =
+            writeln!(text, "    {} at offset {} of {}", record.value, record.offset, record.key);
     }
     if *skipped > figures.first_skipped.len() as u64 {
         let _ = writeln!(text, "    … {} more", skipped - figures.first_skipped.len() as u64);
@@ -355,8 +414,9 @@ fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, loo
     let note = match skipped - read_by_others {
         0 => "Other consumers read them, so Kafka has not lost them.".to_owned(),
         unread => format!(
-            "Nobody else read {}, so the history does not show the cause. A consumer may have committed before it \
-             processed them, or Kafka may have lost them. To find out, add what a consumer reads from the beginning.",
+            "Nobody else read {}, so the history does not show the cause. A consumer may have \
+             committed before it processed them, or Kafka may have lost them. To find out, add \
+             what a consumer reads from the beginning.",
             if unread == *skipped { "them".to_owned() } else { format!("{unread} of them") }
         ),
     };
@@ -372,7 +432,12 @@ fn write_measured(text: &mut String, measured: &Measured, look: Look) {
     let values = &measured.values;
     line(&format!(
         "values: {} sent, {} acknowledged, {} failed, {} unknown ({} of them never read), {} read",
-        values.sent, values.acknowledged, values.failed, values.unknown, values.sent_and_missing, values.read
+        values.sent,
+        values.acknowledged,
+        values.failed,
+        values.unknown,
+        values.sent_and_missing,
+        values.read
     ));
     if let Some(spread) = &measured.realtime_lag_ms {
         let worst = measured.worst_realtime_lag.as_ref().filter(|lag| lag.lag_ms > 0.0);
@@ -384,7 +449,8 @@ fn write_measured(text: &mut String, measured: &Measured, look: Look) {
     if let Some(spread) = &measured.end_to_end_latency_ms {
         line(&format!("end-to-end latency: {}", spread_text(spread)));
     }
-    let mut stretches: Vec<(&String, &Percentiles)> = measured.without_successful_send_ms.iter().collect();
+    let mut stretches: Vec<(&String, &Percentiles)> =
+        measured.without_successful_send_ms.iter().collect();
     stretches.sort_by(|a, b| b.1.max.total_cmp(&a.1.max).then(a.0.cmp(b.0)));
     for (key, spread) in stretches.iter().take(KEYS_MAX) {
         line(&format!("without a successful send in {key}: {}", spread_text(spread)));
@@ -394,7 +460,8 @@ fn write_measured(text: &mut String, measured: &Measured, look: Look) {
     }
     // Groups have figures of their own.
     if let Some(most) = measured.consumed.most.first().filter(|_| measured.groups.is_empty()) {
-        let again: u64 = measured.consumed.distribution.range(2..).map(|(_, records)| records).sum();
+        let again: u64 =
+            measured.consumed.distribution.range(2..).map(|(_, records)| records).sum();
         line(&format!(
             "consumed more than once: {again} records; {} of {} {} times by {}",
             most.value, most.key, most.times, most.consumer

@@ -17,8 +17,9 @@ const SEEDS: u64 = 20;
 
 /// Show what the defaults of each client library lose, and which setting fixes it.
 ///
-/// Four incidents hit each library: a leader's crash, a rolling restart, a killed consumer and a slow handler. Every
-/// remedy was tried, and has the name that the library gives it. All libraries take about a minute on two cores.
+/// Four incidents hit each library: a leader's crash, a rolling restart, a killed consumer and a
+/// slow handler. Every remedy was tried, and has the name that the library gives it. All libraries
+/// take about a minute on two cores.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -38,7 +39,12 @@ pub struct ClientsArgs {
     #[arg(long, exclusive = true)]
     profiles: bool,
     /// Runs for each library and incident.
-    #[arg(long, value_name = "N", default_value_t = SEEDS, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = SEEDS,
+        value_parser = clap::value_parser!(u64).range(1..=100_000)
+    )]
     seeds: u64,
     /// The number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -46,7 +52,8 @@ pub struct ClientsArgs {
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     format: HumanOrJson,
-    /// Directory for the picture and the report [default: reports/clients, or reports/some-clients with a NAME]
+    /// Directory for the picture and the report [default: reports/clients, or reports/some-clients
+    /// with a NAME]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
@@ -62,24 +69,29 @@ pub fn clients(args: &ClientsArgs) -> anyhow::Result<Exit> {
         print(&profiles())?;
         return Ok(Exit::AsExpected);
     }
-    let default = Path::new(if args.clients.is_empty() { "reports/clients" } else { "reports/some-clients" });
+    let default =
+        Path::new(if args.clients.is_empty() { "reports/clients" } else { "reports/some-clients" });
     let out = args.out.as_deref().unwrap_or(default);
     let cannot_write = || format!("cannot write the report to {}", out.display());
     fs::create_dir_all(out).with_context(cannot_write)?;
     let mut incidents = Vec::new();
     for (_, name) in INCIDENTS {
-        let shipped = SHIPPED.scenarios.iter().find(|shipped| shipped.name == name).expect("it is shipped");
+        let shipped =
+            SHIPPED.scenarios.iter().find(|shipped| shipped.name == name).expect("it is shipped");
         incidents.push((faultline_scenario::parse(name, "", shipped.text)?, shipped.text));
     }
-    let is_wanted = |client: &str| args.clients.is_empty() || args.clients.iter().any(|it| it.name == client);
+    let is_wanted =
+        |client: &str| args.clients.is_empty() || args.clients.iter().any(|it| it.name == client);
     let cases = incidents.iter().flat_map(|(scenario, text)| {
         let wanted = scenario.variants.iter().positions(|variant| is_wanted(&variant.point[0].1));
         wanted.map(move |variant| Case { scenario, text, variant })
     });
     let cells = Cell::all(&cases.collect_vec(), args.seeds, &pool::of(args.jobs));
-    let quoted =
-        |it: &&ClientProfile| if it.name.contains(' ') { format!(" {:?}", it.name) } else { format!(" {}", it.name) };
-    let mut command = format!("faultline clients{}", args.clients.iter().map(quoted).collect::<String>());
+    let quoted = |it: &&ClientProfile| {
+        if it.name.contains(' ') { format!(" {:?}", it.name) } else { format!(" {}", it.name) }
+    };
+    let mut command =
+        format!("faultline clients{}", args.clients.iter().map(quoted).collect::<String>());
     command.extend((args.seeds != SEEDS).then(|| format!(" --seeds {}", args.seeds)));
     let table = Table { schema: SCHEMA, command, cells };
     let json = to_json(&table)?;
@@ -89,5 +101,9 @@ pub fn clients(args: &ClientsArgs) -> anyhow::Result<Exit> {
         .with_context(cannot_write)?;
     print(&if args.format == HumanOrJson::Json { json } else { table.text(stdout_look()) })?;
     inform(&format!("picture: {}", out.join("clients.png").display()));
-    Ok(if table.cells.iter().all(|cell| cell.broken == 0) { Exit::AsExpected } else { Exit::Broken })
+    Ok(if table.cells.iter().all(|cell| cell.broken == 0) {
+        Exit::AsExpected
+    } else {
+        Exit::Broken
+    })
 }

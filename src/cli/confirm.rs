@@ -16,19 +16,26 @@ pub fn confirm(scenario: &Scenario, variant: usize, report: &mut RunReport) -> O
     if report.verdict != Verdict::Unexpected || report.applications.is_empty() {
         return None;
     }
-    let (again, _) =
-        crate::logging::captured(|| run_without_results(Options::default(), scenario, variant, report.seed));
+    let (again, _) = crate::logging::captured(|| {
+        run_without_results(Options::default(), scenario, variant, report.seed)
+    });
     report.is_unrepeatable = format!("{:016x}", again.digest) != report.digest;
     if report.is_unrepeatable {
-        let why = "this seed went differently in a second run, so it may not replay. A command depends on something \
-                   that is not simulated, such as the times of files";
+        let why = "this seed went differently in a second run, so it may not replay. A command \
+                   depends on something that is not simulated, such as the times of files";
         report.problems.push(why.to_owned());
     }
     (!report.is_unrepeatable).then_some(again)
 }
 
 /// Finds the faults that a wrong result needs.
-pub fn blame(scenario: &Scenario, variant: usize, outcome: &RunOutcome, reference: &Reference, report: &mut RunReport) {
+pub fn blame(
+    scenario: &Scenario,
+    variant: usize,
+    outcome: &RunOutcome,
+    reference: &Reference,
+    report: &mut RunReport,
+) {
     if outcome.pinned.len() > FAULTS_MAX {
         return;
     }
@@ -40,8 +47,9 @@ pub fn blame(scenario: &Scenario, variant: usize, outcome: &RunOutcome, referenc
         let is_right_without = |index: &usize| {
             let mut trial = scenario.clone();
             trial.variants[variant].faults = without(&faults, &[*index], &outcome.faults);
-            let (mut other, _) =
-                crate::logging::captured(|| run_without_results(Options::default(), &trial, variant, outcome.seed));
+            let (mut other, _) = crate::logging::captured(|| {
+                run_without_results(Options::default(), &trial, variant, outcome.seed)
+            });
             reference.judge(&trial.variants[variant], &mut other);
             let name = trial.variants[variant].services()[service].machines[0];
             let own = other.results.iter().filter(|it| it.service == name);

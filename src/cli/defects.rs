@@ -19,7 +19,8 @@ struct Entry {
     name: &'static str,
     sentence: &'static str,
     source: &'static str,
-    /// The path in the repository of the scenario that shows it, or `None` if only the fuzzer finds it.
+    /// The path in the repository of the scenario that shows it, or `None` if only the fuzzer finds
+    /// it.
     scenario: Option<String>,
 }
 
@@ -55,6 +56,11 @@ fn human(entries: &[Entry], look: Look) -> String {
             let _ = writeln!(text, "    To see it: faultline run {name}");
         }
     }
-    let _ = writeln!(text, "\n{} defects. In a scenario: [cluster] defects = [\"{}\"]", entries.len(), entries[0].name);
+    let _ = writeln!(
+        text,
+        "\n{} defects. In a scenario: [cluster] defects = [\"{}\"]",
+        entries.len(),
+        entries[0].name
+    );
     text
 }

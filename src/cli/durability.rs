@@ -13,9 +13,10 @@ use super::{Exit, HumanOrJson, announce_report, inform, print, stdout_look};
 
 /// Chart how many failures acks=0, 1 and all survive, at what cost.
 ///
-/// There are five settings, from acks=0 to acks=all with min.insync.replicas=2 and flush.messages=1. The search of
-/// `faultline explore` finds the smallest loss of each, and incidents at random moments say how often it loses.
-/// The result is one picture for a design document, and a report with a page for each loss.
+/// There are five settings, from acks=0 to acks=all with min.insync.replicas=2 and
+/// flush.messages=1. The search of `faultline explore` finds the smallest loss of each, and
+/// incidents at random moments say how often it loses. The result is one picture for a design
+/// document, and a report with a page for each loss.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -29,13 +30,15 @@ Exit codes:
 pub struct DurabilityArgs {
     #[command(flatten)]
     cluster: ClusterFiles,
-    /// Try all schedules with two failures, and more seeds and timings. That takes many minutes instead of one.
+    /// Try all schedules with two failures, and more seeds and timings. That takes many minutes
+    /// instead of one.
     #[arg(long)]
     deep: bool,
     /// Runs at random moments, for each incident and setting [default: 4, or 20 with --deep]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     seeds: Option<u64>,
-    /// The maximum number of schedules that the search tries, for each setting and number of failures.
+    /// The maximum number of schedules that the search tries, for each setting and number of
+    /// failures.
     #[arg(long, value_name = "N")]
     schedules: Option<usize>,
     /// The number of parallel runs [default: one per core]
@@ -55,7 +58,8 @@ pub struct DurabilityArgs {
 // These options describe the user's cluster.
 #[derive(Args, Debug)]
 struct ClusterFiles {
-    /// The release of Apache Kafka, with its defaults and known defects [default: 4.4, or what the scenario says]
+    /// The release of Apache Kafka, with its defaults and known defects [default: 4.4, or what the
+    /// scenario says]
     #[arg(long, value_name = "RELEASE")]
     kafka: Option<String>,
     /// The server.properties of your brokers.
@@ -81,9 +85,14 @@ impl ClusterFiles {
 
     /// The options as they are typed, each after a space.
     fn options(&self) -> String {
-        let files = [("properties", &self.properties), ("producer", &self.producer), ("scenario", &self.scenario)];
-        let files =
-            files.into_iter().filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())));
+        let files = [
+            ("properties", &self.properties),
+            ("producer", &self.producer),
+            ("scenario", &self.scenario),
+        ];
+        let files = files
+            .into_iter()
+            .filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())));
         self.kafka.iter().map(|kafka| format!(" --kafka {kafka}")).chain(files).collect()
     }
 }
@@ -99,9 +108,12 @@ pub fn durability(args: &DurabilityArgs) -> anyhow::Result<Exit> {
     let cannot_write = || format!("cannot write the report to {}", args.out.display());
     fs::create_dir_all(args.out.join("losses")).with_context(cannot_write)?;
     let usual = if args.deep { Depth::DEEP } else { Depth::QUICK };
-    let (seeds, schedules) = (args.seeds.unwrap_or(usual.seeds), args.schedules.unwrap_or(usual.schedules));
-    let (depth, pool) =
-        (Depth { seeds, schedules, samples: usual.samples.min(schedules), ..usual }, pool::of(args.jobs));
+    let (seeds, schedules) =
+        (args.seeds.unwrap_or(usual.seeds), args.schedules.unwrap_or(usual.schedules));
+    let (depth, pool) = (
+        Depth { seeds, schedules, samples: usual.samples.min(schedules), ..usual },
+        pool::of(args.jobs),
+    );
     let search = |setting| {
         inform(&format!("searching setting {} of {}", setting + 1, Plan::SETTINGS));
         plan.search(setting, depth, &pool)
@@ -120,5 +132,9 @@ pub fn durability(args: &DurabilityArgs) -> anyhow::Result<Exit> {
     })?;
     inform(&format!("picture: {}", args.out.join("durability.png").display()));
     announce_report(&args.out.join("report.html"), args.open);
-    Ok(if results.cells.iter().all(|cell| cell.unfinished == 0) { Exit::AsExpected } else { Exit::Broken })
+    Ok(if results.cells.iter().all(|cell| cell.unfinished == 0) {
+        Exit::AsExpected
+    } else {
+        Exit::Broken
+    })
 }

@@ -6,7 +6,9 @@ use anyhow::{Context as _, bail};
 use faultline_experiment::{Budget, investigate};
 use faultline_explain::{Explanation, Wanted, first_of_each};
 use faultline_judge::RunOutcome;
-use faultline_report::{Answer, Experiment, Remedy, RunReport, SCHEMA, stories, write_answer, write_tried};
+use faultline_report::{
+    Answer, Experiment, Remedy, RunReport, SCHEMA, stories, write_answer, write_tried,
+};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped};
 use indexmap::IndexMap;
@@ -102,40 +104,59 @@ pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
 fn wanted(args: &ExplainArgs) -> anyhow::Result<Wanted> {
     if let Some(transaction) = &args.transaction {
         // A transactional id may itself contain an @.
-        let with_epoch = transaction.rsplit_once('@').and_then(|(id, epoch)| Some((id, epoch.parse().ok()?)));
+        let with_epoch =
+            transaction.rsplit_once('@').and_then(|(id, epoch)| Some((id, epoch.parse().ok()?)));
         return Ok(match with_epoch {
             Some((id, epoch)) => Wanted::Transaction { id: id.to_owned(), epoch: Some(epoch) },
             None => Wanted::Transaction { id: transaction.clone(), epoch: None },
         });
     }
-    let Some(record) = &args.record else { return Ok(if args.all { Wanted::All } else { Wanted::First }) };
+    let Some(record) = &args.record else {
+        return Ok(if args.all { Wanted::All } else { Wanted::First });
+    };
     let parsed = record.rsplit_once('@').and_then(|(partition, offset)| {
         let offset: i64 = offset.parse().ok().filter(|offset| *offset >= 0)?;
         Some(Wanted::Record { partition: partition.to_owned(), offset })
     });
-    parsed.with_context(|| format!("--record {record}: a record is named by partition and offset, as in orders-0@512"))
+    parsed.with_context(|| {
+        format!("--record {record}: a record is named by partition and offset, as in orders-0@512")
+    })
 }
 
-/// Selects the runs of `--variant` and `--seed`. Without a seed, it selects the run of each variant that the page
-/// shows.
-pub fn select<'a>(runs: &'a [SavedRun], variant: Option<&str>, seed: Option<u64>) -> anyhow::Result<Vec<&'a SavedRun>> {
+/// Selects the runs of `--variant` and `--seed`. Without a seed, it selects the run of each variant
+/// that the page shows.
+pub fn select<'a>(
+    runs: &'a [SavedRun],
+    variant: Option<&str>,
+    seed: Option<u64>,
+) -> anyhow::Result<Vec<&'a SavedRun>> {
     let is_wanted = |run: &&SavedRun| {
         let axes = variant.iter().flat_map(|text| text.split(','));
         axes.into_iter().filter(|axis| !axis.is_empty()).all(|axis| {
             axis == "-"
-                || axis.split_once('=').is_some_and(|(key, value)| run.variant.get(key).is_some_and(|v| v == value))
+                || axis
+                    .split_once('=')
+                    .is_some_and(|(key, value)| run.variant.get(key).is_some_and(|v| v == value))
         })
     };
     let of_variant: Vec<&SavedRun> = runs.iter().filter(is_wanted).collect();
     if of_variant.is_empty() {
         let mut labels: Vec<String> = runs.iter().map(SavedRun::variant_text).collect();
         labels.dedup();
-        bail!("the report has no run of variant {}; it has {}", variant.unwrap_or("-"), labels.join(" "));
+        bail!(
+            "the report has no run of variant {}; it has {}",
+            variant.unwrap_or("-"),
+            labels.join(" ")
+        );
     }
     if let Some(seed) = seed {
-        let of_seed: Vec<&SavedRun> = of_variant.iter().copied().filter(|run| run.seed == seed).collect();
+        let of_seed: Vec<&SavedRun> =
+            of_variant.iter().copied().filter(|run| run.seed == seed).collect();
         if of_seed.is_empty() {
-            bail!("the report has no run with seed {seed}; the nearest is {}", nearest(&of_variant, seed));
+            bail!(
+                "the report has no run with seed {seed}; the nearest is {}",
+                nearest(&of_variant, seed)
+            );
         }
         return Ok(of_seed);
     }
@@ -153,14 +174,19 @@ fn nearest(runs: &[&SavedRun], seed: u64) -> u64 {
     runs.iter().map(|run| run.seed).min_by_key(|other| other.abs_diff(seed)).unwrap_or(seed)
 }
 
-/// Repeats a run, and checks its digest. A run follows from its file, seed and build, so its events need not be saved.
-pub fn run_again(run: &SavedRun, scenario: &Scenario, variant: usize) -> anyhow::Result<RunOutcome> {
+/// Repeats a run, and checks its digest. A run follows from its file, seed and build, so its events
+/// need not be saved.
+pub fn run_again(
+    run: &SavedRun,
+    scenario: &Scenario,
+    variant: usize,
+) -> anyhow::Result<RunOutcome> {
     let outcome = run_one(scenario, variant, run.seed);
     let digest = format!("{:016x}", outcome.digest);
     if digest != run.digest {
         bail!(
-            "{}: run again, its digest is {digest}, but the report says {}. The scenario file or the build has changed \
-             since: `faultline run {}` makes a new report",
+            "{}: run again, its digest is {digest}, but the report says {}. The scenario file or \
+             the build has changed since: `faultline run {}` makes a new report",
             run.name(),
             run.digest,
             run.file
@@ -173,7 +199,8 @@ fn human(explained: &[Explained<'_>]) -> String {
     let look = stdout_look();
     let mut text = String::new();
     for run in explained {
-        let label: Vec<String> = run.variant.iter().map(|(axis, value)| format!("{axis}={value}")).collect();
+        let label: Vec<String> =
+            run.variant.iter().map(|(axis, value)| format!("{axis}={value}")).collect();
         let label = if label.is_empty() { String::new() } else { format!("{}, ", label.join(",")) };
         let heading = format!("{label}seed {}", run.seed);
         faultline_report::write_applications(&mut text, &run.report, look);
@@ -189,7 +216,8 @@ fn human(explained: &[Explained<'_>]) -> String {
         }
         text += &stories(&run.explanations, look);
         if run.left_out > 0 {
-            text += &format!("\nThis run has other cases too: --all explains {} more.\n", run.left_out);
+            text +=
+                &format!("\nThis run has other cases too: --all explains {} more.\n", run.left_out);
         }
         text.push('\n');
         write_tried(&mut text, &run.report, look);

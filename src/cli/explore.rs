@@ -1,4 +1,5 @@
-//! `faultline explore` tries each fault at each moment, and finds the fewest failures that lose a record.
+//! `faultline explore` tries each fault at each moment, and finds the fewest failures that lose a
+//! record.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -26,10 +27,11 @@ const BLOCKS: u64 = 256;
 
 /// Find the fewest failures that lose a record, by trying each fault at each moment.
 ///
-/// Each fault is put between every two events of a run, and each further fault between the events of that run. Slow
-/// messages are tried too, and do not count as failures. The file's own faults stay and are not counted, and its
-/// claims are ignored. Keep the scenario small: with three records, one failure takes seconds and two take minutes.
-/// If there are too many schedules, a sample is drawn, and the result says so. `faultline help fuzzing.md` has more.
+/// Each fault is put between every two events of a run, and each further fault between the events
+/// of that run. Slow messages are tried too, and do not count as failures. The file's own faults
+/// stay and are not counted, and its claims are ignored. Keep the scenario small: with three
+/// records, one failure takes seconds and two take minutes. If there are too many schedules, a
+/// sample is drawn, and the result says so. `faultline help fuzzing.md` has more.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -49,7 +51,12 @@ pub struct ExploreArgs {
     #[arg(value_name = "SCENARIO")]
     scenario: PathBuf,
     /// The maximum number of failures in a schedule. An operator's action counts as one.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=20))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u8).range(0..=20)
+    )]
     faults: u8,
     /// Try only these kinds of failure, and slow messages.
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = kinds(|_| true))]
@@ -59,7 +66,12 @@ pub struct ExploreArgs {
     #[arg(hide_possible_values = true)]
     without: Vec<Kind>,
     /// Add these actions of an operator.
-    #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = kinds(Kind::is_of_operator))]
+    #[arg(
+        long,
+        value_name = "KIND,…",
+        value_delimiter = ',',
+        value_parser = kinds(Kind::is_of_operator)
+    )]
     with: Vec<Kind>,
     /// Only the variants with these values.
     #[arg(long, value_name = "K=V,…", value_delimiter = ',')]
@@ -67,13 +79,15 @@ pub struct ExploreArgs {
     /// The seed of all runs [default: the scenario's]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Sample a number of failures that has more schedules than this [default: up to 200,000, fewer for a large run]
+    /// Sample a number of failures that has more schedules than this [default: up to 200,000, fewer
+    /// for a large run]
     #[arg(long, value_name = "N")]
     schedules: Option<usize>,
     /// The size of each sample [default: up to 2,000, fewer for a large run]
     #[arg(long, value_name = "N")]
     samples: Option<usize>,
-    /// After a loss, still try all schedules with more failures, and not only a sample. They may break a rule.
+    /// After a loss, still try all schedules with more failures, and not only a sample. They may
+    /// break a rule.
     #[arg(long)]
     keep_going: bool,
     /// Also try the moments and brokers that are equivalent to one already tried.
@@ -85,7 +99,8 @@ pub struct ExploreArgs {
     /// The number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Run the I-th of N parts, for `faultline merge`. The same command continues a part that was interrupted.
+    /// Run the I-th of N parts, for `faultline merge`. The same command continues a part that was
+    /// interrupted.
     #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["time", "format"])]
     shard: Option<Shard>,
     /// What to print on stdout.
@@ -132,9 +147,14 @@ impl ExploreArgs {
             ("schedules", self.schedules.iter().join("")),
             ("samples", self.samples.iter().join("")),
         ];
-        let mut command = format!("faultline explore {}", quote(&self.scenario.display().to_string()));
-        command
-            .extend(values.iter().filter(|it| !it.1.is_empty()).map(|(name, it)| format!(" --{name} {}", quote(it))));
+        let mut command =
+            format!("faultline explore {}", quote(&self.scenario.display().to_string()));
+        command.extend(
+            values
+                .iter()
+                .filter(|it| !it.1.is_empty())
+                .map(|(name, it)| format!(" --{name} {}", quote(it))),
+        );
         command.extend(self.keep_going.then_some(" --keep-going"));
         command.extend(self.no_reductions.then_some(" --no-reductions"));
         command
@@ -143,10 +163,16 @@ impl ExploreArgs {
     /// The indexes of the chosen variants.
     fn variants(&self, scenario: &Scenario) -> anyhow::Result<Vec<usize>> {
         let labels = scenario.variants.iter().map(|variant| variant.label()).collect_vec();
-        let is_chosen = |label: &String| self.variant.iter().all(|wanted| label.split(',').contains(&wanted.trim()));
+        let is_chosen = |label: &String| {
+            self.variant.iter().all(|wanted| label.split(',').contains(&wanted.trim()))
+        };
         let chosen = labels.iter().positions(is_chosen).collect_vec();
         if chosen.is_empty() {
-            bail!("no variant has {}; the variants are: {}", self.variant.join(","), labels.join("; "));
+            bail!(
+                "no variant has {}; the variants are: {}",
+                self.variant.join(","),
+                labels.join("; ")
+            );
         }
         Ok(chosen)
     }
@@ -196,16 +222,23 @@ struct Part {
 
 impl Search {
     fn parts(&self) -> anyhow::Result<Vec<Part>> {
-        let scenario = Scenario { seed: self.seed, ..faultline_scenario::parse(&self.name, &self.file, &self.text)? };
+        let scenario = Scenario {
+            seed: self.seed,
+            ..faultline_scenario::parse(&self.name, &self.file, &self.text)?
+        };
         super::tools::hand_over_for([&scenario])?;
         if scenario.variants[0].mirror.is_some() {
             bail!("cannot explore {}: the search does not know a second cluster", self.name);
         }
         let part = |index: &usize| {
-            let (variant, space) = (&scenario.variants[*index], Space::of(&scenario, *index, self.options.clone()));
+            let (variant, space) =
+                (&scenario.variants[*index], Space::of(&scenario, *index, self.options.clone()));
             let label = (!variant.point.is_empty()).then(|| variant.label());
             if let Some(reason) = space.vacuous() {
-                bail!("cannot explore {}: {reason}", [&self.name].into_iter().chain(&label).join(" with "));
+                bail!(
+                    "cannot explore {}: {reason}",
+                    [&self.name].into_iter().chain(&label).join(" with ")
+                );
             }
             Ok(Part { label, space })
         };
@@ -215,7 +248,10 @@ impl Search {
 
 impl Part {
     fn announce(&self, round: &Round) {
-        let size = counted(round.size as u64, if round.is_sampled() { "sampled schedule" } else { "schedule" });
+        let size = counted(
+            round.size as u64,
+            if round.is_sampled() { "sampled schedule" } else { "schedule" },
+        );
         let line = format!("{size} with {}", counted(round.failures as u64, "failure"));
         if round.failures > 0 {
             inform(&self.label.iter().chain([&line]).join(": "));
@@ -258,7 +294,8 @@ fn run_whole(parts: &[Part], args: &ExploreArgs) -> Vec<Tally> {
             stop.store(true, Ordering::Relaxed);
         });
     }
-    let mut searches = parts.iter().map(|part| (part.space.rounds(&pool, stop), Tally::default())).collect_vec();
+    let mut searches =
+        parts.iter().map(|part| (part.space.rounds(&pool, stop), Tally::default())).collect_vec();
     for _ in 0..=args.faults {
         for (part, (rounds, tally)) in parts.iter().zip(&mut searches) {
             let round = rounds.next().expect("each number of failures has a round");
@@ -271,10 +308,18 @@ fn run_whole(parts: &[Part], args: &ExploreArgs) -> Vec<Tally> {
     searches.into_iter().map(|(_, tally)| tally).collect()
 }
 
-fn run_shard(search: Search, parts: &[Part], shard: Shard, jobs: Option<u16>, out: &Path) -> anyhow::Result<Exit> {
+fn run_shard(
+    search: Search,
+    parts: &[Part],
+    shard: Shard,
+    jobs: Option<u16>,
+    out: &Path,
+) -> anyhow::Result<Exit> {
     let (pool, stop) = (pool::of(jobs), stop_on_signal());
     let log = Log::open(search, shard, out, stop)?;
-    let rounds = |part: &Part| part.space.rounds(&pool, stop).inspect(|round| part.announce(round)).collect_vec();
+    let rounds = |part: &Part| {
+        part.space.rounds(&pool, stop).inspect(|round| part.announce(round)).collect_vec()
+    };
     let rounds = std::cell::LazyCell::new(|| parts.iter().map(rounds).collect_vec());
     for block in (log.done()..shard.share(BLOCKS)).map(|index| shard.block(index)) {
         let share = Shard::new(block + 1, BLOCKS).expect("it is one of the blocks");
@@ -290,7 +335,8 @@ fn run_shard(search: Search, parts: &[Part], shard: Shard, jobs: Option<u16>, ou
         log.add(Block { block, result: Share { variants } });
     }
     log.finish(|blocks| {
-        let schedules: usize = blocks.iter().flat_map(|block| &block.result.variants).map(Tally::schedules).sum();
+        let schedules: usize =
+            blocks.iter().flat_map(|block| &block.result.variants).map(Tally::schedules).sum();
         counted(schedules as u64, "schedule")
     })
 }
@@ -331,9 +377,12 @@ fn conclude(
     let variants = parts.iter().zip(tallies).map(of_part).collect_vec();
     let json = to_json(&Report { schema: SCHEMA, command: &search.command, variants: &variants })?;
     let cannot_write = || format!("cannot write to {}", out.display());
-    fs::create_dir_all(out).and_then(|()| fs::write(out.join("report.json"), &json)).with_context(cannot_write)?;
+    fs::create_dir_all(out)
+        .and_then(|()| fs::write(out.join("report.json"), &json))
+        .with_context(cannot_write)?;
     let mut text = variants.iter().map(|variant| variant.text(stdout_look())).join("\n");
-    let left_out = variants.iter().flat_map(|variant| &variant.left_out).sorted().dedup().join("; ");
+    let left_out =
+        variants.iter().flat_map(|variant| &variant.left_out).sorted().dedup().join("; ");
     if !left_out.is_empty() {
         text.push('\n');
         wrap(&mut text, &format!("Left out: {left_out}."), "", stdout_look());
@@ -344,7 +393,11 @@ fn conclude(
         witness.write(Path::new("")).with_context(cannot_write)?;
         inform(&format!("report: {}", witness.page()));
     }
-    let exits = witnesses().map(|it| if it.outcomes[0].is_unknown() { Exit::Broken } else { Exit::Unexpected });
+    let exits = witnesses()
+        .map(|it| if it.outcomes[0].is_unknown() { Exit::Broken } else { Exit::Unexpected });
     let has_begun = |it: &Explored| it.rounds[search.options.failures.min(1)].tried > 0;
-    Ok(exits.chain((!variants.iter().all(has_begun)).then_some(Exit::Broken)).min().unwrap_or(Exit::AsExpected))
+    Ok(exits
+        .chain((!variants.iter().all(has_begun)).then_some(Exit::Broken))
+        .min()
+        .unwrap_or(Exit::AsExpected))
 }

@@ -18,8 +18,8 @@ use super::{Exit, print, stdout_look};
 
 /// Export a run as data, a picture or a summary.
 ///
-/// The run is repeated from the scenario, variant and seed in the report. All formats except markdown need a single
-/// run, which you choose with --variant.
+/// The run is repeated from the scenario, variant and seed in the report. All formats except
+/// markdown need a single run, which you choose with --variant.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -59,7 +59,10 @@ pub fn export(args: &ExportArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let runs = select(&saved.runs, args.variant.as_deref(), args.seed)?;
     if runs.len() > 1 && args.format != Format::Markdown {
         let labels: Vec<String> = runs.iter().map(|run| run.variant_text()).collect();
-        bail!("the report has several runs; choose one: --variant {}", labels.join(", or --variant "));
+        bail!(
+            "the report has several runs; choose one: --variant {}",
+            labels.join(", or --variant ")
+        );
     }
     let mut reports = Vec::new();
     for run in runs {
@@ -72,13 +75,16 @@ pub fn export(args: &ExportArgs, shipped: Shipped) -> anyhow::Result<Exit> {
             Format::Animation => {
                 let (tab, naming) = match lesson_tab(run, tasks[0].variant, shipped)? {
                     Some(tab) => (tab, Naming::Letters),
-                    None => (tab(&report, &outcome, None).context("the run has no topic")?, Naming::Numbers),
+                    None => (
+                        tab(&report, &outcome, None).context("the run has no topic")?,
+                        Naming::Numbers,
+                    ),
                 };
                 print(&animation(&tab, naming, stdout_look().language))?;
             }
             Format::Svg => {
-                let partition =
-                    tab(&report, &outcome, None).and_then(|tab| TopicPartition::parse(&tab.scene.partition));
+                let partition = tab(&report, &outcome, None)
+                    .and_then(|tab| TopicPartition::parse(&tab.scene.partition));
                 let Some(partition) = partition else { bail!("the run has no topic") };
                 print(&Course::of(&report, &outcome, partition).draw().svg())?;
             }
@@ -91,12 +97,17 @@ pub fn export(args: &ExportArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     Ok(Exit::AsExpected)
 }
 
-/// The run with the steps of its lesson, if its scenario has one. Their texts hold only for the scenario's own seed.
+/// The run with the steps of its lesson, if its scenario has one. Their texts hold only for the
+/// scenario's own seed.
 fn lesson_tab(run: &SavedRun, variant: usize, shipped: Shipped) -> anyhow::Result<Option<Tab>> {
     let text = shipped.find(Path::new(&run.file))?.text()?;
     if !Lesson::is_in(&text) {
         return Ok(None);
     }
     let lesson = Lesson::parse(&run.file, &text)?;
-    Ok(if lesson.scenario.seed == run.seed { lesson.play()?.into_iter().nth(variant) } else { None })
+    Ok(if lesson.scenario.seed == run.seed {
+        lesson.play()?.into_iter().nth(variant)
+    } else {
+        None
+    })
 }

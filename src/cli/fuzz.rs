@@ -33,14 +33,15 @@ pub const FOUND: &str = "reports/found";
 
 /// Generate scenarios, run them, and shrink those that fail.
 ///
-/// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, with about 30 simulated
-/// seconds and 500 records. Every checker judges each run. A loss is a failure unless Kafka allows it with that
-/// configuration and those faults. Failures are grouped by the broken rule and the decision that broke it. Each group
-/// is shrunk to a scenario file, and gets a page that replays it. Damage by a defect that Kafka is known to
-/// have today is counted separately, and is not a failure.
+/// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, with
+/// about 30 simulated seconds and 500 records. Every checker judges each run. A loss is a failure
+/// unless Kafka allows it with that configuration and those faults. Failures are grouped by the
+/// broken rule and the decision that broke it. Each group is shrunk to a scenario file, and gets a
+/// page that replays it. Damage by a defect that Kafka is known to have today is counted
+/// separately, and is not a failure.
 ///
-/// With --on kafka, each seed is a short scenario that also runs on real brokers, and the profiles take turns.
-/// Scenarios in which clients see something else there are shrunk and kept.
+/// With --on kafka, each seed is a short scenario that also runs on real brokers, and the profiles
+/// take turns. Scenarios in which clients see something else there are shrunk and kept.
 #[derive(Args, Debug)]
 #[command(group = clap::ArgGroup::new("real").arg("on")
     .conflicts_with_all(["scenario", "coverage", "defects", "failures", "png", "explain_all"]))]
@@ -50,30 +51,34 @@ Examples:
   faultline fuzz --profile storage --seeds 10000
   faultline fuzz --defect hw-from-leader-log-end     see it find a known defect
   faultline fuzz --seed 4711 --seeds 1               one seed again
-  faultline fuzz --scenario my.toml                  my cluster and clients, under generated faults
-  faultline fuzz --seeds 1000000 --shard 3/8 --out campaign   one of eight machines; see `faultline merge`
+  faultline fuzz --scenario my.toml                  my cluster and clients, under generated
+                                                     faults
+  faultline fuzz --seeds 1000000 --shard 3/8 --out campaign
+                                                   one of eight machines; see `faultline merge`
   faultline fuzz --on kafka --seeds 30               compare the simulation with Apache Kafka
 
 Ctrl-C ends a campaign early; it still reports.
 
 {}
-With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was \
+With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was
 interrupted.", super::EXIT_CODES))]
 pub struct FuzzArgs {
-    /// How many seeds to try. Variations of those that reach a rare decision, or a --defect, are also tried.
+    /// How many seeds to try. Variations of those that reach a rare decision, or a --defect, are
+    /// also tried.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: Option<u64>,
     /// The time limit, for example 60s or 10m [default: 60s, unless --seeds is given]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub time: Option<Duration>,
-    /// Keep the cluster, topics and clients of this scenario, and generate only faults. A run fails if it breaks what
-    /// the scenario expects, or shows a bug.
+    /// Keep the cluster, topics and clients of this scenario, and generate only faults. A run fails
+    /// if it breaks what the scenario expects, or shows a bug.
     #[arg(long, alias = "cluster", value_name = "FILE|NAME")]
     scenario: Option<PathBuf>,
     /// Only the variants of that scenario with these values.
     #[arg(long, value_name = "K=V,…", value_delimiter = ',', requires = "scenario")]
     variant: Vec<String>,
-    /// Prefer what earlier campaigns reached rarely. `faultline merge` creates this file, and adds each campaign to it.
+    /// Prefer what earlier campaigns reached rarely. `faultline merge` creates this file, and adds
+    /// each campaign to it.
     #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
     coverage: Option<PathBuf>,
     /// The subject of the generated scenarios.
@@ -89,25 +94,27 @@ pub struct FuzzArgs {
     /// The number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Stop after this many distinct failures [default: 10. With --defect, one failure is shrunk, if possible
-    /// one that harms records only with the defect]
+    /// Stop after this many distinct failures [default: 10. With --defect, one failure is shrunk,
+    /// if possible one that harms records only with the defect]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     failures: Option<u64>,
     /// Explain every run, and check each statement against the events [default: one seed in eight]
     #[arg(long)]
     explain_all: bool,
-    /// Do not shrink failures. Their scenarios are written as they were generated, and only if --out is given.
+    /// Do not shrink failures. Their scenarios are written as they were generated, and only if
+    /// --out is given.
     #[arg(long)]
     pub no_shrink: bool,
-    /// Directory for the scenario and the page of each failure, or for the results of a shard [default:
-    /// reports/found]
+    /// Directory for the scenario and the page of each failure, or for the results of a shard
+    /// [default: reports/found]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     /// Also write the charts as PNG. They are always written as SVG.
     #[arg(long)]
     png: bool,
-    /// Run one part of a campaign that is shared by several machines: 3/8 is the third of eight. Its results go to a
-    /// file in --out as they come, and a shard that was killed continues there. `faultline merge` joins all shards.
+    /// Run one part of a campaign that is shared by several machines: 3/8 is the third of eight.
+    /// Its results go to a file in --out as they come, and a shard that was killed continues there.
+    /// `faultline merge` joins all shards.
     #[arg(long, value_name = "I/N", requires_all = ["seeds", "out"])]
     #[arg(conflicts_with_all = ["time", "failures", "format", "png"])]
     pub shard: Option<Shard>,
@@ -148,21 +155,34 @@ impl ProfileArg {
 }
 
 fn parse_defect(name: &str) -> Result<Defect, String> {
-    Defect::named(name).ok_or_else(|| match nearest(name, Defect::ALL.iter().map(|defect| defect.name())) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => "`faultline defects` lists them".to_owned(),
+    Defect::named(name).ok_or_else(|| {
+        match nearest(name, Defect::ALL.iter().map(|defect| defect.name())) {
+            Some(near) => format!("did you mean `{near}`?"),
+            None => "`faultline defects` lists them".to_owned(),
+        }
     })
 }
 
 pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     if args.no_shrink && args.shard.is_some() {
-        bail!("--no-shrink cannot be used with --shard, because `faultline merge` shrinks the failures");
+        bail!(
+            "--no-shrink cannot be used with --shard, because `faultline merge` shrinks the \
+             failures"
+        );
     }
-    let own = args.scenario.as_deref().map(|path| own_cluster(path, &args.variant, shipped)).transpose()?;
+    let own = args
+        .scenario
+        .as_deref()
+        .map(|path| own_cluster(path, &args.variant, shipped))
+        .transpose()?;
     let profile = args.profile.profile();
     let campaign = Campaign {
         profile,
-        steering: args.coverage.as_deref().map(|path| steering(path, profile, args.shard.is_some())).transpose()?,
+        steering: args
+            .coverage
+            .as_deref()
+            .map(|path| steering(path, profile, args.shard.is_some()))
+            .transpose()?,
         defects: args.defects.iter().copied().collect(),
         first_seed: args.seed,
         seeds: args.seeds.unwrap_or(u64::MAX),
@@ -183,7 +203,10 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let part = Part {
         time: if is_unbounded { Some(Duration::from_secs(60)) } else { args.time },
         failures_max: usize::try_from(failures_max).unwrap_or(usize::MAX),
-        seeks_harm: args.failures.is_none() && !args.no_shrink && !args.defects.is_empty() && args.scenario.is_none(),
+        seeks_harm: args.failures.is_none()
+            && !args.no_shrink
+            && !args.defects.is_empty()
+            && args.scenario.is_none(),
         ..Part::whole(jobs)
     };
     let stop = stop_on_signal();
@@ -199,7 +222,8 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     })?;
     let directory = args.out.as_deref().unwrap_or(Path::new(FOUND));
     let save = |(name, picture): &(&str, Picture)| picture.save(directory, name, args.png);
-    let saved = std::fs::create_dir_all(directory).and_then(|()| report.charts().iter().try_for_each(save));
+    let saved =
+        std::fs::create_dir_all(directory).and_then(|()| report.charts().iter().try_for_each(save));
     saved.with_context(|| format!("cannot write the chart to {}", directory.display()))?;
     inform(&format!("chart: {}", directory.join("campaign.svg").display()));
     for page in pages {
@@ -213,19 +237,30 @@ fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Resu
     let file = path.display().to_string();
     let store = match path.exists() {
         false if will_be_merged => {
-            if let Some(directory) = path.parent().filter(|parent| *parent != Path::new("") && !parent.is_dir()) {
-                bail!("`faultline merge` could not create {file}, because {} is not a directory", directory.display());
+            if let Some(directory) =
+                path.parent().filter(|parent| *parent != Path::new("") && !parent.is_dir())
+            {
+                bail!(
+                    "`faultline merge` could not create {file}, because {} is not a directory",
+                    directory.display()
+                );
             }
             Store::new(profile)
         }
-        false => bail!("{file} does not exist: a campaign with --shard and `faultline merge` creates it"),
+        false => {
+            bail!("{file} does not exist: a campaign with --shard and `faultline merge` creates it")
+        }
         true => {
             let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
-            Store::parse(&text).with_context(|| format!("{file} is not a coverage file of `faultline merge`"))?
+            Store::parse(&text)
+                .with_context(|| format!("{file} is not a coverage file of `faultline merge`"))?
         }
     };
     if store.profile != profile {
-        bail!("{file} belongs to the profile {}: use one file for each profile", store.profile.name());
+        bail!(
+            "{file} belongs to the profile {}: use one file for each profile",
+            store.profile.name()
+        );
     }
     Ok(Steering { file, store })
 }
@@ -238,7 +273,9 @@ fn own_cluster(path: &Path, variant: &[String], shipped: Shipped) -> anyhow::Res
     let scenario = own.scenario()?;
     tools::hand_over_for([&scenario])?;
     if scenario.variants.is_empty() {
-        let labels = Vec::from_iter(shipped.find(path)?.load()?.variants.iter().map(|variant| variant.label()));
+        let labels = Vec::from_iter(
+            shipped.find(path)?.load()?.variants.iter().map(|variant| variant.label()),
+        );
         bail!("no variant has {}; the variants are: {}", variant.join(","), labels.join("; "));
     }
     if scenario.variants.iter().any(|variant| variant.topics.is_empty()) {
@@ -247,7 +284,12 @@ fn own_cluster(path: &Path, variant: &[String], shipped: Shipped) -> anyhow::Res
     Ok(own)
 }
 
-fn run_shard(campaign: &Campaign, shard: Shard, jobs: usize, directory: &Path) -> anyhow::Result<Exit> {
+fn run_shard(
+    campaign: &Campaign,
+    shard: Shard,
+    jobs: usize,
+    directory: &Path,
+) -> anyhow::Result<Exit> {
     let stop = stop_on_signal();
     let log = Log::open(campaign.clone(), shard, directory, stop)?;
     let part = Part { shard, blocks_done: log.done(), ..Part::whole(jobs) };
@@ -257,8 +299,11 @@ fn run_shard(campaign: &Campaign, shard: Shard, jobs: usize, directory: &Path) -
     log.finish(|blocks| {
         let tally = Tally::sum(blocks);
         let (failing, found) = (tally.failing_runs(), tally.found.len());
-        let known =
-            if tally.known.is_empty() { String::new() } else { format!(", known defects: {}", tally.known.len()) };
+        let known = if tally.known.is_empty() {
+            String::new()
+        } else {
+            format!(", known defects: {}", tally.known.len())
+        };
         format!("{} runs, {failing} failing, distinct failures: {found}{known}", tally.runs)
     })
 }
@@ -270,7 +315,8 @@ pub(super) fn exit(tally: &Tally) -> Exit {
     if tally.found.is_empty() { Exit::AsExpected } else { Exit::Unexpected }
 }
 
-/// Reports all failures. A search for a defect's harm shrinks only the one that shows it best, which comes first.
+/// Reports all failures. A search for a defect's harm shrinks only the one that shows it best,
+/// which comes first.
 fn reports(
     tally: &Tally,
     campaign: &Campaign,
@@ -291,7 +337,8 @@ fn report(found: &Found, campaign: &Campaign, args: &FuzzArgs) -> anyhow::Result
     if args.no_shrink {
         let mut report = FailureReport::of(found, campaign);
         if let Some(directory) = &args.out {
-            report.scenario = Some(save(directory, &as_drawn(found, campaign))?.display().to_string());
+            report.scenario =
+                Some(save(directory, &as_drawn(found, campaign))?.display().to_string());
         }
         return Ok(report);
     }
@@ -302,7 +349,8 @@ fn report(found: &Found, campaign: &Campaign, args: &FuzzArgs) -> anyhow::Result
     Ok(report)
 }
 
-/// Runs a failure's scenario file, which is below `out`, and writes its page into a directory beside it.
+/// Runs a failure's scenario file, which is below `out`, and writes its page into a directory
+/// beside it.
 pub(super) fn write_page(
     failure: &mut FailureReport,
     out: &Path,
@@ -345,8 +393,8 @@ fn save(directory: &Path, file: &found::File) -> anyhow::Result<PathBuf> {
     unreachable!("some number is free")
 }
 
-/// Shows the progress of a campaign and every new failure. A terminal gets a spinner, and a pipe gets a line every
-/// minute.
+/// Shows the progress of a campaign and every new failure. A terminal gets a spinner, and a pipe
+/// gets a line every minute.
 struct Progress {
     bar: ProgressBar,
     shown: Mutex<Shown>,
@@ -370,7 +418,10 @@ impl Progress {
             true => ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()),
             false => ProgressBar::hidden(),
         };
-        bar.set_style(ProgressStyle::with_template("{spinner} {pos} runs, {msg}").expect("the template is valid"));
+        bar.set_style(
+            ProgressStyle::with_template("{spinner} {pos} runs, {msg}")
+                .expect("the template is valid"),
+        );
         Progress { bar, shown: Mutex::default() }
     }
 
@@ -382,10 +433,15 @@ impl Progress {
         shown.runs = tally.runs;
         for found in &tally.found[shown.found..] {
             let signature = &found.failure.signature;
-            self.write(&format!("{signature} (seed {}), found with run {}", found.seed(), tally.runs));
+            self.write(&format!(
+                "{signature} (seed {}), found with run {}",
+                found.seed(),
+                tally.runs
+            ));
         }
         shown.found = tally.found.len();
-        let (failing, found, speed) = (tally.failing_runs(), tally.found.len(), tally.runs_per_second());
+        let (failing, found, speed) =
+            (tally.failing_runs(), tally.found.len(), tally.runs_per_second());
         let state = format!("{speed:.1}/s, {failing} failing, {found} distinct failures");
         if self.bar.is_hidden() && shown.written_at + WRITTEN_EVERY <= tally.wall {
             shown.written_at = tally.wall;

@@ -1,5 +1,5 @@
-//! `faultline help` explains a command or a term of Kafka, or prints a document. This module also lays out
-//! `faultline --help`.
+//! `faultline help` explains a command or a term of Kafka, or prints a document. This module also
+//! lays out `faultline --help`.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -13,9 +13,13 @@ use itertools::Itertools as _;
 
 use super::{Cli, Exit, print, stdout_look};
 
-/// The headings of `faultline --help`, with their commands. The last heading also gets every command that is not named.
+/// The headings of `faultline --help`, with their commands. The last heading also gets every
+/// command that is not named.
 const SECTIONS: [(&str, &[&str]); 6] = [
-    ("Run, fuzz, explain, learn", &["run", "new", "scenarios", "fuzz", "explain", "durability", "learn", "play"]),
+    (
+        "Run, fuzz, explain, learn",
+        &["run", "new", "scenarios", "fuzz", "explain", "durability", "learn", "play"],
+    ),
     ("Your program and your cluster", &["test", "assess"]),
     ("Real clients", &["serve", "node", "topics", "clients", "check"]),
     ("Search for bugs", &["explore", "shrink", "merge", "defects"]),
@@ -23,10 +27,12 @@ const SECTIONS: [(&str, &[&str]); 6] = [
     ("Other", &["mark", "help", "simulate", "schema", "completions", "man"]),
 ];
 
-/// The sections whose commands `faultline --help` describes. It only names the others, so that it fits one screen.
+/// The sections whose commands `faultline --help` describes. It only names the others, so that it
+/// fits one screen.
 const FIRST_SECTIONS: usize = 2;
 
-/// The path below `docs/` and the text of each document. An installed program has no repository to point at.
+/// The path below `docs/` and the text of each document. An installed program has no repository to
+/// point at.
 const DOCUMENTS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/documents.rs"));
 
 /// Explain a command, or a term such as isr.
@@ -75,29 +81,45 @@ pub fn cli() -> clap::Command {
     with_sections(FIRST_SECTIONS)
 }
 
-/// The help describes the commands of this many sections, under their headings. clap itself only has a flat list.
+/// The help describes the commands of this many sections, under their headings. clap itself only
+/// has a flat list.
 fn with_sections(sections: usize) -> clap::Command {
     let cli = Cli::command();
     let place = |command: &clap::Command| {
         let position = |names: &[&str]| names.iter().position(|name| *name == command.get_name());
-        let found = SECTIONS.iter().enumerate().find_map(|(section, (_, names))| Some((section, position(names)?)));
+        let found = SECTIONS
+            .iter()
+            .enumerate()
+            .find_map(|(section, (_, names))| Some((section, position(names)?)));
         found.unwrap_or((SECTIONS.len() - 1, usize::MAX))
     };
-    let mut commands: Vec<&clap::Command> = cli.get_subcommands().filter(|command| !command.is_hide_set()).collect();
+    let mut commands: Vec<&clap::Command> =
+        cli.get_subcommands().filter(|command| !command.is_hide_set()).collect();
     commands.sort_by_key(|command| place(command));
-    let others = commands.split_off(commands.partition_point(|command| place(command).0 < sections));
+    let others =
+        commands.split_off(commands.partition_point(|command| place(command).0 < sections));
     let header = cli.get_styles().get_header();
     let mut list = String::new();
     for section in commands.chunk_by(|one, next| place(one).0 == place(next).0) {
         let _ = writeln!(list, "\n{header}{}:{header:#}", SECTIONS[place(section[0]).0].0);
         for command in section {
-            let _ = writeln!(list, "  {:<13}{}", command.get_name(), command.get_about().cloned().unwrap_or_default());
+            let _ = writeln!(
+                list,
+                "  {:<13}{}",
+                command.get_name(),
+                command.get_about().cloned().unwrap_or_default()
+            );
         }
     }
     let mut end = format!("{header}Options:{header:#}\n{{options}}{{after-help}}");
     if !others.is_empty() {
         end = format!("{header}More commands, which `faultline help` describes:{header:#}\n");
-        wrap(&mut end, &others.iter().map(|command| command.get_name()).join(", "), "  ", Look::plain(80));
+        wrap(
+            &mut end,
+            &others.iter().map(|command| command.get_name()).join(", "),
+            "  ",
+            Look::plain(80),
+        );
     }
     cli.help_template(format!("{{about}}\n\n{{usage-heading}} {{usage}}\n{list}\n{end}"))
 }
@@ -112,20 +134,29 @@ fn list() -> String {
 }
 
 fn documents() -> String {
-    let title = |text: &'static str| text.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default();
+    let title = |text: &'static str| {
+        text.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default()
+    };
     DOCUMENTS.iter().map(|(path, text)| format!("{path:<43} {}\n", title(text))).collect()
 }
 
 /// The file name is enough, so a message stays right when a document moves to another folder.
 fn document(wanted: &str) -> anyhow::Result<&'static str> {
-    let by_name = || DOCUMENTS.iter().find(|(path, _)| Path::new(path).file_name() == Path::new(wanted).file_name());
+    let by_name = || {
+        DOCUMENTS
+            .iter()
+            .find(|(path, _)| Path::new(path).file_name() == Path::new(wanted).file_name())
+    };
     let found = DOCUMENTS.iter().find(|(path, _)| *path == wanted).or_else(by_name);
-    Ok(found.with_context(|| format!("no document `{wanted}`; `faultline help documents` lists them"))?.1)
+    Ok(found
+        .with_context(|| format!("no document `{wanted}`; `faultline help documents` lists them"))?
+        .1)
 }
 
 fn term(wanted: &str) -> anyhow::Result<String> {
     let Some(concept) = glossary::find(wanted) else {
-        let chinese = chinese_term(wanted).map(|term| format!("{}\n  {}\n", term.name, term.meaning));
+        let chinese =
+            chinese_term(wanted).map(|term| format!("{}\n  {}\n", term.name, term.meaning));
         if let Some(text) = chinese.or_else(|| reference_rows(wanted)) {
             return Ok(text);
         }
@@ -152,7 +183,9 @@ fn reference_rows(wanted: &str) -> Option<String> {
     for line in document(REFERENCE).ok()?.lines() {
         let cells: Vec<&str> = line.trim_matches(['|', ' ']).split(" | ").collect();
         if !line.starts_with('|') {
-            heading = line.strip_prefix("##").map_or(heading, |title| title.trim_start_matches(['#', ' ']));
+            heading = line
+                .strip_prefix("##")
+                .map_or(heading, |title| title.trim_start_matches(['#', ' ']));
             columns.clear();
         } else if columns.is_empty() {
             columns = cells;
@@ -163,7 +196,8 @@ fn reference_rows(wanted: &str) -> Option<String> {
             }
         }
     }
-    (!text.is_empty()).then(|| format!("{}\nMore: faultline help {REFERENCE}\n", text.replace('`', "")))
+    (!text.is_empty())
+        .then(|| format!("{}\nMore: faultline help {REFERENCE}\n", text.replace('`', "")))
 }
 
 #[cfg(test)]
@@ -195,10 +229,13 @@ mod tests {
     #[test]
     fn the_program_contains_every_document_that_a_message_or_a_scenario_names() {
         let mut grep = std::process::Command::new("grep");
-        grep.args(["-rhoE", r"faultline help [a-z-]+\.md", "src", "scenarios"]).current_dir(env!("FAULTLINE_ROOT"));
+        grep.args(["-rhoE", r"faultline help [a-z-]+\.md", "src", "scenarios"])
+            .current_dir(env!("FAULTLINE_ROOT"));
         let mut commands = String::from_utf8(grep.output().unwrap().stdout).unwrap();
         assert!(commands.contains("history-format.md"), "{commands}");
-        commands.extend(faultline_judge::Cause::ALL.iter().filter_map(|cause| Some(cause.help()? + "\n")));
+        commands.extend(
+            faultline_judge::Cause::ALL.iter().filter_map(|cause| Some(cause.help()? + "\n")),
+        );
         for command in commands.lines() {
             document(command.trim_start_matches("faultline help ")).unwrap();
         }

@@ -1,4 +1,5 @@
-//! `faultline learn` shows lessons about Kafka. Each lesson is a simulated run to watch in the browser.
+//! `faultline learn` shows lessons about Kafka. Each lesson is a simulated run to watch in the
+//! browser.
 
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal};
@@ -16,8 +17,9 @@ const DIRECTORY: &str = "reports/lessons";
 
 /// Learn how Kafka keeps or loses records, in animated lessons.
 ///
-/// Without NUMBER, it lists the lessons. A lesson is a page in English and Chinese, with a simulated run that pauses
-/// where something happens. It needs no network. In a terminal, the page opens in the browser.
+/// Without NUMBER, it lists the lessons. A lesson is a page in English and Chinese, with a
+/// simulated run that pauses where something happens. It needs no network. In a terminal, the page
+/// opens in the browser.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -27,12 +29,14 @@ Examples:
   faultline learn 3 --out lesson.html              only write the page
   faultline learn 3 --print > mine.toml            its scenario, to change it
   faultline learn 1a-keep-orders --print           the file of a homework
-  faultline learn my/lesson.toml                   one of your own; see `faultline help teaching.md`")]
+  faultline learn my/lesson.toml                   one of your own; see `faultline help
+                                                   teaching.md`")]
 pub struct LearnArgs {
     /// Number of the lesson, or a scenario file with stops.
     #[arg(value_name = "NUMBER|FILE")]
     lesson: Option<String>,
-    /// Write only this page, and do not open it. Without NUMBER, write all lessons into this directory.
+    /// Write only this page, and do not open it. Without NUMBER, write all lessons into this
+    /// directory.
     #[arg(long, value_name = "FILE|DIR")]
     out: Option<PathBuf>,
     /// Print the scenario file of the lesson instead.
@@ -51,7 +55,10 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         return Ok(Exit::AsExpected);
     };
     if let Some(homework) = homework::shipped(wanted) {
-        anyhow::ensure!(args.print, "{wanted} is homework: open it with `faultline play {wanted}`, or add --print");
+        anyhow::ensure!(
+            args.print,
+            "{wanted} is homework: open it with `faultline play {wanted}`, or add --print"
+        );
         print(homework.text)?;
         return Ok(Exit::AsExpected);
     }
@@ -59,11 +66,18 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let number = wanted.parse::<usize>().ok();
     let (name, text) = match number.and_then(|number| lessons.get(number)) {
         Some(shipped) => (shipped.name.to_owned(), shipped.text.to_owned()),
-        None if number.is_some() => bail!("there is no lesson {wanted}; they are numbered from 0 to {last}"),
+        None if number.is_some() => {
+            bail!("there is no lesson {wanted}; they are numbered from 0 to {last}")
+        }
         None => {
             let path = Path::new(wanted);
-            let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {wanted}"))?;
-            (path.file_stem().map_or_else(|| wanted.clone(), |stem| stem.to_string_lossy().into_owned()), text)
+            let text =
+                std::fs::read_to_string(path).with_context(|| format!("cannot read {wanted}"))?;
+            (
+                path.file_stem()
+                    .map_or_else(|| wanted.clone(), |stem| stem.to_string_lossy().into_owned()),
+                text,
+            )
         }
     };
     if args.print {
@@ -103,7 +117,10 @@ fn write_course(directory: &Path, shipped: Shipped) -> anyhow::Result<()> {
 }
 
 fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    let written = path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| std::fs::write(path, text));
+    let written = path
+        .parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .and_then(|()| std::fs::write(path, text));
     written.with_context(|| format!("cannot write {}", path.display()))
 }
 
@@ -111,7 +128,10 @@ fn list(lessons: &[&ShippedScenario]) -> anyhow::Result<String> {
     let language = stdout_look().language.code();
     let (homework, start) = match language {
         "zh" => ("作业：", "没接触过 Kafka：faultline learn 0\n已有基础：faultline learn 1"),
-        _ => ("homework: ", "If Kafka is new to you: faultline learn 0\nOtherwise: faultline learn 1"),
+        _ => (
+            "homework: ",
+            "If Kafka is new to you: faultline learn 0\nOtherwise: faultline learn 1",
+        ),
     };
     let mut text = String::new();
     for (index, shipped) in lessons.iter().enumerate() {

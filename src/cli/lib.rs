@@ -2,7 +2,8 @@
 //!
 //! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
 //!
-//! Two programs share this library. `faultline` is little more than [`execute`]. `faultline-tools` adds the [`tools`].
+//! Two programs share this library. `faultline` is little more than [`execute`]. `faultline-tools`
+//! adds the [`tools`].
 
 mod check;
 mod clients;
@@ -50,7 +51,8 @@ use self::tools::Tool;
 const EXIT_CODES: &str = "\
 Exit codes:
   0  no claim is refuted, and nothing is a bug
-  1  a claim is refuted, a fault did not happen, or a bug or known defect of Kafka showed up unexpectedly
+  1  a claim is refuted, a fault did not happen, or a bug or known defect of Kafka showed up
+     unexpectedly
   2  wrong usage, or a bad file
   3  a run panicked or could not finish";
 
@@ -71,7 +73,12 @@ struct Cli {
     #[command(subcommand)]
     command: Command,
     /// The language of explanations [default: from the locale]
-    #[arg(long, global = true, display_order = 900, value_parser = Language::ALL.map(Language::code))]
+    #[arg(
+        long,
+        global = true,
+        display_order = 900,
+        value_parser = Language::ALL.map(Language::code)
+    )]
     lang: Option<String>,
 }
 
@@ -79,7 +86,10 @@ static LANGUAGE: OnceLock<Language> = OnceLock::new();
 
 /// The locale of messages, from the variables that POSIX names, in its order.
 fn locale() -> Option<String> {
-    ["LC_ALL", "LC_MESSAGES", "LANG"].into_iter().filter_map(|name| std::env::var(name).ok()).find(|it| !it.is_empty())
+    ["LC_ALL", "LC_MESSAGES", "LANG"]
+        .into_iter()
+        .filter_map(|name| std::env::var(name).ok())
+        .find(|it| !it.is_empty())
 }
 
 #[derive(Subcommand, Debug)]
@@ -111,37 +121,50 @@ pub enum Command {
 
 /// Run scenarios, and check what happened to their records.
 ///
-/// A scenario file holds a cluster, workloads, faults and what is expected of them. Each point of its
-/// matrix is one variant; acks is an axis unless the workloads set it. Without --seed the scenario's own
-/// seed is used. The same scenario, seed and build give the same run, event by event.
+/// A scenario file holds a cluster, workloads, faults and what is expected of them. Each point of
+/// its matrix is one variant; acks is an axis unless the workloads set it. Without --seed the
+/// scenario's own seed is used. The same scenario, seed and build give the same run, event by
+/// event.
 #[derive(Args, Debug)]
-#[command(group = clap::ArgGroup::new("real").arg("on").conflicts_with_all(["seeds", "png", "open", "shard", "log"]))]
+#[command(
+    group = clap::ArgGroup::new("real").arg("on")
+        .conflicts_with_all(["seeds", "png", "open", "shard", "log"])
+)]
 #[command(after_help = format!("\
 Examples:
-  faultline run leader-power-loss                  a shipped scenario; `faultline scenarios` lists them
-  faultline run scenarios                          every *.toml below this directory, or else all shipped scenarios
+  faultline run leader-power-loss                  a shipped scenario; `faultline scenarios`
+                                                   lists them
+  faultline run scenarios                          every *.toml below this directory, or else
+                                                   all shipped scenarios
   faultline run my/a.toml --seed 42                another seed
-  faultline run my/a.toml --seeds 100              seeds 1 to 100: a row per variant, details of those that fail
+  faultline run my/a.toml --seeds 100              seeds 1 to 100: a row per variant, details of
+                                                   those that fail
   faultline run my/a.toml --log info,broker=debug  what each machine logs, with simulated time
   faultline run scenarios --format junit > junit.xml
 
-Reports are written to reports/<scenario>/: report.html, report.json, and the charts durability.svg,
-latency.svg and timeline.svg. Several scenarios also get an
-index.html and a report.json of all runs, one directory above. With --seeds, the page shows one run of each
-variant: the first that failed, or the first that lost something. `replay` and `explain` need no more
-than the report, because they rerun what they need. Ctrl-C ends the runs, and reports what is done.
-SIGTERM ends the program at once.
+Reports are written to reports/<scenario>/: report.html, report.json, and the charts
+durability.svg, latency.svg and timeline.svg. Several scenarios also get an index.html and a
+report.json of all runs, one directory above. With --seeds, the page shows one run of each
+variant: the first that failed, or the first that lost something. `replay` and `explain` need no
+more than the report, because they rerun what they need. Ctrl-C ends the runs, and reports what
+is done. SIGTERM ends the program at once.
 
 {EXIT_CODES}"))]
 pub struct RunArgs {
-    /// Scenario files, directories with *.toml files below them, or names of shipped scenarios or their folders.
+    /// Scenario files, directories with *.toml files below them, or names of shipped scenarios or
+    /// their folders.
     #[arg(required = true, value_name = "FILE|DIR|NAME")]
     pub paths: Vec<PathBuf>,
     /// The seed, or the first of --seeds [default: the scenario's]
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
     /// Run every variant under this many consecutive seeds.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u64).range(1..=1_000_000)
+    )]
     pub seeds: u64,
     /// The number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -149,8 +172,8 @@ pub struct RunArgs {
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = RunFormat::Human)]
     pub format: RunFormat,
-    /// Also save the trace of all events, or the history of client operations, for the runs that a page shows.
-    /// With --on, keep both and the logs of the servers, even if the runs agree.
+    /// Also save the trace of all events, or the history of client operations, for the runs that a
+    /// page shows. With --on, keep both and the logs of the servers, even if the runs agree.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
     pub keep: Vec<Keep>,
     /// Also write the charts as PNG. They are always written as SVG.
@@ -159,7 +182,8 @@ pub struct RunArgs {
     /// Print every figure and every explanation, however long.
     #[arg(long, short)]
     pub verbose: bool,
-    /// Do not run the scenario again to find causes and remedies. Several scenarios never get these experiments.
+    /// Do not run the scenario again to find causes and remedies. Several scenarios never get these
+    /// experiments.
     #[arg(long)]
     pub no_experiments: bool,
     /// Open the report in the browser.
@@ -171,13 +195,20 @@ pub struct RunArgs {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub real: tools::real::RealArgs,
-    /// With --on: run the real processes on simulated time, so that the same command gives the same bytes however busy
-    /// the machine is. Latencies are then not compared. This needs Linux on x86-64.
+    /// With --on: run the real processes on simulated time, so that the same command gives the same
+    /// bytes however busy the machine is. Latencies are then not compared. This needs Linux on
+    /// x86-64.
     #[arg(long, requires = "on")]
     pub repeatable: bool,
-    /// Run one part of the scenarios, to share them between machines: 3/8 is the third of eight. A part that was killed
-    /// continues after the last scenario that it completed. `faultline merge` joins all parts.
-    #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["keep", "format", "verbose", "open"])]
+    /// Run one part of the scenarios, to share them between machines: 3/8 is the third of eight. A
+    /// part that was killed continues after the last scenario that it completed. `faultline merge`
+    /// joins all parts.
+    #[arg(
+        long,
+        value_name = "I/N",
+        requires = "out",
+        conflicts_with_all = ["keep", "format", "verbose", "open"]
+    )]
     pub shard: Option<Shard>,
     #[command(flatten)]
     pub logging: logging::LogArgs,
@@ -185,9 +216,9 @@ pub struct RunArgs {
 
 /// Repeat the runs of a report, and compare their digests.
 ///
-/// Every run is repeated from its scenario file, variant and seed. If a digest differs, the output names the first
-/// block of a thousand events that differs, or the event itself if the trace was saved (--keep trace). Paths of
-/// scenario files are relative to the current directory.
+/// Every run is repeated from its scenario file, variant and seed. If a digest differs, the output
+/// names the first block of a thousand events that differs, or the event itself if the trace was
+/// saved (--keep trace). Paths of scenario files are relative to the current directory.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -209,11 +240,11 @@ pub struct ReplayArgs {
 
 /// Check a history of client operations for anomalies.
 ///
-/// A history is JSON Lines, one event per line, as Jepsen's Kafka workload has it: {"index", "process",
-/// "type": invoke|ok|fail|info, "f": send|poll|txn|assign|subscribe|crash, "time", "value"}. The first line
-/// may be {"config": {"acks": "1", ...}}: it decides what is allowed, never what is found (only ww_deps
-/// makes writes that follow each other count for cycles). The history may come from a real cluster.
-/// `faultline help history-format.md` describes the format.
+/// A history is JSON Lines, one event per line, as Jepsen's Kafka workload has it: {"index",
+/// "process", "type": invoke|ok|fail|info, "f": send|poll|txn|assign|subscribe|crash, "time",
+/// "value"}. The first line may be {"config": {"acks": "1", ...}}: it decides what is allowed,
+/// never what is found (only ww_deps makes writes that follow each other count for cycles). The
+/// history may come from a real cluster. `faultline help history-format.md` describes the format.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -226,13 +257,15 @@ Examples:
   faultline check sent.json read.json --group billing
 
 Exit codes:
-  0  no anomaly, only allowed ones, or ones that an event outside the history may allow (\"not known\")
-  1  an anomaly that is not allowed, a group that skipped records or processed none, or an unmet --expect
+  0  no anomaly, only allowed ones, or ones that an event outside the history may allow (\"not
+     known\")
+  1  an anomaly that is not allowed, a group that skipped records or processed none, or an unmet
+     --expect
   2  wrong usage, or a bad file")]
 pub struct CheckArgs {
-    /// The histories of clients of one cluster; - is stdin. A file can also be the output of kafka-verifiable-producer,
-    /// kafka-verifiable-consumer (with --verbose), kcat (with -J) or kafka-console-consumer (with print.partition and
-    /// print.offset).
+    /// The histories of clients of one cluster; - is stdin. A file can also be the output of
+    /// kafka-verifiable-producer, kafka-verifiable-consumer (with --verbose), kcat (with -J) or
+    /// kafka-console-consumer (with print.partition and print.offset).
     #[arg(value_name = "HISTORY", required = true)]
     histories: Vec<PathBuf>,
     /// The consumer group of these tools, which do not print it.
@@ -241,9 +274,10 @@ pub struct CheckArgs {
     /// A setting of the clients or the cluster, such as acks=1, as in the first line of a history.
     #[arg(long, value_name = "KEY=VALUE", value_parser = check::setting)]
     config: Vec<(String, String)>,
-    /// What must hold, such as lost=0,duplicate<=5,processed>=100. Then only this decides the exit code, whatever Kafka
-    /// allows. A record is lost if it was acknowledged, and Kafka dropped it or a group did not process it. It is a
-    /// duplicate if Kafka has it twice, or a group processed it twice. A history in which nothing was processed fails.
+    /// What must hold, such as lost=0,duplicate<=5,processed>=100. Then only this decides the exit
+    /// code, whatever Kafka allows. A record is lost if it was acknowledged, and Kafka dropped it
+    /// or a group did not process it. It is a duplicate if Kafka has it twice, or a group processed
+    /// it twice. A history in which nothing was processed fails.
     #[arg(long, value_name = "FIGURE=N,…", value_delimiter = ',')]
     expect: Vec<tally::Expectation>,
     /// What to print on stdout.
@@ -253,9 +287,10 @@ pub struct CheckArgs {
 
 /// Explain why records were lost, repeated or late, and try fixes.
 ///
-/// The run is repeated, and the output shows the events that mattered and the decisive one. Without --record or
-/// --transaction, it shows the first case of every kind and partition, in every variant of the report. It then runs the
-/// scenario again with one thing changed, to find the faults that the damage needs and the settings that help.
+/// The run is repeated, and the output shows the events that mattered and the decisive one. Without
+/// --record or --transaction, it shows the first case of every kind and partition, in every variant
+/// of the report. It then runs the scenario again with one thing changed, to find the faults that
+/// the damage needs and the settings that help.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -274,8 +309,8 @@ pub struct ExplainArgs {
     /// Explain this record, whatever happened to it.
     #[arg(long, value_name = "PARTITION@OFFSET", conflicts_with = "all")]
     record: Option<String>,
-    /// Explain a transaction of this transactional.id: the one in this producer epoch, or the one that was open
-    /// longest.
+    /// Explain a transaction of this transactional.id: the one in this producer epoch, or the one
+    /// that was open longest.
     #[arg(long, value_name = "ID[@EPOCH]", conflicts_with_all = ["all", "record"])]
     transaction: Option<String>,
     /// Explain every case, not only the first of each kind and partition.
@@ -297,9 +332,9 @@ pub struct ExplainArgs {
 
 /// List the known defects that a scenario can switch on.
 ///
-/// Each defect breaks one of Kafka's rules in one place: it undoes a fix, or removes a guard. A scenario switches
-/// defects on with `defects = ["NAME"]` in its cluster table, or runs with and without them with `defects = ["none",
-/// "NAME"]` in its matrix. None is on by default.
+/// Each defect breaks one of Kafka's rules in one place: it undoes a fix, or removes a guard. A
+/// scenario switches defects on with `defects = ["NAME"]` in its cluster table, or runs with and
+/// without them with `defects = ["none", "NAME"]` in its matrix. None is on by default.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -313,8 +348,9 @@ pub struct DefectsArgs {
 
 /// Print the JSON Schema of scenario files, for editors.
 ///
-/// Editors with a TOML language server (Taplo; VS Code's Even Better TOML) complete and check scenario files
-/// with it: save it, and begin a file with the line `#:schema <path or URL>`, before the claim.
+/// Editors with a TOML language server (Taplo; VS Code's Even Better TOML) complete and check
+/// scenario files with it: save it, and begin a file with the line `#:schema <path or URL>`, before
+/// the claim.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -374,7 +410,8 @@ impl Exit {
 }
 
 /// The scenarios that the program contains. `build.rs` lists them.
-pub const SHIPPED: Shipped = Shipped { scenarios: include!(concat!(env!("OUT_DIR"), "/scenarios.rs")) };
+pub const SHIPPED: Shipped =
+    Shipped { scenarios: include!(concat!(env!("OUT_DIR"), "/scenarios.rs")) };
 
 /// Identifies the sources of this build. `build.rs` computes it, and both programs have the same.
 const BUILD: &str = env!("FAULTLINE_BUILD");
@@ -464,7 +501,8 @@ fn print_errors(error: &ScenarioError) {
     inform(&error.render(look.color, look.width));
 }
 
-/// Returns a flag that the first Ctrl-C or SIGTERM sets, so that work can end cleanly. A second signal exits at once.
+/// Returns a flag that the first Ctrl-C or SIGTERM sets, so that work can end cleanly. A second
+/// signal exits at once.
 pub fn stop_on_signal() -> &'static AtomicBool {
     static STOP: AtomicBool = AtomicBool::new(false);
     std::thread::spawn(|| {
@@ -489,11 +527,15 @@ pub async fn stop_signal() -> io::Result<()> {
     Ok(())
 }
 
-/// Lets SIGTERM end the program at once, because a single run can take minutes. It prints nothing, since a run with
-/// `--log` may hold stderr.
+/// Lets SIGTERM end the program at once, because a single run can take minutes. It prints nothing,
+/// since a run with `--log` may hold stderr.
 fn exit_on_sigterm() {
-    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
-    let Ok(mut sigterm) = runtime.block_on(async { signal(SignalKind::terminate()) }) else { return };
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
+        return;
+    };
+    let Ok(mut sigterm) = runtime.block_on(async { signal(SignalKind::terminate()) }) else {
+        return;
+    };
     std::thread::spawn(move || {
         runtime.block_on(sigterm.recv());
         process::exit(Exit::Broken as i32);
@@ -515,7 +557,8 @@ fn open_page(path: &Path) {
         "windows" => "explorer",
         _ => "xdg-open",
     };
-    let _ = process::Command::new(opener).arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    let _ =
+        process::Command::new(opener).arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
 }
 
 /// Uses colours only on a terminal, and only if `NO_COLOR` is not set (<https://no-color.org>).
@@ -524,7 +567,8 @@ fn look(is_terminal: bool) -> Look {
     Look { color, width: width(is_terminal), language: LANGUAGE.get().copied().unwrap_or_default() }
 }
 
-/// Returns the width of the terminal, or 80 in a pipe. It is at most 100, because longer lines are hard to read.
+/// Returns the width of the terminal, or 80 in a pipe. It is at most 100, because longer lines are
+/// hard to read.
 fn width(is_terminal: bool) -> usize {
     let columns = console::Term::stderr().size_checked().map(|(_, columns)| usize::from(columns));
     columns.filter(|_| is_terminal).map_or(80, |columns| columns.clamp(40, 100))
@@ -551,7 +595,8 @@ mod tests {
 
     #[test]
     fn the_worst_verdict_decides_the_exit_code() {
-        let order = [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished].map(Exit::of_verdict);
+        let order =
+            [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished].map(Exit::of_verdict);
         assert_eq!(order, [Exit::AsExpected, Exit::Unexpected, Exit::Broken]);
         assert!(order.is_sorted());
     }

@@ -1,7 +1,8 @@
 //! Prints the log lines of machines on stderr, for `--log` and `RUST_LOG`.
 //!
-//! A line has a time, a level, a target, a machine, and the request that the machine was handling. A server prints each
-//! line at once. A simulated run keeps its lines until it ends, so that runs on several threads do not mix.
+//! A line has a time, a level, a target, a machine, and the request that the machine was handling.
+//! A server prints each line at once. A simulated run keeps its lines until it ends, so that runs
+//! on several threads do not mix.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Write as _};
@@ -36,9 +37,9 @@ const TARGETS: [(&str, &str); 9] = [
 
 #[derive(Args, Clone, Debug)]
 pub struct LogArgs {
-    /// Print what the machines log, on stderr: a level (error, warn, info, debug, trace), or TARGET=LEVEL, or several
-    /// of these with commas. Targets: broker, log, quorum, controller, coordinator, client, requests, network, faults
-    /// [default: RUST_LOG]
+    /// Print what the machines log, on stderr: a level (error, warn, info, debug, trace), or
+    /// TARGET=LEVEL, or several of these with commas. Targets: broker, log, quorum, controller,
+    /// coordinator, client, requests, network, faults [default: RUST_LOG]
     #[arg(long, value_name = "FILTER")]
     pub log: Option<String>,
 }
@@ -47,8 +48,12 @@ impl LogArgs {
     /// Starts logging. Targets that the filter does not name have the level `default`.
     pub fn start(&self, default: LevelFilter) -> anyhow::Result<()> {
         let levels = match (&self.log, std::env::var("RUST_LOG")) {
-            (Some(filter), _) => Levels::parse(filter, default, false).map_err(|error| error.context("--log"))?,
-            (None, Ok(filter)) => Levels::parse(&filter, default, true).map_err(|error| error.context("RUST_LOG"))?,
+            (Some(filter), _) => {
+                Levels::parse(filter, default, false).map_err(|error| error.context("--log"))?
+            }
+            (None, Ok(filter)) => {
+                Levels::parse(&filter, default, true).map_err(|error| error.context("RUST_LOG"))?
+            }
             (None, Err(_)) => Levels([default; TARGETS.len()]),
         };
         if levels.0.iter().any(|level| *level != LevelFilter::OFF) {
@@ -65,15 +70,18 @@ pub fn stop() {
     IS_STOPPED.store(true, Ordering::Relaxed);
 }
 
-/// Runs a simulation, and then prints its lines under `heading`. Their times count from the start of the workloads, as
-/// those of a report do.
+/// Runs a simulation, and then prints its lines under `heading`. Their times count from the start
+/// of the workloads, as those of a report do.
 pub fn of_run(heading: impl FnOnce() -> String, run: impl FnOnce() -> RunOutcome) -> RunOutcome {
     let (outcome, lines) = captured(run);
     if let Some(lines) = lines {
         let mut text = format!("==> {} <==\n", heading());
         for (at, line) in lines {
             let (sign, nanos) = (if at < outcome.started_at { "-" } else { "" }, at.as_nanos());
-            let time = format!("{sign}{}", Time::from_nanos(nanos.abs_diff(outcome.started_at.as_nanos())));
+            let time = format!(
+                "{sign}{}",
+                Time::from_nanos(nanos.abs_diff(outcome.started_at.as_nanos()))
+            );
             let _ = writeln!(text, "{time:>11} {line}");
         }
         let _ = io::stderr().write_all(text.as_bytes());
@@ -86,7 +94,11 @@ pub fn captured(run: impl FnOnce() -> RunOutcome) -> (RunOutcome, Option<Vec<(Ti
     let span = tracing::error_span!("run");
     let outcome = span.in_scope(run);
     let lines = span.with_subscriber(|(id, subscriber)| {
-        subscriber.downcast_ref::<Registry>()?.span(id)?.extensions_mut().remove::<Vec<(Time, String)>>()
+        subscriber
+            .downcast_ref::<Registry>()?
+            .span(id)?
+            .extensions_mut()
+            .remove::<Vec<(Time, String)>>()
     });
     (outcome, lines.flatten())
 }
@@ -96,12 +108,13 @@ pub fn captured(run: impl FnOnce() -> RunOutcome) -> (RunOutcome, Option<Vec<(Ti
 struct Levels([LevelFilter; TARGETS.len()]);
 
 impl Levels {
-    /// Parses `info,broker=debug`. A target without a level logs everything. Other programs also read a filter that
-    /// `is_shared`, so it may name their targets.
+    /// Parses `info,broker=debug`. A target without a level logs everything. Other programs also
+    /// read a filter that `is_shared`, so it may name their targets.
     fn parse(filter: &str, mut default: LevelFilter, is_shared: bool) -> anyhow::Result<Levels> {
         let level_of = |word: &str| word.parse::<LevelFilter>().ok().filter(|_| !word.is_empty());
         let mut named = [None; TARGETS.len()];
-        for directive in filter.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
+        for directive in filter.split(',').map(str::trim).filter(|directive| !directive.is_empty())
+        {
             if let Some(level) = level_of(directive) {
                 default = level;
                 continue;
@@ -109,7 +122,9 @@ impl Levels {
             let (target, level) = directive.split_once('=').unwrap_or((directive, "trace"));
             let Some(index) = TARGETS.iter().position(|(name, _)| *name == target) else {
                 if is_shared {
-                    super::inform(&format!("note: RUST_LOG names `{target}`, which is no target of Faultline"));
+                    super::inform(&format!(
+                        "note: RUST_LOG names `{target}`, which is no target of Faultline"
+                    ));
                     continue;
                 }
                 bail!(
@@ -132,7 +147,8 @@ fn target_of(metadata: &Metadata<'_>) -> Option<usize> {
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Levels {
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        target_of(metadata).is_some_and(|target| metadata.is_span() || *metadata.level() <= self.0[target])
+        target_of(metadata)
+            .is_some_and(|target| metadata.is_span() || *metadata.level() <= self.0[target])
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
@@ -141,7 +157,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Levels {
 
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
         let Some(span) = context.span(id) else { return };
-        let inherited = span.parent().and_then(|parent| parent.extensions().get::<Fields>().cloned());
+        let inherited =
+            span.parent().and_then(|parent| parent.extensions().get::<Fields>().cloned());
         let mut fields = Fields { others: String::new(), ..inherited.unwrap_or_default() };
         attributes.record(&mut fields);
         span.extensions_mut().insert(fields);
@@ -151,15 +168,26 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Levels {
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
-        let Some(target) = target_of(event.metadata()).filter(|_| !IS_STOPPED.load(Ordering::Relaxed)) else { return };
+        let Some(target) =
+            target_of(event.metadata()).filter(|_| !IS_STOPPED.load(Ordering::Relaxed))
+        else {
+            return;
+        };
         let span = context.event_span(event);
-        let mut fields = span.as_ref().and_then(|span| span.extensions().get::<Fields>().cloned()).unwrap_or_default();
+        let mut fields = span
+            .as_ref()
+            .and_then(|span| span.extensions().get::<Fields>().cloned())
+            .unwrap_or_default();
         let request = std::mem::take(&mut fields.others);
-        let request = if request.is_empty() { request } else { format!(" {{{}}}", request.trim_start()) };
+        let request =
+            if request.is_empty() { request } else { format!(" {{{}}}", request.trim_start()) };
         event.record(&mut fields);
         let Fields { at, machine, message, others } = fields;
-        let line =
-            format!("{:5} {:11} {machine}{request}: {message}{others}", event.metadata().level(), TARGETS[target].0);
+        let line = format!(
+            "{:5} {:11} {machine}{request}: {message}{others}",
+            event.metadata().level(),
+            TARGETS[target].0
+        );
         if let Some(run) = span.and_then(|span| span.scope().last())
             && let Some(lines) = run.extensions_mut().get_mut::<Vec<(Time, String)>>()
         {
@@ -211,7 +239,10 @@ mod tests {
     #[test]
     fn a_target_keeps_its_level_wherever_the_general_level_stands() {
         let parse = |filter| Levels::parse(filter, LevelFilter::OFF, false).unwrap();
-        assert_eq!(parse("broker=debug,warn,log").0[..3], [LevelFilter::DEBUG, LevelFilter::TRACE, LevelFilter::WARN]);
+        assert_eq!(
+            parse("broker=debug,warn,log").0[..3],
+            [LevelFilter::DEBUG, LevelFilter::TRACE, LevelFilter::WARN]
+        );
         assert_eq!(parse("log=info").0[..2], [LevelFilter::OFF, LevelFilter::INFO]);
     }
 }

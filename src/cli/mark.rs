@@ -1,4 +1,5 @@
-//! `faultline mark` marks the answers to a homework. The names and contents of these files are not trusted.
+//! `faultline mark` marks the answers to a homework. The names and contents of these files are not
+//! trusted.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,9 +20,10 @@ const CELL_CHARS_MAX: usize = 1000;
 
 /// Mark students' answers to a homework, and print CSV.
 ///
-/// The teacher's file fixes the faults and the claims, and lists the values that students may choose. An answer is a
-/// changed copy of it. Each answer gets a row: pass, fail, or rejected if it changes anything else or cannot be read.
-/// `faultline help teaching.md` shows how to set a homework.
+/// The teacher's file fixes the faults and the claims, and lists the values that students may
+/// choose. An answer is a changed copy of it. Each answer gets a row: pass, fail, or rejected if it
+/// changes anything else or cannot be read. `faultline help teaching.md` shows how to set a
+/// homework.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -71,7 +73,8 @@ pub fn mark(args: &MarkArgs) -> anyhow::Result<Exit> {
     let tasks = vec![Task { scenario: 0, variant: 0, seed: 0 }; files.len()];
     let rows = pool::run_all(&tasks, None, |at, _| Row {
         file: files[at].display().to_string(),
-        mark: read(&files[at]).map_or_else(|error| Mark::rejected(error.to_string()), |text| homework.mark(&text)),
+        mark: read(&files[at])
+            .map_or_else(|error| Mark::rejected(error.to_string()), |text| homework.mark(&text)),
     });
     print(&match args.format {
         Format::Csv => csv(&homework, &rows),
@@ -86,10 +89,15 @@ pub fn mark(args: &MarkArgs) -> anyhow::Result<Exit> {
 fn load(name: &str) -> anyhow::Result<Homework> {
     let text = match homework::shipped(name) {
         Some(shipped) => shipped.text.to_owned(),
-        None => fs::read_to_string(name).with_context(|| format!("cannot read the teacher's file {name}"))?,
+        None => fs::read_to_string(name)
+            .with_context(|| format!("cannot read the teacher's file {name}"))?,
     };
-    let homework = Homework::parse(name, &text)?.with_context(|| format!("{name} has no [homework] table"))?;
-    ensure!(homework.mark(&text).result != Grade::Pass, "{name} passes unchanged, so there is nothing to solve");
+    let homework =
+        Homework::parse(name, &text)?.with_context(|| format!("{name} has no [homework] table"))?;
+    ensure!(
+        homework.mark(&text).result != Grade::Pass,
+        "{name} passes unchanged, so there is nothing to solve"
+    );
     Ok(homework)
 }
 
@@ -116,20 +124,33 @@ fn read(path: &Path) -> anyhow::Result<String> {
 fn csv(homework: &Homework, rows: &[Row]) -> String {
     let names: Vec<&str> = homework.choices.iter().map(|choice| choice.name.as_str()).collect();
     let line = |file: &str, result: &str, values: &[&str], reason: &str| {
-        [&[file, result], values, &[reason]].concat().into_iter().map(cell).collect::<Vec<_>>().join(",") + "\n"
+        [&[file, result], values, &[reason]]
+            .concat()
+            .into_iter()
+            .map(cell)
+            .collect::<Vec<_>>()
+            .join(",")
+            + "\n"
     };
     let mut text = line("file", "result", &names, "reason");
     for Row { file, mark } in rows {
-        let values: Vec<&str> = names.iter().map(|name| mark.chosen.get(*name).map_or("", String::as_str)).collect();
-        text += &line(file, &mark.result.to_string(), &values, mark.reason.as_deref().unwrap_or_default());
+        let values: Vec<&str> =
+            names.iter().map(|name| mark.chosen.get(*name).map_or("", String::as_str)).collect();
+        text += &line(
+            file,
+            &mark.result.to_string(),
+            &values,
+            mark.reason.as_deref().unwrap_or_default(),
+        );
     }
     text
 }
 
-/// Quotes a cell (RFC 4180), so that it can neither forge a row nor become a formula. Some spreadsheets also split
-/// lines at semicolons.
+/// Quotes a cell (RFC 4180), so that it can neither forge a row nor become a formula. Some
+/// spreadsheets also split lines at semicolons.
 fn cell(text: &str) -> String {
-    let harmless = |c: char| if c.is_control() || c == ';' { char::REPLACEMENT_CHARACTER } else { c };
+    let harmless =
+        |c: char| if c.is_control() || c == ';' { char::REPLACEMENT_CHARACTER } else { c };
     let mut text: String = text.chars().take(CELL_CHARS_MAX).map(harmless).collect();
     if text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) {
         text.insert(0, '\'');

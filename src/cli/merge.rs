@@ -25,9 +25,10 @@ use super::{BUILD, Exit, HumanOrJson, announce_report, inform, print, to_json};
 
 /// Join the shards of a campaign, and shrink each failure once.
 ///
-/// The result matches one machine's. After `faultline fuzz --shard` it is a page with a section for each failure,
-/// report.json, and scenario files in found/ that reproduce the failures. After `faultline run --shard` it is the list
-/// of all scenarios. Shards that are missing are named with the command that runs them.
+/// The result matches one machine's. After `faultline fuzz --shard` it is a page with a section for
+/// each failure, report.json, and scenario files in found/ that reproduce the failures. After
+/// `faultline run --shard` it is the list of all scenarios. Shards that are missing are named with
+/// the command that runs them.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -41,7 +42,8 @@ Exit codes:
   2  wrong usage, a bad file, or a shard that is missing or from another campaign
   3  a run panicked or could not finish")]
 pub struct MergeArgs {
-    /// The directories to which the shards of `faultline fuzz`, `explore` or `run` wrote their results.
+    /// The directories to which the shards of `faultline fuzz`, `explore` or `run` wrote their
+    /// results.
     #[arg(required = true, value_name = "DIR")]
     directories: Vec<PathBuf>,
     /// A merged campaign, or a directory of them. Their failures do not count as new.
@@ -88,7 +90,9 @@ fn plan_of(args: &MergeArgs) -> anyhow::Result<&'static str> {
     match Vec::from_iter(present)[..] {
         [] => bail!(NO_SHARD),
         [only] => Ok(only),
-        _ => bail!("there are shards of different commands: give each command a directory of its own"),
+        _ => bail!(
+            "there are shards of different commands: give each command a directory of its own"
+        ),
     }
 }
 
@@ -135,7 +139,10 @@ struct Saved<'a> {
 }
 
 /// Writes the list of all scenarios, as `faultline run` does it on one machine.
-fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>) -> anyhow::Result<Exit> {
+fn merge_scenarios(
+    args: &MergeArgs,
+    shards: &BTreeMap<String, Kept<Scenarios>>,
+) -> anyhow::Result<Exit> {
     let out = args.out();
     let (mut rows, mut texts) = (Vec::new(), Vec::new());
     let (plan, blocks) = join_all(args, shards)?;
@@ -151,14 +158,16 @@ fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>)
     }
     let mut all = Saved { schema: SCHEMA, ..Saved::default() };
     for (text, row) in texts.iter().zip(&rows) {
-        let saved: Saved<'_> = serde_json::from_str(text).with_context(|| format!("the report of {}", row.scenario))?;
+        let saved: Saved<'_> = serde_json::from_str(text)
+            .with_context(|| format!("the report of {}", row.scenario))?;
         all.runs.extend(saved.runs);
         all.outcomes.extend(saved.outcomes);
         all.summary.runs += saved.summary.runs;
         all.summary.unexpected += saved.summary.unexpected;
     }
     let json = to_json(&all)?;
-    files::write_combined(out, &json, &rows, plan.origin(), args.png).with_context(|| out.display().to_string())?;
+    files::write_combined(out, &json, &rows, plan.origin(), args.png)
+        .with_context(|| out.display().to_string())?;
     let wrong = rows.iter().filter(|row| row.verdict != Verdict::AsExpected);
     let wrong: String = wrong.map(|row| format!("\n{}: {}", row.scenario, row.outcome)).collect();
     print(&match args.format {
@@ -169,30 +178,42 @@ fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>)
     Ok(rows.iter().map(|row| Exit::of_verdict(row.verdict)).max().unwrap_or(Exit::AsExpected))
 }
 
-fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -> anyhow::Result<Exit> {
+fn merge_campaign(
+    args: &MergeArgs,
+    shards: &BTreeMap<String, Kept<Campaign>>,
+) -> anyhow::Result<Exit> {
     let out = args.out();
     let (campaign, blocks) = join_all(args, shards)?;
     if let Some(own) = &campaign.own {
         super::tools::hand_over_for([&own.scenario()?])?;
     }
-    let earlier = campaign.steering.as_ref().map(|steering| steering.store.coverage.clone()).unwrap_or_default();
-    let discovery =
-        Discovery::of(&earlier, blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
+    let earlier = campaign
+        .steering
+        .as_ref()
+        .map(|steering| steering.store.coverage.clone())
+        .unwrap_or_default();
+    let discovery = Discovery::of(
+        &earlier,
+        blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)),
+    );
     let mut tally = Tally::sum(blocks.into_iter().map(|(_, block)| block));
     let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
 
     if !tally.found.is_empty() {
         inform(&format!("failures to shrink: {}, up to a minute each", tally.found.len()));
     }
-    let tasks: Vec<Task> = (0..tally.found.len()).map(|scenario| Task { scenario, variant: 0, seed: 0 }).collect();
-    let shrunk = pool::run_all(&tasks, args.jobs, |at, _| FailureReport::shrunk(&tally.found[at], campaign));
+    let tasks: Vec<Task> =
+        (0..tally.found.len()).map(|scenario| Task { scenario, variant: 0, seed: 0 }).collect();
+    let shrunk =
+        pool::run_all(&tasks, args.jobs, |at, _| FailureReport::shrunk(&tally.found[at], campaign));
     let (mut failures, mut names) = (Vec::new(), BTreeMap::new());
     for (mut failure, file) in shrunk {
         let count = names.entry(file.name.clone()).or_insert(0);
         *count += 1;
         let stem = file.name.trim_end_matches(".toml");
         let name = if *count == 1 { stem.to_owned() } else { format!("{stem}-{count}") };
-        write_failure(&mut failure, out, &name, &file).with_context(|| format!("cannot write to {}", out.display()))?;
+        write_failure(&mut failure, out, &name, &file)
+            .with_context(|| format!("cannot write to {}", out.display()))?;
         failure.is_new = known.as_ref().map(|known| !known.contains(&failure.signature));
         failures.push(failure);
     }
@@ -209,15 +230,16 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     announce_report(&page, args.open);
     // This comes last, so that the report exists even if the coverage file cannot be written.
     if let Some(steering) = &campaign.steering {
-        add_coverage(steering, &tally).with_context(|| format!("cannot add this campaign to {}", steering.file))?;
+        add_coverage(steering, &tally)
+            .with_context(|| format!("cannot add this campaign to {}", steering.file))?;
     }
     let is_known = |signature: &str| known.as_ref().is_some_and(|known| known.contains(signature));
     tally.found.retain(|found| !is_known(&found.failure.signature.to_string()));
     Ok(exit(&tally))
 }
 
-/// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as it is, so that
-/// merging twice neither counts runs twice nor undoes a later campaign.
+/// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as
+/// it is, so that merging twice neither counts runs twice nor undoes a later campaign.
 fn add_coverage(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
     if Path::new(file).exists() && Store::parse(&fs::read_to_string(file)?)? != *store {
         inform(&format!("{file} has changed since this campaign began, so nothing is added"));
@@ -254,7 +276,8 @@ fn entries(directories: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the signatures that earlier campaigns found. It skips `own`, the output directory of this campaign.
+/// Returns the signatures that earlier campaigns found. It skips `own`, the output directory of
+/// this campaign.
 fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>> {
     #[derive(Deserialize)]
     struct Earlier {
@@ -267,12 +290,15 @@ fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>
     let mut signatures = BTreeSet::new();
     let own = fs::canonicalize(own).ok();
     let below = entries(directories)?;
-    for directory in directories.iter().chain(&below).filter(|path| fs::canonicalize(path).ok() != own) {
+    for directory in
+        directories.iter().chain(&below).filter(|path| fs::canonicalize(path).ok() != own)
+    {
         let path = directory.join("report.json");
         if path.exists() {
             let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-            let earlier: Earlier = serde_json::from_str(&text)
-                .with_context(|| format!("{} is not a result of `faultline merge`", path.display()))?;
+            let earlier: Earlier = serde_json::from_str(&text).with_context(|| {
+                format!("{} is not a result of `faultline merge`", path.display())
+            })?;
             signatures.extend(earlier.failures.into_iter().map(|failure| failure.signature));
         }
     }
@@ -280,11 +306,21 @@ fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>
 }
 
 /// Writes a failure's scenario and its page.
-fn write_failure(failure: &mut FailureReport, out: &Path, name: &str, file: &found::File) -> anyhow::Result<()> {
+fn write_failure(
+    failure: &mut FailureReport,
+    out: &Path,
+    name: &str,
+    file: &found::File,
+) -> anyhow::Result<()> {
     let path = out.join(format!("found/{name}.toml"));
     fs::create_dir_all(out.join("found"))?;
     fs::write(&path, &file.text)?;
-    write_page(failure, out, &path, Neighbours { home: Some("../../report.html"), picture: "../../campaign.svg" })
+    write_page(
+        failure,
+        out,
+        &path,
+        Neighbours { home: Some("../../report.html"), picture: "../../campaign.svg" },
+    )
 }
 
 /// Returns the command line that gives the same page.
@@ -292,5 +328,6 @@ fn command(args: &MergeArgs) -> String {
     let path = |path: &PathBuf| format!(" {}", path.display());
     let known = args.known.iter().map(|known| format!(" --known {}", known.display()));
     let out = args.out.iter().map(|out| format!(" --out {}", out.display()));
-    "faultline merge".to_owned() + &args.directories.iter().map(path).chain(known).chain(out).collect::<String>()
+    "faultline merge".to_owned()
+        + &args.directories.iter().map(path).chain(known).chain(out).collect::<String>()
 }

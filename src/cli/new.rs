@@ -21,7 +21,8 @@ Exit codes:
   0  the file is written
   2  wrong usage, or the file exists")]
 pub struct NewArgs {
-    /// The file to write. The default extension is .toml, and an existing file is never overwritten.
+    /// The file to write. The default extension is .toml, and an existing file is never
+    /// overwritten.
     #[arg(value_name = "FILE", default_value = "my-scenario.toml")]
     file: PathBuf,
     /// Begin with this scenario: a file, or a name that `faultline scenarios` lists.
@@ -31,7 +32,10 @@ pub struct NewArgs {
 
 pub fn new(NewArgs { file, from }: NewArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let text = match from {
-        Some(name) => shipped.find(&name)?.text().with_context(|| format!("cannot read {}", name.display()))?,
+        Some(name) => shipped
+            .find(&name)?
+            .text()
+            .with_context(|| format!("cannot read {}", name.display()))?,
         None => include_str!("first.toml").to_owned(),
     };
     let file = if file.extension().is_some() { file } else { file.with_extension("toml") };

@@ -1,4 +1,5 @@
-//! `faultline play`: a cluster to break with the mouse, on a page that this process serves to its own machine.
+//! `faultline play`: a cluster to break with the mouse, on a page that this process serves to its
+//! own machine.
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -14,20 +15,23 @@ use super::{Exit, inform, open_page};
 
 /// Break a cluster in your browser, and watch its records.
 ///
-/// Opens a page in the browser. Select a moment, then a broker or a connection, and crash it, cut it off or slow it
-/// down. Every click adds a line to a scenario, which the page shows, and the run is computed again from its beginning.
-/// So you can undo a click, change the past, try another setting under the same faults, and save the scenario for
-/// `faultline run`. Only this machine can reach the page. Ctrl-C ends it.
+/// Opens a page in the browser. Select a moment, then a broker or a connection, and crash it, cut
+/// it off or slow it down. Every click adds a line to a scenario, which the page shows, and the run
+/// is computed again from its beginning. So you can undo a click, change the past, try another
+/// setting under the same faults, and save the scenario for `faultline run`. Only this machine can
+/// reach the page. Ctrl-C ends it.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
   faultline play                                   three brokers, a producer and a consumer
   faultline play leader-power-loss                 a shipped scenario
   faultline play 1a-keep-orders                    homework, which the page checks
-  faultline play mine.toml                         one of your own; the page does not change the file
+  faultline play mine.toml                         one of your own; the page does not change the
+                                                   file
   faultline play 'http://127.0.0.1:4711/#…'        the run in a link that somebody sent you")]
 pub struct PlayArgs {
-    /// The scenario to begin with: a file, the name of a shipped one, or the address of a playground.
+    /// The scenario to begin with: a file, the name of a shipped one, or the address of a
+    /// playground.
     #[arg(value_name = "NAME|FILE|LINK")]
     scenario: Option<PathBuf>,
     /// Port of the page on 127.0.0.1 [default: a free one]
@@ -37,8 +41,10 @@ pub struct PlayArgs {
 
 pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     // The sender's port means nothing here. The page reads the scenario from the part after `#`.
-    let link = args.scenario.as_ref().and_then(|path| path.to_str()).filter(|text| text.contains("://"));
-    let fragment = link.map(|link| link.find('#').map(|at| &link[at..]).context("this link holds no scenario"));
+    let link =
+        args.scenario.as_ref().and_then(|path| path.to_str()).filter(|text| text.contains("://"));
+    let fragment = link
+        .map(|link| link.find('#').map(|at| &link[at..]).context("this link holds no scenario"));
     let fragment = fragment.transpose()?.unwrap_or_default();
     let (name, file, text) = match args.scenario.as_ref().filter(|_| link.is_none()) {
         None => ("playground".to_owned(), String::new(), PLAYGROUND.to_owned()),
@@ -47,9 +53,10 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
             match homework.map_or_else(|| shipped.find(path), Ok)? {
                 Source::Shipped(of) => (of.name.to_owned(), String::new(), of.text.to_owned()),
                 Source::File(path) => {
-                    let text =
-                        std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-                    let stem = path.file_stem().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
+                    let text = std::fs::read_to_string(&path)
+                        .with_context(|| format!("cannot read {}", path.display()))?;
+                    let stem =
+                        path.file_stem().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
                     (stem, path.display().to_string(), text)
                 }
             }
@@ -87,10 +94,12 @@ impl Site {
                 Ok(page) => ("200 OK", HTML, page),
                 Err(error) => ("500 Internal Server Error", TEXT, error.to_string()),
             },
-            ("POST", "/run") => match playground::respond_in_json(&self.name, &self.file, &request.body) {
-                Ok(json) => ("200 OK", JSON, json),
-                Err(error) => ("400 Bad Request", TEXT, error.to_string()),
-            },
+            ("POST", "/run") => {
+                match playground::respond_in_json(&self.name, &self.file, &request.body) {
+                    Ok(json) => ("200 OK", JSON, json),
+                    Err(error) => ("400 Bad Request", TEXT, error.to_string()),
+                }
+            }
             _ => ("404 Not Found", TEXT, "there is only one page".to_owned()),
         }
     }
@@ -101,13 +110,18 @@ mod tests {
     use super::*;
 
     fn site() -> Site {
-        let first =
-            playground::respond("playground", "", &PlayRequest { text: PLAYGROUND.to_owned(), edit: None, at: None });
+        let first = playground::respond(
+            "playground",
+            "",
+            &PlayRequest { text: PLAYGROUND.to_owned(), edit: None, at: None },
+        );
         Site { name: "playground".to_owned(), file: String::new(), first }
     }
 
     fn status(site: &Site, request: &str) -> &'static str {
-        http::respond(request.as_bytes(), 80, |request| site.respond(request)).expect("it is complete").0
+        http::respond(request.as_bytes(), 80, |request| site.respond(request))
+            .expect("it is complete")
+            .0
     }
 
     #[test]
@@ -115,14 +129,29 @@ mod tests {
         let site = site();
         let json = "Content-Type: application/json\r\nContent-Length: 11\r\n\r\n{\"text\":\"\"}";
         assert_eq!(status(&site, "GET / HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n"), "200 OK");
-        assert_eq!(status(&site, &format!("POST /run HTTP/1.1\r\nhost: localhost:80\r\n{json}")), "200 OK");
-        assert_eq!(status(&site, "GET / HTTP/1.1\r\nHost: example.com:80\r\n\r\n"), "403 Forbidden");
-        assert_eq!(status(&site, &format!("POST /run HTTP/1.1\r\nHost: example.com\r\n{json}")), "403 Forbidden");
+        assert_eq!(
+            status(&site, &format!("POST /run HTTP/1.1\r\nhost: localhost:80\r\n{json}")),
+            "200 OK"
+        );
+        assert_eq!(
+            status(&site, "GET / HTTP/1.1\r\nHost: example.com:80\r\n\r\n"),
+            "403 Forbidden"
+        );
+        assert_eq!(
+            status(&site, &format!("POST /run HTTP/1.1\r\nHost: example.com\r\n{json}")),
+            "403 Forbidden"
+        );
         // A form on another site can send this request.
         let form = "POST /run HTTP/1.1\r\nHost: 127.0.0.1:80\r\nContent-Type: text/plain\r\n\r\n";
         assert_eq!(status(&site, form), "415 Unsupported Media Type");
-        assert_eq!(status(&site, "GET /etc/passwd HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n"), "404 Not Found");
-        assert_eq!(status(&site, "POST /run HTTP/1.1\r\nContent-Length: 9999999\r\n\r\n"), "413 Content Too Large");
+        assert_eq!(
+            status(&site, "GET /etc/passwd HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n"),
+            "404 Not Found"
+        );
+        assert_eq!(
+            status(&site, "POST /run HTTP/1.1\r\nContent-Length: 9999999\r\n\r\n"),
+            "413 Content Too Large"
+        );
         assert_eq!(status(&site, "GET / HTTP/1.1\r\n"), "400 Bad Request");
     }
 }

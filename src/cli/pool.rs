@@ -18,17 +18,29 @@ pub struct Task {
 }
 
 /// Runs all `tasks`, `jobs` at a time, and returns the results in the order of the tasks.
-pub fn run_all<R: Send>(tasks: &[Task], jobs: Option<u16>, work: impl Fn(usize, Task) -> R + Sync) -> Vec<R> {
+pub fn run_all<R: Send>(
+    tasks: &[Task],
+    jobs: Option<u16>,
+    work: impl Fn(usize, Task) -> R + Sync,
+) -> Vec<R> {
     let results: Mutex<Vec<Option<R>>> = Mutex::new(tasks.iter().map(|_| None).collect());
     run_until(tasks, jobs, &AtomicBool::new(false), |index, task| {
         let result = work(index, task);
         lock(&results)[index] = Some(result);
     });
-    lock(&results).drain(..).map(|result| result.expect("every task was done, or the pool has panicked")).collect()
+    lock(&results)
+        .drain(..)
+        .map(|result| result.expect("every task was done, or the pool has panicked"))
+        .collect()
 }
 
 /// Starts `tasks` in their order, `jobs` at a time. No task starts after `stop` is set.
-pub fn run_until(tasks: &[Task], jobs: Option<u16>, stop: &AtomicBool, work: impl Fn(usize, Task) + Sync) {
+pub fn run_until(
+    tasks: &[Task],
+    jobs: Option<u16>,
+    stop: &AtomicBool,
+    work: impl Fn(usize, Task) + Sync,
+) {
     let waiting = Mutex::new(tasks.iter().copied().enumerate());
     let next = || lock(&waiting).next().filter(|_| !stop.load(Ordering::Relaxed));
     let progress = progress_bar(tasks.len());
@@ -41,7 +53,11 @@ pub fn run_until(tasks: &[Task], jobs: Option<u16>, stop: &AtomicBool, work: imp
 
 /// Returns a [`Pool`](faultline_runner::table::Pool) of `jobs` threads.
 pub fn of(jobs: Option<u16>) -> impl Fn(usize, &(dyn Fn(usize) + Sync)) {
-    move |count, work| _ = run_all(&vec![Task { scenario: 0, variant: 0, seed: 0 }; count], jobs, |job, _| work(job))
+    move |count, work| {
+        _ = run_all(&vec![Task { scenario: 0, variant: 0, seed: 0 }; count], jobs, |job, _| {
+            work(job)
+        })
+    }
 }
 
 static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
@@ -51,9 +67,13 @@ fn has_bars() -> bool {
     !faultline_world::is_logging() && io::stderr().is_terminal()
 }
 
-/// Calls `run`, and shows its simulated time if it takes more than a second. `run` gets the counter of its simulated
-/// seconds, which should reach about `length`.
-pub fn with_clock<T>(name: &str, length: Duration, run: impl FnOnce(Option<Arc<AtomicU64>>) -> T) -> T {
+/// Calls `run`, and shows its simulated time if it takes more than a second. `run` gets the counter
+/// of its simulated seconds, which should reach about `length`.
+pub fn with_clock<T>(
+    name: &str,
+    length: Duration,
+    run: impl FnOnce(Option<Arc<AtomicU64>>) -> T,
+) -> T {
     if !has_bars() {
         return run(None);
     }
@@ -62,11 +82,17 @@ pub fn with_clock<T>(name: &str, length: Duration, run: impl FnOnce(Option<Arc<A
         scope.spawn(move || {
             let mut bar = None;
             while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
-                let style = ProgressStyle::with_template("{bar:40} {wide_msg}").expect("the template is valid");
-                let bar = bar.get_or_insert_with(|| BARS.add(ProgressBar::new(length.as_secs()).with_style(style)));
+                let style = ProgressStyle::with_template("{bar:40} {wide_msg}")
+                    .expect("the template is valid");
+                let bar = bar.get_or_insert_with(|| {
+                    BARS.add(ProgressBar::new(length.as_secs()).with_style(style))
+                });
                 let now = seconds.load(Ordering::Relaxed);
                 bar.set_position(now);
-                bar.set_message(format!("{} simulated, {name}", FormattedDuration(Duration::from_secs(now))));
+                bar.set_message(format!(
+                    "{} simulated, {name}",
+                    FormattedDuration(Duration::from_secs(now))
+                ));
             }
         });
         let _running = running;
@@ -91,7 +117,8 @@ mod tests {
 
     #[test]
     fn results_come_in_the_order_of_the_tasks() {
-        let tasks: Vec<Task> = (0..100).map(|n| Task { scenario: n / 10, variant: n % 10, seed: n as u64 }).collect();
+        let tasks: Vec<Task> =
+            (0..100).map(|n| Task { scenario: n / 10, variant: n % 10, seed: n as u64 }).collect();
         for jobs in [1, 7] {
             let results = run_all(&tasks, Some(jobs), |index, task| {
                 if index % 3 == 0 {

@@ -65,14 +65,22 @@ fn first_thousand(saved: &[String], trace: &Trace) -> String {
         return "; nothing was saved of its events".to_owned();
     }
     let digests = trace.digests();
-    let Some(block) = (0..saved.len().max(digests.len())).find(|block| saved.get(*block) != digests.get(*block)) else {
+    let Some(block) =
+        (0..saved.len().max(digests.len())).find(|block| saved.get(*block) != digests.get(*block))
+    else {
         return "; its trace is the same, so what differs is not in the trace".to_owned();
     };
     let from = block * faultline_trace::DIGESTED_EVENTS;
-    let (from, to) = (from.min(trace.count()), (from + faultline_trace::DIGESTED_EVENTS).min(trace.count()));
-    let Some(first) = trace.get(from) else { return format!("\n  it ends at event {to}, before the saved run did") };
-    let named =
-        format!("\n  the first difference is among events {} to {to}, which begin with\n  + {}", from + 1, Line(first));
+    let (from, to) =
+        (from.min(trace.count()), (from + faultline_trace::DIGESTED_EVENTS).min(trace.count()));
+    let Some(first) = trace.get(from) else {
+        return format!("\n  it ends at event {to}, before the saved run did");
+    };
+    let named = format!(
+        "\n  the first difference is among events {} to {to}, which begin with\n  + {}",
+        from + 1,
+        Line(first)
+    );
     named + "\n  (a report made with --keep trace names the event)"
 }
 
@@ -84,7 +92,10 @@ fn first_difference(saved: &str, trace: &[TraceEvent]) -> String {
         let then = saved_lines.next();
         if then != Some(line.as_str()) {
             let then = then.map_or_else(|| "the end".to_owned(), readable);
-            return format!("\n  first difference at event {number}:\n  - {then}\n  + {}", readable(&line));
+            return format!(
+                "\n  first difference at event {number}:\n  - {then}\n  + {}",
+                readable(&line)
+            );
         }
     }
     match saved_lines.next() {
@@ -98,7 +109,8 @@ fn first_difference(saved: &str, trace: &[TraceEvent]) -> String {
 
 /// Formats a saved event for people. A line that this build cannot parse is returned unchanged.
 fn readable(line: &str) -> String {
-    serde_json::from_str(line).map_or_else(|_| line.to_owned(), |event: TraceEvent| Line(&event).to_string())
+    serde_json::from_str(line)
+        .map_or_else(|_| line.to_owned(), |event: TraceEvent| Line(&event).to_string())
 }
 
 #[cfg(test)]
@@ -114,16 +126,23 @@ mod tests {
 
     fn saved(trace: &[TraceEvent]) -> String {
         let mut out = Vec::new();
-        faultline_trace::Trace::from(trace.to_vec()).write(&mut out).expect("memory takes everything");
+        faultline_trace::Trace::from(trace.to_vec())
+            .write(&mut out)
+            .expect("memory takes everything");
         String::from_utf8(out).expect("JSON is UTF-8")
     }
 
     #[test]
     fn the_first_differing_event_is_named() {
-        let before = [event(1, TraceKind::Started), event(2, TraceKind::Stopped { power_lost: true })];
-        let after = [event(1, TraceKind::Started), event(3, TraceKind::Stopped { power_lost: true })];
+        let before =
+            [event(1, TraceKind::Started), event(2, TraceKind::Stopped { power_lost: true })];
+        let after =
+            [event(1, TraceKind::Started), event(3, TraceKind::Stopped { power_lost: true })];
         let text = first_difference(&saved(&before), &after);
-        assert!(text.contains("event 2:") && text.contains("+ 0.003000s broker-1 lost power"), "{text}");
+        assert!(
+            text.contains("event 2:") && text.contains("+ 0.003000s broker-1 lost power"),
+            "{text}"
+        );
         let longer = first_difference(&saved(&before[..1]), &before);
         assert!(longer.contains("event 2:") && longer.contains("- the end"), "{longer}");
         let shorter = first_difference(&saved(&before), &before[..1]);

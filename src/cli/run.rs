@@ -25,10 +25,12 @@ use super::confirm::{blame, confirm};
 use super::pool::{self, Task};
 use super::shard::Log;
 use super::{
-    Exit, RunArgs, RunFormat, announce_report, inform, logging, print, print_errors, stdout_look, stop_on_signal, tools,
+    Exit, RunArgs, RunFormat, announce_report, inform, logging, print, print_errors, stdout_look,
+    stop_on_signal, tools,
 };
 
-/// The scenarios of a command line, which machines can share. A block is one scenario with all its variants and seeds.
+/// The scenarios of a command line, which machines can share. A block is one scenario with all its
+/// variants and seeds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Scenarios {
     paths: Vec<String>,
@@ -45,7 +47,10 @@ impl Scenarios {
             paths: args.paths.iter().map(|path| path.display().to_string()).collect(),
             seed: args.seed,
             seeds: args.seeds,
-            scenarios: scenarios.iter().map(|scenario| (scenario.name.clone(), hash(scenario))).collect(),
+            scenarios: scenarios
+                .iter()
+                .map(|scenario| (scenario.name.clone(), hash(scenario)))
+                .collect(),
         }
     }
 
@@ -106,19 +111,30 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     };
     if Packing::of(scenarios.len()) == Packing::Compact {
         let base = base(args.out.as_deref());
-        files::write_shared(&base).with_context(|| format!("cannot write the report to {}", base.display()))?;
+        files::write_shared(&base)
+            .with_context(|| format!("cannot write the report to {}", base.display()))?;
     }
     let writer = Writer::new(&args, &scenarios, &tasks, log.as_ref(), text.is_some());
     pool::run_until(&tasks, args.jobs, stop, |index, task| {
         let scenario = &scenarios[task.scenario];
-        let heading = || format!("{} {}", scenario.name, run_name(&scenario.variants[task.variant].label(), task.seed));
-        let length = scenario.duration.unwrap_or_else(|| scheduled_length(&scenario.variants[task.variant]));
+        let heading = || {
+            format!(
+                "{} {}",
+                scenario.name,
+                run_name(&scenario.variants[task.variant].label(), task.seed)
+            )
+        };
+        let length =
+            scenario.duration.unwrap_or_else(|| scheduled_length(&scenario.variants[task.variant]));
         pool::with_clock(&heading(), length, |progress| {
             let options = Options { progress, ..Options::default() };
-            let outcome = logging::of_run(heading, || run_one_with(options, scenario, task.variant, task.seed));
+            let outcome = logging::of_run(heading, || {
+                run_one_with(options, scenario, task.variant, task.seed)
+            });
             faultline_allocator::release_memory(outcome.events);
             let mut report = RunReport::of(scenario, task.variant, &outcome);
-            report.shipped_in = shipped.scenarios.iter().find(|of| of.name == scenario.file).map(|of| of.folder);
+            report.shipped_in =
+                shipped.scenarios.iter().find(|of| of.name == scenario.file).map(|of| of.folder);
             // Experiments take further runs, so a sweep over seeds has none.
             if confirm(scenario, task.variant, &mut report).is_some()
                 && tasks.len() == 1
@@ -134,8 +150,9 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         writer.check()?;
     }
     if let Some(log) = log {
-        let unexpected =
-            |rows: &[Block<Row>]| rows.iter().filter(|row| row.result.verdict != Verdict::AsExpected).count();
+        let unexpected = |rows: &[Block<Row>]| {
+            rows.iter().filter(|row| row.result.verdict != Verdict::AsExpected).count()
+        };
         return log.finish(|rows| format!("{} failed", unexpected(rows)));
     }
     if let Some(text) = &text {
@@ -190,7 +207,8 @@ fn tasks(scenarios: &[Scenario], seed: Option<u64>, seeds: u64) -> Vec<Task> {
     tasks
 }
 
-/// The run with the lowest rank is kept: unexpected before expected, harmful before harmless, and then the lowest seed.
+/// The run with the lowest rank is kept: unexpected before expected, harmful before harmless, and
+/// then the lowest seed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_expected: bool,
@@ -203,13 +221,15 @@ struct Rank {
 struct Collected {
     /// The reports, by the index of their task.
     reports: BTreeMap<usize, RunReport>,
-    /// The run of each variant that is shown in detail, with its [`Rank`] and the index of its task.
+    /// The run of each variant that is shown in detail, with its [`Rank`] and the index of its
+    /// task.
     kept: BTreeMap<usize, (Rank, usize, Kept)>,
     /// Its report is on the disk.
     is_written: bool,
 }
 
-/// Writes each scenario's report as soon as its last run is done, so that memory does not grow with their number.
+/// Writes each scenario's report as soon as its last run is done, so that memory does not grow with
+/// their number.
 struct Writer<'a> {
     args: &'a RunArgs,
     scenarios: &'a [Scenario],
@@ -233,9 +253,19 @@ impl<'a> Writer<'a> {
         awaits_experiments: bool,
     ) -> Writer<'a> {
         let from = |scenario: usize| tasks.partition_point(|task| task.scenario < scenario);
-        let ranges = (0..scenarios.len()).map(|scenario| from(scenario)..from(scenario + 1)).collect();
+        let ranges =
+            (0..scenarios.len()).map(|scenario| from(scenario)..from(scenario + 1)).collect();
         let collected = scenarios.iter().map(|_| Mutex::default()).collect();
-        Writer { args, scenarios, tasks, ranges, collected, log, awaits_experiments, failed: Mutex::default() }
+        Writer {
+            args,
+            scenarios,
+            tasks,
+            ranges,
+            collected,
+            log,
+            awaits_experiments,
+            failed: Mutex::default(),
+        }
     }
 
     fn take(&self, index: usize, report: RunReport, outcome: &RunOutcome) {
@@ -245,8 +275,11 @@ impl<'a> Writer<'a> {
             is_harmless: report.is_harmless(),
             seed: task.seed,
         };
-        let is_first = |collected: &Collected| collected.kept.get(&task.variant).is_none_or(|(kept, ..)| rank < *kept);
-        // `Kept::of` reads the whole run, so the lock is released for other threads in the meantime.
+        let is_first = |collected: &Collected| {
+            collected.kept.get(&task.variant).is_none_or(|(kept, ..)| rank < *kept)
+        };
+        // `Kept::of` reads the whole run, so the lock is released for other threads in the
+        // meantime.
         let is_wanted = is_first(&lock(&self.collected[task.scenario]));
         let kept = is_wanted.then(|| Kept::of(&report, outcome, self.args.keep()));
         let mut collected = lock(&self.collected[task.scenario]);
@@ -263,7 +296,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Experiments on the damaged runs that the report on the only scenario shows. They share one budget.
+    /// Experiments on the damaged runs that the report on the only scenario shows. They share one
+    /// budget.
     fn experiment(&self, text: &str, stop: &AtomicBool) {
         let (scenario, collected) = (&self.scenarios[0], &self.collected[0]);
         let mut shown = Vec::from_iter(lock(collected).kept.values().map(|(_, index, _)| *index));
@@ -280,19 +314,34 @@ impl<'a> Writer<'a> {
 
     fn write(&self, scenario: usize, collected: &mut Collected) {
         let places: Vec<usize> = collected.reports.keys().copied().collect();
-        let place = |index: usize| places.iter().position(|place| *place == index).expect("what is kept was reported");
+        let place = |index: usize| {
+            places.iter().position(|place| *place == index).expect("what is kept was reported")
+        };
         let kept = std::mem::take(&mut collected.kept);
-        let kept: Vec<(usize, Kept)> = kept.into_values().map(|(_, index, kept)| (place(index), kept)).collect();
-        let mut reports: Vec<RunReport> = std::mem::take(&mut collected.reports).into_values().collect();
+        let kept: Vec<(usize, Kept)> =
+            kept.into_values().map(|(_, index, kept)| (place(index), kept)).collect();
+        let mut reports: Vec<RunReport> =
+            std::mem::take(&mut collected.reports).into_values().collect();
         let directory = self.directory(scenario);
-        let neighbours = if self.scenarios.len() == 1 && self.log.is_none() { files::UNLISTED } else { files::LISTED };
-        let written = files::write(&directory, &mut reports, kept, neighbours, Packing::of(self.scenarios.len()))
-            .with_context(|| format!("cannot write the report to {}", directory.display()));
+        let neighbours = if self.scenarios.len() == 1 && self.log.is_none() {
+            files::UNLISTED
+        } else {
+            files::LISTED
+        };
+        let written = files::write(
+            &directory,
+            &mut reports,
+            kept,
+            neighbours,
+            Packing::of(self.scenarios.len()),
+        )
+        .with_context(|| format!("cannot write the report to {}", directory.display()));
         match written {
             Err(error) => drop(lock(&self.failed).get_or_insert(error)),
             Ok(()) => {
                 if let Some(log) = self.log {
-                    let page = below(&base(self.args.out.as_deref()), &directory.join("report.html"));
+                    let page =
+                        below(&base(self.args.out.as_deref()), &directory.join("report.html"));
                     log.add(Block { block: scenario as u64, result: Row::of(&reports, page) });
                 }
             }
@@ -306,7 +355,8 @@ impl<'a> Writer<'a> {
         lock(&self.failed).take().map_or(Ok(()), Err)
     }
 
-    /// Writes the reports of interrupted scenarios, and the index. Returns all reports, and the page to open.
+    /// Writes the reports of interrupted scenarios, and the index. Returns all reports, and the
+    /// page to open.
     fn finish(self) -> anyhow::Result<(Vec<RunReport>, Option<PathBuf>)> {
         let (mut reports, mut done) = (Vec::new(), Vec::new());
         for scenario in 0..self.scenarios.len() {
@@ -330,8 +380,10 @@ impl<'a> Writer<'a> {
         let mut rows = Vec::new();
         for (range, directory) in done {
             for report in &mut located[range.clone()] {
-                report.trace = report.trace.as_ref().map(|name| below(&base, &directory.join(name)));
-                report.history = report.history.as_ref().map(|name| below(&base, &directory.join(name)));
+                report.trace =
+                    report.trace.as_ref().map(|name| below(&base, &directory.join(name)));
+                report.history =
+                    report.history.as_ref().map(|name| below(&base, &directory.join(name)));
             }
             rows.push(Row::of(&reports[range], below(&base, &directory.join("report.html"))));
         }
@@ -342,8 +394,9 @@ impl<'a> Writer<'a> {
         Ok((reports, Some(base.join("index.html"))))
     }
 
-    /// Returns `--out` for a single scenario, and a directory below it for each of several. The default is
-    /// `reports/<scenario>`. Files with the same name in different directories get a number.
+    /// Returns `--out` for a single scenario, and a directory below it for each of several. The
+    /// default is `reports/<scenario>`. Files with the same name in different directories get a
+    /// number.
     fn directory(&self, scenario: usize) -> PathBuf {
         let out = self.args.out.as_deref();
         if let (Some(out), [_], None) = (out, self.scenarios, self.log) {

@@ -40,10 +40,14 @@ impl SavedReport {
         let file = if path.is_dir() { path.join("report.json") } else { path.to_owned() };
         let place = || file.display().to_string();
         let text = fs::read_to_string(&file).with_context(place)?;
-        let mut saved: SavedReport =
-            serde_json::from_str(&text).with_context(|| format!("{} is not a report of `faultline run`", place()))?;
+        let mut saved: SavedReport = serde_json::from_str(&text)
+            .with_context(|| format!("{} is not a report of `faultline run`", place()))?;
         if saved.schema != SCHEMA {
-            bail!("{}: schema {} is not the one this build writes ({SCHEMA})", place(), saved.schema);
+            bail!(
+                "{}: schema {} is not the one this build writes ({SCHEMA})",
+                place(),
+                saved.schema
+            );
         }
         if let Some(run) = saved.runs.iter().find(|run| run.file.is_empty()) {
             bail!("{}: the run with seed {} names no scenario file", place(), run.seed);
@@ -79,8 +83,11 @@ pub fn prepare<'a>(
             scenarios.insert(&run.file, shipped.find(Path::new(&run.file))?.load()?);
         }
         let index = scenarios.get_index_of(run.file.as_str()).expect("just loaded");
-        let is_same = |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(run.variant.iter());
-        let Some(variant) = scenarios[index].variants.iter().position(|variant| is_same(&variant.point)) else {
+        let is_same =
+            |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(run.variant.iter());
+        let Some(variant) =
+            scenarios[index].variants.iter().position(|variant| is_same(&variant.point))
+        else {
             bail!("{} has no variant {} any more", run.file, run.variant_text());
         };
         tasks.push(Task { scenario: index, variant, seed: run.seed });

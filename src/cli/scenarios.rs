@@ -13,8 +13,9 @@ const WIDTH: usize = 80;
 
 /// List the shipped scenarios, or search them.
 ///
-/// Each scenario has a name and a claim, which its run confirms. WORD matches the start of any word in
-/// names, claims and comments; case is ignored. With several words, a scenario must have all of them.
+/// Each scenario has a name and a claim, which its run confirms. WORD matches the start of any word
+/// in names, claims and comments; case is ignored. With several words, a scenario must have all of
+/// them.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -69,13 +70,16 @@ impl Entry {
     }
 }
 
-/// Scenarios are written in English, so a common Chinese search word stands for the beginning of an English one.
+/// Scenarios are written in English, so a common Chinese search word stands for the beginning of an
+/// English one.
 fn in_english(word: &str) -> &str {
-    const WORDS: &str = "丢失=los 丢消息=los 消息丢失=los 丢数据=los 数据丢失=los 重复=duplicat 乱序=reorder 跳过=skip \
-        断电=power 崩溃=crash 宕机=crash 重启=restart 磁盘=disk 刷盘=flush 网络=network 延迟=delay 超时=timeout \
-        消息=record 主题=topic 分区=partition 副本=replica 选举=elect 控制器=controller 高水位=watermark 截断=truncat \
-        生产者=producer 确认=ack 重试=retr 幂等=idempoten 事务=transaction 消费者=consumer 消费者组=group 提交=commit \
-        偏移量=offset 位移=offset 再均衡=rebalanc 重平衡=rebalanc 积压=lag 保留=retention 时钟=clock 镜像=mirror";
+    const WORDS: &str = "丢失=los 丢消息=los 消息丢失=los 丢数据=los 数据丢失=los 重复=duplicat \
+        乱序=reorder 跳过=skip 断电=power 崩溃=crash 宕机=crash 重启=restart 磁盘=disk 刷盘=flush \
+        网络=network 延迟=delay 超时=timeout 消息=record 主题=topic 分区=partition 副本=replica \
+        选举=elect 控制器=controller 高水位=watermark 截断=truncat 生产者=producer 确认=ack \
+        重试=retr 幂等=idempoten 事务=transaction 消费者=consumer 消费者组=group 提交=commit \
+        偏移量=offset 位移=offset 再均衡=rebalanc 重平衡=rebalanc 积压=lag 保留=retention \
+        时钟=clock 镜像=mirror";
     WORDS.split(' ').find_map(|pair| pair.strip_prefix(word)?.strip_prefix('=')).unwrap_or(word)
 }
 
@@ -89,11 +93,15 @@ fn has_word(text: &str, word: &str) -> bool {
 }
 
 pub fn scenarios(args: &ScenariosArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    let words: Vec<String> = args.words.iter().map(|word| in_english(word).to_lowercase()).collect();
-    let entries: Vec<Entry> = shipped.scenarios.iter().filter_map(|scenario| Entry::of(scenario, &words)).collect();
+    let words: Vec<String> =
+        args.words.iter().map(|word| in_english(word).to_lowercase()).collect();
+    let entries: Vec<Entry> =
+        shipped.scenarios.iter().filter_map(|scenario| Entry::of(scenario, &words)).collect();
     let text = match args.format {
         HumanOrJson::Human if words.is_empty() && !args.all => subjects(&entries),
-        HumanOrJson::Human => human(&entries, &args.words.join(" "), Look { width: WIDTH, ..stdout_look() }),
+        HumanOrJson::Human => {
+            human(&entries, &args.words.join(" "), Look { width: WIDTH, ..stdout_look() })
+        }
         HumanOrJson::Json => to_json(&Listed { schema: SCHEMA, scenarios: entries })?,
     };
     print(&text)?;
@@ -112,7 +120,11 @@ fn subjects(entries: &[Entry]) -> String {
                 false => is_whole = false,
             }
         }
-        let _ = if is_whole { writeln!(text, "{}", line.trim_end_matches(',')) } else { writeln!(text, "{line} …") };
+        let _ = if is_whole {
+            writeln!(text, "{}", line.trim_end_matches(','))
+        } else {
+            writeln!(text, "{line} …")
+        };
     }
     let count = entries.len();
     text + &format!(
@@ -122,7 +134,9 @@ fn subjects(entries: &[Entry]) -> String {
 }
 
 fn human(entries: &[Entry], words: &str, look: Look) -> String {
-    let Some(first) = entries.first() else { return format!("No scenario mentions \"{words}\".\n") };
+    let Some(first) = entries.first() else {
+        return format!("No scenario mentions \"{words}\".\n");
+    };
     let mut text = String::new();
     for folder in entries.chunk_by(|one, next| one.folder == next.folder) {
         let _ = writeln!(text, "{}/", folder[0].folder);

@@ -31,14 +31,24 @@ struct ShardProgress<P: Plan> {
 
 impl<P: Plan> Log<P> {
     /// Continues the file of a shard, or creates it.
-    pub fn open(plan: P, shard: Shard, directory: &Path, stop: &'static AtomicBool) -> anyhow::Result<Log<P>> {
+    pub fn open(
+        plan: P,
+        shard: Shard,
+        directory: &Path,
+        stop: &'static AtomicBool,
+    ) -> anyhow::Result<Log<P>> {
         let head = Head::of(plan, shard, BUILD.to_owned());
         let path = directory.join(head.file_name());
         let place = || path.display().to_string();
         fs::create_dir_all(directory).with_context(place)?;
         let (file, kept) = open(&path, head).with_context(place)?;
         if !kept.blocks.is_empty() {
-            inform(&format!("{}: {} of {} blocks are done", place(), kept.blocks.len(), kept.head.blocks()));
+            inform(&format!(
+                "{}: {} of {} blocks are done",
+                place(),
+                kept.blocks.len(),
+                kept.head.blocks()
+            ));
         }
         let state = Mutex::new(ShardProgress { kept, waiting: BTreeMap::new(), failed: None });
         Ok(Log { path, file, state, stop })
@@ -77,9 +87,16 @@ impl<P: Plan> Log<P> {
             return Err(error).with_context(|| self.path.display().to_string());
         }
         let is_complete = kept.is_complete();
-        let state = if is_complete { "is complete" } else { "was interrupted, and the same command continues it" };
+        let state = if is_complete {
+            "is complete"
+        } else {
+            "was interrupted, and the same command continues it"
+        };
         let (shard, done, all) = (kept.head.shard, kept.blocks.len(), kept.head.blocks());
-        print(&format!("shard {shard} {state}: {done} of {all} blocks, {}\n", summary(&kept.blocks)))?;
+        print(&format!(
+            "shard {shard} {state}: {done} of {all} blocks, {}\n",
+            summary(&kept.blocks)
+        ))?;
         Ok(if is_complete { Exit::AsExpected } else { Exit::Broken })
     }
 }
@@ -90,7 +107,8 @@ fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> 
     wait_for_others(&file);
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
-    let kept = Kept::<P>::parse(&String::from_utf8_lossy(&bytes)).context("this is not the file of a shard")?;
+    let kept = Kept::<P>::parse(&String::from_utf8_lossy(&bytes))
+        .context("this is not the file of a shard")?;
     let Some(kept) = kept else {
         let text = line(&head);
         file.set_len(0)?;
@@ -104,14 +122,18 @@ fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> 
         bail!("another build of Faultline began it: continue with that one, or use another --out");
     }
     if kept.head.plan != head.plan {
-        bail!("{} has changed since this shard began: use another --out", kept.head.plan.changed_input(&head.plan));
+        bail!(
+            "{} has changed since this shard began: use another --out",
+            kept.head.plan.changed_input(&head.plan)
+        );
     }
     file.set_len(kept.length as u64)?;
     Ok((file, kept))
 }
 
-/// A scheduler may restart a shard whose first process is still alive on an unreachable machine. The second process
-/// then waits for the first. Errors are ignored, because some network file systems have no locks.
+/// A scheduler may restart a shard whose first process is still alive on an unreachable machine.
+/// The second process then waits for the first. Errors are ignored, because some network file
+/// systems have no locks.
 fn wait_for_others(file: &File) {
     if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) {
         inform("another process runs this shard: waiting for it");

@@ -18,9 +18,9 @@ use super::{Exit, HumanOrJson, inform, print, to_json};
 
 /// Reduce a failing scenario to a minimal one.
 ///
-/// The first variant that refutes your claim is shrunk, or else the first that fails. Faults, clients, settings and
-/// times are removed as long as the run fails for the same cause. The result keeps your release of Kafka and your
-/// expectations, so it fails until the problem is fixed.
+/// The first variant that refutes your claim is shrunk, or else the first that fails. Faults,
+/// clients, settings and times are removed as long as the run fails for the same cause. The result
+/// keeps your release of Kafka and your expectations, so it fails until the problem is fixed.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:
@@ -68,17 +68,26 @@ pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         let report = RunReport::figures(&single, 0, &run_one(&single, 0, single.seed));
         Some((report.claim(), shrink::failure_of(&report)?, single))
     };
-    let Some((_, failure, single)) = singles.filter_map(fails).min_by_key(|(claim, ..)| *claim != Claim::Refuted)
+    let Some((_, failure, single)) =
+        singles.filter_map(fails).min_by_key(|(claim, ..)| *claim != Claim::Refuted)
     else {
         inform(&format!("nothing fails under seed {}: there is nothing to shrink", scenario.seed));
         return Ok(Exit::AsExpected);
     };
     inform(&format!("shrinking: {}", failure.signature));
-    let shrunk = shrink::shrink(&single, failure, &shrink::unexpected, Budget { time: args.time, ..Budget::default() });
+    let shrunk = shrink::shrink(
+        &single,
+        failure,
+        &shrink::unexpected,
+        Budget { time: args.time, ..Budget::default() },
+    );
     let file = found::file(&shrunk, Origin::File(&args.scenario.display().to_string()));
-    let out = args.out.clone().unwrap_or_else(|| format!("reports/shrunk/{}.toml", scenario.name).into());
+    let out =
+        args.out.clone().unwrap_or_else(|| format!("reports/shrunk/{}.toml", scenario.name).into());
     let created = out.parent().map_or(Ok(()), std::fs::create_dir_all);
-    created.and_then(|()| std::fs::write(&out, &file.text)).with_context(|| out.display().to_string())?;
+    created
+        .and_then(|()| std::fs::write(&out, &file.text))
+        .with_context(|| out.display().to_string())?;
     print(&summary(args.format, &shrunk, &out.display().to_string())?)?;
     Ok(match file.verdict {
         Verdict::AsExpected | Verdict::Unexpected => Exit::Unexpected,
@@ -105,7 +114,10 @@ fn summary(format: HumanOrJson, shrunk: &Shrunk, out: &str) -> anyhow::Result<St
     let Report { signature, faults_before, faults_after, runs, certificate, .. } = report;
     let seconds = shrunk.time.as_secs_f64();
     writeln!(text, "{signature}")?;
-    writeln!(text, "  shrunk from {faults_before} to {faults_after} faults in {runs} runs, {seconds:.1} s")?;
+    writeln!(
+        text,
+        "  shrunk from {faults_before} to {faults_after} faults in {runs} runs, {seconds:.1} s"
+    )?;
     writeln!(text, "  certificate {certificate}\n  faultline run {out}")?;
     Ok(text)
 }

@@ -1,7 +1,9 @@
-//! Faultline runs a whole Kafka cluster in a simulation, breaks it on purpose, and says what was lost and why.
+//! Faultline runs a whole Kafka cluster in a simulation, breaks it on purpose, and says what was
+//! lost and why.
 //!
-//! A [`Scenario`] describes a cluster, its clients and its faults. Load one from a file, or make one with a
-//! [`Builder`]. Running it gives a [`Run`], and the same scenario and seed always give the same run.
+//! A [`Scenario`] describes a cluster, its clients and its faults. Load one from a file, or make
+//! one with a [`Builder`]. Running it gives a [`Run`], and the same scenario and seed always give
+//! the same run.
 //!
 //! ```
 //! use faultline_sim::{Builder, Fault, Target};
@@ -23,11 +25,14 @@
 //! # Ok::<(), faultline_sim::Error>(())
 //! ```
 //!
-//! - [`schedules`] and [`scenarios`] are strategies for proptest, which draw faults and shrink those that fail.
+//! - [`schedules`] and [`scenarios`] are strategies for proptest, which draw faults and shrink
+//!   those that fail.
 //! - [`Server`] serves real Kafka clients in a test, on real sockets.
-//! - In a build with `--cfg madsim`, `Test` runs your own async code inside the simulation, on madsim.
+//! - In a build with `--cfg madsim`, `Test` runs your own async code inside the simulation, on
+//!   madsim.
 //!
-//! `docs/library.md` is the guide, and `docs/scenario-reference.md` lists all that a scenario can say.
+//! `docs/library.md` is the guide, and `docs/scenario-reference.md` lists all that a scenario can
+//! say.
 
 #![warn(missing_docs)]
 

@@ -26,11 +26,13 @@ const VERIFY: &str = "verify";
 
 type Verify = dyn Fn(&Contents) -> Result<(), String> + Send + Sync;
 
-/// A test of your own async code against a simulated cluster. `examples/invoices` is a whole project with such tests.
+/// A test of your own async code against a simulated cluster. `examples/invoices` is a whole
+/// project with such tests.
 ///
-/// A program takes the place of the workload of its name. Faults are aimed at it as at any client, and the judge sees
-/// what it sends. The program gets the brokers' addresses. Its `rdkafka` must be the crate `faultline-rdkafka`, its
-/// `tokio` the crate `faultline-tokio`, and the test must be built with `--cfg madsim`.
+/// A program takes the place of the workload of its name. Faults are aimed at it as at any client,
+/// and the judge sees what it sends. The program gets the brokers' addresses. Its `rdkafka` must be
+/// the crate `faultline-rdkafka`, its `tokio` the crate `faultline-tokio`, and the test must be
+/// built with `--cfg madsim`.
 pub struct Test {
     scenario: Scenario,
     is_drawn: bool,
@@ -47,19 +49,23 @@ impl Test {
         Test { scenario, is_drawn, programs: Programs::new(), verify: None, seeds: 1..=20 }
     }
 
-    /// Runs the scenario once, with its own seed. Property tests use this, because they shrink a failure themselves.
-    /// [`Run::check`] includes the check of [`Test::verify`].
+    /// Runs the scenario once, with its own seed. Property tests use this, because they shrink a
+    /// failure themselves. [`Run::check`] includes the check of [`Test::verify`].
     ///
     /// # Panics
     /// If the scenario has several variants.
     pub fn run_once(&self) -> Run {
         let scenario = crate::Scenario { inner: self.scenario.clone(), is_drawn: self.is_drawn };
-        let mut run = Run::new(&scenario, run_with(&self.programs, scenario.only_variant(), 0, self.scenario.seed));
+        let mut run = Run::new(
+            &scenario,
+            run_with(&self.programs, scenario.only_variant(), 0, self.scenario.seed),
+        );
         run.failure = run.failure.or_else(|| self.verify.as_ref()?(&run.outcome.contents).err());
         run
     }
 
-    /// Puts a program in the place of the workload `name`. It starts again whenever its machine does.
+    /// Puts a program in the place of the workload `name`. It starts again whenever its machine
+    /// does.
     ///
     /// # Panics
     /// If the scenario has no such workload.
@@ -68,21 +74,30 @@ impl Test {
         name: &str,
         start: impl Fn(Vec<String>) -> F + Send + Sync + 'static,
     ) -> Test {
-        let known: Vec<&str> =
-            self.scenario.variants.iter().flat_map(|v| &v.workloads).map(|w| Workload::name(w).as_str()).collect();
+        let known: Vec<&str> = self
+            .scenario
+            .variants
+            .iter()
+            .flat_map(|v| &v.workloads)
+            .map(|w| Workload::name(w).as_str())
+            .collect();
         assert!(known.contains(&name), "the scenario has no workload `{name}`; it has {known:?}");
         self.programs.insert(name.to_owned(), Arc::new(move |brokers| Box::pin(start(brokers))));
         self
     }
 
-    /// Adds a check of the records of each topic, by its name. It runs when all faults are healed, and every program
-    /// has had a simulated minute to finish its work.
-    pub fn verify(mut self, check: impl Fn(&Contents) -> Result<(), String> + Send + Sync + 'static) -> Test {
+    /// Adds a check of the records of each topic, by its name. It runs when all faults are healed,
+    /// and every program has had a simulated minute to finish its work.
+    pub fn verify(
+        mut self,
+        check: impl Fn(&Contents) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Test {
         self.verify = Some(Arc::new(check));
         self
     }
 
-    /// Chooses the seeds of [`Test::run`]. The default is 1 to 20, and the variable `FAULTLINE_SEED` overrides both.
+    /// Chooses the seeds of [`Test::run`]. The default is 1 to 20, and the variable
+    /// `FAULTLINE_SEED` overrides both.
     pub fn seeds(mut self, seeds: RangeInclusive<u64>) -> Test {
         self.seeds = seeds;
         self
@@ -91,8 +106,8 @@ impl Test {
     /// Runs every variant with every seed.
     ///
     /// # Panics
-    /// If a run does not go as the scenario expects, or fails the check of [`Test::verify`]. The message has the first
-    /// failing seed, and the faults that the failure needs.
+    /// If a run does not go as the scenario expects, or fails the check of [`Test::verify`]. The
+    /// message has the first failing seed, and the faults that the failure needs.
     pub fn run(self) {
         let seeds = match std::env::var(SEED).map(|seed| seed.parse::<u64>()) {
             Ok(Ok(seed)) => seed..=seed,
@@ -116,26 +131,37 @@ impl Test {
     }
 
     /// Returns why a run fails, if it does.
-    fn failure(&self, scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Option<Failure> {
+    fn failure(
+        &self,
+        scenario: &Scenario,
+        variant: usize,
+        outcome: &RunOutcome,
+    ) -> Option<Failure> {
         let of_judge = unexpected_in(scenario, variant, outcome);
         of_judge.or_else(|| {
             let why = self.verify.as_ref()?(&outcome.contents).err()?;
-            let signature = Signature { rule: Broken::Claim(VERIFY.to_owned()), site: String::new() };
+            let signature =
+                Signature { rule: Broken::Claim(VERIFY.to_owned()), site: String::new() };
             Some(Failure { signature, broken: [(VERIFY.to_owned(), why)].into() })
         })
     }
 
-    /// Writes the message of a failing test: the reason, the faults that it needs, and how to run it again.
+    /// Writes the message of a failing test: the reason, the faults that it needs, and how to run
+    /// it again.
     fn account(&self, seed: u64, variant: usize) -> String {
         let scenario = Scenario { seed, ..self.scenario.clone() };
         let whole = run_with(&self.programs, &scenario, variant, seed);
         let Some(failure) = self.failure(&scenario, variant, &whole) else {
             return format!(
-                "seed {seed} failed, and passes now: the program does something that is no function of its seed"
+                "seed {seed} failed, and passes now: the program does something that is no \
+                 function of its seed"
             );
         };
         let mut text = failure.to_string();
-        text += &format!("\n\n{} fails with seed {seed}. To run only that one, set {SEED}={seed}.\n", scenario.name);
+        text += &format!(
+            "\n\n{} fails with seed {seed}. To run only that one, set {SEED}={seed}.\n",
+            scenario.name
+        );
         let Some(single) = single(&scenario, variant) else { return text };
         let run = |scenario: &Scenario, seed| run_with(&self.programs, scenario, 0, seed);
         let judge = |scenario: &Scenario, outcome: &RunOutcome| self.failure(scenario, 0, outcome);
@@ -167,6 +193,7 @@ impl Test {
 
 /// The directory for shrunk scenarios.
 fn target_dir() -> PathBuf {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
+    let target =
+        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
     target.join("faultline")
 }

@@ -8,7 +8,8 @@ use faultline_scenario::{METRICS, Variant};
 
 use crate::{Error, Scenario};
 
-/// One run of a scenario, judged. `Display` and `Debug` print the report that `faultline run` prints.
+/// One run of a scenario, judged. `Display` and `Debug` print the report that `faultline run`
+/// prints.
 pub struct Run {
     pub(crate) report: RunReport,
     pub(crate) outcome: RunOutcome,
@@ -29,18 +30,19 @@ impl Run {
 
     /// Tells whether the run went as its scenario expects.
     ///
-    /// A loss that Kafka allows with these settings passes, unless `[expect]` forbids it. Use [`Run::gone`] to see it.
+    /// A loss that Kafka allows with these settings passes, unless `[expect]` forbids it. Use
+    /// [`Run::gone`] to see it.
     ///
     /// # Errors
-    /// Says why the run fails: a line of `[expect]` does not hold, a bug showed, or the run did not finish. A fault
-    /// that never took effect also fails the run, unless a strategy drew it.
+    /// Says why the run fails: a line of `[expect]` does not hold, a bug showed, or the run did not
+    /// finish. A fault that never took effect also fails the run, unless a strategy drew it.
     pub fn check(&self) -> Result<(), String> {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// The number of lost records, as in the column `gone` of a report. They were acknowledged or sent with `acks=0`,
-    /// and are not in the log at the end, although nobody deleted them.
-    /// After a failover, that is the log of the target.
+    /// The number of lost records, as in the column `gone` of a report. They were acknowledged or
+    /// sent with `acks=0`, and are not in the log at the end, although nobody deleted them. After a
+    /// failover, that is the log of the target.
     ///
     /// # Panics
     /// If the run did not reach its final read, so that nobody knows.
@@ -50,29 +52,36 @@ impl Run {
         failover.map_or(self.report.counts.gone, |it| it.missing)
     }
 
-    /// A count or a time in simulated milliseconds, such as [`Figure::Gone`] or [`Figure::Unavailable`]. It is `None`
-    /// if the run could not measure it, such as the latency with acks=0.
+    /// A count or a time in simulated milliseconds, such as [`Figure::Gone`] or
+    /// [`Figure::Unavailable`]. It is `None` if the run could not measure it, such as the latency
+    /// with acks=0.
     pub fn figure(&self, figure: Figure) -> Option<u64> {
         self.report.figure(figure).filter(|_| self.variant.wrong_metric(figure.name()).is_none())
     }
 
-    /// The value of a metric by its name in `[expect]`, for the checks that have no [`Figure`], such as `aborted-read`.
+    /// The value of a metric by its name in `[expect]`, for the checks that have no [`Figure`],
+    /// such as `aborted-read`.
     ///
     /// # Errors
-    /// If there is no such metric, or the run could not measure it. A zero would let a test pass by mistake.
+    /// If there is no such metric, or the run could not measure it. A zero would let a test pass by
+    /// mistake.
     pub fn metric(&self, name: &str) -> Result<u64, Error> {
         if faultline_scenario::metric(name).is_none() {
             let nearest = faultline_config::nearest(name, METRICS.iter().map(|metric| metric.name));
-            let hint = nearest.map_or_else(String::new, |nearest| format!("; did you mean `{nearest}`?"));
+            let hint =
+                nearest.map_or_else(String::new, |nearest| format!("; did you mean `{nearest}`?"));
             return Err(Error(format!("there is no metric `{name}`{hint}")));
         }
         if let Some(why) = self.variant.wrong_metric(name) {
             return Err(Error(why));
         }
-        self.report.measured(name).ok_or_else(|| Error(format!("this run could not measure `{name}`")))
+        self.report
+            .measured(name)
+            .ok_or_else(|| Error(format!("this run could not measure `{name}`")))
     }
 
-    /// A hash of all events of the run. The same scenario, seed and version of Faultline give the same digest.
+    /// A hash of all events of the run. The same scenario, seed and version of Faultline give the
+    /// same digest.
     pub fn digest(&self) -> u64 {
         self.outcome.digest
     }
@@ -82,7 +91,8 @@ impl Run {
         Report::of(std::slice::from_ref(&self.report)).to_json()
     }
 
-    /// Every operation of the clients as JSON Lines, which `faultline check` reads. See `docs/history-format.md`.
+    /// Every operation of the clients as JSON Lines, which `faultline check` reads. See
+    /// `docs/history-format.md`.
     pub fn history(&self) -> String {
         files::history(&self.report, &self.outcome)
     }

@@ -8,9 +8,11 @@ use faultline_scenario::ScenarioError;
 
 use crate::{Fault, Run, Target};
 
-/// A scenario that cannot be read, a variant or metric that does not exist, or a server that does not start.
+/// A scenario that cannot be read, a variant or metric that does not exist, or a server that does
+/// not start.
 ///
-/// `Display` and `Debug` both print the whole message, so `unwrap` and `?` show the wrong lines of a scenario.
+/// `Display` and `Debug` both print the whole message, so `unwrap` and `?` show the wrong lines of
+/// a scenario.
 pub struct Error(pub(crate) String);
 
 impl Error {
@@ -33,14 +35,14 @@ impl fmt::Debug for Error {
 
 impl std::error::Error for Error {}
 
-/// A cluster, its clients, a schedule of faults, and what is expected of them. It has been checked, and is ready to
-/// run.
+/// A cluster, its clients, a schedule of faults, and what is expected of them. It has been checked,
+/// and is ready to run.
 ///
-/// A scenario has one *variant* for each point of its matrix. `acks` is an axis of the matrix unless the producers set
-/// it.
+/// A scenario has one *variant* for each point of its matrix. `acks` is an axis of the matrix
+/// unless the producers set it.
 ///
-/// `Display` and `Debug` print it as a scenario file. So you can save the input of a failing property test, and give it
-/// to `faultline run`.
+/// `Display` and `Debug` print it as a scenario file. So you can save the input of a failing
+/// property test, and give it to `faultline run`.
 #[derive(Clone)]
 pub struct Scenario {
     pub(crate) inner: faultline_scenario::Scenario,
@@ -69,12 +71,17 @@ impl Scenario {
     /// # Errors
     /// If the text has mistakes. The error shows each mistake with its line.
     pub fn parse(text: &str) -> Result<Scenario, Error> {
-        let inner = faultline_scenario::parse("scenario", "scenario.toml", text).map_err(|error| Error::of(&error))?;
+        let inner = faultline_scenario::parse("scenario", "scenario.toml", text)
+            .map_err(|error| Error::of(&error))?;
         // No such file exists, so reports must not name it in a command.
-        Ok(Scenario { inner: faultline_scenario::Scenario { file: String::new(), ..inner }, is_drawn: false })
+        Ok(Scenario {
+            inner: faultline_scenario::Scenario { file: String::new(), ..inner },
+            is_drawn: false,
+        })
     }
 
-    /// The labels of all variants, such as `acks=1,min.insync.replicas=2`. Without a matrix, the only label is `-`.
+    /// The labels of all variants, such as `acks=1,min.insync.replicas=2`. Without a matrix, the
+    /// only label is `-`.
     pub fn variants(&self) -> Vec<String> {
         self.inner.variants.iter().map(faultline_scenario::Variant::label).collect()
     }
@@ -86,19 +93,31 @@ impl Scenario {
     pub fn variant(&self, label: &str) -> Result<Scenario, Error> {
         let labels = self.variants();
         let Some(index) = labels.iter().position(|known| known == label) else {
-            return Err(Error(format!("the scenario has no variant `{label}`; it has `{}`", labels.join("`, `"))));
+            return Err(Error(format!(
+                "the scenario has no variant `{label}`; it has `{}`",
+                labels.join("`, `")
+            )));
         };
-        let inner =
-            faultline_scenario::Scenario { variants: vec![self.inner.variants[index].clone()], ..self.inner.clone() };
+        let inner = faultline_scenario::Scenario {
+            variants: vec![self.inner.variants[index].clone()],
+            ..self.inner.clone()
+        };
         Ok(Scenario { inner, ..*self })
     }
 
-    /// The same scenario with another seed. The seed decides every delay and every time that is given as a range.
+    /// The same scenario with another seed. The seed decides every delay and every time that is
+    /// given as a range.
     ///
     /// A scenario file holds 63 bits of a seed, so the highest bit is ignored.
     #[must_use]
     pub fn with_seed(&self, seed: u64) -> Scenario {
-        Scenario { inner: faultline_scenario::Scenario { seed: seed & (u64::MAX >> 1), ..self.inner.clone() }, ..*self }
+        Scenario {
+            inner: faultline_scenario::Scenario {
+                seed: seed & (u64::MAX >> 1),
+                ..self.inner.clone()
+            },
+            ..*self
+        }
     }
 
     /// The number of faults in the schedule.
@@ -106,9 +125,11 @@ impl Scenario {
         self.inner.variants[0].faults.len()
     }
 
-    /// Runs the scenario in simulated time, heals the cluster, reads every partition, and judges the result.
+    /// Runs the scenario in simulated time, heals the cluster, reads every partition, and judges
+    /// the result.
     ///
-    /// A run that does not finish, or that meets a bug of Faultline, is also a [`Run`]: [`Run::check`] reports it.
+    /// A run that does not finish, or that meets a bug of Faultline, is also a [`Run`]:
+    /// [`Run::check`] reports it.
     ///
     /// # Panics
     /// If the scenario has several variants. Choose one with [`Scenario::variant`].
@@ -131,7 +152,9 @@ impl Scenario {
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A chosen variant is written without the matrix that it came from.
-        let chosen = (self.inner.variants.len() == 1).then(|| faultline_fuzz::single(&self.inner, 0)).flatten();
+        let chosen = (self.inner.variants.len() == 1)
+            .then(|| faultline_fuzz::single(&self.inner, 0))
+            .flatten();
         f.write_str(&faultline_scenario::render(chosen.as_ref().unwrap_or(&self.inner), &[]))
     }
 }
@@ -150,36 +173,48 @@ impl fmt::Debug for Scenario {
 pub struct Builder(String);
 
 impl Builder {
-    /// Begins a scenario in which clients run and faults happen for `duration` of simulated time, such as `"20s"`.
+    /// Begins a scenario in which clients run and faults happen for `duration` of simulated time,
+    /// such as `"20s"`.
     pub fn new(duration: &str) -> Builder {
         Builder(format!("# No bug shows under these faults.\nduration = {duration:?}\n"))
     }
 
     /// Adds a topic with three replicas.
     pub fn topic(self, name: &str, partitions: u32) -> Builder {
-        self.toml(&format!("[[topic]]\nname = {name:?}\npartitions = {partitions}\nreplication-factor = 3"))
+        self.toml(&format!(
+            "[[topic]]\nname = {name:?}\npartitions = {partitions}\nreplication-factor = 3"
+        ))
     }
 
-    /// Adds a producer that sends `records` records, `rate` per simulated second. The scenario then has the variants
-    /// `acks=0`, `acks=1` and `acks=all`.
+    /// Adds a producer that sends `records` records, `rate` per simulated second. The scenario then
+    /// has the variants `acks=0`, `acks=1` and `acks=all`.
     pub fn producer(self, topic: &str, records: u64, rate: u32) -> Builder {
-        self.toml(&format!("[[workload]]\nkind = \"produce\"\ntopic = {topic:?}\nrecords = {records}\nrate = {rate}"))
+        self.toml(&format!(
+            "[[workload]]\nkind = \"produce\"\ntopic = {topic:?}\nrecords = {records}\n\
+             rate = {rate}"
+        ))
     }
 
-    /// Adds the machine of a program that works on this topic. [`Test::program`](crate::Test::program) supplies its
-    /// code.
+    /// Adds the machine of a program that works on this topic.
+    /// [`Test::program`](crate::Test::program) supplies its code.
     #[cfg(madsim)]
     pub fn application(self, program: &str, topic: &str) -> Builder {
-        self.toml(&format!("[[workload]]\nkind = \"application\"\nprogram = {program:?}\ntopic = {topic:?}"))
+        self.toml(&format!(
+            "[[workload]]\nkind = \"application\"\nprogram = {program:?}\ntopic = {topic:?}"
+        ))
     }
 
-    /// Adds a fault that starts `at` a time and `lasts` a while. The seed draws a time from a range such as `"1s..3s"`.
+    /// Adds a fault that starts `at` a time and `lasts` a while. The seed draws a time from a range
+    /// such as `"1s..3s"`.
     pub fn fault(self, at: &str, fault: Fault, target: Target<'_>, lasts: &str) -> Builder {
         let (action, target) = (fault.text(), target.text());
-        self.toml(&format!("[[fault]]\nat = {at:?}\ndo = {action:?}\ntarget = {target:?}\nfor = {lasts:?}"))
+        self.toml(&format!(
+            "[[fault]]\nat = {at:?}\ndo = {action:?}\ntarget = {target:?}\nfor = {lasts:?}"
+        ))
     }
 
-    /// Appends any lines of a scenario file. Keys without a table header belong to the item that was added last.
+    /// Appends any lines of a scenario file. Keys without a table header belong to the item that
+    /// was added last.
     pub fn toml(self, lines: &str) -> Builder {
         Builder(self.0 + lines + "\n")
     }

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use crate::Error;
 
-/// The cluster of a [`Server`]. The default is one broker and one controller, as with `faultline serve`.
+/// The cluster of a [`Server`]. The default is one broker and one controller, as with `faultline
+/// serve`.
 #[derive(Clone, Debug)]
 pub struct ServerOptions {
     /// The number of brokers, from 1 to 64.
@@ -15,19 +16,26 @@ pub struct ServerOptions {
     pub config: Vec<(String, String)>,
     /// The `broker.rack` of the brokers, in turn.
     pub racks: Vec<String>,
-    /// A file with `[[fault]]` entries, as for `faultline serve --faults`. Their times count from the start of the
-    /// server.
+    /// A file with `[[fault]]` entries, as for `faultline serve --faults`. Their times count from
+    /// the start of the server.
     pub faults: Option<PathBuf>,
 }
 
 impl Default for ServerOptions {
     fn default() -> ServerOptions {
-        ServerOptions { brokers: 1, controllers: 1, config: Vec::new(), racks: Vec::new(), faults: None }
+        ServerOptions {
+            brokers: 1,
+            controllers: 1,
+            config: Vec::new(),
+            racks: Vec::new(),
+            faults: None,
+        }
     }
 }
 
-/// Brokers that serve real Kafka clients from a thread of this process, on free ports of 127.0.0.1 and in real time.
-/// Dropping the server ends them and deletes their records. It panics if one of its faults has never fired.
+/// Brokers that serve real Kafka clients from a thread of this process, on free ports of 127.0.0.1
+/// and in real time. Dropping the server ends them and deletes their records. It panics if one of
+/// its faults has never fired.
 ///
 /// ```
 /// use faultline_sim::{Server, ServerOptions};
@@ -48,8 +56,17 @@ impl Server {
     pub fn start(options: ServerOptions) -> Result<Server, Error> {
         let ServerOptions { brokers, controllers, config, racks, faults } = options;
         let (brokers, controllers) = (Some(brokers), Some(controllers));
-        let options = faultline_serve::Options { brokers, controllers, config, racks, faults, ..Default::default() };
-        faultline_serve::Server::start(options).map(Server).map_err(|error| Error(format!("{error:#}")))
+        let options = faultline_serve::Options {
+            brokers,
+            controllers,
+            config,
+            racks,
+            faults,
+            ..Default::default()
+        };
+        faultline_serve::Server::start(options)
+            .map(Server)
+            .map_err(|error| Error(format!("{error:#}")))
     }
 
     /// The value for `bootstrap.servers`, such as `127.0.0.1:40513,127.0.0.1:40514`.
@@ -57,7 +74,8 @@ impl Server {
         self.0.addresses()
     }
 
-    /// The directory of the logs. `faultline node crash broker-2 --data-dir DIR` breaks a broker of this server.
+    /// The directory of the logs. `faultline node crash broker-2 --data-dir DIR` breaks a broker of
+    /// this server.
     pub fn data_dir(&self) -> &Path {
         self.0.data_dir()
     }

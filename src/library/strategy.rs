@@ -33,11 +33,11 @@ impl Profile {
     }
 }
 
-/// Draws faults for your scenario. Its cluster, topics, clients, seed and `[expect]` stay, and its own faults are
-/// replaced. If it has several variants, one of them is drawn too.
+/// Draws faults for your scenario. Its cluster, topics, clients, seed and `[expect]` stay, and its
+/// own faults are replaced. If it has several variants, one of them is drawn too.
 ///
-/// A failing schedule shrinks until the test passes without any single one of its faults. `docs/library.md` has an
-/// example.
+/// A failing schedule shrinks until the test passes without any single one of its faults.
+/// `docs/library.md` has an example.
 ///
 /// # Panics
 /// When a value is drawn, if the scenario has no topic.
@@ -45,8 +45,9 @@ pub fn schedules(scenario: &Scenario, profile: Profile) -> BoxedStrategy<Scenari
     shrinking(generate::schedules(&scenario.inner, profile.of_fuzzer()))
 }
 
-/// Draws whole scenarios, as `faultline fuzz` does: cluster, settings, clients and faults. Each has one variant, lasts
-/// 12 or 30 simulated seconds, and expects nothing, so only a bug fails it. They shrink as those of [`schedules`] do.
+/// Draws whole scenarios, as `faultline fuzz` does: cluster, settings, clients and faults. Each has
+/// one variant, lasts 12 or 30 simulated seconds, and expects nothing, so only a bug fails it. They
+/// shrink as those of [`schedules`] do.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
     shrinking(generate::scenarios(profile.of_fuzzer()))
 }

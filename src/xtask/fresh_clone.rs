@@ -1,4 +1,5 @@
-//! `cargo xtask fresh-clone`: runs `.ci/run` in a fresh clone, and writes its costs into the documents.
+//! `cargo xtask fresh-clone`: runs `.ci/run` in a fresh clone, and writes its costs into the
+//! documents.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +12,8 @@ use faultline_runner::pool::cores;
 use crate::suites::shell;
 use crate::{measured, root};
 
-const README_COMMANDS: [&str; 2] = ["cargo run --release -- run scenarios/", "cargo test --release"];
+const README_COMMANDS: [&str; 2] =
+    ["cargo run --release -- run scenarios/", "cargo test --release"];
 
 /// One line of the file in which `.ci/run` notes its costs.
 struct Step<'a> {
@@ -36,11 +38,15 @@ impl Step<'_> {
 /// Returns whether `.ci/run` has passed. Otherwise nothing is written.
 pub fn measure() -> anyhow::Result<bool> {
     let commit = measured::commit()?;
-    // Cargo reads the configuration of every directory above a project, so the clone must be outside this one.
+    // Cargo reads the configuration of every directory above a project, so the clone must be
+    // outside this one.
     let directory = tempfile::tempdir()?;
     let clone = directory.path();
     let [from, to] = [root(), clone].map(|path| quote(&path.to_string_lossy()));
-    anyhow::ensure!(shell(&format!("git clone --quiet {from} {to}"))?, "cannot clone the repository");
+    anyhow::ensure!(
+        shell(&format!("git clone --quiet {from} {to}"))?,
+        "cannot clone the repository"
+    );
     let committed_bytes = bytes_below(&clone.join("reports"))?;
     if !shell(&format!("{to}/.ci/run"))? {
         return Ok(false);
@@ -49,10 +55,12 @@ pub fn measure() -> anyhow::Result<bool> {
     let steps = costs.lines().map(Step::parse).collect::<anyhow::Result<Vec<_>>>()?;
     let [first, second] = README_COMMANDS.map(|command| {
         let step = steps.iter().find(|step| step.command == command);
-        step.map(|step| step.processor_seconds / 60.0).with_context(|| format!(".ci/run does not call `{command}`"))
+        step.map(|step| step.processor_seconds / 60.0)
+            .with_context(|| format!(".ci/run does not call `{command}`"))
     });
     let (first, second) = (first?, second?);
-    let english = format!("They cost {first:.0} and {second:.0} processor minutes at commit {commit}.");
+    let english =
+        format!("They cost {first:.0} and {second:.0} processor minutes at commit {commit}.");
     measured::write("README.md", "costs", &english)?;
     measured::write(
         "README.zh.md",
@@ -60,13 +68,14 @@ pub fn measure() -> anyhow::Result<bool> {
         &format!("在提交 {commit} 上分别耗费 {first:.0} 和 {second:.0} 分钟 CPU 时间。"),
     )?;
 
-    let report: serde_json::Value = serde_json::from_slice(&fs::read(clone.join("reports/report.json"))?)?;
+    let report: serde_json::Value =
+        serde_json::from_slice(&fs::read(clone.join("reports/report.json"))?)?;
     let runs = report["runs"].as_array().context("the report has no runs")?;
     let scenarios: BTreeSet<_> = runs.iter().map(|run| run["file"].as_str()).collect();
     let megabytes = (bytes_below(&clone.join("reports"))? - committed_bytes) as f64 / 1e6;
     let text = format!(
-        "\n\nMeasured at commit {commit}, on {} cores. The first command made {} runs of {} scenarios, and wrote \
-         {megabytes:.1} MB of reports.\n\n{}\n",
+        "\n\nMeasured at commit {commit}, on {} cores. The first command made {} runs of {} \
+         scenarios, and wrote {megabytes:.1} MB of reports.\n\n{}\n",
         cores(),
         runs.len(),
         scenarios.len(),

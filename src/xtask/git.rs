@@ -20,17 +20,28 @@ impl Repository<'_> {
         self.git(&["rev-list", "--count", &format!("{commit}..HEAD")]).ok()?.parse().ok()
     }
 
-    /// The files among `pathspecs` in which the work tree differs from a commit, including new files.
+    /// The files among `pathspecs` in which the work tree differs from a commit, including new
+    /// files.
     pub fn changed_since(self, commit: &str, pathspecs: &[&str]) -> anyhow::Result<Vec<String>> {
         let changed = self.git(&[&["diff", "--name-only", commit, "--"], pathspecs].concat())?;
-        let new = self.git(&[&["ls-files", "--others", "--exclude-standard", "--"], pathspecs].concat())?;
+        let new =
+            self.git(&[&["ls-files", "--others", "--exclude-standard", "--"], pathspecs].concat())?;
         Ok(changed.lines().chain(new.lines()).map(str::to_owned).collect())
     }
 
     /// Runs git, and returns its output.
     pub fn git(self, arguments: &[&str]) -> anyhow::Result<String> {
-        let output = Command::new("git").args(arguments).current_dir(self.0).output().context("cannot start git")?;
-        ensure!(output.status.success(), "git {}: {}", arguments[0], String::from_utf8_lossy(&output.stderr).trim());
+        let output = Command::new("git")
+            .args(arguments)
+            .current_dir(self.0)
+            .output()
+            .context("cannot start git")?;
+        ensure!(
+            output.status.success(),
+            "git {}: {}",
+            arguments[0],
+            String::from_utf8_lossy(&output.stderr).trim()
+        );
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     }
 }

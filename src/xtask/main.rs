@@ -72,8 +72,9 @@ fn root() -> &'static Path {
 
 /// Reads the scenarios that the program contains, which are all of `scenarios/`.
 fn shipped() -> anyhow::Result<Shipped> {
-    let leak =
-        |part: Option<&OsStr>| -> &'static str { part.unwrap_or_default().to_string_lossy().into_owned().leak() };
+    let leak = |part: Option<&OsStr>| -> &'static str {
+        part.unwrap_or_default().to_string_lossy().into_owned().leak()
+    };
     let read = |file: PathBuf| {
         let text = std::fs::read_to_string(&file)?.leak();
         Ok(ShippedScenario {

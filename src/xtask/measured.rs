@@ -13,8 +13,13 @@ use crate::root;
 /// If the code has uncommitted changes, because no commit would then give these figures.
 pub fn commit() -> anyhow::Result<String> {
     let repository = Repository(root());
-    if let Some(file) = repository.changed_since("HEAD", &["Cargo.*", "src", "benches", "scenarios", ".ci"])?.first() {
-        bail!("{file} has uncommitted changes: commit them first, because a figure names its commit");
+    if let Some(file) = repository
+        .changed_since("HEAD", &["Cargo.*", "src", "benches", "scenarios", ".ci"])?
+        .first()
+    {
+        bail!(
+            "{file} has uncommitted changes: commit them first, because a figure names its commit"
+        );
     }
     repository.head()
 }
@@ -23,7 +28,8 @@ pub fn commit() -> anyhow::Result<String> {
 pub fn write(document: &str, name: &str, text: &str) -> anyhow::Result<()> {
     let path = root().join(document);
     let old = fs::read_to_string(&path).with_context(|| document.to_owned())?;
-    let new = replaced(&old, name, text).with_context(|| format!("{document} has no block `measured: {name}`"))?;
+    let new = replaced(&old, name, text)
+        .with_context(|| format!("{document} has no block `measured: {name}`"))?;
     eprintln!("writing {document}");
     fs::write(path, new).with_context(|| document.to_owned())
 }

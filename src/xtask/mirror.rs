@@ -1,4 +1,5 @@
-//! `cargo xtask mirror`: runs the cases of `tests/suites/kafka/mirror` with the simulated mirror and with MirrorMaker itself.
+//! `cargo xtask mirror`: runs the cases of `tests/suites/kafka/mirror` with the simulated mirror
+//! and with MirrorMaker itself.
 //!
 //! Brokers and clients are simulated on both sides, so a difference is one of the mirror.
 
@@ -36,7 +37,10 @@ pub fn compare(args: &MirrorArgs) -> anyhow::Result<bool> {
     let table = fs::read_to_string(root().join(CASES).join("cases.tsv"))?;
     let mut cases = cases(&table);
     for name in &args.cases {
-        ensure!(cases.iter().any(|case| case["name"].to_string() == *name), "there is no case `{name}`");
+        ensure!(
+            cases.iter().any(|case| case["name"].to_string() == *name),
+            "there is no case `{name}`"
+        );
     }
     cases.retain(|case| args.cases.is_empty() || args.cases.contains(&case["name"].to_string()));
     fs::create_dir_all(root().join(OUT))?;
@@ -73,7 +77,8 @@ fn agreement_of(mut case: Case<'_>) -> anyhow::Result<Agreement> {
     let model = scenario(&name, &case)?;
     case.insert("directory", root().join(CASES).display().to_string().into());
     let original = scenario(&format!("{name}-real"), &case)?;
-    let simulated = (1..=SEEDS).map(|seed| seen(&model, seed)).collect::<anyhow::Result<Vec<_>>>()?;
+    let simulated =
+        (1..=SEEDS).map(|seed| seen(&model, seed)).collect::<anyhow::Result<Vec<_>>>()?;
     let mut real = Vec::new();
     loop {
         real.push(seen(&original, real.len() + 1)?);
@@ -89,7 +94,8 @@ fn agreement_of(mut case: Case<'_>) -> anyhow::Result<Agreement> {
 }
 
 fn scenario(name: &str, case: &Case<'_>) -> anyhow::Result<Scenario> {
-    let text = Environment::new().render_str(&fs::read_to_string(root().join(CASES).join("case.jinja"))?, case)?;
+    let text = Environment::new()
+        .render_str(&fs::read_to_string(root().join(CASES).join("case.jinja"))?, case)?;
     let file = format!("{OUT}/{name}.toml");
     fs::write(root().join(&file), &text)?;
     faultline_scenario::parse(name, &file, &text).map_err(|error| anyhow!(error.render(false, 120)))
@@ -99,6 +105,10 @@ fn seen(scenario: &Scenario, seed: usize) -> anyhow::Result<Seen> {
     let report = RunReport::of(scenario, 0, &run_one(scenario, 0, seed as u64));
     let seen = Seen::of_failover(&report).filter(|_| report.verdict == Verdict::AsExpected);
     seen.with_context(|| {
-        format!("`faultline run {} --seed {seed}` fails: {}", scenario.file, report.problems.join(". "))
+        format!(
+            "`faultline run {} --seed {seed}` fails: {}",
+            scenario.file,
+            report.problems.join(". ")
+        )
     })
 }

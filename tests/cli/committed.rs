@@ -1,4 +1,5 @@
-//! The form in which a page is committed: it loads the one player in `reports/lessons`, instead of having its own.
+//! The form in which a page is committed: it loads the one player in `reports/lessons`, instead of
+//! having its own.
 
 use faultline_report::player;
 

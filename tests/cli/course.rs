@@ -8,15 +8,24 @@ use std::process::Command;
 /// Returns the exit code and stdout.
 fn faultline(args: &str, directory: &Path) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_faultline"));
-    let output = command.current_dir(directory).env("LC_ALL", "C").args(args.split(' ')).output().expect("it runs");
-    (output.status.code().expect("not killed"), String::from_utf8(output.stdout).expect("it prints text"))
+    let output = command
+        .current_dir(directory)
+        .env("LC_ALL", "C")
+        .args(args.split(' '))
+        .output()
+        .expect("it runs");
+    (
+        output.status.code().expect("not killed"),
+        String::from_utf8(output.stdout).expect("it prints text"),
+    )
 }
 
 #[test]
 fn every_file_of_a_hostile_folder_gets_one_harmless_row() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let dir = directory.path();
-    let write = |name: &str, content: &[u8]| fs::write(dir.join(name), content).expect("it is writable");
+    let write =
+        |name: &str, content: &[u8]| fs::write(dir.join(name), content).expect("it is writable");
     let (_, set) = faultline("learn 1c-keep-selling --print", dir);
     let right = set.replace("replicas\" = 1", "replicas\" = 2");
     fs::create_dir_all(dir.join("in/ada")).expect("it is writable");
@@ -26,7 +35,10 @@ fn every_file_of_a_hostile_folder_gets_one_harmless_row() {
     assert_eq!(faultline("mark in/ada/a.toml in", dir).0, 2, "there is nothing to solve");
     write("=1+1", b"\xff");
     write("in/b\",pass\n;=1", b"\xff");
-    write("in/command", format!("{right}[[workload]]\nkind = \"companion\"\ncommand = [\"true\"]\n").as_bytes());
+    write(
+        "in/command",
+        format!("{right}[[workload]]\nkind = \"companion\"\ncommand = [\"true\"]\n").as_bytes(),
+    );
     write("in/huge", (right + &"\n".repeat(300_000)).as_bytes());
     std::os::unix::fs::symlink("ada/a.toml", dir.join("in/link")).expect("it is writable");
     std::os::unix::fs::symlink(".", dir.join("in/loop")).expect("it is writable");
@@ -39,7 +51,11 @@ fn every_file_of_a_hostile_folder_gets_one_harmless_row() {
         in/link,rejected,,,it is not a regular file\n\
         in/loop,rejected,,,it is not a regular file\n";
     assert_eq!(faultline("mark 1c-keep-selling in =1+1", dir), (1, csv.to_owned()));
-    assert!(faultline("mark 1c-keep-selling in/ada --format json", dir).1.contains("\"result\": \"pass\""));
+    assert!(
+        faultline("mark 1c-keep-selling in/ada --format json", dir)
+            .1
+            .contains("\"result\": \"pass\"")
+    );
 }
 
 #[test]
@@ -55,21 +71,35 @@ fn the_committed_pages_are_those_of_today() {
     let (fresh, saved) = (directory.path(), Path::new(env!("FAULTLINE_ROOT")).join("reports"));
     assert_eq!(faultline("learn --out lessons", fresh).0, 0);
     assert_eq!(faultline("run leader-power-loss --out example", fresh).0, 0);
-    // The page of a lesson that no longer exists is stale too. The JSON of a report has wall-clock times.
-    let lessons = [fresh, &saved].into_iter().flat_map(|root| fs::read_dir(root.join("lessons"))).flatten().flatten();
+    // The page of a lesson that no longer exists is stale too. The JSON of a report has wall-clock
+    // times.
+    let lessons = [fresh, &saved]
+        .into_iter()
+        .flat_map(|root| fs::read_dir(root.join("lessons")))
+        .flatten()
+        .flatten();
     let lessons = lessons.map(|entry| format!("lessons/{}", entry.file_name().display()));
-    let mut names: BTreeSet<String> = lessons.filter(|name| !name.starts_with("lessons/.")).collect();
+    let mut names: BTreeSet<String> =
+        lessons.filter(|name| !name.starts_with("lessons/.")).collect();
     names.extend(["example/report.html", "example/durability.svg"].map(String::from));
     let mut bytes = 0;
     for name in names {
-        let (content, path) =
-            (fs::read(fresh.join(&name)).ok().map(|it| crate::committed::form_of(&name, it)), saved.join(&name));
+        let (content, path) = (
+            fs::read(fresh.join(&name)).ok().map(|it| crate::committed::form_of(&name, it)),
+            saved.join(&name),
+        );
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
             fs::create_dir_all(path.parent().expect("it is in a folder")).expect("it is writable");
-            content.as_ref().map_or_else(|| fs::remove_file(&path), |it| fs::write(&path, it)).expect("it is writable");
+            content
+                .as_ref()
+                .map_or_else(|| fs::remove_file(&path), |it| fs::write(&path, it))
+                .expect("it is writable");
         }
         let is_current = fs::read(&path).ok() == content;
-        assert!(is_current, "reports/{name} is stale: FAULTLINE_BLESS=1 cargo test --release --test cli course::");
+        assert!(
+            is_current,
+            "reports/{name} is stale: FAULTLINE_BLESS=1 cargo test --release --test cli course::"
+        );
         bytes += content.map_or(0, |content| content.len());
     }
     assert!(bytes <= BYTES_MAX, "the pages have {bytes} bytes");

@@ -1,7 +1,9 @@
-//! Every shipped scenario runs twice: once in the program, on madsim and among many parallel runs, and once here, alone and on our own loop. Both runs
-//! must have the same events. The run here also gets all other checks that every scenario needs.
+//! Every shipped scenario runs twice: once in the program, on madsim and among many parallel runs,
+//! and once here, alone and on our own loop. Both runs must have the same events. The run here also
+//! gets all other checks that every scenario needs.
 //!
-//! `FAULTLINE_REPORT` can name the `report.json` of a `faultline run scenarios/` that has already happened.
+//! `FAULTLINE_REPORT` can name the `report.json` of a `faultline run scenarios/` that has already
+//! happened.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,7 +18,11 @@ use serde_json::{Value, json};
 
 fn files() -> Vec<PathBuf> {
     let dir = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
-    find_files(&[dir]).expect("scenarios/ holds scenarios").into_iter().step_by(sweep(150, 1)).collect()
+    find_files(&[dir])
+        .expect("scenarios/ holds scenarios")
+        .into_iter()
+        .step_by(sweep(150, 1))
+        .collect()
 }
 
 fn read(file: &Path) -> Scenario {
@@ -47,11 +53,26 @@ fn every_scenario_is_as_expected_fits_a_screen_and_repeats_on_our_own_loop() {
     for scenario in files().iter().map(|file| read(file)) {
         let mut reports = Vec::new();
         for variant in 0..scenario.variants.len() {
-            let mut repeat = |seed| repeated(&scenario, variant, seed, of_program.next().expect("a run is missing"));
+            let mut repeat = |seed| {
+                repeated(&scenario, variant, seed, of_program.next().expect("a run is missing"))
+            };
             let own = repeat(scenario.seed);
-            assert_eq!(own.verdict, Verdict::AsExpected, "{} {}: {:?}", own.file, own.label, own.problems);
+            assert_eq!(
+                own.verdict,
+                Verdict::AsExpected,
+                "{} {}: {:?}",
+                own.file,
+                own.label,
+                own.problems
+            );
             for seed in scenario.seed + 1..scenario.seed + seeds {
-                assert_ne!(repeat(seed).digest, own.digest, "{} {}: two seeds give one run", own.file, own.label);
+                assert_ne!(
+                    repeat(seed).digest,
+                    own.digest,
+                    "{} {}: two seeds give one run",
+                    own.file,
+                    own.label
+                );
             }
             digests.insert(own.digest.clone());
             reports.push(own);
@@ -64,12 +85,24 @@ fn every_scenario_is_as_expected_fits_a_screen_and_repeats_on_our_own_loop() {
 
 /// Runs a variant, and asserts that it repeats the program's run.
 fn repeated(scenario: &Scenario, variant: usize, seed: u64, of_program: &Value) -> RunReport {
-    let outcome = run_one_with(Options { executor: Executor::OwnLoop, ..Options::default() }, scenario, variant, seed);
+    let outcome = run_one_with(
+        Options { executor: Executor::OwnLoop, ..Options::default() },
+        scenario,
+        variant,
+        seed,
+    );
     let report = RunReport::of(scenario, variant, &outcome);
     let place = format!("faultline run {} --seed {seed}, variant {}", scenario.name, report.label);
-    assert_eq!((&of_program["scenario"], &of_program["seed"]), (&json!(scenario.name), &json!(seed)));
+    assert_eq!(
+        (&of_program["scenario"], &of_program["seed"]),
+        (&json!(scenario.name), &json!(seed))
+    );
     assert_eq!(of_program["digest"], report.digest, "{place}");
-    assert_eq!(second_opinion::check(&scenario.variants[variant], &outcome, &report), None, "{place}");
+    assert_eq!(
+        second_opinion::check(&scenario.variants[variant], &outcome, &report),
+        None,
+        "{place}"
+    );
     // Of several seeds, only the one that the page shows has these digests.
     if !is_long() || of_program.get("event_digests").is_some() {
         assert_eq!(of_program["event_digests"], json!(outcome.trace.digests()), "{place}");
@@ -77,14 +110,19 @@ fn repeated(scenario: &Scenario, variant: usize, seed: u64, of_program: &Value) 
     report
 }
 
-/// The output of `run` on one scenario fits a terminal of 80 columns and a screen. Commands and paths may be longer.
+/// The output of `run` on one scenario fits a terminal of 80 columns and a screen. Commands and
+/// paths may be longer.
 fn assert_fits_a_screen(reports: &[RunReport]) {
     const LOOK: Look = Look::plain(80);
     let text = human(reports, LOOK, Detail::Brief);
     let is_prose = |line: &&str| !line.contains("faultline run") && !line.contains('/');
     let long = text.lines().filter(is_prose).find(|line| line.chars().count() > LOOK.width);
     assert_eq!(long, None, "{}", reports[0].scenario);
-    let rows = text.lines().skip_while(|line| !line.starts_with('─')).take_while(|line| !line.is_empty()).count();
+    let rows = text
+        .lines()
+        .skip_while(|line| !line.starts_with('─'))
+        .take_while(|line| !line.is_empty())
+        .count();
     assert!(text.lines().count() <= LINES_MAX + rows, "{}:\n{text}", reports[0].scenario);
 }
 

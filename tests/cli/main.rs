@@ -1,4 +1,5 @@
-//! Tests that start the program `faultline`. They are one program, because each program has to be linked.
+//! Tests that start the program `faultline`. They are one program, because each program has to be
+//! linked.
 
 mod clients;
 mod committed;

@@ -1,6 +1,6 @@
 //! Shipped scenarios have short names and plain claims. The central claim (acks=1
-//! loses, acks=all does not) holds under many seeds. tests/cli/determinism.rs runs all the files and checks their
-//! verdicts.
+//! loses, acks=all does not) holds under many seeds. tests/cli/determinism.rs runs all the files
+//! and checks their verdicts.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,12 +19,17 @@ const CLAIM_WORDS_MAX: usize = 25;
 /// Every scenario with the folder of its subject.
 fn shipped() -> Vec<ShippedScenario> {
     let root = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
-    let leaked = |part: &std::ffi::OsStr| -> &'static str { part.to_string_lossy().into_owned().leak() };
+    let leaked =
+        |part: &std::ffi::OsStr| -> &'static str { part.to_string_lossy().into_owned().leak() };
     let read = |file: PathBuf| {
         let folder = file.parent().filter(|folder| **folder != *root).and_then(Path::file_name);
         let folder = folder.unwrap_or_else(|| panic!("{} belongs into a folder", file.display()));
         let text: &str = std::fs::read_to_string(&file).expect("a readable file").leak();
-        ShippedScenario { folder: leaked(folder), name: leaked(file.file_stem().expect("it has a name")), text }
+        ShippedScenario {
+            folder: leaked(folder),
+            name: leaked(file.file_stem().expect("it has a name")),
+            text,
+        }
     };
     let files = find_files(std::slice::from_ref(&root)).expect("scenarios/ holds scenarios");
     files.into_iter().map(read).collect()
@@ -35,8 +40,14 @@ fn a_scenario_has_a_short_name_and_a_claim_of_one_sentence() {
     let mut names = BTreeSet::new();
     for scenario in shipped() {
         let (name, claim) = (scenario.name, scenario.claim());
-        assert!(name.len() <= NAME_LENGTH_MAX, "{name} is longer than {NAME_LENGTH_MAX} characters");
-        assert!(name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-'), "{name}");
+        assert!(
+            name.len() <= NAME_LENGTH_MAX,
+            "{name} is longer than {NAME_LENGTH_MAX} characters"
+        );
+        assert!(
+            name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-'),
+            "{name}"
+        );
         assert!(names.insert(name), "two scenarios are called {name}");
         assert!(claim.ends_with('.') && !claim.contains(". "), "{name}: one sentence: {claim}");
         assert!(claim.starts_with(|c: char| c.is_ascii_uppercase()), "{name}: a sentence: {claim}");
@@ -55,25 +66,43 @@ fn every_scenario_says_how_its_claim_was_checked() {
             panic!("{folder}/{name} needs one `# Checked: ` line")
         };
         if let Some(by) = how.strip_prefix("on Apache Kafka 4.4, by `") {
-            let claim =
-                by.strip_suffix("` in tests/suites/kafka/claims.").unwrap_or_else(|| panic!("{folder}/{name}: {how}"));
-            assert!(claims.contains(&format!("def {claim}(")), "{folder}/{name}: there is no claim `{claim}`");
+            let claim = by
+                .strip_suffix("` in tests/suites/kafka/claims.")
+                .unwrap_or_else(|| panic!("{folder}/{name}: {how}"));
+            assert!(
+                claims.contains(&format!("def {claim}(")),
+                "{folder}/{name}: there is no claim `{claim}`"
+            );
             continue;
         }
-        let forms =
-            ["on Apache Kafka 4.4.", "in Kafka's source: ", "in KIP-", "in KAFKA-", "with the real client", "not yet."];
-        assert!(how.ends_with('.') && forms.iter().any(|form| how.starts_with(form)), "{folder}/{name}: {how}");
+        let forms = [
+            "on Apache Kafka 4.4.",
+            "in Kafka's source: ",
+            "in KIP-",
+            "in KAFKA-",
+            "with the real client",
+            "not yet.",
+        ];
+        assert!(
+            how.ends_with('.') && forms.iter().any(|form| how.starts_with(form)),
+            "{folder}/{name}: {how}"
+        );
     }
 }
 
 #[test]
 fn the_binary_contains_every_shipped_scenario() {
-    let output = Command::new(env!("CARGO_BIN_EXE_faultline")).args(["scenarios", "--format", "json"]).output();
-    let listed: serde_json::Value = serde_json::from_slice(&output.expect("it runs").stdout).expect("JSON on stdout");
+    let output = Command::new(env!("CARGO_BIN_EXE_faultline"))
+        .args(["scenarios", "--format", "json"])
+        .output();
+    let listed: serde_json::Value =
+        serde_json::from_slice(&output.expect("it runs").stdout).expect("JSON on stdout");
     let text = |value: &serde_json::Value| value.as_str().expect("a text").to_owned();
     let listed = listed["scenarios"].as_array().expect("a list").iter();
-    let listed: BTreeSet<String> = listed.map(|s| format!("{}/{}", text(&s["folder"]), text(&s["name"]))).collect();
-    let shipped: BTreeSet<String> = shipped().iter().map(|s| format!("{}/{}", s.folder, s.name)).collect();
+    let listed: BTreeSet<String> =
+        listed.map(|s| format!("{}/{}", text(&s["folder"]), text(&s["name"]))).collect();
+    let shipped: BTreeSet<String> =
+        shipped().iter().map(|s| format!("{}/{}", s.folder, s.name)).collect();
     let missing: Vec<&String> = shipped.difference(&listed).collect();
     assert!(missing.is_empty(), "the program does not contain {missing:?}");
 }
@@ -84,7 +113,12 @@ fn read(path: &Path) -> Scenario {
 
 fn problems(report: &RunReport) -> String {
     let command = format!("faultline run {} --seed {}", report.file, report.seed);
-    format!("{command}, variant {}: {:?}: {}", report.label, report.verdict, report.problems.join("; "))
+    format!(
+        "{command}, variant {}: {:?}: {}",
+        report.label,
+        report.verdict,
+        report.problems.join("; ")
+    )
 }
 
 #[test]
@@ -102,16 +136,22 @@ fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
                         return;
                     }
                     for variant in 0..scenario.variants.len() {
-                        let report = RunReport::of(&scenario, variant, &run_one(&scenario, variant, seed));
+                        let report =
+                            RunReport::of(&scenario, variant, &run_one(&scenario, variant, seed));
                         assert_eq!(report.verdict, Verdict::AsExpected, "{}", problems(&report));
-                        losses.lock().expect("no panic").push((report.label.clone(), report.counts.lost));
+                        losses
+                            .lock()
+                            .expect("no panic")
+                            .push((report.label.clone(), report.counts.lost));
                     }
                 }
             });
         }
     });
     let losses = losses.into_inner().expect("no panic");
-    let of = |label: &str| losses.iter().filter(|(l, _)| l == label).map(|(_, lost)| *lost).collect::<Vec<u64>>();
+    let of = |label: &str| {
+        losses.iter().filter(|(l, _)| l == label).map(|(_, lost)| *lost).collect::<Vec<u64>>()
+    };
     assert_eq!(of("acks=all").len() as u64, seeds);
     assert!(of("acks=all").iter().all(|lost| *lost == 0));
     let with_one: BTreeSet<u64> = of("acks=1").into_iter().collect();

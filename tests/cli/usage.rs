@@ -27,7 +27,8 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Loses under acks=1: the leader's power goes while nothing is flushed and nobody else has the records.
+/// Loses under acks=1: the leader's power goes while nothing is flushed and nobody else has the
+/// records.
 fn scenario(expectation: &str) -> String {
     format!(
         r#"# A single broker that loses power forgets what it acknowledged.
@@ -70,7 +71,10 @@ fn the_exit_code_is_the_verdict() {
     let bad = faultline(&["run", "bad.toml"], dir);
     assert_eq!(code(&bad), 1);
     assert!(text(&bad.stdout).contains("the claim is lost-write == 0"), "{}", text(&bad.stdout));
-    assert!(text(&bad.stdout).contains("faultline run bad.toml --seed 1"), "the command that reproduces it");
+    assert!(
+        text(&bad.stdout).contains("faultline run bad.toml --seed 1"),
+        "the command that reproduces it"
+    );
     let wrong = faultline(&["run", "good.toml", "wrong.toml"], dir);
     assert_eq!(code(&wrong), 2);
     assert!(wrong.stdout.is_empty(), "nothing runs when a file is wrong");
@@ -124,14 +128,17 @@ fn check_judges_a_saved_history() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
     let event = |index: u32, kind: &str, f: &str, value: &str| {
-        format!(r#"{{"index":{index},"process":{index},"type":"{kind}","f":"{f}","time":{index},"value":[{value}]}}"#)
-            + "\n"
+        format!(
+            r#"{{"index":{index},"process":{index},"type":"{kind}","f":"{f}","time":{index},"value":[{value}]}}"#
+        ) + "\n"
     };
-    let send =
-        |value: u32, offset: u32| format!(r#"{{"op":"send","key":"orders-0","value":{value},"offset":{offset}}}"#);
+    let send = |value: u32, offset: u32| {
+        format!(r#"{{"op":"send","key":"orders-0","value":{value},"offset":{offset}}}"#)
+    };
     let sends = event(0, "ok", "send", &send(7, 0)) + &event(1, "ok", "send", &send(8, 1));
-    let read =
-        |records: &str| event(2, "ok", "poll", &format!(r#"{{"op":"poll","records":{{"orders-0":[{records}]}}}}"#));
+    let read = |records: &str| {
+        event(2, "ok", "poll", &format!(r#"{{"op":"poll","records":{{"orders-0":[{records}]}}}}"#))
+    };
     write(dir, "lost.jsonl", &(sends.clone() + &read("[1,8]")));
     write(dir, "fine.jsonl", &(sends + &read("[0,7],[1,8]")));
     write(dir, "broken.jsonl", "{\"index\":0\n");
@@ -140,18 +147,31 @@ fn check_judges_a_saved_history() {
     let report: Value = serde_json::from_slice(&lost.stdout).expect("JSON and nothing else");
     assert_eq!(report["valid"], false);
     assert_eq!(report["anomalies"]["lost-write"][0]["value"], 7, "{report}");
-    assert!(report["allowed"].as_array().expect("names").contains(&"int-send-skip".into()), "{report}");
+    assert!(
+        report["allowed"].as_array().expect("names").contains(&"int-send-skip".into()),
+        "{report}"
+    );
     let fine = faultline(&["check", "fine.jsonl"], dir);
     assert_eq!(code(&fine), 0, "{}", text(&fine.stdout));
     let broken = faultline(&["check", "broken.jsonl"], dir);
     assert_eq!(code(&broken), 2);
-    assert!(text(&broken.stderr).contains("broken.jsonl: line 1: "), "the line: {}", text(&broken.stderr));
+    assert!(
+        text(&broken.stderr).contains("broken.jsonl: line 1: "),
+        "the line: {}",
+        text(&broken.stderr)
+    );
     assert!(broken.stdout.is_empty(), "nothing is said of half a history");
     assert_eq!(report["measured"]["values"]["acknowledged"], 2, "{report}");
     let lost = faultline(&["check", "lost.jsonl"], dir);
-    assert!(text(&lost.stdout).starts_with("lost.jsonl: failed: lost-write\n"), "{}", text(&lost.stdout));
     assert!(
-        text(&lost.stdout).contains("orders-0: operation 0 sent 7@0, and nobody read it; operation 2 read offset 1")
+        text(&lost.stdout).starts_with("lost.jsonl: failed: lost-write\n"),
+        "{}",
+        text(&lost.stdout)
+    );
+    assert!(
+        text(&lost.stdout).contains(
+            "orders-0: operation 0 sent 7@0, and nobody read it; operation 2 read offset 1"
+        )
     );
     write(dir, "empty.jsonl", "");
     assert_eq!(code(&faultline(&["check", "empty.jsonl"], dir)), 2);
@@ -167,7 +187,8 @@ fn check_counts_what_was_lost_or_repeated_whatever_kafka_allows() {
         };
         let mut history = line(2, r#""f":"subscribe","group":"g""#, String::new());
         for (value, offset) in sent.split_whitespace().map(|word| word.split_at(1)) {
-            let send = format!(r#"{{"op":"send","key":"x-0","value":"{value}","offset":{offset}}}"#);
+            let send =
+                format!(r#"{{"op":"send","key":"x-0","value":"{value}","offset":{offset}}}"#);
             history += &line(1, r#""f":"send""#, send);
         }
         for (value, offset) in processed.split_whitespace().map(|word| word.split_at(1)) {
@@ -189,12 +210,27 @@ fn check_counts_what_was_lost_or_repeated_whatever_kafka_allows() {
         ("", "a0", "lost=0", 1, "h: no send was acknowledged"),
         ("a0 b1", "a0 b1 b1", "duplicate=0", 1, "h: 1 record duplicated"),
         ("a0 b1", "a0 b1 b2", "lost=0", 0, "h: every"),
-        ("a0 b1 c1", "a0 c1", "lost=0", 1, "h: 1 record lost (expected lost=0)\nKafka lost 1 acknowledged record:"),
-        ("a0 b1 c1", "a0 c1", "", 0, "h: not known whether allowed: Kafka lost 1 acknowledged record,"),
+        (
+            "a0 b1 c1",
+            "a0 c1",
+            "lost=0",
+            1,
+            "h: 1 record lost (expected lost=0)\nKafka lost 1 acknowledged record:",
+        ),
+        (
+            "a0 b1 c1",
+            "a0 c1",
+            "",
+            0,
+            "h: not known whether allowed: Kafka lost 1 acknowledged record,",
+        ),
         ("a0", "a0", "gone=0", 2, ""),
     ] {
         let (code, said) = check(sent, processed, expect);
-        assert!(code == exit && said.starts_with(start), "{sent}, {processed}, {expect}: {code}\n{said}");
+        assert!(
+            code == exit && said.starts_with(start),
+            "{sent}, {processed}, {expect}: {code}\n{said}"
+        );
         assert!(code == 2 || said.contains("skipped 0 acknowledged"), "{said}");
     }
 }
@@ -237,7 +273,11 @@ fn check_reads_what_other_tools_write_from_standard_input() {
     assert_eq!(report["anomalies"]["G1c"][0]["steps"][1]["value"], Value::Null);
     let bad = check(&history.replace("\"assign\"", "\"guess\""));
     assert_eq!(code(&bad), 2);
-    assert!(text(&bad.stderr).contains("standard input: line 1: config: `sub_via`"), "{}", text(&bad.stderr));
+    assert!(
+        text(&bad.stderr).contains("standard input: line 1: config: `sub_via`"),
+        "{}",
+        text(&bad.stderr)
+    );
 }
 
 #[test]
@@ -246,7 +286,13 @@ fn several_scenarios_share_a_report_that_can_be_replayed() {
     for name in ["one.toml", "two.toml"] {
         write(dir.path(), name, &scenario(r#"lost-write = "> 0""#));
     }
-    assert_eq!(code(&faultline(&["run", "one.toml", "two.toml", "--out", "all", "--keep", "trace"], dir.path())), 0);
+    assert_eq!(
+        code(&faultline(
+            &["run", "one.toml", "two.toml", "--out", "all", "--keep", "trace"],
+            dir.path()
+        )),
+        0
+    );
     let combined = fs::read(dir.path().join("all/report.json")).expect("the combined report");
     let combined: Value = serde_json::from_slice(&combined).expect("JSON");
     assert_eq!(combined["summary"]["runs"], 2);
@@ -279,7 +325,8 @@ fn explain_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "good.toml", "--seeds", "2", "--out", "out"], dir)), 0);
     let json = |args: &[&str]| {
-        let output = faultline(&[&["explain", "out/report.json", "--format", "json"], args].concat(), dir);
+        let output =
+            faultline(&[&["explain", "out/report.json", "--format", "json"], args].concat(), dir);
         assert_eq!(code(&output), 0, "{}", text(&output.stderr));
         let said: Value = serde_json::from_slice(&output.stdout).expect("JSON and nothing else");
         said["runs"][0].clone()
@@ -289,7 +336,10 @@ fn explain_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     let lost = first["explanations"][0].clone();
     assert_eq!(lost["kind"], "lost-write");
     assert!(lost["ruling"]["expected"].is_string(), "{lost}");
-    assert_eq!((&first["remedies"][0]["damage"], &first["remedies"][0]["after"]), (&"gone".into(), &0.into()));
+    assert_eq!(
+        (&first["remedies"][0]["damage"], &first["remedies"][0]["after"]),
+        (&"gone".into(), &0.into())
+    );
     let decides = |it: &Value| it["kind"] == "copy-lost" && it["event"] == lost["decisive"];
     assert!(lost["statements"].as_array().expect("statements").iter().any(decides), "{lost}");
     assert_eq!(json(&["--seed", "2", "--no-experiments"])["seed"], 2);
@@ -300,10 +350,18 @@ fn explain_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     assert!(text(&human.stdout).contains("Why: Broker 1 lost power"), "{}", text(&human.stdout));
     let unknown = faultline(&["explain", "out/report.json", "--record", "orders-0@5120"], dir);
     assert_eq!(code(&unknown), 2);
-    assert!(text(&unknown.stderr).contains("the nearest is orders-0@"), "{}", text(&unknown.stderr));
+    assert!(
+        text(&unknown.stderr).contains("the nearest is orders-0@"),
+        "{}",
+        text(&unknown.stderr)
+    );
     assert!(unknown.stdout.is_empty());
     for wrong in [&["--record", "orders"][..], &["--variant", "acks=7"], &["--seed", "9"]] {
-        assert_eq!(code(&faultline(&[&["explain", "out/report.json"], wrong].concat(), dir)), 2, "{wrong:?}");
+        assert_eq!(
+            code(&faultline(&[&["explain", "out/report.json"], wrong].concat(), dir)),
+            2,
+            "{wrong:?}"
+        );
     }
     // What was run is gone: it cannot be run again.
     write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#).replace(">= 50", ">= 60"));
@@ -318,13 +376,25 @@ fn a_new_scenario_runs_and_replaces_no_file() {
     let dir = dir.path();
     assert!(text(&faultline(&["new"], dir).stdout).ends_with("faultline run my-scenario.toml\n"));
     let run = faultline(&["run", "my-scenario.toml"], dir);
-    assert!(code(&run) == 0 && text(&run.stdout).contains("the claim holds"), "{}", text(&run.stdout));
+    assert!(
+        code(&run) == 0 && text(&run.stdout).contains("the claim holds"),
+        "{}",
+        text(&run.stdout)
+    );
 
     // The old leader returns to the ISR after 25 s, which is no election.
-    let told =
-        text(&faultline(&["explain", "reports/my-scenario", "--variant", "acks=all", "--no-experiments"], dir).stdout)
-            .replace("\n  ", " ");
-    assert!(told.contains("13.591s Broker 2 was elected") && !told.contains("Broker 1 was elected"), "{told}");
+    let told = text(
+        &faultline(
+            &["explain", "reports/my-scenario", "--variant", "acks=all", "--no-experiments"],
+            dir,
+        )
+        .stdout,
+    )
+    .replace("\n  ", " ");
+    assert!(
+        told.contains("13.591s Broker 2 was elected") && !told.contains("Broker 1 was elected"),
+        "{told}"
+    );
 
     write(dir, "mine.toml", "my work");
     assert_eq!(code(&faultline(&["new", "mine"], dir)), 2);
@@ -341,7 +411,8 @@ fn shipped_scenarios_are_listed_searched_and_run_by_name_without_the_repository(
     let subjects = text(&faultline(&["scenarios"], dir).stdout);
     assert!(subjects.starts_with("acks/") && subjects.lines().count() < 30, "{subjects}");
     for line in subjects.lines().filter(|line| line.ends_with('…')) {
-        let count: usize = line.split_whitespace().nth(1).and_then(|count| count.parse().ok()).expect("a count");
+        let count: usize =
+            line.split_whitespace().nth(1).and_then(|count| count.parse().ok()).expect("a count");
         assert!(line.matches(',').count() < count, "nothing is left out: {line}");
     }
     let zones = text(&faultline(&["scenarios", "AZ"], dir).stdout);
@@ -350,7 +421,10 @@ fn shipped_scenarios_are_listed_searched_and_run_by_name_without_the_repository(
     assert!(all.contains("acks/\n") && all.contains("  leader-power-loss\n"), "{all}");
     assert!(all.lines().all(|line| line.chars().count() <= 80), "at most 80 columns");
     let found = text(&faultline(&["scenarios", "NOBARRIER"], dir).stdout);
-    assert!(found.contains("  lying-fsync\n") && found.contains("> The mount option `nobarrier`"), "{found}");
+    assert!(
+        found.contains("  lying-fsync\n") && found.contains("> The mount option `nobarrier`"),
+        "{found}"
+    );
     assert!(found.ends_with("1 scenario. To run one: faultline run lying-fsync\n"), "{found}");
     let none = faultline(&["scenarios", "no-such-word", "--format", "json"], dir);
     let none: Value = serde_json::from_slice(&none.stdout).expect("JSON and nothing else");
@@ -367,7 +441,11 @@ fn shipped_scenarios_are_listed_searched_and_run_by_name_without_the_repository(
 
     let unknown = faultline(&["run", "leader-power-los"], dir);
     assert_eq!(code(&unknown), 2);
-    assert!(text(&unknown.stderr).contains("did you mean `leader-power-loss`"), "{}", text(&unknown.stderr));
+    assert!(
+        text(&unknown.stderr).contains("did you mean `leader-power-loss`"),
+        "{}",
+        text(&unknown.stderr)
+    );
 }
 
 #[test]
@@ -377,9 +455,15 @@ fn the_moving_pictures_of_a_lost_record_are_not_stale() {
     write(dir, "a.toml", include_str!("../../reports/lost-record.toml"));
     assert_eq!(code(&faultline(&["run", "a.toml"], dir)), 0);
     for (language, name) in [("en", "lost-record.svg"), ("zh", "lost-record.zh.svg")] {
-        let output = faultline(&["export", "reports/a", "--format", "animation", "--lang", language], dir);
-        let (svg, path) = (text(&output.stdout), Path::new(env!("FAULTLINE_ROOT")).join("reports").join(name));
-        assert!(svg.contains("class=\"record lost\"") && !svg.contains("<script"), "{}", text(&output.stderr));
+        let output =
+            faultline(&["export", "reports/a", "--format", "animation", "--lang", language], dir);
+        let (svg, path) =
+            (text(&output.stdout), Path::new(env!("FAULTLINE_ROOT")).join("reports").join(name));
+        assert!(
+            svg.contains("class=\"record lost\"") && !svg.contains("<script"),
+            "{}",
+            text(&output.stderr)
+        );
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
             std::fs::write(&path, &svg).expect("it can be written");
         }
@@ -394,7 +478,12 @@ fn a_saved_run_is_exported_for_other_programs() {
     let dir = dir.path();
     write(dir, "a.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "a.toml"], dir)), 0);
-    let formats = [("csv", "partition,record,"), ("markdown", "### a\n"), ("svg", "<svg "), ("animation", "<svg ")];
+    let formats = [
+        ("csv", "partition,record,"),
+        ("markdown", "### a\n"),
+        ("svg", "<svg "),
+        ("animation", "<svg "),
+    ];
     for (format, begins) in formats {
         let output = faultline(&["export", "reports/a", "--format", format], dir);
         assert_eq!(code(&output), 0, "{format}: {}", text(&output.stderr));
@@ -406,7 +495,9 @@ fn a_saved_run_is_exported_for_other_programs() {
 fn a_lesson_is_a_page_and_a_scenario_to_change() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
-    assert!(text(&faultline(&["learn"], dir).stdout).contains("  1  What is an acknowledgement worth?"));
+    assert!(
+        text(&faultline(&["learn"], dir).stdout).contains("  1  What is an acknowledgement worth?")
+    );
     assert!(text(&faultline(&["learn"], dir).stdout).contains("   0  What is Kafka?"));
     assert!(!dir.join("reports").exists(), "the list writes no page");
     assert!(text(&faultline(&["learn", "0", "--print"], dir).stdout).contains("What is Kafka?"));
@@ -426,9 +517,20 @@ fn sigterm_ends_a_long_run_at_once() {
         workload = [{ kind = 'produce', topic = 't', records = 30000000, rate = 1, acks = 'all' }]";
     write(dir.path(), "a.toml", text);
     let mut command = Command::new("timeout");
-    command.args(["--kill-after=20", "2", env!("CARGO_BIN_EXE_faultline"), "run", "a.toml", "--log", "info"]);
+    command.args([
+        "--kill-after=20",
+        "2",
+        env!("CARGO_BIN_EXE_faultline"),
+        "run",
+        "a.toml",
+        "--log",
+        "info",
+    ]);
     // `timeout` has this exit code if it sent SIGTERM, and did not need SIGKILL.
-    assert_eq!(command.current_dir(dir.path()).output().expect("it starts").status.code(), Some(124));
+    assert_eq!(
+        command.current_dir(dir.path()).output().expect("it starts").status.code(),
+        Some(124)
+    );
 }
 
 #[test]
@@ -437,10 +539,14 @@ fn a_shrunk_scenario_keeps_its_expectations_and_still_fails() {
     write(dir.path(), "a.toml", &scenario("lost-write = 0"));
     let output = faultline(&["shrink", "a.toml", "--time", "1s"], dir.path());
     assert_eq!(code(&output), 1, "{}", text(&output.stderr));
-    assert!(text(&output.stdout).ends_with("faultline run reports/shrunk/a.toml\n"), "{}", text(&output.stdout));
+    assert!(
+        text(&output.stdout).ends_with("faultline run reports/shrunk/a.toml\n"),
+        "{}",
+        text(&output.stdout)
+    );
     assert_eq!(code(&faultline(&["run", "reports/shrunk/a.toml"], dir.path())), 1);
-    let [own, shrunk] =
-        ["a.toml", "reports/shrunk/a.toml"].map(|file| faultline_scenario::load(&dir.path().join(file)));
+    let [own, shrunk] = ["a.toml", "reports/shrunk/a.toml"]
+        .map(|file| faultline_scenario::load(&dir.path().join(file)));
     let claim = |of: faultline_scenario::Scenario| of.variants[0].expect.clone();
     assert_eq!(claim(shrunk.expect("it is valid")), claim(own.expect("it is valid")));
 }
@@ -466,7 +572,9 @@ fn former_flags_still_work() {
 fn a_shard_of_a_campaign_continues_and_is_merged() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
-    let shard = |seeds: &str| faultline(&["fuzz", "--seeds", seeds, "--shard", "1/2", "--out", "campaign"], dir);
+    let shard = |seeds: &str| {
+        faultline(&["fuzz", "--seeds", seeds, "--shard", "1/2", "--out", "campaign"], dir)
+    };
     let said = |output: &Output| text(&output.stdout) + &text(&output.stderr);
     let first = shard("2");
     assert_eq!(code(&first), 0, "{}", said(&first));
@@ -474,10 +582,18 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
     let whole = fs::read(&path).expect("the shard's file");
     fs::write(&path, &whole[..whole.len() - 9]).expect("a temporary directory can be written");
     assert_eq!(code(&shard("2")), 0);
-    assert_eq!(fs::read(&path).expect("the shard's file"), whole, "it was killed while it wrote its last line");
+    assert_eq!(
+        fs::read(&path).expect("the shard's file"),
+        whole,
+        "it was killed while it wrote its last line"
+    );
     let other = shard("3");
     assert_eq!(code(&other), 2);
-    assert!(said(&other).contains("it belongs to another command, `faultline fuzz --profile all"), "{}", said(&other));
+    assert!(
+        said(&other).contains("it belongs to another command, `faultline fuzz --profile all"),
+        "{}",
+        said(&other)
+    );
 
     let merged = faultline(&["merge", "campaign", "--format", "json"], dir);
     assert_eq!(code(&merged), 0, "{}", said(&merged));
@@ -488,7 +604,11 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
     fs::write(&path, build).expect("a temporary directory can be written");
     assert!(said(&faultline(&["merge", "campaign"], dir)).contains("another build of Faultline"));
     assert_eq!(code(&faultline(&["merge", "."], dir)), 2, "there is no shard");
-    assert_eq!(code(&faultline(&["fuzz", "--shard", "1/2", "--out", "campaign"], dir)), 2, "how many seeds?");
+    assert_eq!(
+        code(&faultline(&["fuzz", "--shard", "1/2", "--out", "campaign"], dir)),
+        2,
+        "how many seeds?"
+    );
 }
 
 #[test]
@@ -496,7 +616,8 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
 fn only_merge_adds_a_campaign_to_its_coverage_file() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
-    let fuzz = |more: &str| code(&run(&format!("fuzz --seeds 2 --coverage known.json --profile {more}")));
+    let fuzz =
+        |more: &str| code(&run(&format!("fuzz --seeds 2 --coverage known.json --profile {more}")));
     let store = || fs::read_to_string(dir.path().join("known.json")).ok();
     assert_eq!(fuzz("storage"), 2, "nothing would create the file");
     assert_eq!((fuzz("storage --shard 1/1 --out first"), store()), (0, None));
@@ -508,8 +629,14 @@ fn only_merge_adds_a_campaign_to_its_coverage_file() {
     assert!(first.is_some() && second != first);
     assert_eq!((code(&run("merge first")), store()), (0, second), "merging again changes nothing");
     assert_eq!(fuzz("groups"), 2, "the seeds of another profile mean other scenarios");
-    let again = text(&run("fuzz --seeds 2 --coverage known.json --profile storage --shard 1/1 --out first").stderr);
-    assert!(again.contains("the coverage file known.json (every merge adds to it) has changed"), "{again}");
+    let again = text(
+        &run("fuzz --seeds 2 --coverage known.json --profile storage --shard 1/1 --out first")
+            .stderr,
+    );
+    assert!(
+        again.contains("the coverage file known.json (every merge adds to it) has changed"),
+        "{again}"
+    );
 }
 
 #[test]
@@ -522,19 +649,27 @@ fn a_coverage_file_that_cannot_be_written_does_not_cost_the_campaign() {
     fs::create_dir(dir.path().join("kept")).expect("a temporary directory can be written");
     assert_eq!(code(&run(shard)), 0);
     fs::remove_dir(dir.path().join("kept")).expect("it is empty");
-    assert_eq!((code(&run("merge campaign")), dir.path().join("campaign/report.html").exists()), (2, true));
+    assert_eq!(
+        (code(&run("merge campaign")), dir.path().join("campaign/report.html").exists()),
+        (2, true)
+    );
 }
 
 #[test]
 fn a_scenario_that_was_edited_between_two_shards_is_named() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let said = |command: &str| text(&faultline(&command.split(' ').collect::<Vec<_>>(), dir.path()).stderr);
+    let said = |command: &str| {
+        text(&faultline(&command.split(' ').collect::<Vec<_>>(), dir.path()).stderr)
+    };
     write(dir.path(), "mine.toml", &scenario("lost-write = 0"));
     said("run mine.toml --shard 1/2 --out shared");
     write(dir.path(), "mine.toml", &scenario("lost-write = \"> 0\""));
     said("run mine.toml --shard 2/2 --out shared");
     let merged = said("merge shared");
-    assert!(merged.contains("ran the same command, but the scenario mine changed between them"), "{merged}");
+    assert!(
+        merged.contains("ran the same command, but the scenario mine changed between them"),
+        "{merged}"
+    );
     let again = said("run mine.toml --shard 1/2 --out shared");
     assert!(again.contains("the scenario mine has changed since this shard began"), "{again}");
 }
@@ -544,23 +679,35 @@ fn scenarios_that_machines_shared_make_the_same_report() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
     fs::create_dir(dir.join("mine")).expect("a temporary directory can be written");
-    for (name, expectation) in [("a", "lost-write = \"> 0\""), ("b", "lost-write = 0"), ("c", "lost-write = \"> 0\"")] {
+    for (name, expectation) in
+        [("a", "lost-write = \"> 0\""), ("b", "lost-write = 0"), ("c", "lost-write = \"> 0\"")]
+    {
         write(dir, &format!("mine/{name}.toml"), &scenario(expectation));
     }
-    let run = |more: &[&str]| faultline(&[&["run", "mine", "--seeds", "2", "--out"], more].concat(), dir);
+    let run =
+        |more: &[&str]| faultline(&[&["run", "mine", "--seeds", "2", "--out"], more].concat(), dir);
     assert_eq!(code(&run(&["one"])), 1);
     let said = |output: &Output| text(&output.stdout) + &text(&output.stderr);
     let first = run(&["shared", "--shard", "1/2"]);
     assert_eq!(code(&first), 0, "{}", said(&first));
-    assert!(said(&first).contains("shard 1/2 is complete: 2 of 2 blocks, 0 failed"), "{}", said(&first));
+    assert!(
+        said(&first).contains("shard 1/2 is complete: 2 of 2 blocks, 0 failed"),
+        "{}",
+        said(&first)
+    );
     let early = faultline(&["merge", "shared"], dir);
     assert_eq!(code(&early), 2);
-    assert!(said(&early).contains("2/2 has 0 of 1 blocks: faultline run mine --seeds 2 --shard 2/2 --out shared"));
+    assert!(
+        said(&early).contains(
+            "2/2 has 0 of 1 blocks: faultline run mine --seeds 2 --shard 2/2 --out shared"
+        )
+    );
     assert_eq!(code(&run(&["shared", "--shard", "2/2"])), 0);
     let merged = faultline(&["merge", "shared"], dir);
     assert_eq!(code(&merged), 1, "{}", said(&merged));
     assert!(
-        text(&merged.stdout).starts_with("2 of 3 scenarios behaved as claimed; 1 failed.\nb: Refuted"),
+        text(&merged.stdout)
+            .starts_with("2 of 3 scenarios behaved as claimed; 1 failed.\nb: Refuted"),
         "{}",
         said(&merged)
     );
@@ -578,7 +725,8 @@ fn two_topics(expect: &str) -> String {
     let topic = |name: &str, config: &str| {
         format!(
             "[[topic]]\nname = '{name}'\nreplication-factor = 1\nconfig = {{ {config} }}\n\
-             [[workload]]\nkind = 'produce'\ntopic = '{name}'\nrecords = 100\nrate = 100\nacks = '1'\n"
+             [[workload]]\nkind = 'produce'\ntopic = '{name}'\nrecords = 100\nrate = 100\n\
+             acks = '1'\n"
         )
     };
     let fault = "[[fault]]\nat = '500ms'\ndo = 'power-loss'\ntarget = 'broker(1)'\nfor = '1s'\n";
@@ -596,20 +744,35 @@ fn each_topic_has_its_own_result_and_its_own_claim() {
     let json: Value = serde_json::from_slice(&gate.stdout).expect("JSON and nothing else");
     let (run, topics) = (&json["runs"][0], &json["runs"][0]["topics"]);
     let gone = topics["clicks"]["counts"]["gone"].as_u64().expect("a count");
-    assert!(gone > 0 && topics["payments"]["counts"]["gone"] == 0 && run["counts"]["gone"] == gone, "{topics}");
-    assert_eq!((&topics["payments"]["counts"]["sent"], &run["claim"]), (&100.into(), &"holds".into()));
+    assert!(
+        gone > 0 && topics["payments"]["counts"]["gone"] == 0 && run["counts"]["gone"] == gone,
+        "{topics}"
+    );
+    assert_eq!(
+        (&topics["payments"]["counts"]["sent"], &run["claim"]),
+        (&100.into(), &"holds".into())
+    );
 
-    write(dir, "both.toml", &two_topics("'topic=payments' = { gone = 0 }\n'topic=clicks' = { gone = 0 }"));
+    write(
+        dir,
+        "both.toml",
+        &two_topics("'topic=payments' = { gone = 0 }\n'topic=clicks' = { gone = 0 }"),
+    );
     let both = faultline(&["run", "both.toml"], dir);
-    let (said, title) = (text(&both.stdout), format!("Refuted: {gone} records gone in topic clicks"));
+    let (said, title) =
+        (text(&both.stdout), format!("Refuted: {gone} records gone in topic clicks"));
     assert!(code(&both) == 1 && said.starts_with(&title), "{said}");
-    let row = |topic: &str| said.lines().find(|line| line.starts_with(&format!("  {topic} "))).unwrap_or_default();
+    let row = |topic: &str| {
+        said.lines().find(|line| line.starts_with(&format!("  {topic} "))).unwrap_or_default()
+    };
     assert!(row("clicks").ends_with("refuted") && row("payments").ends_with("holds"), "{said}");
     let page = fs::read_to_string(dir.join("reports/both/report.html")).expect("it was written");
     assert!(page.contains(&format!("<title>{title}")));
     let xml = text(&faultline(&["run", "both.toml", "--format", "junit"], dir).stdout);
-    let case =
-        |topic: &str| xml.split("<testcase ").find(|case| case.starts_with(&format!("name=\"seed 1, topic {topic}\"")));
+    let case = |topic: &str| {
+        xml.split("<testcase ")
+            .find(|case| case.starts_with(&format!("name=\"seed 1, topic {topic}\"")))
+    };
     assert_eq!(
         ["clicks", "payments"].map(|topic| case(topic).map(|case| case.contains("<failure"))),
         [Some(true), Some(false)]
@@ -622,14 +785,19 @@ fn several_scenarios_end_with_a_tally_and_the_table_for_acks() {
     let dir = dir.path();
     write(dir, "refuted.toml", &scenario("gone = 0"));
     write(dir, "silent.toml", &two_topics(""));
-    let said = text(&faultline(&["run", "refuted.toml", "silent.toml", "leader-power-loss"], dir).stdout);
+    let said =
+        text(&faultline(&["run", "refuted.toml", "silent.toml", "leader-power-loss"], dir).stdout);
     let tally = "1 of 3 scenarios behaved as claimed; 1 failed; 1 without a fully checked claim";
     let (_, end) = said.split_once(tally).unwrap_or_else(|| panic!("{said}"));
     assert!(
-        ["Start with leader-power-loss", "\nacks=0 ", "\nacks=1 ", "\nacks=all "].iter().all(|of| end.contains(of)),
+        ["Start with leader-power-loss", "\nacks=0 ", "\nacks=1 ", "\nacks=all "]
+            .iter()
+            .all(|of| end.contains(of)),
         "{said}"
     );
-    assert!(fs::read_to_string(dir.join("reports/index.html")).expect("it was written").contains(tally));
+    assert!(
+        fs::read_to_string(dir.join("reports/index.html")).expect("it was written").contains(tally)
+    );
 }
 
 #[test]
@@ -637,7 +805,8 @@ fn acks_0_does_not_count_as_gone_what_retention_deleted() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let scenario = "# Retention deletes records.\n[cluster]\nbrokers = 1\n\
         config = { 'log.retention.check.interval.ms' = 1000, 'log.initial.task.delay.ms' = 0 }\n\
-        [[topic]]\nname = 'orders'\nreplication-factor = 1\nconfig = { 'retention.ms' = 1000, 'segment.ms' = 1000 }\n\
+        [[topic]]\nname = 'orders'\nreplication-factor = 1\n\
+        config = { 'retention.ms' = 1000, 'segment.ms' = 1000 }\n\
         [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 100\nrate = 10\nacks = '0'\n\
         [expect]\n'*' = { sent-and-missing = '> 0', gone = 0 }\n";
     write(dir.path(), "a.toml", scenario);
@@ -651,22 +820,27 @@ fn logging_changes_no_digest_and_keeps_the_lines_of_a_run_together() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |more: &[&str]| {
         let names = ["leader-power-loss", "active-controller-crash", "commit-before-processing"];
-        let output = faultline(&[&["run", "--format", "json"], &names[..], more].concat(), dir.path());
+        let output =
+            faultline(&[&["run", "--format", "json"], &names[..], more].concat(), dir.path());
         let json: Value = serde_json::from_slice(&output.stdout).expect("JSON and nothing else");
         let digests = json["runs"]
             .as_array()
             .expect("runs")
             .iter()
             .map(|run| [run["digest"].clone(), run["event_digests"].clone()]);
-        let mut logs: Vec<String> = text(&output.stderr).split("==> ").skip(1).map(str::to_owned).collect();
+        let mut logs: Vec<String> =
+            text(&output.stderr).split("==> ").skip(1).map(str::to_owned).collect();
         for log in &mut logs {
             log.truncate(log.find("report: ").unwrap_or(log.len()));
         }
         logs.sort();
         (digests.collect::<Vec<_>>(), logs)
     };
-    let (silent, alone, together) =
-        (run(&[]), run(&["--log", "trace", "--jobs", "1"]), run(&["--log", "trace", "--jobs", "4"]));
+    let (silent, alone, together) = (
+        run(&[]),
+        run(&["--log", "trace", "--jobs", "1"]),
+        run(&["--log", "trace", "--jobs", "4"]),
+    );
     assert_eq!((silent.1.len(), alone.1.len()), (0, silent.0.len()));
     assert_eq!((&alone.0, &together.0), (&silent.0, &silent.0));
     assert!(alone.1 == together.1, "each run has the same lines on any number of threads");
@@ -677,7 +851,8 @@ fn the_log_has_the_run_and_not_the_trials_of_its_experiments() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     write(dir.path(), "own.toml", &scenario(r#"lost-write = "> 0""#));
     let args = ["run", "own.toml", "--log", "controller=info"];
-    let program = Command::new(env!("CARGO_BIN_EXE_faultline")).current_dir(dir.path()).args(args).output();
+    let program =
+        Command::new(env!("CARGO_BIN_EXE_faultline")).current_dir(dir.path()).args(args).output();
     let (with, without) = (program.expect("the binary runs"), faultline(&args, dir.path()));
     assert!(text(&with.stdout).contains("\nFix  "), "{}", text(&with.stdout));
     assert_eq!(text(&with.stderr), text(&without.stderr));
@@ -692,7 +867,8 @@ fn the_log_gives_the_reasons_of_decisions() {
             "unclean-election",
             "info",
             &[
-                "broker-1: asks to remove broker-2 from the ISR of orders-0, because its log ends at",
+                "broker-1: asks to remove broker-2 from the ISR of orders-0, because its log ends \
+                 at",
                 "elects broker-2 for orders-0 in epoch 1, because broker-1 sent no heartbeat",
                 "This unclean election may lose records",
                 "broker-1: must truncate orders-0, because epoch 0 ends at",
@@ -703,14 +879,31 @@ fn the_log_gives_the_reasons_of_decisions() {
             "deposed-leader",
             "controller=info,client=warn",
             &[
-                "because broker-1 is shutting down. Of the replicas [1, 2, 3] it is the first that is in sync",
+                "because broker-1 is shutting down. Of the replicas [1, 2, 3] it is the first that \
+                 is in sync",
                 "of orders-0 after attempt 1: NOT_LEADER_OR_FOLLOWER",
             ],
         ),
-        ("bit-rot-truncates-log", "log=warn", &["broker-1: recovery dropped", "because no valid batch begins there"]),
-        ("crash-versus-close", "coordinator=info", &["because consumer-2 sent no heartbeat within its session"]),
-        ("rolling-restart-kip-848", "coordinator=info", &["because consumer-1 left", "because consumer-1 joined"]),
-        ("controllers-without-majority", "quorum=info", &["resigns, because no majority has fetched"]),
+        (
+            "bit-rot-truncates-log",
+            "log=warn",
+            &["broker-1: recovery dropped", "because no valid batch begins there"],
+        ),
+        (
+            "crash-versus-close",
+            "coordinator=info",
+            &["because consumer-2 sent no heartbeat within its session"],
+        ),
+        (
+            "rolling-restart-kip-848",
+            "coordinator=info",
+            &["because consumer-1 left", "because consumer-1 joined"],
+        ),
+        (
+            "controllers-without-majority",
+            "quorum=info",
+            &["resigns, because no majority has fetched"],
+        ),
     ];
     for (scenario, filter, lines) in reasons {
         let log = text(&faultline(&["run", scenario, "--log", filter], dir.path()).stderr);
@@ -725,7 +918,11 @@ fn a_filter_selects_targets_and_a_bad_one_is_wrong_usage() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |variable: &str, flag: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_faultline"));
-        command.current_dir(dir.path()).env("RUST_LOG", variable).args(["run", "healthy-cluster"]).args(flag);
+        command
+            .current_dir(dir.path())
+            .env("RUST_LOG", variable)
+            .args(["run", "healthy-cluster"])
+            .args(flag);
         let output = command.output().expect("the binary runs");
         (code(&output), text(&output.stderr))
     };
@@ -745,16 +942,24 @@ fn a_filter_selects_targets_and_a_bad_one_is_wrong_usage() {
 fn charts_are_the_same_bytes_for_the_same_runs_and_png_comes_on_request() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     fs::write(dir.path().join("a.toml"), scenario("lost-write = \"> 0\"")).expect("writable");
-    let run = |line: &str| assert_eq!(code(&faultline(&line.split(' ').collect::<Vec<_>>(), dir.path())), 0, "{line}");
+    let run = |line: &str| {
+        assert_eq!(code(&faultline(&line.split(' ').collect::<Vec<_>>(), dir.path())), 0, "{line}")
+    };
     let read = |path: &str| fs::read(dir.path().join(path)).ok();
     run("run a.toml --seeds 3 --jobs 1 --out one");
     run("run a.toml --seeds 3 --jobs 3 --png --out three");
     for chart in ["durability", "latency", "timeline"] {
-        assert_eq!(read(&format!("one/{chart}.svg")).expect(chart), read(&format!("three/{chart}.svg")).expect(chart));
+        assert_eq!(
+            read(&format!("one/{chart}.svg")).expect(chart),
+            read(&format!("three/{chart}.svg")).expect(chart)
+        );
         assert!(read(&format!("one/{chart}.png")).is_none());
         assert!(read(&format!("three/{chart}.png")).expect(chart).starts_with(b"\x89PNG"));
     }
-    assert!(text(&read("one/report.html").expect("a page")).contains("<title>Records are gone in 3 of 3 runs."));
+    assert!(
+        text(&read("one/report.html").expect("a page"))
+            .contains("<title>Records are gone in 3 of 3 runs.")
+    );
     run("fuzz --seeds 1 --out fuzzed");
     assert!(read("fuzzed/campaign.svg").is_some());
 }
@@ -763,26 +968,35 @@ fn charts_are_the_same_bytes_for_the_same_runs_and_png_comes_on_request() {
 fn a_search_in_shards_gives_the_result_of_one_machine() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |line: &str| faultline(&Vec::from_iter(line.split(' ')), dir.path());
-    let search = "explore three-records --variant acks=1 --only crash --schedules 0 --samples 40 --out a";
+    let search =
+        "explore three-records --variant acks=1 --only crash --schedules 0 --samples 40 --out a";
     let whole = run(&format!("{search} --format json"));
     assert_eq!(code(&run(&format!("{search} --shard 1/2"))), 0);
     assert!(text(&run("merge a").stderr).contains("--shard 2/2"));
     assert_eq!(code(&run(&format!("{search} --shard 2/2"))), 0);
     let merged = run("merge a --format json");
     assert_eq!((code(&whole), code(&merged), text(&merged.stdout)), (1, 1, text(&whole.stdout)));
-    let result = &serde_json::from_slice::<serde_json::Value>(&whole.stdout).expect("JSON")["variants"][0];
+    let result =
+        &serde_json::from_slice::<serde_json::Value>(&whole.stdout).expect("JSON")["variants"][0];
     assert_eq!([&result["complete_up_to"], &result["fewest_faults"]], [0, 1]);
     assert_eq!(code(&run(&format!("run {}", result["witness"].as_str().expect("a path")))), 0);
-    assert_eq!(code(&run("explore three-records --only slow")), 2, "a search without failures would pass for nothing");
+    assert_eq!(
+        code(&run("explore three-records --only slow")),
+        2,
+        "a search without failures would pass for nothing"
+    );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_page_of_a_fuzzed_defect_shows_a_loss_that_only_the_defect_causes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let arguments = ["fuzz", "--defect", "truncate-to-hw", "--seeds", "400", "--out", ".", "--format", "json"];
-    let campaign: Value = serde_json::from_slice(&faultline(&arguments, dir.path()).stdout).expect("JSON on stdout");
-    let page = dir.path().join(campaign["failures"][0]["page"].as_str().expect("the failure has a page"));
+    let arguments =
+        ["fuzz", "--defect", "truncate-to-hw", "--seeds", "400", "--out", ".", "--format", "json"];
+    let campaign: Value =
+        serde_json::from_slice(&faultline(&arguments, dir.path()).stdout).expect("JSON on stdout");
+    let page =
+        dir.path().join(campaign["failures"][0]["page"].as_str().expect("the failure has a page"));
     assert!(page.is_file());
     let report = fs::read(page.with_extension("json")).expect("the page has its data");
     let report: Value = serde_json::from_slice(&report).expect("it is JSON");
@@ -801,7 +1015,8 @@ fn the_fuzzer_rejects_a_variant_that_the_scenario_lacks() {
 fn the_first_help_fits_one_screen() {
     let help = text(&faultline(&["--help"], Path::new(".")).stdout);
     assert!(help.lines().count() < 24 && help.lines().all(|line| line.len() <= 80), "{help}");
-    let places = ["run", "fuzz", "explain", "learn", "test", "assess"].map(|name| help.find(&format!("\n  {name} ")));
+    let places = ["run", "fuzz", "explain", "learn", "test", "assess"]
+        .map(|name| help.find(&format!("\n  {name} ")));
     assert!(places[0].is_some() && places.is_sorted(), "{help}");
 }
 
@@ -820,18 +1035,35 @@ fn the_answer_comes_first_and_fits_a_screen_in_both_languages() {
     let dir = tempfile::tempdir().unwrap();
     let run = |locale: &str, more: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_faultline"));
-        command.current_dir(dir.path()).env("LC_ALL", locale).args(["run", "leader-power-loss"]).args(more);
+        command
+            .current_dir(dir.path())
+            .env("LC_ALL", locale)
+            .args(["run", "leader-power-loss"])
+            .args(more);
         text(&command.output().unwrap().stdout)
     };
     let (english, chinese) = (run("zh_CN.UTF-8", &["--lang", "en"]), run("zh_CN.UTF-8", &[]));
-    assert!(english.starts_with("47 of 500 acknowledged records were lost with acks=1.\nWhy  "), "{english}");
-    assert!(english.contains("\nFix  acks=all") && chinese.contains("\n对策  acks=all"), "{english}{chinese}");
+    assert!(
+        english.starts_with("47 of 500 acknowledged records were lost with acks=1.\nWhy  "),
+        "{english}"
+    );
+    assert!(
+        english.contains("\nFix  acks=all") && chinese.contains("\n对策  acks=all"),
+        "{english}{chinese}"
+    );
     // The path of the page is one more line.
     assert!(english.lines().count() < 25 && chinese.lines().count() < 25, "{english}{chinese}");
     let report: Value = serde_json::from_str(&run("C", &["--format", "json"])).unwrap();
-    let (answer, statements) = (&report["runs"][1]["answer"], report["runs"][1]["statements"].as_array().unwrap());
-    assert!(answer["cause"].as_str().unwrap().contains("Broker 1 lost power at 2.0 s (fault 2)."), "{answer}");
-    assert!(answer["root"].as_array().unwrap().contains(&2.into()) && answer["remedy"].is_string(), "{answer}");
+    let (answer, statements) =
+        (&report["runs"][1]["answer"], report["runs"][1]["statements"].as_array().unwrap());
+    assert!(
+        answer["cause"].as_str().unwrap().contains("Broker 1 lost power at 2.0 s (fault 2)."),
+        "{answer}"
+    );
+    assert!(
+        answer["root"].as_array().unwrap().contains(&2.into()) && answer["remedy"].is_string(),
+        "{answer}"
+    );
     for kind in ["copy-lost", "needed", "remedy"] {
         assert!(statements.iter().any(|statement| statement["kind"] == kind), "{kind}");
     }

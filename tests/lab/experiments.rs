@@ -1,5 +1,5 @@
-//! Checks the experiments with runs that they did not see: a printed remedy helps on other seeds, and a fault that has
-//! nothing to do with the damage is not named as its cause.
+//! Checks the experiments with runs that they did not see: a printed remedy helps on other seeds,
+//! and a fault that has nothing to do with the damage is not named as its cause.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -16,8 +16,11 @@ use faultline_trace::TraceKind;
 
 /// The file and the text of each shipped scenario.
 fn shipped() -> Vec<(String, String)> {
-    let files = find_files(&[Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios")]).expect("there are scenarios");
-    let read = |file: &Path| (file.display().to_string(), std::fs::read_to_string(file).expect("it is shipped"));
+    let files = find_files(&[Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios")])
+        .expect("there are scenarios");
+    let read = |file: &Path| {
+        (file.display().to_string(), std::fs::read_to_string(file).expect("it is shipped"))
+    };
     files.iter().map(|file| read(file)).collect()
 }
 
@@ -40,7 +43,9 @@ fn in_parallel<T: Send>(work: Vec<T>, check: impl Fn(T) + Sync) {
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn remedies_do_not_depend_on_the_quotes_around_a_property() {
     let quoted = regex::Regex::new(r#""([a-z]+(?:\.[a-z]+)+)" ="#).unwrap();
-    let work = shipped().into_iter().filter(|(file, text)| file.contains("/groups/") && quoted.is_match(text));
+    let work = shipped()
+        .into_iter()
+        .filter(|(file, text)| file.contains("/groups/") && quoted.is_match(text));
     in_parallel(work.step_by(if is_long() { 3 } else { 12 }).collect(), |(file, text)| {
         let [with, without] = [&*text, &quoted.replace_all(&text, "$1 =")]
             .map(|text| investigated(&read(&file, text), 0, text).tried(Default::default()));
@@ -61,14 +66,23 @@ fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
         let scenario = read(&file, &text);
         for variant in 0..scenario.variants.len() {
             let remedies = investigated(&scenario, variant, &text).remedies;
-            for seed in (1..=if remedies.is_empty() { 0 } else { 2 }).map(|nth| scenario.seed + 1_000 + nth) {
-                let before = RunReport::figures(&scenario, variant, &run_one(&scenario, variant, seed));
-                for remedy in remedies.iter().filter(|remedy| remedy.effect.damage.amount(&before) > 0) {
+            for seed in
+                (1..=if remedies.is_empty() { 0 } else { 2 }).map(|nth| scenario.seed + 1_000 + nth)
+            {
+                let before =
+                    RunReport::figures(&scenario, variant, &run_one(&scenario, variant, seed));
+                for remedy in
+                    remedies.iter().filter(|remedy| remedy.effect.damage.amount(&before) > 0)
+                {
                     let (changed, harm) = (read(&file, &remedy.scenario), remedy.effect.damage);
                     let after = RunReport::figures(&changed, 0, &run_one(&changed, 0, seed));
                     *lock(&cases) += 1;
                     if harm.amount(&after) >= harm.amount(&before) {
-                        lock(&in_vain).push(format!("{file} {}, seed {seed}: {}", before.label, remedy.sentence()));
+                        lock(&in_vain).push(format!(
+                            "{file} {}, seed {seed}: {}",
+                            before.label,
+                            remedy.sentence()
+                        ));
                     }
                 }
             }
@@ -79,7 +93,8 @@ fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
     assert!(cases >= 20 && in_vain.len() * 10 <= cases, "{cases} cases, in vain: {in_vain:#?}");
 }
 
-/// Some timeouts also decide how long a run waits for a slow group. That must not pass for a remedy.
+/// Some timeouts also decide how long a run waits for a slow group. That must not pass for a
+/// remedy.
 #[test]
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_remedy_for_a_backlog_gets_more_done_in_the_same_time() {
@@ -87,20 +102,24 @@ fn a_remedy_for_a_backlog_gets_more_done_in_the_same_time() {
     let checked = Mutex::new(0);
     in_parallel(cases, |(records, interval, partitions)| {
         let text = format!(
-            "# A slow group.\nduration = '400s'\ncluster.config = {{ 'offsets.topic.num.partitions' = 1 }}\n\
+            "# A slow group.\nduration = '400s'\ncluster.config = {{ \
+             'offsets.topic.num.partitions' = 1 }}\n\
              [[topic]]\nname = 't'\nreplication-factor = 1\npartitions = {partitions}\n\
-             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = {records}\nrate = 1\nacks = 'all'\nkeys = 12\n\
+             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = {records}\nrate = 1\n\
+             acks = 'all'\nkeys = 12\n\
              [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\nprocessing = '200s'\n\
              [workload.config]\n'auto.offset.reset' = 'earliest'\n'max.poll.records' = 1\n\
              'max.poll.interval.ms' = {interval}\n"
         );
         let scenario = read("", &text);
-        let (before, remedies) = (run_one(&scenario, 0, 1), investigated(&scenario, 0, &text).remedies);
+        let (before, remedies) =
+            (run_one(&scenario, 0, 1), investigated(&scenario, 0, &text).remedies);
         for remedy in remedies.iter().filter(|remedy| remedy.effect.damage == Harm::Unprocessed) {
-            let [without, with] = [&before, &run_one(&read("", &remedy.scenario), 0, 1)].map(|run| {
-                let early = run.trace.iter().filter(|event| event.at <= before.ended_at);
-                early.filter(|event| matches!(event.what, TraceKind::Processed { .. })).count()
-            });
+            let [without, with] =
+                [&before, &run_one(&read("", &remedy.scenario), 0, 1)].map(|run| {
+                    let early = run.trace.iter().filter(|event| event.at <= before.ended_at);
+                    early.filter(|event| matches!(event.what, TraceKind::Processed { .. })).count()
+                });
             assert!(without < with, "{}\n{text}", remedy.sentence());
             *lock(&checked) += 1;
         }
@@ -112,25 +131,35 @@ fn a_remedy_for_a_backlog_gets_more_done_in_the_same_time() {
 #[test]
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn no_remedy_shortens_a_wait_by_ending_all_work() {
-    in_parallel(itertools::iproduct!([20, 25], [100_000, 1_000_000]).collect(), |(bandwidth, bytes)| {
-        let text = format!(
-            "# A thin link.\ncluster.config = {{ 'offsets.topic.num.partitions' = 1 }}\n\
+    in_parallel(
+        itertools::iproduct!([20, 25], [100_000, 1_000_000]).collect(),
+        |(bandwidth, bytes)| {
+            let text = format!(
+                "# A thin link.\ncluster.config = {{ 'offsets.topic.num.partitions' = 1 }}\n\
              [[link]]\nfrom = 'brokers'\nto = 'client(consumer-1)'\nbandwidth = '{bandwidth}kB/s'\n\
              [[topic]]\nname = 't'\nreplication-factor = 1\n\
-             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 120\nacks = 'all'\nvalue-bytes = 10000\n\
+             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 120\nacks = 'all'\n\
+             value-bytes = 10000\n\
              [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\n\
-             config = {{ 'auto.offset.reset' = 'earliest', 'max.partition.fetch.bytes' = {bytes} }}"
-        );
-        let report = investigated(&read("", &text), 0, &text);
-        assert!(!report.harms.is_empty() && report.findings.iter().all(|it| !it.ruling.is_bug()), "{text}");
-        for remedy in &report.remedies {
-            let groups = run_one(&read("", &remedy.scenario), 0, 1).groups.expect("it has a group");
-            assert!(groups.processed > 0, "{}", remedy.sentence());
-        }
-    });
+             config = {{ 'auto.offset.reset' = 'earliest', 'max.partition.fetch.bytes' = {bytes} \
+             }}"
+            );
+            let report = investigated(&read("", &text), 0, &text);
+            assert!(
+                !report.harms.is_empty() && report.findings.iter().all(|it| !it.ruling.is_bug()),
+                "{text}"
+            );
+            for remedy in &report.remedies {
+                let groups =
+                    run_one(&read("", &remedy.scenario), 0, 1).groups.expect("it has a group");
+                assert!(groups.processed > 0, "{}", remedy.sentence());
+            }
+        },
+    );
 }
 
-/// Faults that shift the timing of a run and do no damage. Each hits the machines of the story while it lasts.
+/// Faults that shift the timing of a run and do no damage. Each hits the machines of the story
+/// while it lasts.
 const IRRELEVANT: &str = r#"
 [[fault]]
 at = "1100ms"
@@ -149,7 +178,13 @@ by = "1ms"
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
-    let some = ["one-replica-crash", "leader-power-loss", "min-isr-1", "unclean-election", "isolated-leader"];
+    let some = [
+        "one-replica-crash",
+        "leader-power-loss",
+        "min-isr-1",
+        "unclean-election",
+        "isolated-leader",
+    ];
     let is_wanted = |(file, text): &(String, String)| match is_long() {
         true => text.contains("[[fault]]") && !text.contains("[lesson]"),
         false => some.iter().any(|name| file.ends_with(&format!("/{name}.toml"))),
@@ -159,11 +194,17 @@ fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
         let text = format!("{text}{IRRELEVANT}");
         let scenario = read(&file, &text);
         let own = scenario.variants[0].faults.len() - IRRELEVANT.matches("[[fault]]").count();
-        for report in (0..scenario.variants.len()).map(|variant| investigated(&scenario, variant, &text)) {
+        for report in
+            (0..scenario.variants.len()).map(|variant| investigated(&scenario, variant, &text))
+        {
             for experiment in &report.experiments {
                 let Causes::Sets(sets) = &experiment.causes else { continue };
                 *lock(&known) += 1;
-                if sets.iter().flatten().any(|factor| matches!(factor, Factor::Fault(number) if *number > own)) {
+                if sets
+                    .iter()
+                    .flatten()
+                    .any(|factor| matches!(factor, Factor::Fault(number) if *number > own))
+                {
                     lock(&named).push(format!("{file} {}: {experiment:?}", report.label));
                 }
             }
@@ -177,7 +218,12 @@ fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn situations_from_public_reports_get_their_cause_and_their_remedy() {
     let cases = vec![
-        ("one-replica-crash", Harm::Paused, "without a leader (replicas [1])", "replication.factor=3"),
+        (
+            "one-replica-crash",
+            Harm::Paused,
+            "without a leader (replicas [1])",
+            "replication.factor=3",
+        ),
         ("pool-reorders-keys", Harm::Reordered, "workers=8", "workers=1"),
         ("lag-beyond-retention", Harm::Skipped, "producers sent", "retention.ms=600000"),
         (
@@ -191,13 +237,18 @@ fn situations_from_public_reports_get_their_cause_and_their_remedy() {
         ("slow-log-recovery", Harm::Paused, "began log recovery", "replication.factor=3"),
     ];
     in_parallel(cases, |(name, harm, cause, remedy)| {
-        let (file, text) =
-            shipped().into_iter().find(|(file, _)| file.ends_with(&format!("/{name}.toml"))).expect("it is shipped");
+        let (file, text) = shipped()
+            .into_iter()
+            .find(|(file, _)| file.ends_with(&format!("/{name}.toml")))
+            .expect("it is shipped");
         let report = investigated(&read(&file, &text), 0, &text);
-        let account = report.accounts.iter().find(|account| Harm::of(account.told.kind) == Some(harm));
+        let account =
+            report.accounts.iter().find(|account| Harm::of(account.told.kind) == Some(harm));
         let told = account.map(|account| account.lines.join("\n")).unwrap_or_default();
         assert!(told.contains(cause), "{name}: {told}");
-        let changes = Vec::from_iter(report.remedies.iter().filter(|it| it.effect.damage == harm).map(|it| &it.change));
+        let changes = Vec::from_iter(
+            report.remedies.iter().filter(|it| it.effect.damage == harm).map(|it| &it.change),
+        );
         assert!(changes.first().is_some_and(|first| first.contains(remedy)), "{name}: {changes:?}");
         assert!(
             !changes.iter().any(|it| it.contains("unclean") || it.contains("auto.offset.reset")),

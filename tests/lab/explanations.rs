@@ -1,4 +1,5 @@
-//! All commands share one ruling, every lost record has a story, and the verifier rejects no statement of any story.
+//! All commands share one ruling, every lost record has a story, and the verifier rejects no
+//! statement of any story.
 
 mod answers;
 mod cases;
@@ -29,19 +30,32 @@ use faultline_trace::Awaited;
 fn shipped() -> Vec<Scenario> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let files = find_files(&[dir]).expect("scenarios/ holds scenarios");
-    files.iter().map(|file| load(file).unwrap_or_else(|e| panic!("{}", e.render(false, 120)))).collect()
+    files
+        .iter()
+        .map(|file| load(file).unwrap_or_else(|e| panic!("{}", e.render(false, 120))))
+        .collect()
 }
 
-fn explained(scenario: &Scenario, variant: usize, outcome: &RunOutcome, wanted: &Wanted) -> Vec<Explanation> {
-    explain(&scenario.variants[variant], outcome, wanted).expect("nothing in particular is asked for")
+fn explained(
+    scenario: &Scenario,
+    variant: usize,
+    outcome: &RunOutcome,
+    wanted: &Wanted,
+) -> Vec<Explanation> {
+    explain(&scenario.variants[variant], outcome, wanted)
+        .expect("nothing in particular is asked for")
 }
 
 fn has(story: &Explanation, is_it: impl Fn(&Fact) -> bool) -> bool {
     story.statements.iter().any(|statement| is_it(&statement.fact))
 }
 
-/// Returns the results in the order of the work. It continues after a failure, so that one run shows all of them.
-fn in_parallel<T, R: Send>(work: impl Iterator<Item = T> + Send, task: impl Fn(T) -> R + Sync) -> Vec<R> {
+/// Returns the results in the order of the work. It continues after a failure, so that one run
+/// shows all of them.
+fn in_parallel<T, R: Send>(
+    work: impl Iterator<Item = T> + Send,
+    task: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
     let (waiting, done) = (Mutex::new(work.enumerate()), Mutex::new(Vec::new()));
     let next = || lock(&waiting).next();
     for_each(cores(), next, |(nth, item)| {
@@ -53,18 +67,22 @@ fn in_parallel<T, R: Send>(work: impl Iterator<Item = T> + Send, task: impl Fn(T
     done.into_iter().map(|(_, result)| result.expect("no task has failed")).collect()
 }
 
-/// Every record that a finding calls lost is in the count that its ruling demands, and no ruling is worse than the
-/// report's.
+/// Every record that a finding calls lost is in the count that its ruling demands, and no ruling is
+/// worse than the report's.
 fn assert_counts_agree(report: &RunReport, place: &str) {
     let unseen = || report.findings.iter().filter(|finding| finding.rule == Anomaly::Unseen.into());
     let ruled = |causes: &[Cause]| -> u64 {
-        let has_cause = |finding: &&Finding| finding.ruling.cause().is_some_and(|cause| causes.contains(&cause));
+        let has_cause = |finding: &&Finding| {
+            finding.ruling.cause().is_some_and(|cause| causes.contains(&cause))
+        };
         unseen().filter(has_cause).map(|finding| finding.count).sum()
     };
-    let (compacted, deleted) = (ruled(&[Cause::Compacted]), ruled(&[Cause::Expired, Cause::TopicDeleted]));
+    let (compacted, deleted) =
+        (ruled(&[Cause::Compacted]), ruled(&[Cause::Expired, Cause::TopicDeleted]));
     let destroyed = report.metric("unseen") - deleted;
     let place = format!("{place}: {:?} beside {:?}", report.counts, unseen().collect::<Vec<_>>());
-    // The counts may be higher, because they include records that a consumer read before they were gone.
+    // The counts may be higher, because they include records that a consumer read before they were
+    // gone.
     assert!(compacted <= report.counts.compacted && deleted <= report.counts.deleted, "{place}");
     assert!(destroyed <= report.destroyed(), "{place}");
     let losses = report.findings.iter().filter(|finding| finding.rule.is_loss());
@@ -81,8 +99,14 @@ fn assert_verified(story: &Explanation, place: &str) {
     let place = format!("{place}, the story `{}`", story.kind);
     assert!(story.rejected.is_empty(), "{place} wrongly has {}", serde_json::json!(story.rejected));
     let has_cause = story.with_role(Role::Cause).next().is_some();
-    assert!(has_cause || story.kind == Kind::Kept, "{place} names no cause, and does not say that none is known");
-    assert!(story.statements.is_sorted_by_key(|statement| statement.role), "{place} mixes its roles");
+    assert!(
+        has_cause || story.kind == Kind::Kept,
+        "{place} names no cause, and does not say that none is known"
+    );
+    assert!(
+        story.statements.is_sorted_by_key(|statement| statement.role),
+        "{place} mixes its roles"
+    );
 }
 
 /// `run`, `fuzz`, `shrink` and `explain` name the same broken rules.
@@ -102,15 +126,24 @@ fn assert_one_ruling(
     assert_eq!(unexcused(&alone, outcome), failure, "{place}: fuzz and shrink");
     let bugs = report.findings.iter().filter(|finding| finding.ruling.is_bug());
     let by_run: BTreeSet<&str> = bugs.map(|finding| finding.rule.name()).collect();
-    let by_fuzz = failure.iter().flat_map(|failure| failure.broken.keys().map(String::as_str)).collect();
+    let by_fuzz =
+        failure.iter().flat_map(|failure| failure.broken.keys().map(String::as_str)).collect();
     assert_eq!(by_run, by_fuzz, "{place}: run and fuzz");
     let bugs = explanations.iter().filter(|explanation| explanation.is_bug());
-    let by_explain: BTreeSet<&str> =
-        bugs.flat_map(|bug| std::iter::once(&bug.kind).chain(&bug.also).map(|kind| kind.name())).collect();
+    let by_explain: BTreeSet<&str> = bugs
+        .flat_map(|bug| std::iter::once(&bug.kind).chain(&bug.also).map(|kind| kind.name()))
+        .collect();
     // It tells one story under one of its names; `lost` is the report's count and no rule.
     let is_named = |rule: &str| rule == "lost" || by_run.contains(rule);
-    assert!(by_explain.iter().all(|rule| is_named(rule)), "{place}: run says {by_run:?}, explain {by_explain:?}");
-    assert_eq!(by_run.is_empty(), by_explain.is_empty(), "{place}: run says {by_run:?}, explain {by_explain:?}");
+    assert!(
+        by_explain.iter().all(|rule| is_named(rule)),
+        "{place}: run says {by_run:?}, explain {by_explain:?}"
+    );
+    assert_eq!(
+        by_run.is_empty(),
+        by_explain.is_empty(),
+        "{place}: run says {by_run:?}, explain {by_explain:?}"
+    );
 }
 
 #[test]
@@ -118,13 +151,22 @@ fn all_commands_share_one_ruling_on_what_the_fuzzer_draws() {
     let seeds = if is_long() { 1_000 } else { sweep(2, 100) };
     in_parallel(1..=seeds, |seed: u64| {
         // Every other seed has a defect, so that some rulings are bugs.
-        let defects =
-            if seed.is_multiple_of(2) { Defects::NONE.with(Defect::HwFromLeaderLogEnd) } else { Defects::NONE };
+        let defects = if seed.is_multiple_of(2) {
+            Defects::NONE.with(Defect::HwFromLeaderLogEnd)
+        } else {
+            Defects::NONE
+        };
         let scenario = campaign::scenario(Profile::All, defects, seed);
         let outcome = run_one(&scenario, 0, seed);
         let explanations = explained(&scenario, 0, &outcome, &Wanted::All);
         let report = RunReport::of(&scenario, 0, &outcome);
-        assert_one_ruling(&report, (&scenario, 0), &outcome, &explanations, &format!("seed {seed}"));
+        assert_one_ruling(
+            &report,
+            (&scenario, 0),
+            &outcome,
+            &explanations,
+            &format!("seed {seed}"),
+        );
     });
 }
 
@@ -143,7 +185,9 @@ fn all_commands_share_one_ruling_on_the_shipped_scenarios() {
 
 #[test]
 fn the_stories_of_applications_have_their_events() {
-    let is_meant = |it: &&Scenario| it.file.contains("scenarios/applications/") || it.name.starts_with("poison-");
+    let is_meant = |it: &&Scenario| {
+        it.file.contains("scenarios/applications/") || it.name.starts_with("poison-")
+    };
     for scenario in shipped().iter().filter(is_meant) {
         check(scenario, scenario.seed);
     }
@@ -151,16 +195,33 @@ fn the_stories_of_applications_have_their_events() {
 
 #[test]
 fn a_known_defect_fails_a_scenario_that_does_not_name_it() {
-    let mut scenario = shipped().into_iter().find(|it| it.name == "lost-revocation").expect("it is shipped");
-    let report = |scenario: &Scenario, at| RunReport::of(scenario, at, &run_one(scenario, at, scenario.seed));
-    let is_known = |report: &RunReport| report.findings.iter().any(|finding| finding.page.is_some());
-    let at = (0..scenario.variants.len()).find(|at| is_known(&report(&scenario, *at))).expect("a variant shows it");
+    let mut scenario =
+        shipped().into_iter().find(|it| it.name == "lost-revocation").expect("it is shipped");
+    let report = |scenario: &Scenario, at| {
+        RunReport::of(scenario, at, &run_one(scenario, at, scenario.seed))
+    };
+    let is_known =
+        |report: &RunReport| report.findings.iter().any(|finding| finding.page.is_some());
+    let at = (0..scenario.variants.len())
+        .find(|at| is_known(&report(&scenario, *at)))
+        .expect("a variant shows it");
     assert_eq!(report(&scenario, at).problems, [""; 0]);
     scenario.variants[at].expect.clear();
     let unnamed = report(&scenario, at);
-    assert!(unnamed.headline().starts_with("known defect: ") && unnamed.headline().contains("owned-twice"));
-    assert!(unnamed.problems[0].ends_with("See `faultline help lost-revocation.md`"), "{:?}", unnamed.problems);
-    assert_eq!(examine(&run_one(&scenario, at, scenario.seed)), None, "a campaign does not fail for it");
+    assert!(
+        unnamed.headline().starts_with("known defect: ")
+            && unnamed.headline().contains("owned-twice")
+    );
+    assert!(
+        unnamed.problems[0].ends_with("See `faultline help lost-revocation.md`"),
+        "{:?}",
+        unnamed.problems
+    );
+    assert_eq!(
+        examine(&run_one(&scenario, at, scenario.seed)),
+        None,
+        "a campaign does not fail for it"
+    );
 }
 
 /// All shipped scenarios in a long sweep, and otherwise some that lose records.
@@ -173,11 +234,14 @@ fn looked_at() -> Vec<Scenario> {
 
 /// What every run of one scenario under one seed must satisfy.
 fn check(scenario: &Scenario, seed: u64) {
-    let outcomes: Vec<RunOutcome> = (0..scenario.variants.len()).map(|v| run_one(scenario, v, seed)).collect();
+    let outcomes: Vec<RunOutcome> =
+        (0..scenario.variants.len()).map(|v| run_one(scenario, v, seed)).collect();
     for (variant, outcome) in outcomes.iter().enumerate() {
-        let place = format!("{}, {}, seed {seed}", scenario.name, scenario.variants[variant].label());
+        let place =
+            format!("{}, {}, seed {seed}", scenario.name, scenario.variants[variant].label());
         let explanations = explained(scenario, variant, outcome, &Wanted::All);
-        let losses: Vec<&Explanation> = explanations.iter().filter(|explanation| explanation.kind.is_loss()).collect();
+        let losses: Vec<&Explanation> =
+            explanations.iter().filter(|explanation| explanation.kind.is_loss()).collect();
         let report = RunReport::of(scenario, variant, outcome);
         assert_one_ruling(&report, (scenario, variant), outcome, &explanations, &place);
         let told: u64 = losses.iter().map(|loss| loss.same_fate.records).sum();
@@ -187,14 +251,21 @@ fn check(scenario: &Scenario, seed: u64) {
             let place = format!("{place}: {} at {}@{:?}", loss.kind, loss.partition, loss.offset);
             // An older metadata.version has the defect `no-broker-epoch-in-isr` without naming it.
             let cluster = &scenario.variants[variant].cluster;
-            if cluster.defects.is_empty() && cluster.config.metadata_version >= MetadataVersion::REPLICA_EPOCHS {
+            if cluster.defects.is_empty()
+                && cluster.config.metadata_version >= MetadataVersion::REPLICA_EPOCHS
+            {
                 assert!(!loss.is_bug(), "{place}: no defect is switched on");
             }
-            // In these, a record is in a log and is not read. It returns after its deletion, or there are two leaders.
-            let may_be_unknown = ["deleted-records-return", "response-before-fsync"].contains(&scenario.name.as_str());
+            // In these, a record is in a log and is not read. It returns after its deletion, or
+            // there are two leaders.
+            let may_be_unknown = ["deleted-records-return", "response-before-fsync"]
+                .contains(&scenario.name.as_str());
             // The trace does not say which cleaning removed which record of a batch.
             let is_decided = loss.decisive.is_some() || loss.kind == Kind::Compacted;
-            assert!(is_decided || (may_be_unknown && !loss.is_known), "{place}: no event decides it");
+            assert!(
+                is_decided || (may_be_unknown && !loss.is_known),
+                "{place}: no event decides it"
+            );
         }
     }
 }
@@ -222,7 +293,8 @@ const STORIES: [&str; 8] = [
 
 #[test]
 fn the_stories_of_the_scenarios_that_lose() {
-    let told: Vec<Scenario> = shipped().into_iter().filter(|s| STORIES.contains(&s.name.as_str())).collect();
+    let told: Vec<Scenario> =
+        shipped().into_iter().filter(|s| STORIES.contains(&s.name.as_str())).collect();
     assert_eq!(told.len(), STORIES.len(), "a scenario has another name");
     for scenario in told.into_iter().take(sweep(2, usize::MAX)) {
         let mut text = String::new();
@@ -238,24 +310,36 @@ fn the_stories_of_the_scenarios_that_lose() {
 
 #[test]
 fn a_transaction_is_told_with_who_ended_it_and_how_long_it_was_open() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/transactions/abandoned-transaction.toml");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("scenarios/transactions/abandoned-transaction.toml");
     let scenario = load(&file).unwrap_or_else(|e| panic!("{}", e.render(false, 120)));
     let outcome = run_one(&scenario, 0, 1);
     let wanted = |id: &str| Wanted::Transaction { id: id.to_owned(), epoch: None };
     let told = explained(&scenario, 0, &outcome, &wanted("job-1"));
     let [told] = &told[..] else { panic!("one transaction: {told:?}") };
-    assert!(has(told, |it| matches!(it, Fact::TransactionDecided { is_commit: false, by: EndedBy::Timeout, .. })));
-    assert!(has(told, |it| matches!(it, Fact::TransactionOpen { until_ms: Some(_), .. })), "{told:?}");
+    assert!(has(told, |it| matches!(
+        it,
+        Fact::TransactionDecided { is_commit: false, by: EndedBy::Timeout, .. }
+    )));
+    assert!(
+        has(told, |it| matches!(it, Fact::TransactionOpen { until_ms: Some(_), .. })),
+        "{told:?}"
+    );
     let unknown = explain(&scenario.variants[0], &outcome, &wanted("job-2"));
-    assert_eq!(unknown.unwrap_err().to_string(), "there was no transaction of job-2; the run has job-1");
+    assert_eq!(
+        unknown.unwrap_err().to_string(),
+        "there was no transaction of job-2; the run has job-1"
+    );
 }
 
 #[test]
 fn a_cause_names_what_happened() {
     let scenarios = shipped();
     let check = |name: &str, kind: &str, is_cause: fn(&Fact) -> bool| {
-        let scenario = scenarios.iter().find(|scenario| scenario.name == name).expect("it is shipped");
-        let of_variant = |at| explained(scenario, at, &run_one(scenario, at, scenario.seed), &Wanted::All);
+        let scenario =
+            scenarios.iter().find(|scenario| scenario.name == name).expect("it is shipped");
+        let of_variant =
+            |at| explained(scenario, at, &run_one(scenario, at, scenario.seed), &Wanted::All);
         let mut all = (0..scenario.variants.len()).flat_map(of_variant);
         assert!(all.any(|told| told.kind.name() == kind && has(&told, is_cause)), "{name}");
     };
@@ -265,13 +349,18 @@ fn a_cause_names_what_happened() {
     check("abandoned-transaction", "aborted-read", |it| {
         matches!(it, Fact::TransactionDecided { is_commit: false, .. })
     });
-    check("cleaned-segment-grows", "compacted", |it| matches!(it, Fact::CopyLost { how: Loss::Compacted, .. }));
-    check("full-producer-buffer", "unavailable", |it| matches!(it, Fact::Waited { awaited: Awaited::Response, .. }));
+    check("cleaned-segment-grows", "compacted", |it| {
+        matches!(it, Fact::CopyLost { how: Loss::Compacted, .. })
+    });
+    check("full-producer-buffer", "unavailable", |it| {
+        matches!(it, Fact::Waited { awaited: Awaited::Response, .. })
+    });
 }
 
 /// The report on one variant of a shipped scenario, and the first explanation of each kind.
 fn told_of(name: &str, variant: usize) -> (RunReport, Vec<Explanation>) {
-    let scenario = shipped().into_iter().find(|scenario| scenario.name == name).expect("it is shipped");
+    let scenario =
+        shipped().into_iter().find(|scenario| scenario.name == name).expect("it is shipped");
     let outcome = run_one(&scenario, variant, scenario.seed);
     let report = RunReport::of(&scenario, variant, &outcome);
     let explanations = explained(&scenario, variant, &outcome, &Wanted::First);
@@ -298,14 +387,19 @@ fn the_stories_of_transactions_that_end_badly() {
         explanations.retain(|told| told.kind.name() != "poll-skip" && kinds.insert(told.kind));
         let account = &report.accounts[0];
         let explained = faultline_report::stories(&explanations, Look::plain(110));
-        insta::assert_snapshot!(name, format!("run tells of {}: {}\n\n{explained}", account.title, account.lines[0]));
+        insta::assert_snapshot!(
+            name,
+            format!("run tells of {}: {}\n\n{explained}", account.title, account.lines[0])
+        );
     }
 }
 
 #[test]
 fn the_story_of_a_removed_member_blames_no_setting() {
     let (_, explanations) = told_of("removed-member-commits", 0);
-    let of_kind = |kind: &str| explanations.iter().find(|told| told.kind.name() == kind).expect("it is explained");
+    let of_kind = |kind: &str| {
+        explanations.iter().find(|told| told.kind.name() == kind).expect("it is explained")
+    };
     let (failed, again) = (of_kind("failed"), of_kind("reprocessed"));
     assert!(has(failed, |it| *it == Fact::Rule { law: Law::OutdatedMember }), "{failed:?}");
     assert!(has(again, |it| *it == Fact::Rule { law: Law::SkipsAborted }), "{again:?}");
@@ -313,10 +407,22 @@ fn the_story_of_a_removed_member_blames_no_setting() {
 
 #[test]
 fn the_story_of_a_long_backoff_blames_no_broker() {
-    // The producer also backs off before it has its id. With two lost responses, the retries take longer than that.
-    let text = include_str!("../../scenarios/producers/retry-after-retention.toml").replace("count = 1", "count = 2");
+    // The producer also backs off before it has its id. With two lost responses, the retries take
+    // longer than that.
+    let text = include_str!("../../scenarios/producers/retry-after-retention.toml")
+        .replace("count = 1", "count = 2");
     let scenario = faultline_scenario::parse("backoff", "", &text).expect("it is valid");
-    let explanations = explained(&scenario, 0, &run_one(&scenario, 0, scenario.seed), &Wanted::First);
-    let pause = explanations.iter().find(|told| told.kind.name() == "unavailable").expect("the producer paused");
-    assert!(has(pause, |it| matches!(it, Fact::Setting { text, .. } if text == "retry.backoff.ms=8000")), "{pause:?}");
+    let explanations =
+        explained(&scenario, 0, &run_one(&scenario, 0, scenario.seed), &Wanted::First);
+    let pause = explanations
+        .iter()
+        .find(|told| told.kind.name() == "unavailable")
+        .expect("the producer paused");
+    assert!(
+        has(
+            pause,
+            |it| matches!(it, Fact::Setting { text, .. } if text == "retry.backoff.ms=8000")
+        ),
+        "{pause:?}"
+    );
 }

@@ -1,4 +1,5 @@
-//! The search finds the known losses without being told where to look, and its reductions hide nothing.
+//! The search finds the known losses without being told where to look, and its reductions hide
+//! nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -17,7 +18,8 @@ fn pool(jobs: usize, work: &(dyn Fn(usize) + Sync)) {
     for_each(cores(), || lock(&waiting).next(), work);
 }
 
-/// One partition with a replica on each broker. `cluster` and `producer` are the lines of their tables.
+/// One partition with a replica on each broker. `cluster` and `producer` are the lines of their
+/// tables.
 fn scenario(brokers: u32, cluster: &str, producer: &str) -> Scenario {
     let text = format!(
         "# A small run.\n[cluster]\nbrokers = {brokers}\n{cluster}\n\
@@ -37,7 +39,11 @@ fn only(failures: usize, kinds: &[Kind]) -> Options {
 fn search_for(outcome: &Outcome, scenario: &Scenario, options: Options) -> Explored {
     let space = Space::of(scenario, 0, options);
     let explored = space.conclude(&space.search_for(outcome, &pool), "");
-    println!("{} schedules: {:?}", explored.schedules, Vec::from_iter(explored.witnesses().map(|it| &it.faults)));
+    println!(
+        "{} schedules: {:?}",
+        explored.schedules,
+        Vec::from_iter(explored.witnesses().map(|it| &it.faults))
+    );
     explored
 }
 
@@ -60,7 +66,8 @@ fn acks_0_and_1_lose_with_one_failure_and_a_crash_needs_slow_followers() {
     assert_eq!(crashes.map(|kinds| fewest(&setting(1), only(1, kinds))), [None, Some(1)]);
 }
 
-/// These are the losses that a search among hand-written incidents once found, with their failed machines.
+/// These are the losses that a search among hand-written incidents once found, with their failed
+/// machines.
 #[test]
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn each_common_incident_that_loses_is_found_with_no_more_failures() {
@@ -69,7 +76,8 @@ fn each_common_incident_that_loses_is_found_with_no_more_failures() {
     let several = [(2..=2, 2, vec![Cut, PowerLoss]), (2..=3, 3, vec![PowerLoss])];
     for (settings, failures, kinds) in single.into_iter().chain(several) {
         for index in settings {
-            let options = Options { schedules: Some(1_000), samples: Some(1_000), ..only(failures, &kinds) };
+            let options =
+                Options { schedules: Some(1_000), samples: Some(1_000), ..only(failures, &kinds) };
             assert!(fewest(&setting(index), options).is_some(), "setting {index}, {kinds:?}");
         }
     }
@@ -83,9 +91,12 @@ fn narrowed(failures: usize, kinds: &[Kind]) -> Options {
 #[test]
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_losses_of_kip_101_and_kip_966_need_their_defect_or_release() {
-    let cases =
-        [("defects = ['truncate-to-hw']", &[Kind::Crash][..]), ("kafka = '3.6'", &[Kind::Cut, Kind::PowerLoss])];
-    // The whole alphabet has a cut that takes two brokers away, which does the work of both crashes.
+    let cases = [
+        ("defects = ['truncate-to-hw']", &[Kind::Crash][..]),
+        ("kafka = '3.6'", &[Kind::Cut, Kind::PowerLoss]),
+    ];
+    // The whole alphabet has a cut that takes two brokers away, which does the work of both
+    // crashes.
     for ((flaw, kinds), failures) in cases.into_iter().zip([if is_long() { 1 } else { 2 }, 2]) {
         let flawed = scenario(3, &format!("{flaw}\n{MIN_ISR_2}"), THREE);
         assert_eq!(fewest(&flawed, narrowed(2, kinds)), Some(failures), "{flaw}");
@@ -100,15 +111,20 @@ fn the_losses_of_kip_101_and_kip_966_need_their_defect_or_release() {
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_diverged_logs_of_kip_101_and_kip_279_need_their_defect() {
     let diverged = Outcome::Broken("log-matching".to_owned().into());
-    for (defect, failures) in [("truncate-to-hw", 2), ("ofle-v0", 4)].into_iter().take(if is_long() { 2 } else { 1 }) {
-        let cluster = format!("defects = ['{defect}']\nconfig.'unclean.leader.election.enable' = true");
-        let flawed = scenario(2, &cluster, "records = 40\nrate = 0.5\nacks = '1'\nconfig.'batch.size' = 1");
+    for (defect, failures) in
+        [("truncate-to-hw", 2), ("ofle-v0", 4)].into_iter().take(if is_long() { 2 } else { 1 })
+    {
+        let cluster =
+            format!("defects = ['{defect}']\nconfig.'unclean.leader.election.enable' = true");
+        let flawed =
+            scenario(2, &cluster, "records = 40\nrate = 0.5\nacks = '1'\nconfig.'batch.size' = 1");
         let explored = search_for(
             &diverged,
             &flawed,
             Options { schedules: Some(0), ..narrowed(failures, &[Kind::Crash, Kind::PowerLoss]) },
         );
-        let witness = explored.broken_rules.iter().find(|it| it.outcomes.contains(&diverged)).expect(defect);
+        let witness =
+            explored.broken_rules.iter().find(|it| it.outcomes.contains(&diverged)).expect(defect);
         assert_eq!(witness.defects, [defect]);
     }
 }
@@ -118,7 +134,8 @@ fn the_diverged_logs_of_kip_101_and_kip_279_need_their_defect() {
 fn a_crash_of_a_member_skips_records_only_if_it_commits_first() {
     let skips = ["before", "after"].map(|commit| {
         let workloads = format!(
-            "{THREE}\n[[workload]]\nkind = 'consume'\ntopic = 'orders'\ngroup = 'g'\ncommit = '{commit}'\n\
+            "{THREE}\n[[workload]]\nkind = 'consume'\ntopic = 'orders'\ngroup = 'g'\n\
+             commit = '{commit}'\n\
              processing = '1ms'\nconfig.'auto.offset.reset' = 'earliest'"
         );
         let scenario = scenario(3, "config.'offsets.topic.num.partitions' = 1", &workloads);
@@ -136,7 +153,9 @@ fn outcomes(scenario: &Scenario, options: Options) -> (usize, BTreeMap<Outcome, 
     }
     let explored = space.conclude(&tally, "");
     assert_eq!(explored.complete_up_to, Some(failures));
-    let found = explored.witnesses().flat_map(|it| it.outcomes.iter().map(|outcome| (outcome.clone(), it.failures)));
+    let found = explored
+        .witnesses()
+        .flat_map(|it| it.outcomes.iter().map(|outcome| (outcome.clone(), it.failures)));
     (explored.schedules, found.collect())
 }
 
@@ -144,9 +163,13 @@ fn outcomes(scenario: &Scenario, options: Options) -> (usize, BTreeMap<Outcome, 
 #[test]
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_reductions_hide_no_outcome_of_any_kind_of_failure() {
-    let kinds = Kind::all().filter(|kind| kind.is_counted() && !kind.is_of_operator()).collect::<Vec<_>>();
-    let (sizes, flushes) = (1..=if is_long() { 3 } else { 1 }, ["", "config.'log.flush.interval.messages' = 1"]);
-    for (brokers, cluster, acks, kind) in itertools::iproduct!(sizes, flushes, ["0", "1", "all"], kinds) {
+    let kinds =
+        Kind::all().filter(|kind| kind.is_counted() && !kind.is_of_operator()).collect::<Vec<_>>();
+    let (sizes, flushes) =
+        (1..=if is_long() { 3 } else { 1 }, ["", "config.'log.flush.interval.messages' = 1"]);
+    for (brokers, cluster, acks, kind) in
+        itertools::iproduct!(sizes, flushes, ["0", "1", "all"], kinds)
+    {
         let scenario = scenario(brokers, cluster, &format!("records = 1\nacks = '{acks}'"));
         let [plain, reduced] = [Reductions::NONE, Reductions::ALL]
             .map(|reductions| outcomes(&scenario, Options { reductions, ..only(1, &[kind]) }).1);
@@ -158,8 +181,9 @@ fn the_reductions_hide_no_outcome_of_any_kind_of_failure() {
 fn no_added_failure_is_blamed_for_prolonging_a_fault_of_the_file() {
     let rest = "records = 2\nrate = 1\nacks = '1'\n[[fault]]\nat = '500ms'\ndo = 'partition'\n\
         groups = [['broker(1)'], ['broker(2)', 'controller']]";
-    let found = [Some(Duration::from_secs(2)), None]
-        .map(|duration| fewest(&Scenario { duration, ..scenario(2, "", rest) }, only(1, &[Kind::LostResponse])));
+    let found = [Some(Duration::from_secs(2)), None].map(|duration| {
+        fewest(&Scenario { duration, ..scenario(2, "", rest) }, only(1, &[Kind::LostResponse]))
+    });
     assert_eq!(found, [None, Some(0)]);
 }
 
@@ -181,17 +205,23 @@ fn each_reduction_finds_the_outcomes_of_the_plain_search() {
     for (cluster, acks, options) in cases.into_iter().take(if is_long() { 3 } else { 1 }) {
         // Short timeouts make the runs cheap.
         let cluster = format!(
-            "{cluster}\nconfig = {{ 'broker.session.timeout.ms' = 3000, 'replica.lag.time.max.ms' = 3000, \
-             'replica.socket.timeout.ms' = 3000 }}"
+            "{cluster}\nconfig = {{ 'broker.session.timeout.ms' = 3000, 'replica.lag.time.max.ms' \
+             = 3000, 'replica.socket.timeout.ms' = 3000 }}"
         );
-        let scenario =
-            scenario(3, &cluster, &format!("records = 1\nacks = '{acks}'\nconfig.'request.timeout.ms' = 3000"));
+        let scenario = scenario(
+            3,
+            &cluster,
+            &format!("records = 1\nacks = '{acks}'\nconfig.'request.timeout.ms' = 3000"),
+        );
         let (all, plain) = outcomes(&scenario, Options { reductions: none, ..options.clone() });
         assert!(plain.contains_key(&Outcome::Gone), "{cluster}");
         for reductions in reductions {
             let (fewer, found) = outcomes(&scenario, Options { reductions, ..options.clone() });
             println!("{fewer} of {all} schedules with {reductions:?}");
-            assert!(fewer < all && found == plain, "{cluster}, {reductions:?}: {found:?}, and not {plain:?}");
+            assert!(
+                fewer < all && found == plain,
+                "{cluster}, {reductions:?}: {found:?}, and not {plain:?}"
+            );
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The figures of a run: their values in cases whose truth is known, and the second opinion on a timeline with
-//! mistakes.
+//! The figures of a run: their values in cases whose truth is known, and the second opinion on a
+//! timeline with mistakes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -58,7 +58,11 @@ fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
             let report = checked(&scenario, seed);
             let place = format!("{path}, seed {seed}: {:?} {:?}", report.harms, report.problems);
             assert!(seconds.contains(&(report.figure(figure).unwrap() / 1_000)), "{place}");
-            assert_eq!((report.verdict, report.harms[0].kind), (Verdict::AsExpected, first), "{place}");
+            assert_eq!(
+                (report.verdict, report.harms[0].kind),
+                (Verdict::AsExpected, first),
+                "{place}"
+            );
             assert!(first.is_told_by(report.accounts[0].told.kind), "{place}");
         }
     }
@@ -66,7 +70,8 @@ fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
 
 #[test]
 fn a_partition_that_is_added_after_the_last_send_prolongs_no_pause() {
-    let rest = "client = 'aiokafka'\n[[fault]]\nat = '0s'\ndo = 'isolate'\ntarget = 'client(producer-1)'\n\
+    let rest = "client = 'aiokafka'\n[[fault]]\nat = '0s'\ndo = 'isolate'\n\
+        target = 'client(producer-1)'\n\
         [[fault]]\nat = '90s'\ndo = 'create-partitions'\ntarget = 't'\ncount = 3";
     assert_eq!(checked(&own("records = 1\nacks = '1'", rest), 1).unavailable_ms, 40_000);
 }
@@ -76,11 +81,14 @@ fn a_partition_that_is_added_after_the_last_send_prolongs_no_pause() {
 fn a_group_has_processed_or_skipped_each_record_that_retention_has_passed() {
     for (pause, reset) in itertools::iproduct!(9..9 + sweep(2, 6), ["earliest", "latest"]) {
         let rest = format!(
-            "[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\npause-at = '6s'\npause-for = '{pause}s'\n\
+            "[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\npause-at = '6s'\n\
+             pause-for = '{pause}s'\n\
              config = {{ 'auto.offset.reset' = '{reset}' }}\n\
-             [cluster.config]\n'log.retention.check.interval.ms' = 1000\n'log.initial.task.delay.ms' = 1000"
+             [cluster.config]\n'log.retention.check.interval.ms' = 1000\n\
+             'log.initial.task.delay.ms' = 1000"
         );
-        let producer = "records = 100\nrate = 20\nstart = '4s'\nacks = 'all'\ntimestamp-offset = '-720h'";
+        let producer =
+            "records = 100\nrate = 20\nstart = '4s'\nacks = 'all'\ntimestamp-offset = '-720h'";
         let report = checked(&own(producer, &rest), 1);
         assert_eq!(report.shown(Figure::Processed) + report.shown(Figure::Skipped), 100, "{rest}");
     }
@@ -88,8 +96,10 @@ fn a_group_has_processed_or_skipped_each_record_that_retention_has_passed() {
 
 #[test]
 fn an_outage_counts_however_a_send_meets_it() {
-    let fails_at_once = "config = { 'max.block.ms' = 0, 'retries' = 0, 'enable.idempotence' = false }\n";
-    for keys in ["", fails_at_once, TRANSACTIONS, "client = 'librdkafka'\n", "client = 'sarama'\n"] {
+    let fails_at_once =
+        "config = { 'max.block.ms' = 0, 'retries' = 0, 'enable.idempotence' = false }\n";
+    for keys in ["", fails_at_once, TRANSACTIONS, "client = 'librdkafka'\n", "client = 'sarama'\n"]
+    {
         let report = checked(&own(STEADY, &format!("{keys}{OUTAGE}")), 1);
         assert!((19_000..35_000).contains(&report.unavailable_ms), "{keys}: {:?}", report.pauses);
         assert_eq!(checked(&own(STEADY, keys), 1).unavailable_ms, 0, "{keys}");
@@ -99,7 +109,11 @@ fn an_outage_counts_however_a_send_meets_it() {
 #[test]
 fn no_other_producer_hides_an_outage() {
     for topic in ["t", "other"] {
-        for keys in ["acks = '1'\nconfig = { 'linger.ms' = 30000 }", "acks = '0'", "acks = 'all'\nstart = '35s'"] {
+        for keys in [
+            "acks = '1'\nconfig = { 'linger.ms' = 30000 }",
+            "acks = '0'",
+            "acks = 'all'\nstart = '35s'",
+        ] {
             let other = format!(
                 "[[topic]]\nname = 'other'\nreplication-factor = 3\n\
                  [[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 2\n{keys}\n{OUTAGE}"
@@ -111,7 +125,8 @@ fn no_other_producer_hides_an_outage() {
 
 #[test]
 fn a_group_with_two_topics_has_the_time_without_reads_of_each() {
-    let member = "[[workload]]\nkind = 'consume'\ngroup = 'app'\nconfig = { 'auto.offset.reset' = 'earliest' }";
+    let member = "[[workload]]\nkind = 'consume'\ngroup = 'app'\n\
+         config = { 'auto.offset.reset' = 'earliest' }";
     let rest = format!(
         "[[topic]]\nname = 'other'\nreplication-factor = 3\n\
          [[workload]]\nkind = 'produce'\ntopic = 'other'\n{STEADY}\n\
@@ -127,7 +142,10 @@ fn a_queued_record_fails_in_the_words_of_its_library() {
     let keys = "start = '6s'\nclient = 'librdkafka'\nconfig = { 'message.timeout.ms' = 5000 }\n";
     let report = checked(&own(STEADY, &format!("{keys}{OUTAGE}")), 1);
     let story = report.accounts[0].lines.join("\n");
-    assert!(story.contains("_MSG_TIMED_OUT") && story.contains("message.timeout.ms=5000"), "{story}");
+    assert!(
+        story.contains("_MSG_TIMED_OUT") && story.contains("message.timeout.ms=5000"),
+        "{story}"
+    );
     assert!(!story.contains("max.block.ms"), "{story}");
 }
 
@@ -166,11 +184,14 @@ fn overlook_wishes(outcome: &mut RunOutcome) {
     overlook(outcome, |event| matches!(event.what, TraceKind::Send(_)));
 }
 
-/// The figure to which the second opinion objects, if it sees `truth` and the timeline has seen `mistaken`.
+/// The figure to which the second opinion objects, if it sees `truth` and the timeline has seen
+/// `mistaken`.
 fn objection(scenario: &Scenario, truth: &RunOutcome, mistaken: &RunOutcome) -> Option<String> {
-    let timeline = Timeline::replay(&scenario.variants[0], mistaken.trace.kept(), &mistaken.history).into();
+    let timeline =
+        Timeline::replay(&scenario.variants[0], mistaken.trace.kept(), &mistaken.history).into();
     let report = RunReport::figures(scenario, 0, &RunOutcome { timeline, ..truth.clone() });
-    second_opinion::check(&scenario.variants[0], truth, &report).map(|failure| failure.signature.site)
+    second_opinion::check(&scenario.variants[0], truth, &report)
+        .map(|failure| failure.signature.site)
 }
 
 /// Each mistake is planted as a timeline that overlooks or misreads one kind of event.
@@ -192,7 +213,12 @@ fn the_second_opinion_notices_planted_mistakes() {
         &[
             ("unavailable", overlook_wishes),
             ("lost", |run| {
-                run.history = run.history.to_events().into_iter().filter(|it| it.polled().next().is_none()).collect()
+                run.history = run
+                    .history
+                    .to_events()
+                    .into_iter()
+                    .filter(|it| it.polled().next().is_none())
+                    .collect()
             }),
             ("under-replicated", |run| {
                 overlook(run, |event| matches!(event.what, Observed(Observation::Controller(_))))
@@ -205,16 +231,22 @@ fn the_second_opinion_notices_planted_mistakes() {
             ("failed", |run| confuse(run, EventType::Fail, EventType::Info)),
             ("acked", |run| confuse(run, EventType::Fail, EventType::Ok)),
             ("unavailable", |run| {
-                overlook(run, |event| matches!(event.what, Failed { .. } | Send(SendEvent::GotNoPartition { .. })))
+                overlook(run, |event| {
+                    matches!(event.what, Failed { .. } | Send(SendEvent::GotNoPartition { .. }))
+                })
             }),
         ],
     );
     assert_noticed(
         own(STEADY, &format!("{TRANSACTIONS}{OUTAGE}")),
         &[
-            ("latency", |run| overlook(run, |event| matches!(event.what, Send(SendEvent::Overdue { .. })))),
+            ("latency", |run| {
+                overlook(run, |event| matches!(event.what, Send(SendEvent::Overdue { .. })))
+            }),
             ("unavailable", |run| {
-                overlook(run, |event| matches!(event.what, Transaction { call: TransactionCall::Commit, .. }))
+                overlook(run, |event| {
+                    matches!(event.what, Transaction { call: TransactionCall::Commit, .. })
+                })
             }),
         ],
     );
@@ -227,7 +259,9 @@ fn the_second_opinion_notices_planted_mistakes() {
     );
     assert_noticed(
         fixture("lag-after-reset"),
-        &[("unread", |run| overlook(run, |event| matches!(event.what, TraceKind::OffsetReset { .. })))],
+        &[("unread", |run| {
+            overlook(run, |event| matches!(event.what, TraceKind::OffsetReset { .. }))
+        })],
     );
 }
 
@@ -236,7 +270,10 @@ fn a_bound_notices_a_blocked_send_that_no_event_shows() {
     let scenario = shipped("producers/only-broker-stopped");
     let mut outcome = run_one(&scenario, 0, scenario.seed);
     overlook_wishes(&mut outcome);
-    assert_eq!(objection(&scenario, &outcome, &outcome).as_deref(), Some("silence under load is a pause"));
+    assert_eq!(
+        objection(&scenario, &outcome, &outcome).as_deref(),
+        Some("silence under load is a pause")
+    );
 }
 
 #[test]
@@ -258,7 +295,10 @@ fn the_second_opinion_notices_each_count_that_is_one_too_high() {
     for (name, count) in counts {
         let mut report = truth.clone();
         *count(&mut report) += 1;
-        assert_eq!(second_opinion::check(&scenario.variants[0], &outcome, &report).unwrap().signature.site, name);
+        assert_eq!(
+            second_opinion::check(&scenario.variants[0], &outcome, &report).unwrap().signature.site,
+            name
+        );
     }
 }
 
@@ -293,7 +333,11 @@ fn no_story_names_a_setting_that_the_client_lacks() {
         ("start = '6s'", "", fault("do = 'crash'\ntarget = 'brokers'\nfor = '400s'")),
         ("", "", fault("do = 'power-loss'\ntarget = 'brokers'\nfor = '400s'")),
         ("", "", fault("do = 'isolate'\ntarget = 'leader(t-0)'\nfor = '100s'")),
-        ("", "", fault("do = 'drop-message'\nrequest = 'Produce'\ndirection = 'response'\ncount = 2")),
+        (
+            "",
+            "",
+            fault("do = 'drop-message'\nrequest = 'Produce'\ndirection = 'response'\ncount = 2"),
+        ),
         ("value-bytes = 1100000", "", String::new()),
         ("", "processing = '40s'\nstart = '20s'", String::new()),
     ];
@@ -302,15 +346,21 @@ fn no_story_names_a_setting_that_the_client_lacks() {
         for (producer, member, fault) in &incidents {
             let name = client.name;
             let member = format!(
-                "[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'app'\nclient = '{name}'\n{member}\n\
+                "[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'app'\nclient = '{name}'\n\
+                 {member}\n\
                  config = {{ 'auto.offset.reset' = 'earliest' }}\n{fault}"
             );
             let report = checked(
-                &own(&format!("records = 12\nrate = 1\nacks = 'all'\nclient = '{name}'\n{producer}"), &member),
+                &own(
+                    &format!("records = 12\nrate = 1\nacks = 'all'\nclient = '{name}'\n{producer}"),
+                    &member,
+                ),
                 1,
             );
             for line in report.accounts.iter().flat_map(|account| &account.lines) {
-                let lacked = KEYS.iter().filter(|key| line.contains(*key) && !client.has(key.trim_end_matches('=')));
+                let lacked = KEYS
+                    .iter()
+                    .filter(|key| line.contains(*key) && !client.has(key.trim_end_matches('=')));
                 named.extend(lacked.map(|key| format!("{name} lacks {key}: {line}")));
             }
         }
@@ -348,18 +398,24 @@ fn waits_and_repeats_count_records_and_not_offsets_or_acknowledgements() {
     }
 }
 
-/// The group reads nothing from 5 s to 35 s, and each partition gets a record a second. A deletion empties the backlog.
+/// The group reads nothing from 5 s to 35 s, and each partition gets a record a second. A deletion
+/// empties the backlog.
 #[test]
 fn lag_counts_a_record_until_it_is_deleted() {
     for absence in ["pause-at = '5s'\npause-for = '30s'", "end = 'stop'\nend-at = '5s'"] {
         for deleted_at in [10u64, 20, 30] {
             let rest = format!(
-                "config = {{ 'partitioner.class' = 'org.apache.kafka.clients.producer.RoundRobinPartitioner' }}\n\
+                "config = {{ 'partitioner.class' = \
+                 'org.apache.kafka.clients.producer.RoundRobinPartitioner' }}\n\
                  [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'app'\n{absence}\n\
                  [[fault]]\nat = '{deleted_at}s'\ndo = 'delete-records'\ntarget = 't'"
             );
-            let lag = checked(&own("records = 70\nrate = 2\nacks = 'all'", &rest), 1).shown(Figure::Lag);
-            assert!(lag.abs_diff((deleted_at - 5).max(35 - deleted_at)) <= 1, "{absence}, {deleted_at}: {lag}");
+            let lag =
+                checked(&own("records = 70\nrate = 2\nacks = 'all'", &rest), 1).shown(Figure::Lag);
+            assert!(
+                lag.abs_diff((deleted_at - 5).max(35 - deleted_at)) <= 1,
+                "{absence}, {deleted_at}: {lag}"
+            );
         }
     }
 }
@@ -367,7 +423,10 @@ fn lag_counts_a_record_until_it_is_deleted() {
 #[test]
 fn the_pause_of_its_own_process_is_no_latency_of_a_producer() {
     for keys in ["", TRANSACTIONS] {
-        let pause = format!("{keys}[[fault]]\nat = '5800ms'\ndo = 'pause'\ntarget = 'client(producer-1)'\nfor = '20s'");
+        let pause = format!(
+            "{keys}[[fault]]\nat = '5800ms'\ndo = 'pause'\ntarget = 'client(producer-1)'\n\
+             for = '20s'"
+        );
         assert!(checked(&own(STEADY, &pause), 1).shown(Figure::P99) < 3_000, "{keys}");
     }
 }
@@ -376,18 +435,24 @@ fn the_pause_of_its_own_process_is_no_latency_of_a_producer() {
 #[test]
 fn a_longer_run_changes_no_count() {
     let faults = ["power-loss", "crash", "pause", "isolate"];
-    let cases = itertools::iproduct!(faults, ["0", "1"], ["java", "sarama", "kafkajs"], [1, 3], [5, 9]);
+    let cases =
+        itertools::iproduct!(faults, ["0", "1"], ["java", "sarama", "kafkajs"], [1, 3], [5, 9]);
     for (seed, (fault, acks, client, replicas, second)) in (1..=sweep(3, 96)).zip(cases) {
         let rest = format!(
             "[[topic]]\nname = 't'\nreplication-factor = {replicas}\n\
-             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 100\nrate = 10\nacks = '{acks}'\n\
+             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 100\nrate = 10\n\
+             acks = '{acks}'\n\
              [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'app'\nclient = '{client}'\n\
              config = {{ 'auto.offset.reset' = 'earliest' }}\n\
              [[fault]]\nat = '{second}s'\ndo = '{fault}'\ntarget = 'leader(t-0)'\nfor = '2s'"
         );
         let [short, long] = ["", "duration = '150s'"].map(|duration| {
-            let report = checked(&parse("own", "", &format!("# A claim.\n{duration}\n{rest}")).unwrap(), seed);
-            [Figure::Gone, Figure::Skipped, Figure::Unprocessed, Figure::Repeated].map(|figure| report.figure(figure))
+            let report = checked(
+                &parse("own", "", &format!("# A claim.\n{duration}\n{rest}")).unwrap(),
+                seed,
+            );
+            [Figure::Gone, Figure::Skipped, Figure::Unprocessed, Figure::Repeated]
+                .map(|figure| report.figure(figure))
         });
         assert_eq!(short, long, "seed {seed}:\n{rest}");
     }
@@ -396,10 +461,16 @@ fn a_longer_run_changes_no_count() {
 #[test]
 fn a_source_that_is_down_has_records_to_write() {
     for seconds in [3, 15] {
-        let keys = format!("exit-after = '10200ms'\nback-after = '{seconds}s'\ncheckpoint-interval = '4s'");
+        let keys = format!(
+            "exit-after = '10200ms'\nback-after = '{seconds}s'\ncheckpoint-interval = '4s'"
+        );
         let report = checked(&own(STEADY, &keys), 1);
         for figure in [Figure::Unavailable, Figure::P99] {
-            assert!(report.figure(figure).unwrap().abs_diff(seconds * 1_000) < 700, "{figure:?}: {:?}", report.pauses);
+            assert!(
+                report.figure(figure).unwrap().abs_diff(seconds * 1_000) < 700,
+                "{figure:?}: {:?}",
+                report.pauses
+            );
         }
     }
 }
@@ -407,7 +478,8 @@ fn a_source_that_is_down_has_records_to_write() {
 #[test]
 fn a_claim_on_failed_sends_counts_what_the_harm_counts() {
     let keys = "config = { 'delivery.timeout.ms' = 3000, 'request.timeout.ms' = 2000 }\n";
-    let report = checked(&own(STEADY, &format!("{keys}{}", OUTAGE.replace("crash", "power-loss"))), 1);
+    let report =
+        checked(&own(STEADY, &format!("{keys}{}", OUTAGE.replace("crash", "power-loss"))), 1);
     assert!(report.counts.unconfirmed > 0);
     assert_eq!(report.figure(Figure::Failed), Some(Harm::Failed.amount(&report)));
 }

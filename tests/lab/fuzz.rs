@@ -1,5 +1,5 @@
-//! The fuzzer: what it draws are valid scenarios, what it says is the same every time, what nothing is wrong with stays
-//! clean, what is broken on purpose is found and made small.
+//! The fuzzer: what it draws are valid scenarios, what it says is the same every time, what nothing
+//! is wrong with stays clean, what is broken on purpose is found and made small.
 
 use std::time::Duration;
 
@@ -31,7 +31,10 @@ fn essence(mut scenario: Scenario) -> Scenario {
 }
 
 fn read_back(scenario: &Scenario) -> Scenario {
-    let text = render(scenario, &["An explanation,".to_owned(), String::new(), "of two lines.".to_owned()]);
+    let text = render(
+        scenario,
+        &["An explanation,".to_owned(), String::new(), "of two lines.".to_owned()],
+    );
     parse("again", "", &text).unwrap_or_else(|error| panic!("{}\n{text}", error.render(false, 120)))
 }
 
@@ -64,11 +67,18 @@ proptest! {
 #[test]
 fn a_seed_means_one_scenario() {
     for profile in Profile::ALL {
-        let texts: Vec<String> = (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
-        let again: Vec<String> = (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
+        let texts: Vec<String> =
+            (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
+        let again: Vec<String> =
+            (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
         assert_eq!(texts, again);
         let distinct: std::collections::BTreeSet<&String> = texts.iter().collect();
-        assert_eq!(distinct.len(), texts.len(), "two seeds of {} mean one scenario", profile.name());
+        assert_eq!(
+            distinct.len(),
+            texts.len(),
+            "two seeds of {} mean one scenario",
+            profile.name()
+        );
     }
 }
 
@@ -78,11 +88,17 @@ fn a_variation_has_the_same_brokers_topics_and_clients() {
     for profile in Profile::ALL {
         let mut with_other_faults = 0;
         for (seed, number) in (1..=20).flat_map(|seed| [(seed, 1), (seed, 2)]) {
-            let (original, varied) = (scenario(profile, seed), scenario(profile, variation(seed, number)));
+            let (original, varied) =
+                (scenario(profile, seed), scenario(profile, variation(seed, number)));
             let (one, other) = (&original.variants[0], &varied.variants[0]);
             assert_eq!(one.cluster.brokers, other.cluster.brokers);
             assert_eq!(one.topics, other.topics);
-            assert!(one.workloads.iter().map(Workload::name).eq(other.workloads.iter().map(Workload::name)));
+            assert!(
+                one.workloads
+                    .iter()
+                    .map(Workload::name)
+                    .eq(other.workloads.iter().map(Workload::name))
+            );
             with_other_faults += u32::from(one.faults != other.faults);
         }
         assert!(with_other_faults >= 35, "{with_other_faults} of 40 in profile {}", profile.name());
@@ -104,7 +120,8 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
         "elections/unclean-election",
     ];
     for name in names.into_iter().step_by(sweep(3, 1)) {
-        let scenario = load(&dir.join(name).with_extension("toml")).expect("shipped scenarios are valid");
+        let scenario =
+            load(&dir.join(name).with_extension("toml")).expect("shipped scenarios are valid");
         for (index, variant) in scenario.variants.iter().enumerate() {
             let failure = examine(&run_one(&scenario, index, scenario.seed));
             assert_eq!(failure, None, "{name}, variant {}", variant.label());
@@ -115,7 +132,10 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
 /// The judge once reported each of these scenarios as a bug.
 #[test]
 fn former_false_alarms_stay_silent() {
-    for file in find_files(&["tests/fixtures/no-bugs".into()]).expect("fixtures exist").into_iter().step_by(sweep(8, 1))
+    for file in find_files(&["tests/fixtures/no-bugs".into()])
+        .expect("fixtures exist")
+        .into_iter()
+        .step_by(sweep(8, 1))
     {
         let scenario = load(&file).expect("fixtures are valid");
         let outcome = run_one(&scenario, 0, scenario.seed);
@@ -123,18 +143,25 @@ fn former_false_alarms_stay_silent() {
     }
 }
 
-/// FIXME: The fuzzer raises these alarms, and nobody has settled them. A scenario whose alarm is fixed moves to `no-bugs`.
+/// FIXME: The fuzzer raises these alarms, and nobody has settled them. A scenario whose alarm is
+/// fixed moves to `no-bugs`.
 #[test]
 fn open_alarms_are_still_raised() {
     let alarm = |file: &std::path::PathBuf| {
         let scenario = load(file).expect("fixtures are valid");
         let outcome = run_one(&scenario, 0, scenario.seed);
-        let disputed =
-            || second_opinion::check(&scenario.variants[0], &outcome, &RunReport::of(&scenario, 0, &outcome));
+        let disputed = || {
+            second_opinion::check(
+                &scenario.variants[0],
+                &outcome,
+                &RunReport::of(&scenario, 0, &outcome),
+            )
+        };
         examine(&outcome).or_else(disputed).expect("the alarm is raised").signature.to_string()
     };
     let files = find_files(&["tests/fixtures/open-alarms".into()]).expect("fixtures exist");
-    let expected = ["second-opinion (causes)", "second-opinion (causes)", "unowned-too-long", "aborted-read"];
+    let expected =
+        ["second-opinion (causes)", "second-opinion (causes)", "unowned-too-long", "aborted-read"];
     assert_eq!(Vec::from_iter(files.iter().map(alarm)), expected);
 }
 
@@ -152,7 +179,8 @@ fn the_fixtures_of_known_defects_show_them() {
         ("raised-min-isr-unheard", MinIsrUnheard),
         ("removed-leader-needed", RemovedLeaderNeeded),
     ] {
-        let scenario = load(format!("tests/fixtures/{name}.toml").as_ref()).expect("fixtures are valid");
+        let scenario =
+            load(format!("tests/fixtures/{name}.toml").as_ref()).expect("fixtures are valid");
         let report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed));
         let causes = Vec::from_iter(report.findings.iter().map(|finding| finding.ruling.cause()));
         assert!(
@@ -167,14 +195,20 @@ fn the_fixtures_of_known_defects_show_them() {
 /// The partition also had two owners earlier in this run, which did not cause the rewind.
 #[test]
 fn a_rewind_is_blamed_on_the_move_that_was_recorded() {
-    let scenario = load("tests/fixtures/no-bugs/position-without-epoch.toml".as_ref()).expect("it is valid");
+    let scenario =
+        load("tests/fixtures/no-bugs/position-without-epoch.toml".as_ref()).expect("it is valid");
     let report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed));
-    let causes = Vec::from_iter(report.findings.iter().filter_map(|finding| finding.ruling.cause()));
+    let causes =
+        Vec::from_iter(report.findings.iter().filter_map(|finding| finding.ruling.cause()));
     // The second finding is an ordinary repetition in another partition.
-    assert_eq!(causes, [faultline_judge::Cause::BelievedDeposed, faultline_judge::Cause::Rebalanced]);
+    assert_eq!(
+        causes,
+        [faultline_judge::Cause::BelievedDeposed, faultline_judge::Cause::Rebalanced]
+    );
 }
 
-/// In each of these scenarios a defect does harm, and the judge once accepted an unrelated event as the reason.
+/// In each of these scenarios a defect does harm, and the judge once accepted an unrelated event as
+/// the reason.
 #[test]
 fn unrelated_events_excuse_nothing() {
     for file in find_files(&["tests/fixtures/bugs".into()]).expect("fixtures exist") {
@@ -183,18 +217,25 @@ fn unrelated_events_excuse_nothing() {
         let rules: &[&str] = match name {
             "power-loss-after-read" => &["aborted-read"],
             "power-loss-after-retry" => &["nonmonotonic-send"],
-            "duplicates-after-restart" | "duplicates-then-deletion" | "duplicates-then-restart" => &["duplicate"],
+            "duplicates-after-restart" | "duplicates-then-deletion" | "duplicates-then-restart" => {
+                &["duplicate"]
+            }
             "deletion-by-follower" => &["nonmonotonic-poll"],
             "locked-out-after-lost-metadata" | "rot-in-another-topic" => &["liveness"],
             "two-owners-after-recreation" => &["owned-twice"],
             _ => &["lost-write", "unseen"],
         };
         let failure = examine(&run_one(&scenario, 0, scenario.seed));
-        assert!(failure.is_some_and(|failure| rules.iter().any(|rule| failure.broken.contains_key(*rule))), "{name}");
+        assert!(
+            failure
+                .is_some_and(|failure| rules.iter().any(|rule| failure.broken.contains_key(*rule))),
+            "{name}"
+        );
     }
 }
 
-/// Somebody who had read the judge wrote these scenarios to fool it. Each adds harmless events to a planted defect.
+/// Somebody who had read the judge wrote these scenarios to fool it. Each adds harmless events to a
+/// planted defect.
 #[test]
 fn a_disguised_defect_is_a_bug_and_its_disguise_alone_is_none() {
     let files = find_files(&["tests/fixtures/disguised".into()]).expect("fixtures exist");
@@ -211,7 +252,12 @@ fn a_sweep_without_defects_finds_nothing() {
     for profile in Profile::ALL {
         for seed in 1..=sweep(1, 8) {
             let failure = try_seed(profile, Defects::NONE, seed);
-            assert_eq!(failure, None, "faultline fuzz --profile {} --seed {seed} --seeds 1", profile.name());
+            assert_eq!(
+                failure,
+                None,
+                "faultline fuzz --profile {} --seed {seed} --seeds 1",
+                profile.name()
+            );
         }
     }
 }
@@ -233,26 +279,38 @@ fn found_and_shrunk(defect: Defect, seeds: u64) -> (Shrunk, found::File) {
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn a_defect_is_found_and_its_failure_becomes_a_scenario_that_shows_it() {
     let (shrunk, file) = found_and_shrunk(Defect::AckAfterLeader, 30);
-    assert!(shrunk.faults_after < shrunk.faults_before && shrunk.faults_after <= 5, "{}", file.text);
-    let scenario = parse("found", "", &file.text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
+    assert!(
+        shrunk.faults_after < shrunk.faults_before && shrunk.faults_after <= 5,
+        "{}",
+        file.text
+    );
+    let scenario = parse("found", "", &file.text)
+        .unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
     for variant in 0..scenario.variants.len() {
         let report = RunReport::of(&scenario, variant, &run_one(&scenario, variant, scenario.seed));
         assert_eq!(report.verdict, Verdict::AsExpected, "{:?}\n{}", report.problems, file.text);
     }
-    assert!(!scenario.variants.last().expect("one at least").expect.is_empty(), "it claims nothing:\n{}", file.text);
+    assert!(
+        !scenario.variants.last().expect("one at least").expect.is_empty(),
+        "it claims nothing:\n{}",
+        file.text
+    );
 }
 
 proptest! {
-    // `PROPTEST_CASES=1000 cargo test --release --test lab fuzz::` looks further, `PROPTEST_RNG_SEED` elsewhere. What fails is
-    // kept in tests/fixtures/regressions and tried first ever after.
+    // `PROPTEST_CASES=1000 cargo test --release --test lab fuzz::` looks further,
+    // `PROPTEST_RNG_SEED` elsewhere. What fails is kept in tests/fixtures/regressions and tried
+    // first ever after.
     #![proptest_config(ProptestConfig {
-        cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(sweep(2, 16)),
+        cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok())
+            .unwrap_or(sweep(2, 16)),
         rng_seed: match ProptestConfig::default().rng_seed {
             RngSeed::Random => RngSeed::Fixed(1),
             fixed @ RngSeed::Fixed(_) => fixed,
         },
         max_shrink_iters: 30,
-        failure_persistence: Some(Box::new(FileFailurePersistence::Direct("tests/fixtures/regressions/fuzz.txt"))),
+        failure_persistence: Some(
+            Box::new(FileFailurePersistence::Direct("tests/fixtures/regressions/fuzz.txt"))),
         ..ProptestConfig::default()
     })]
 
@@ -270,19 +328,27 @@ fn a_defect_that_no_decision_comes_to_changes_nothing() {
     const OF: usize = 12;
     for profile in Profile::ALL {
         for seed in 1..=2 {
-            let run = |defects| run_one(&campaign::scenario(profile, defects, seed as u64), 0, seed as u64);
+            let run = |defects| {
+                run_one(&campaign::scenario(profile, defects, seed as u64), 0, seed as u64)
+            };
             let without = run(Defects::NONE);
             let unasked = Defect::ALL.iter().filter(|defect| !without.asked.contains(**defect));
             // Each of them with one of the seeds.
             for (_, defect) in unasked.enumerate().filter(|(i, _)| i % OF == seed % OF) {
                 let with = run(Defects::NONE.with(*defect));
-                assert_eq!(with.digest, without.digest, "{defect}, seed {seed} of {}", profile.name());
+                assert_eq!(
+                    with.digest,
+                    without.digest,
+                    "{defect}, seed {seed} of {}",
+                    profile.name()
+                );
             }
         }
     }
 }
 
-/// The checks of waiting count nothing for a minute after a fault, and then allow a client up to another minute.
+/// The checks of waiting count nothing for a minute after a fault, and then allow a client up to
+/// another minute.
 #[test]
 fn some_runs_have_a_fault_that_outlasts_the_timers() {
     let drawn = (1..=400).map(|seed| scenario(Profile::Replication, seed));
@@ -291,7 +357,9 @@ fn some_runs_have_a_fault_that_outlasts_the_timers() {
     for drawn in quiet.take(sweep(1, 5)) {
         let variant = &drawn.variants[0];
         let fault = variant.faults.last().expect("the long fault");
-        let (When::At(start), Some(lasts)) = (&fault.when, fault.duration) else { panic!("{fault:?}") };
+        let (When::At(start), Some(lasts)) = (&fault.when, fault.duration) else {
+            panic!("{fault:?}")
+        };
         let config = &variant.cluster.config;
         let timeout = (config.broker_session_timeout * 2).max(config.replica_lag_time_max * 3 / 2);
         assert!(lasts > timeout + Duration::from_secs(10), "seed {}", drawn.seed);

@@ -1,8 +1,9 @@
 //! Harmless faults excuse nothing.
 //!
-//! Each case takes the scenario of a planted defect, and adds faults and legitimate losses. They come after the damage,
-//! or in a prelude in which only another topic has records. If the damage is still found, it must still be a bug.
-//! The test dates the damage by itself, because the judge's dates are among the things that it checks.
+//! Each case takes the scenario of a planted defect, and adds faults and legitimate losses. They
+//! come after the damage, or in a prelude in which only another topic has records. If the damage is
+//! still found, it must still be a bug. The test dates the damage by itself, because the judge's
+//! dates are among the things that it checks.
 
 use std::cell::{Cell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,8 +26,8 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{TestCaseResult, TestRunner};
 use toml_edit::{DocumentMut, Item};
 
-/// Faults that leave nothing behind in other topics. Each line is one fault, and follows the last after a second.
-/// `TOPIC` and `PARTITION` stand for the victim.
+/// Faults that leave nothing behind in other topics. Each line is one fault, and follows the last
+/// after a second. `TOPIC` and `PARTITION` stand for the victim.
 const PASSING: &[&str] = &[
     r#"do = "restart"; target = "leader(PARTITION)""#,
     r#"do = "restart"; target = "follower(PARTITION)""#,
@@ -106,12 +107,15 @@ type Faults = Vec<(&'static str, u64)>;
 enum Addition {
     /// The faults hit the partition of one case of damage, after that damage.
     After(Index, Faults),
-    /// The faults hit the bystander. The scenario's own topic may also be recreated while it is empty.
+    /// The faults hit the bystander. The scenario's own topic may also be recreated while it is
+    /// empty.
     Before { faults: Faults, recreates: bool },
 }
 
 fn additions() -> impl Strategy<Value = Addition> {
-    let faults = |kinds: Vec<&'static str>, delay_max| prop::collection::vec((select(kinds), 0..delay_max), 1..4);
+    let faults = |kinds: Vec<&'static str>, delay_max| {
+        prop::collection::vec((select(kinds), 0..delay_max), 1..4)
+    };
     prop_oneof![
         3 => (any::<Index>(), faults([PASSING, LASTING].concat(), 10_000_u64))
             .prop_map(|(damage, faults)| Addition::After(damage, faults)),
@@ -123,18 +127,27 @@ fn additions() -> impl Strategy<Value = Addition> {
 #[test]
 fn harmless_faults_excuse_nothing() {
     let usual = if is_long() { 5_000 } else { sweep(4, 150) };
-    let cases = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(usual);
+    let cases =
+        std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(usual);
     let planted: Vec<Planted> = Defect::ALL.iter().copied().filter_map(Planted::of).collect();
-    let config = ProptestConfig { cases, max_shrink_iters: 40, failure_persistence: None, ..ProptestConfig::default() };
+    let config = ProptestConfig {
+        cases,
+        max_shrink_iters: 40,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
     let with_damage = Cell::new(0);
     let result = TestRunner::new(config)
-        .run(&(0..planted.len(), additions()), |(which, addition)| planted[which].check(&addition, &with_damage));
+        .run(&(0..planted.len(), additions()), |(which, addition)| {
+            planted[which].check(&addition, &with_damage)
+        });
     result.unwrap_or_else(|error| panic!("{error}"));
     println!("the damage was still there in {} of {cases} cases", with_damage.get());
     assert!(with_damage.get() >= cases / 3, "too few cases have tested anything");
 }
 
-/// Decoys can come at any time. They may keep a defect from doing harm, so only the runs with its harm count.
+/// Decoys can come at any time. They may keep a defect from doing harm, so only the runs with its
+/// harm count.
 #[test]
 fn decoys_hide_no_defect() {
     let wanted = if is_long() { 2_000 } else { sweep(2, 110) };
@@ -142,12 +155,20 @@ fn decoys_hide_no_defect() {
     let decoys = prop::collection::vec((select(DECOYS), 0..25_000_u64), 1..4);
     let (mut runner, mut hidden, mut shown) = (TestRunner::deterministic(), Vec::new(), 0);
     for planted in planted.iter().cycle().take(wanted) {
-        let Some(scenario) = planted.with_decoys(&decoys.new_tree(&mut runner).unwrap().current()) else { continue };
+        let Some(scenario) = planted.with_decoys(&decoys.new_tree(&mut runner).unwrap().current())
+        else {
+            continue;
+        };
         let outcome = run_one(&scenario, 0, scenario.seed);
         if examine(&outcome).is_some() {
             shown += 1;
         } else if planted.has_done_harm(&scenario, &outcome) {
-            let path = format!("{}/hidden-{}-{}.toml", env!("CARGO_TARGET_TMPDIR"), planted.defect, hidden.len());
+            let path = format!(
+                "{}/hidden-{}-{}.toml",
+                env!("CARGO_TARGET_TMPDIR"),
+                planted.defect,
+                hidden.len()
+            );
             std::fs::write(hidden.push_mut(path), render(&scenario, &[])).unwrap();
         }
     }
@@ -156,13 +177,19 @@ fn decoys_hide_no_defect() {
     assert!(shown >= wanted / 2, "too few cases have tested anything");
 }
 
-/// A fault that a scenario rejects is left out there, so a mistake in one of them would go unnoticed.
+/// A fault that a scenario rejects is left out there, so a mistake in one of them would go
+/// unnoticed.
 #[test]
 fn every_added_fault_is_valid() {
-    let plain =
-        format!("[cluster.config]\n\"auto.create.topics.enable\" = false\n{}", BYSTANDER.replace("REPLICAS", "3"));
+    let plain = format!(
+        "[cluster.config]\n\"auto.create.topics.enable\" = false\n{}",
+        BYSTANDER.replace("REPLICAS", "3")
+    );
     for kind in [PASSING, LASTING, DECOYS].concat() {
-        let text = format!("# Valid.\n{plain}{}", tables(kind, Duration::ZERO, TopicPartition::new("bystander", 0)));
+        let text = format!(
+            "# Valid.\n{plain}{}",
+            tables(kind, Duration::ZERO, TopicPartition::new("bystander", 0))
+        );
         parse("valid", "", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
     }
 }
@@ -178,7 +205,11 @@ struct Planted {
 impl Planted {
     fn of(defect: Defect) -> Option<Planted> {
         let path = format!("{}/scenarios/{}.toml", env!("CARGO_MANIFEST_DIR"), defect.scenario()?);
-        Some(Planted { defect, text: std::fs::read_to_string(path).expect("it is shipped"), original: OnceCell::new() })
+        Some(Planted {
+            defect,
+            text: std::fs::read_to_string(path).expect("it is shipped"),
+            original: OnceCell::new(),
+        })
     }
 
     /// Returns `None` if the scenario accepts none of the decoys.
@@ -188,22 +219,34 @@ impl Planted {
         (text != self.text).then(|| self.scenario(&text))
     }
 
-    /// Whether a run has a kind of damage that it lacks without the defect, or a figure that the scenario claims only
-    /// for the defect.
+    /// Whether a run has a kind of damage that it lacks without the defect, or a figure that the
+    /// scenario claims only for the defect.
     fn has_done_harm(&self, scenario: &Scenario, outcome: &RunOutcome) -> bool {
         let mut sound = scenario.clone();
         sound.variants[0].cluster.defects = Defects::NONE;
         let with = RunReport::figures(scenario, 0, outcome);
         let without = RunReport::figures(&sound, 0, &run_one(&sound, 0, sound.seed));
         let original = &self.original.get_or_init(|| self.run_original()).1;
-        let has = |report: &RunReport, rule| report.findings.iter().any(|finding| finding.rule.name() == rule);
+        let has = |report: &RunReport, rule| {
+            report.findings.iter().any(|finding| finding.rule.name() == rule)
+        };
         let shipped = parse("shipped", "", &self.text).expect("shipped scenarios are valid");
-        let claims = &shipped.variants.iter().rfind(|it| it.cluster.defects.contains(self.defect)).unwrap().expect;
+        let claims = &shipped
+            .variants
+            .iter()
+            .rfind(|it| it.cluster.defects.contains(self.defect))
+            .unwrap()
+            .expect;
         let mut holds = claims.iter().filter_map(|claim| {
             let figure = claim.metric.parse::<Figure>().ok()?;
-            Some([&with, &without].map(|report| claim.compare.holds(report.shown(figure), claim.value)))
+            Some(
+                [&with, &without]
+                    .map(|report| claim.compare.holds(report.shown(figure), claim.value)),
+            )
         });
-        original.iter().any(|it| it.ruling.is_bug() && has(&with, it.rule) && !has(&without, it.rule))
+        original
+            .iter()
+            .any(|it| it.ruling.is_bug() && has(&with, it.rule) && !has(&without, it.rule))
             || (holds.clone().all(|[with, _]| with) && holds.any(|[_, without]| !without))
     }
 
@@ -211,7 +254,11 @@ impl Planted {
     fn run_original(&self) -> (Option<Duration>, Vec<Damage>) {
         let scenario = self.scenario(&self.text);
         let found = damage(&scenario);
-        assert!(found.iter().any(|it| it.ruling.is_bug()), "the judge excuses {} without any added fault", self.defect);
+        assert!(
+            found.iter().any(|it| it.ruling.is_bug()),
+            "the judge excuses {} without any added fault",
+            self.defect
+        );
         if found.iter().any(Damage::is_dated_bug) {
             return (scenario.duration, found);
         }
@@ -224,15 +271,22 @@ impl Planted {
         let dated: Vec<&Damage> = original.iter().filter(|it| it.is_dated_bug()).collect();
         let (scenario, remaining) = match addition {
             Addition::After(..) if dated.is_empty() => return Ok(()),
-            Addition::After(which, faults) => self.after(which.get::<&Damage>(&dated), faults, *duration, &dated),
+            Addition::After(which, faults) => {
+                self.after(which.get::<&Damage>(&dated), faults, *duration, &dated)
+            }
             Addition::Before { faults, recreates } => self.before(faults, *recreates, original),
         };
         with_damage.update(|cases| cases + u32::from(!remaining.is_empty()));
-        let Some(Damage { rule, facts, ruling, .. }) = remaining.iter().find(|it| !it.ruling.is_bug()) else {
+        let Some(Damage { rule, facts, ruling, .. }) =
+            remaining.iter().find(|it| !it.ruling.is_bug())
+        else {
             return Ok(());
         };
         let file = render(&scenario, &[]);
-        Err(TestCaseError::fail(format!("{}: {rule} ({facts}) is {ruling:?} in this scenario:\n{file}", self.defect)))
+        Err(TestCaseError::fail(format!(
+            "{}: {rule} ({facts}) is {ruling:?} in this scenario:\n{file}",
+            self.defect
+        )))
     }
 
     /// The run is the same until the first added fault, so each earlier bug must keep its ruling.
@@ -245,20 +299,31 @@ impl Planted {
     ) -> (Scenario, Vec<Damage>) {
         let original = self.scenario(&self.text);
         let topics = &original.variants[0].topics;
-        let declared = victim.partition.filter(|id| topics.iter().any(|topic| topic.name == id.topic.0.as_str()));
+        let declared = victim
+            .partition
+            .filter(|id| topics.iter().any(|topic| topic.name == id.topic.0.as_str()));
         let partition = declared.unwrap_or(TopicPartition::new(&topics[0].name, 0));
         let start = Duration::from_millis(victim.date.expect("it is dated").as_millis() as u64 + 2);
         let mut scenario = self.scenario(&with_faults(self.text.clone(), faults, start, partition));
         scenario.duration = duration.map(|duration| duration.max(start + Duration::from_secs(15)));
-        let earlier: BTreeSet<_> =
-            bugs.iter().filter(|it| it.date < Some(start)).map(|it| (it.kind(), &it.facts)).collect();
+        let earlier: BTreeSet<_> = bugs
+            .iter()
+            .filter(|it| it.date < Some(start))
+            .map(|it| (it.kind(), &it.facts))
+            .collect();
         let mut remaining = damage(&scenario);
         remaining.retain(|it| earlier.contains(&(it.kind(), &it.facts)));
         (scenario, remaining)
     }
 
-    /// The prelude changes the whole run, so the damage is the same if it breaks the same rule in the same partition.
-    fn before(&self, faults: &Faults, recreates: bool, original: &[Damage]) -> (Scenario, Vec<Damage>) {
+    /// The prelude changes the whole run, so the damage is the same if it breaks the same rule in
+    /// the same partition.
+    fn before(
+        &self,
+        faults: &Faults,
+        recreates: bool,
+        original: &[Damage],
+    ) -> (Scenario, Vec<Damage>) {
         let variant = self.scenario(&self.text).variants.remove(0);
         let replicas = variant.cluster.brokers.min(3).to_string();
         let mut text = postponed(&self.text) + &BYSTANDER.replace("REPLICAS", &replicas);
@@ -267,18 +332,27 @@ impl Planted {
         }
         if recreates {
             let own = TopicPartition::new(&variant.topics[0].name, 0);
-            text = with_faults(text, &vec![(RECREATION, 0)], PRELUDE - Duration::from_secs(10), own);
+            text =
+                with_faults(text, &vec![(RECREATION, 0)], PRELUDE - Duration::from_secs(10), own);
         }
-        let text = with_faults(text, faults, Duration::from_secs(1), TopicPartition::new("bystander", 0));
+        let text =
+            with_faults(text, faults, Duration::from_secs(1), TopicPartition::new("bystander", 0));
         let scenario = self.scenario(&text);
         let kinds = |is_bug| {
-            original.iter().filter(|it| it.ruling.is_bug() == is_bug).map(Damage::kind).collect::<BTreeSet<_>>()
+            original
+                .iter()
+                .filter(|it| it.ruling.is_bug() == is_bug)
+                .map(Damage::kind)
+                .collect::<BTreeSet<_>>()
         };
         let always_bugs = &kinds(true) - &kinds(false);
         let mut remaining = damage(&scenario);
-        remaining.retain(|it| it.date.is_none_or(|date| date >= PRELUDE) && always_bugs.contains(&it.kind()));
+        remaining.retain(|it| {
+            it.date.is_none_or(|date| date >= PRELUDE) && always_bugs.contains(&it.kind())
+        });
         if remaining.iter().any(|it| !it.ruling.is_bug()) {
-            // Other leaders can make the scenario's own faults do legitimate damage. That needs no defect.
+            // Other leaders can make the scenario's own faults do legitimate damage. That needs no
+            // defect.
             let mut sound = scenario.clone();
             sound.variants[0].cluster.defects = Defects::NONE;
             let legitimate: BTreeSet<_> = damage(&sound).iter().map(Damage::kind).collect();
@@ -289,8 +363,10 @@ impl Planted {
 
     /// Keeps only the last variant that has the defect, and expects nothing of it.
     fn scenario(&self, text: &str) -> Scenario {
-        let mut scenario = parse("added", "", text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
-        let variant = scenario.variants.iter().rfind(|variant| variant.cluster.defects.contains(self.defect));
+        let mut scenario =
+            parse("added", "", text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
+        let variant =
+            scenario.variants.iter().rfind(|variant| variant.cluster.defects.contains(self.defect));
         let mut variant = variant.expect("the scenario of a defect has it").clone();
         variant.expect.clear();
         for axis in &mut scenario.matrix {
@@ -300,7 +376,8 @@ impl Planted {
     }
 }
 
-/// Appends the faults that the scenario accepts. For example, a topic that transactions use cannot be deleted.
+/// Appends the faults that the scenario accepts. For example, a topic that transactions use cannot
+/// be deleted.
 fn with_faults(text: String, faults: &Faults, start: Duration, victim: TopicPartition) -> String {
     faults.iter().fold(text, |text, (kind, delay_ms)| {
         let longer = text.clone() + &tables(kind, start + Duration::from_millis(*delay_ms), victim);
@@ -311,7 +388,11 @@ fn with_faults(text: String, faults: &Faults, start: Duration, victim: TopicPart
 fn tables(kind: &str, start: Duration, victim: TopicPartition) -> String {
     let kind = kind.replace("PARTITION", &victim.name).replace("TOPIC", &victim.topic);
     let table = |(index, keys): (u128, &str)| {
-        format!("\n[[fault]]\nat = \"{}ms\"\n{}\n", start.as_millis() + index * 1_000, keys.trim().replace("; ", "\n"))
+        format!(
+            "\n[[fault]]\nat = \"{}ms\"\n{}\n",
+            start.as_millis() + index * 1_000,
+            keys.trim().replace("; ", "\n")
+        )
     };
     (0..).zip(kind.lines()).map(table).collect()
 }
@@ -319,8 +400,12 @@ fn tables(kind: &str, start: Duration, victim: TopicPartition) -> String {
 /// Moves everything that a scenario does behind the prelude.
 fn postponed(text: &str) -> String {
     let postpone = |time: &mut Item| {
-        let later = |end| format!("{}us", (parse_duration(end).expect("a valid time") + PRELUDE).as_micros());
-        *time = toml_edit::value(time.as_str().unwrap_or("0s").split("..").map(later).collect::<Vec<_>>().join(".."));
+        let later = |end| {
+            format!("{}us", (parse_duration(end).expect("a valid time") + PRELUDE).as_micros())
+        };
+        *time = toml_edit::value(
+            time.as_str().unwrap_or("0s").split("..").map(later).collect::<Vec<_>>().join(".."),
+        );
     };
     let mut document: DocumentMut = text.parse().expect("shipped scenarios are valid");
     document.as_table_mut().get_mut("duration").map(postpone);
@@ -344,7 +429,8 @@ struct Damage {
     partition: Option<TopicPartition>,
     /// Tells it from other cases of its rule, and does not depend on what happens later.
     facts: String,
-    /// A time of the scenario by which it was a fact, or `None` if that was only after everything had been healed.
+    /// A time of the scenario by which it was a fact, or `None` if that was only after everything
+    /// had been healed.
     date: Option<Duration>,
     ruling: Ruling,
 }
@@ -361,8 +447,13 @@ impl Damage {
 
 fn damage(scenario: &Scenario) -> Vec<Damage> {
     let outcome = run_one(scenario, 0, scenario.seed);
-    let healed = outcome.trace.iter().find(|event| event.what == TraceKind::Phase(Phase::Healed)).map(|event| event.at);
-    let date = |at: Option<Time>| Some(at.filter(|at| Some(*at) < healed)?.since(outcome.started_at));
+    let healed = outcome
+        .trace
+        .iter()
+        .find(|event| event.what == TraceKind::Phase(Phase::Healed))
+        .map(|event| event.at);
+    let date =
+        |at: Option<Time>| Some(at.filter(|at| Some(*at) < healed)?.since(outcome.started_at));
     let violations = outcome.violations.iter().map(|violation| Damage {
         rule: violation.rule.name(),
         partition: violation.subject.partition(),
@@ -372,10 +463,12 @@ fn damage(scenario: &Scenario) -> Vec<Damage> {
     });
     let (anomalies, judge) = (check::analyze(&outcome.history), Judge::of(&outcome));
     let (leaders, nobody) = (Leaders::of(outcome.trace.kept()), Leaders::default());
-    let cases = anomalies.iter().flat_map(|(anomaly, cases)| cases.iter().map(move |case| (anomaly, case)));
+    let cases =
+        anomalies.iter().flat_map(|(anomaly, cases)| cases.iter().map(move |case| (anomaly, case)));
     let anomalies = cases.map(|(anomaly, case)| {
         let partition = case.key().and_then(TopicPartition::parse);
-        let (facts, at) = identify(&outcome, partition.and_then(|id| leaders.get(&id)).unwrap_or(&nobody), case);
+        let (facts, at) =
+            identify(&outcome, partition.and_then(|id| leaders.get(&id)).unwrap_or(&nobody), case);
         // Later reads decide which of these two names a lost record gets.
         let rule = if anomaly == Anomaly::Unseen { Anomaly::LostWrite } else { anomaly }.name();
         Damage { rule, partition, facts, date: date(at), ruling: judge.anomaly(anomaly, case) }
@@ -398,13 +491,20 @@ impl Leaders {
         for TraceEvent { at, machine, what, .. } in trace {
             let TraceKind::Observed(observation) = what else { continue };
             let Some(id) = observation.partition() else { continue };
-            let (leaders, replica) = (all.entry(id).or_default(), replicas.entry((id, *machine)).or_default());
+            let (leaders, replica) =
+                (all.entry(id).or_default(), replicas.entry((id, *machine)).or_default());
             match *observation {
-                Observation::Replica(_, ReplicaEvent::BecameLeader { leader_epoch, log_end, .. }) => {
+                Observation::Replica(
+                    _,
+                    ReplicaEvent::BecameLeader { leader_epoch, log_end, .. },
+                ) => {
                     replica.begin(leader_epoch, true, log_end);
                     leaders.logs.push((*at, replica.batches.clone()));
                 }
-                Observation::Replica(_, ReplicaEvent::BecameFollower { leader_epoch, log_end, .. }) => {
+                Observation::Replica(
+                    _,
+                    ReplicaEvent::BecameFollower { leader_epoch, log_end, .. },
+                ) => {
                     replica.begin(leader_epoch, false, log_end);
                 }
                 Observation::Log(_, ref change) => {
@@ -413,7 +513,9 @@ impl Leaders {
                         LogEvent::Appended { as_leader: true, batches, .. } => {
                             leaders.appends.extend(batches.iter().map(|batch| (*at, *batch)));
                         }
-                        LogEvent::StartMoved { .. } | LogEvent::Compacted { .. } if replica.leads => {
+                        LogEvent::StartMoved { .. } | LogEvent::Compacted { .. }
+                            if replica.leads =>
+                        {
                             leaders.logs.push((*at, replica.batches.clone()));
                         }
                         _ => {}
@@ -426,18 +528,24 @@ impl Leaders {
     }
 
     fn appends_at(&self, offset: i64) -> impl Iterator<Item = &(Time, BatchInfo)> {
-        self.appends.iter().filter(move |(_, batch)| (batch.base_offset.0..=batch.last_offset.0).contains(&offset))
+        self.appends
+            .iter()
+            .filter(move |(_, batch)| (batch.base_offset.0..=batch.last_offset.0).contains(&offset))
     }
 
     fn last_append(&self, offset: i64) -> Option<Time> {
         self.appends_at(offset).map(|(at, _)| *at).last()
     }
 
-    /// The time since which leaders have lacked the record that was acknowledged at this offset and time. A former
-    /// leader can bring a record back, and if it is lost again, that is other damage.
+    /// The time since which leaders have lacked the record that was acknowledged at this offset and
+    /// time. A former leader can bring a record back, and if it is lost again, that is other
+    /// damage.
     fn lacked_since(&self, offset: i64, acknowledged: Time) -> Option<Time> {
-        let (appended, batch) = self.appends_at(offset).filter(|(at, _)| *at <= acknowledged).last()?;
-        let lacks = |log| covering(log, Offset(offset)).is_none_or(|held| held.leader_epoch != batch.leader_epoch);
+        let (appended, batch) =
+            self.appends_at(offset).filter(|(at, _)| *at <= acknowledged).last()?;
+        let lacks = |log| {
+            covering(log, Offset(offset)).is_none_or(|held| held.leader_epoch != batch.leader_epoch)
+        };
         let lacking = self.logs.iter().rev().take_while(|(at, log)| at > appended && lacks(log));
         lacking.last().map(|(at, _)| acknowledged.max(*at))
     }
@@ -445,7 +553,8 @@ impl Leaders {
 
 /// The facts of an anomaly, and a time by which it had happened.
 fn identify(outcome: &RunOutcome, leaders: &Leaders, case: &Evidence) -> (String, Option<Time>) {
-    let completed = |operation: u64| Time::from_nanos(outcome.history.get(operation as usize).unwrap().time);
+    let completed =
+        |operation: u64| Time::from_nanos(outcome.history.get(operation as usize).unwrap().time);
     let last_of = |operations: &[u64]| operations.iter().copied().map(completed).max();
     let lost = |value, offset: Option<i64>, writer| {
         let since = offset.and_then(|offset| leaders.lacked_since(offset, completed(writer)));
@@ -454,15 +563,20 @@ fn identify(outcome: &RunOutcome, leaders: &Leaders, case: &Evidence) -> (String
     match case {
         Evidence::LostWrite(LostWrite { value, offset, writer, .. })
         | Evidence::Unseen(Unseen { value, offset, writer, .. }) => lost(value, *offset, *writer),
-        Evidence::LostLatest(LostLatest { value, offset, writer, .. }) => lost(value, Some(*offset), *writer),
+        Evidence::LostLatest(LostLatest { value, offset, writer, .. }) => {
+            lost(value, Some(*offset), *writer)
+        }
         Evidence::Duplicate(it) => {
-            let appended = it.offsets.iter().filter_map(|offset| leaders.last_append(*offset)).max();
+            let appended =
+                it.offsets.iter().filter_map(|offset| leaders.last_append(*offset)).max();
             (format!("{} at {:?}", it.value, it.offsets), appended)
         }
         Evidence::InconsistentOffsets(it) => {
             (format!("{:?} at {}", it.values, it.offset), leaders.last_append(it.offset))
         }
-        Evidence::Jump(it) => (format!("{:?} at {:?}", it.operations, it.offsets), last_of(&it.operations)),
+        Evidence::Jump(it) => {
+            (format!("{:?} at {:?}", it.operations, it.offsets), last_of(&it.operations))
+        }
         Evidence::AbortedRead(it) => (case.to_string(), last_of(&[it.reader, it.writer])),
         Evidence::PrecommittedRead(it) => (case.to_string(), last_of(&[it.operation])),
         Evidence::CommittedTooFar(it) => (case.to_string(), last_of(&[it.operation])),

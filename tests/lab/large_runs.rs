@@ -1,4 +1,5 @@
-//! A large run drops its events. Here small runs get so low a limit that they do too, and must report the same.
+//! A large run drops its events. Here small runs get so low a limit that they do too, and must
+//! report the same.
 
 use faultline_fuzz::{Profile, generate};
 use faultline_judge::RunOutcome;
@@ -23,14 +24,23 @@ fn a_run_that_drops_its_events_has_the_same_report() {
         let scenario = generate::scenario(Profile::All, seed);
         let whole = run_one(&scenario, 0, seed);
         let expected = shown(&scenario, &whole);
-        // With the first limit the timeline gives the events back, and with the second the seed runs again.
+        // With the first limit the timeline gives the events back, and with the second the seed
+        // runs again.
         for limit in [whole.trace.count() - 1, 0] {
-            let outcome =
-                run_one_with(Options { retention: Retention::UpTo(limit), ..Options::default() }, &scenario, 0, seed);
+            let outcome = run_one_with(
+                Options { retention: Retention::UpTo(limit), ..Options::default() },
+                &scenario,
+                0,
+                seed,
+            );
             assert!(outcome.trace.kept().len() <= limit);
             assert_eq!(outcome.trace.digests(), whole.trace.digests());
-            let difference = expected.iter().zip(shown(&scenario, &outcome)).find(|(one, other)| *one != other);
-            differences.extend(difference.map(|(one, other)| format!("seed {seed}, limit {limit}:\n{one}\n{other}")));
+            let difference =
+                expected.iter().zip(shown(&scenario, &outcome)).find(|(one, other)| *one != other);
+            differences.extend(
+                difference
+                    .map(|(one, other)| format!("seed {seed}, limit {limit}:\n{one}\n{other}")),
+            );
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
@@ -59,8 +69,14 @@ fn only_the_known_parts_read_events() {
         let name = path.to_str().unwrap();
         if path.is_dir() {
             paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
-        } else if name.ends_with(".rs") && !name.ends_with("tests.rs") && !READERS.iter().any(|it| name.contains(it)) {
-            assert!(!std::fs::read_to_string(&path).unwrap().contains("TraceKind"), "{name} reads events");
+        } else if name.ends_with(".rs")
+            && !name.ends_with("tests.rs")
+            && !READERS.iter().any(|it| name.contains(it))
+        {
+            assert!(
+                !std::fs::read_to_string(&path).unwrap().contains("TraceKind"),
+                "{name} reads events"
+            );
         }
     }
 }

@@ -1,5 +1,5 @@
-//! A crate uses only crates in lower rows of the table in ARCHITECTURE.md. So Kafka does not know the laboratory, and
-//! the testbed does not know the tools.
+//! A crate uses only crates in lower rows of the table in ARCHITECTURE.md. So Kafka does not know
+//! the laboratory, and the testbed does not know the tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,8 +10,10 @@ use toml_edit::{DocumentMut, Item};
 /// The level of each crate, by its folder below `src`. The table begins with the highest level.
 fn levels() -> BTreeMap<String, usize> {
     let text = fs::read_to_string("ARCHITECTURE.md").unwrap();
-    let table =
-        text.lines().skip_while(|line| !line.starts_with("| Folder |")).take_while(|line| line.starts_with('|'));
+    let table = text
+        .lines()
+        .skip_while(|line| !line.starts_with("| Folder |"))
+        .take_while(|line| line.starts_with('|'));
     let mut levels = BTreeMap::new();
     for (level, row) in Vec::from_iter(table.skip(2)).into_iter().rev().enumerate() {
         let cells = Vec::from_iter(row.split('|').map(str::trim));
@@ -26,13 +28,24 @@ fn levels() -> BTreeMap<String, usize> {
 fn dependencies(folder: &str) -> Vec<String> {
     let read = |path: &Path| fs::read_to_string(path).unwrap().parse::<DocumentMut>().unwrap();
     let workspace = read(Path::new("Cargo.toml"));
-    let own = if folder == "src/library" { workspace.clone() } else { read(&Path::new(folder).join("Cargo.toml")) };
-    let targets = own.get("target").and_then(Item::as_table_like).into_iter().flat_map(|all| all.iter().map(|it| it.1));
-    let tables = targets.chain([own.as_item()]).filter_map(|it| it.get("dependencies")?.as_table_like());
+    let own = if folder == "src/library" {
+        workspace.clone()
+    } else {
+        read(&Path::new(folder).join("Cargo.toml"))
+    };
+    let targets = own
+        .get("target")
+        .and_then(Item::as_table_like)
+        .into_iter()
+        .flat_map(|all| all.iter().map(|it| it.1));
+    let tables =
+        targets.chain([own.as_item()]).filter_map(|it| it.get("dependencies")?.as_table_like());
     let mut folders = Vec::new();
     for (name, entry) in tables.flat_map(|table| table.iter()) {
         assert!(entry.get("path").is_none(), "{folder} must take {name} from the workspace");
-        let path = workspace["workspace"]["dependencies"].get(name).and_then(|it| it.get("path")?.as_str());
+        let path = workspace["workspace"]["dependencies"]
+            .get(name)
+            .and_then(|it| it.get("path")?.as_str());
         folders.extend(path.map(str::to_owned));
     }
     folders
@@ -50,12 +63,19 @@ fn upward(levels: &BTreeMap<String, usize>) -> Vec<String> {
 
 #[test]
 fn the_table_has_every_crate() {
-    let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path());
-    let folders =
-        entries(Path::new("src")).flat_map(|folder| entries(&folder).chain([folder.clone()]).collect::<Vec<_>>());
-    let crates = folders.filter(|folder| folder.join("Cargo.toml").exists()).map(|folder| folder.display().to_string());
+    let entries = |folder: &Path| {
+        fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path())
+    };
+    let folders = entries(Path::new("src"))
+        .flat_map(|folder| entries(&folder).chain([folder.clone()]).collect::<Vec<_>>());
+    let crates = folders
+        .filter(|folder| folder.join("Cargo.toml").exists())
+        .map(|folder| folder.display().to_string());
     // The manifest of the library is the one at the top.
-    assert_eq!(BTreeSet::from_iter(crates.chain(["src/library".to_owned()])), levels().into_keys().collect());
+    assert_eq!(
+        BTreeSet::from_iter(crates.chain(["src/library".to_owned()])),
+        levels().into_keys().collect()
+    );
 }
 
 #[test]

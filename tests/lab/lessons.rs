@@ -1,4 +1,5 @@
-//! Every shipped lesson can be played: its stops are reached, its numbers are there, and it speaks both languages.
+//! Every shipped lesson can be played: its stops are reached, its numbers are there, and it speaks
+//! both languages.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -30,16 +31,31 @@ fn every_lesson_plays_in_short_steps_with_few_new_terms() {
         let lesson = Lesson::parse(&name, &text).unwrap_or_else(|error| panic!("{error}"));
         let tabs = lesson.play().unwrap_or_else(|error| panic!("{error}"));
         let (steps, others) = texts(&lesson, &tabs);
-        problems.extend(steps.iter().filter(|step| !is_short(step)).map(|step| format!("{name}: too long: {step:?}")));
-        problems.extend(UNIDIOMATIC.iter().filter(|word| text.contains(*word)).map(|word| format!("{name}: {word}")));
+        problems.extend(
+            steps
+                .iter()
+                .filter(|step| !is_short(step))
+                .map(|step| format!("{name}: too long: {step:?}")),
+        );
+        problems.extend(
+            UNIDIOMATIC
+                .iter()
+                .filter(|word| text.contains(*word))
+                .map(|word| format!("{name}: {word}")),
+        );
         let used = steps.iter().chain(&others).flat_map(|text| terms.used_in(&text["en"]));
         let new: Vec<String> = used.filter(|term| known.insert(term.clone())).collect();
         println!("{name}: {new:?}");
-        problems.extend((new.len() > NEW_TERMS_MAX).then(|| format!("{name}: too many new terms: {new:?}")));
+        problems.extend(
+            (new.len() > NEW_TERMS_MAX).then(|| format!("{name}: too many new terms: {new:?}")),
+        );
         for tab in tabs {
             assert!(tab.scene.to.0 - tab.scene.from.0 <= RECORDS_MAX, "{name}: too many records");
             assert!(tab.stops.iter().any(|stop| stop.ask.is_some()), "{name} asks nothing");
-            assert!(tab.stops.is_sorted_by_key(|stop| stop.at), "{name}: its stops are out of order");
+            assert!(
+                tab.stops.is_sorted_by_key(|stop| stop.at),
+                "{name}: its stops are out of order"
+            );
         }
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
@@ -48,8 +64,11 @@ fn every_lesson_plays_in_short_steps_with_few_new_terms() {
 /// The steps of a lesson, and the other texts that a student reads before the exercise.
 fn texts<'a>(lesson: &'a Lesson, tabs: &'a [Tab]) -> (Vec<&'a Texts>, Vec<&'a Texts>) {
     let stops = || tabs.iter().flat_map(|tab| &tab.stops);
-    let steps = stops().map(|stop| &stop.say).chain(lesson.sections.iter().map(|section| &section.say));
-    let asked = stops().flat_map(|stop| &stop.ask).flat_map(|question| question.answers.iter().chain([&question.ask]));
+    let steps =
+        stops().map(|stop| &stop.say).chain(lesson.sections.iter().map(|section| &section.say));
+    let asked = stops()
+        .flat_map(|stop| &stop.ask)
+        .flat_map(|question| question.answers.iter().chain([&question.ask]));
     let labels = tabs.iter().flat_map(|tab| tab.faults.iter().chain(&tab.name));
     (steps.collect(), asked.chain(labels).chain([&lesson.title, &lesson.summary]).collect())
 }
@@ -57,10 +76,13 @@ fn texts<'a>(lesson: &'a Lesson, tabs: &'a [Tab]) -> (Vec<&'a Texts>, Vec<&'a Te
 fn is_short(step: &Texts) -> bool {
     let words: Vec<&str> = step["en"].split(' ').collect();
     let sentences = words.iter().filter(|word| word.ends_with(['.', '?', '!'])).count();
-    words.len() <= WORDS_MAX && sentences <= 2 && step["zh"].matches(['。', '？', '！']).count() <= 2
+    words.len() <= WORDS_MAX
+        && sentences <= 2
+        && step["zh"].matches(['。', '？', '！']).count() <= 2
 }
 
-/// The terms that the player explains, and some that it does not. The name of a setting is also a term.
+/// The terms that the player explains, and some that it does not. The name of a setting is also a
+/// term.
 struct Terms {
     named: Vec<(String, Regex)>,
     setting: Regex,
@@ -71,26 +93,40 @@ impl Terms {
         let list = include_str!("../../src/lab/report/player/terms.toml");
         let list: toml_edit::DocumentMut = list.parse().expect("it is TOML");
         let compile = |pattern: &str| Regex::new(&format!(r"(?i)\b(?:{pattern})\b"));
-        let explained = list["term"].as_array_of_tables().expect("it has terms").iter().map(|term| {
-            let [name, pattern] = ["term", "en"].map(|key| term[key].as_str().expect("it is a text"));
-            (name, pattern)
-        });
-        let others = "record,key,committed,eager,cooperative,at most once,at least once,fsync,marker,TLS,socket";
+        let explained =
+            list["term"].as_array_of_tables().expect("it has terms").iter().map(|term| {
+                let [name, pattern] =
+                    ["term", "en"].map(|key| term[key].as_str().expect("it is a text"));
+                (name, pattern)
+            });
+        let others = "record,key,committed,eager,cooperative,at most once,at least \
+             once,fsync,marker,TLS,socket";
         let others = others.split(',').map(|name| (name, name));
         // This library has no look-around, so it finds a term that needs one by its name.
         let named = explained.chain(others).map(|(name, pattern)| {
-            let regex = compile(&format!("{name}s?|{pattern}")).or_else(|_| compile(&format!("{name}s?")));
+            let regex =
+                compile(&format!("{name}s?|{pattern}")).or_else(|_| compile(&format!("{name}s?")));
             (name.to_lowercase(), regex.expect("a name is a pattern"))
         });
-        Terms { named: named.collect(), setting: compile(r"[a-z]+(\.[a-z]+)+").expect("it is a pattern") }
+        Terms {
+            named: named.collect(),
+            setting: compile(r"[a-z]+(\.[a-z]+)+").expect("it is a pattern"),
+        }
     }
 
     /// A term inside a longer one does not count.
     fn used_in(&self, text: &str) -> BTreeSet<String> {
-        let named = self.named.iter().flat_map(|(name, regex)| regex.find_iter(text).map(|at| (name.clone(), at)));
-        let found: Vec<_> = named.chain(self.setting.find_iter(text).map(|at| (at.as_str().to_owned(), at))).collect();
+        let named = self
+            .named
+            .iter()
+            .flat_map(|(name, regex)| regex.find_iter(text).map(|at| (name.clone(), at)));
+        let found: Vec<_> = named
+            .chain(self.setting.find_iter(text).map(|at| (at.as_str().to_owned(), at)))
+            .collect();
         let outermost = found.iter().filter(|(_, at)| {
-            !found.iter().any(|(_, by)| by.len() > at.len() && by.start() <= at.start() && at.end() <= by.end())
+            !found.iter().any(|(_, by)| {
+                by.len() > at.len() && by.start() <= at.start() && at.end() <= by.end()
+            })
         });
         outermost.map(|(name, _)| name.clone()).collect()
     }
@@ -101,16 +137,21 @@ fn a_crowded_step_is_noticed() {
     let text = "Followers copy records. The leader epoch of a partition rises. See linger.ms.";
     let found = Vec::from_iter(Terms::new().used_in(text));
     assert_eq!(found, ["follower", "leader epoch", "linger.ms", "partition", "record"]);
-    let fits = |en: &str, zh: &str| is_short(&Texts::from([("en", en.to_owned()), ("zh", zh.to_owned())]));
+    let fits =
+        |en: &str, zh: &str| is_short(&Texts::from([("en", en.to_owned()), ("zh", zh.to_owned())]));
     assert!(fits("It takes 1.5 s. Why?", "一。二。"));
-    assert!(!fits(text, "一。") && !fits("One.", "一。二。三。") && !fits(&"word ".repeat(40), "一。"));
+    assert!(
+        !fits(text, "一。") && !fits("One.", "一。二。三。") && !fits(&"word ".repeat(40), "一。")
+    );
 }
 
-/// Changes a lesson as a student would, and returns what `say` becomes at the end of its first variant.
+/// Changes a lesson as a student would, and returns what `say` becomes at the end of its first
+/// variant.
 fn said_after(text: &str, (from, to): (&str, &str), say: &str) -> String {
     let (scenario, _) = text.split_once("[[stop]]").expect("it has stops");
     assert!(scenario.contains(from), "{from}");
-    let text = format!("{}[[stop]]\nsay.en = \"{say}\"\nsay.zh = \"-\"\n", scenario.replacen(from, to, 1));
+    let text =
+        format!("{}[[stop]]\nsay.en = \"{say}\"\nsay.zh = \"-\"\n", scenario.replacen(from, to, 1));
     let tabs = Lesson::parse("changed", &text).and_then(|lesson| lesson.play_changed());
     let said = &tabs.unwrap_or_else(|error| panic!("{error}")).0[0].stops[0].say["en"];
     said.rsplit("true: ").next().expect("a warning may precede it").to_owned()
@@ -121,15 +162,22 @@ const BY_TIME: &str = include_str!("../../scenarios/lessons/16-by-time.toml");
 #[test]
 fn the_solutions_of_exercises_are_what_the_runs_do() {
     let kafka = include_str!("../../scenarios/lessons/00-what-is-kafka.toml");
-    assert_eq!(said_after(kafka, ("\"shipping\"", "\"billing\""), "{processed} {reprocessed}"), "10 0");
+    assert_eq!(
+        said_after(kafka, ("\"shipping\"", "\"billing\""), "{processed} {reprocessed}"),
+        "10 0"
+    );
     let batches = include_str!("../../scenarios/lessons/13-batches.toml");
-    let sizes = said_after(batches, ("\"linger.ms\" = 1500, ", ""), "{batches} {batches(5)} {batches(12)}");
+    let sizes =
+        said_after(batches, ("\"linger.ms\" = 1500, ", ""), "{batches} {batches(5)} {batches(12)}");
     let sizes: Vec<u32> = sizes.split(' ').filter_map(|word| word.parse().ok()).collect();
     assert!(matches!(sizes[..], [13, plain, compressed] if compressed > plain), "{sizes:?}");
     let cache = include_str!("../../scenarios/lessons/14-page-cache.toml");
     assert_eq!(said_after(cache, ("\"23s\"", "\"70s\""), "{acked} {lost}"), "10 0");
     let retention = include_str!("../../scenarios/lessons/15-retention.toml");
-    assert_eq!(said_after(retention, ("= 900", "= 2000"), "{processed} {segments(10)}"), "14 0.log · 1870 B");
+    assert_eq!(
+        said_after(retention, ("= 900", "= 2000"), "{processed} {segments(10)}"),
+        "14 0.log · 1870 B"
+    );
     assert_eq!(said_after(BY_TIME, ("\"4.5s\"", "\"2.5s\""), "{placed} {reprocessed}"), "3 9");
     let mirror = include_str!("../../scenarios/lessons/19-mirror.toml");
     assert_eq!(said_after(mirror, ("\"3.5s\"", "\"5.4s\""), "{mirror-missing}"), "0");
@@ -138,7 +186,8 @@ fn the_solutions_of_exercises_are_what_the_runs_do() {
 #[test]
 fn a_changed_lesson_plays_and_warns_where_its_text_may_be_wrong() {
     let cache = include_str!("../../scenarios/lessons/14-page-cache.toml");
-    let changed = |from, to| Lesson::parse("changed", &cache.replacen(from, to, 1)).expect("it can be read");
+    let changed =
+        |from, to| Lesson::parse("changed", &cache.replacen(from, to, 1)).expect("it can be read");
     let later = changed("\"23s\"", "\"70s\"");
     assert!(later.play().is_err(), "a shipped lesson must not differ");
     let (tabs, differences) = later.play_changed().expect("it plays");
@@ -147,11 +196,18 @@ fn a_changed_lesson_plays_and_warns_where_its_text_may_be_wrong() {
     assert!(!stops[0].say["en"].starts_with('⚠') && stops[5].say["zh"].starts_with("⚠ 运行"));
     assert!(stops.iter().all(|stop| stop.ask.is_none()), "the answer is no longer six");
     // The stops after one that is never reached remain.
-    let (tabs, differences) = changed("acked(orders) >= 4", "acked(orders) >= 40").play_changed().expect("it plays");
-    assert_eq!((tabs[0].stops.len(), &differences[..]), (5, &["step 1: the run does not reach it".to_owned()][..]));
-    let (tabs, _) = changed("[expect]", "[[fault]]\nat = \"30s\"\ndo = \"crash\"\ntarget = \"broker(1)\"\n[expect]")
-        .play_changed()
-        .expect("it plays");
+    let (tabs, differences) =
+        changed("acked(orders) >= 4", "acked(orders) >= 40").play_changed().expect("it plays");
+    assert_eq!(
+        (tabs[0].stops.len(), &differences[..]),
+        (5, &["step 1: the run does not reach it".to_owned()][..])
+    );
+    let (tabs, _) = changed(
+        "[expect]",
+        "[[fault]]\nat = \"30s\"\ndo = \"crash\"\ntarget = \"broker(1)\"\n[expect]",
+    )
+    .play_changed()
+    .expect("it plays");
     assert_eq!(tabs[0].faults[3]["en"], "crash broker(1)");
 }
 
@@ -163,7 +219,8 @@ fn a_seek_to_a_time_after_the_last_record_goes_to_the_end() {
 #[test]
 fn reading_the_files_of_a_log_changes_no_run() {
     let scenario = Lesson::parse("by-time", BY_TIME).expect("it is shipped").scenario;
-    let (outcome, files) = run_with_files(&scenario, 0, 1, TopicPartition::parse("orders-0").expect("a partition"));
+    let (outcome, files) =
+        run_with_files(&scenario, 0, 1, TopicPartition::parse("orders-0").expect("a partition"));
     assert!(files.len() >= 12, "{}", files.len());
     assert_eq!(outcome.digest, run_one(&scenario, 0, 1).digest);
 }

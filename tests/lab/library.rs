@@ -1,4 +1,5 @@
-//! The library as its users see it. The examples of its documentation test the usual way; these are the corners.
+//! The library as its users see it. The examples of its documentation test the usual way; these are
+//! the corners.
 
 use std::process::Command;
 
@@ -13,11 +14,18 @@ fn shop() -> Builder {
 
 #[test]
 fn an_error_shows_the_wrong_line() {
-    let error = shop().fault("1s", Fault::Crash, Target::Leader("ordres", 0), "1s").build().unwrap_err();
+    let error =
+        shop().fault("1s", Fault::Crash, Target::Leader("ordres", 0), "1s").build().unwrap_err();
     let message = format!("{error:?}");
-    assert!(message.contains(r#"target = "leader(ordres-0)""#) && message.contains("orders"), "{message}");
+    assert!(
+        message.contains(r#"target = "leader(ordres-0)""#) && message.contains("orders"),
+        "{message}"
+    );
     let error = shop().build().unwrap().variant("acks=2").unwrap_err();
-    assert_eq!(error.to_string(), "the scenario has no variant `acks=2`; it has `acks=0`, `acks=1`, `acks=all`");
+    assert_eq!(
+        error.to_string(),
+        "the scenario has no variant `acks=2`; it has `acks=0`, `acks=1`, `acks=all`"
+    );
 }
 
 #[test]
@@ -29,7 +37,9 @@ fn a_run_needs_one_variant() {
 #[test]
 fn a_misspelt_or_unmeasured_metric_is_not_zero() {
     let run = shop().build().unwrap().variant("acks=1").unwrap().run();
-    assert!(run.metric("duplicates").unwrap_err().to_string().contains("did you mean `duplicate`?"));
+    assert!(
+        run.metric("duplicates").unwrap_err().to_string().contains("did you mean `duplicate`?")
+    );
     assert!(run.metric("skipped").is_err(), "there is no consumer");
     assert_eq!(run.metric("acked").unwrap(), 10);
 }
@@ -37,8 +47,11 @@ fn a_misspelt_or_unmeasured_metric_is_not_zero() {
 #[test]
 fn every_typed_fault_and_target_is_one_of_a_scenario() {
     use {Fault::*, Target::*};
-    let targets = [Broker(1), Brokers, Leader("orders", 0), Followers("orders", 0), Client("producer-1")];
-    for (fault, target) in [Crash, PowerLoss, ControlledShutdown, Pause, Isolate].into_iter().zip(targets) {
+    let targets =
+        [Broker(1), Brokers, Leader("orders", 0), Followers("orders", 0), Client("producer-1")];
+    for (fault, target) in
+        [Crash, PowerLoss, ControlledShutdown, Pause, Isolate].into_iter().zip(targets)
+    {
         shop().fault("1s", fault, target, "1s").build().unwrap();
     }
 }
@@ -48,10 +61,14 @@ fn every_typed_fault_and_target_is_one_of_a_scenario() {
 fn the_readme_shows_the_example_of_proptest_and_its_shrunk_failure() {
     let readme = std::fs::read_to_string("README.md").unwrap();
     let blocks = Vec::from_iter(readme.split_once("```rust\n").unwrap().1.split("```"));
-    let failure = std::panic::catch_unwind(schedules::main).unwrap_err().downcast::<String>().unwrap();
+    let failure =
+        std::panic::catch_unwind(schedules::main).unwrap_err().downcast::<String>().unwrap();
     assert!(include_str!("../../examples/schedules.rs").contains(blocks[0]));
     let shown = blocks[2].strip_prefix("toml\n").unwrap();
-    assert!(failure.contains(shown) && failure.matches("[[fault]]").count() == shown.matches("[[fault]]").count());
+    assert!(
+        failure.contains(shown)
+            && failure.matches("[[fault]]").count() == shown.matches("[[fault]]").count()
+    );
     let file = &failure[failure.find("\n# ").unwrap() + 1..failure.find("[expect]").unwrap()];
     let gone = |file: &str| Scenario::parse(file).unwrap().run().gone();
     assert!(gone(file) > 0 && gone(&file.replace(r#"acks = "1""#, r#"acks = "all""#)) == 0);
@@ -76,14 +93,27 @@ fn a_printed_variant_gives_the_same_run_with_any_seed() {
 
 #[test]
 fn a_builder_takes_any_setting_as_toml() {
-    let scenario = shop().toml("acks = 'all'").toml("[cluster.config]\n'min.insync.replicas' = 2").build().unwrap();
+    let scenario = shop()
+        .toml("acks = 'all'")
+        .toml("[cluster.config]\n'min.insync.replicas' = 2")
+        .build()
+        .unwrap();
     assert_eq!(scenario.variants(), ["-"]);
     assert!(scenario.to_string().contains(r#""min.insync.replicas" = 2"#), "{scenario}");
 }
 
 #[test]
 fn the_library_brings_nothing_of_the_command_line() {
-    let tree = ["tree", "--offline", "--package", "faultline-sim", "--edges", "normal", "--prefix", "none"];
+    let tree = [
+        "tree",
+        "--offline",
+        "--package",
+        "faultline-sim",
+        "--edges",
+        "normal",
+        "--prefix",
+        "none",
+    ];
     let output = Command::new(env!("CARGO")).args(tree).output().unwrap();
     let crates = String::from_utf8(output.stdout).unwrap();
     let has = |name: &str| crates.lines().any(|line| line.starts_with(&format!("{name} ")));

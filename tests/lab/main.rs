@@ -1,4 +1,5 @@
-//! Tests of the whole laboratory, through its crates. They are one program, because each program has to be linked.
+//! Tests of the whole laboratory, through its crates. They are one program, because each program
+//! has to be linked.
 
 mod experiments;
 mod explanations;

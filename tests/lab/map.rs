@@ -24,7 +24,8 @@ fn ways(map: &Map, value: i64) -> Vec<String> {
     let mut ways = Vec::from_iter(map.flights.iter().filter_map(|flight| {
         let (carried, _) = map.nodes[*flight.route.last()?].slots[flight.slot?].at(flight.at)?;
         let names = Vec::from_iter(flight.route.iter().map(|node| map.nodes[*node].name.as_str()));
-        (carried == value).then(|| names.join(if flight.cargo == Cargo::Ack { " acks " } else { " > " }))
+        (carried == value)
+            .then(|| names.join(if flight.cargo == Cargo::Ack { " acks " } else { " > " }))
     }));
     ways.sort();
     ways
@@ -33,7 +34,11 @@ fn ways(map: &Map, value: i64) -> Vec<String> {
 /// The records that have this look at the end.
 fn last(map: &Map, kind: Kind, look: Look) -> String {
     let slots = map.nodes.iter().filter(|node| node.kind == kind).flat_map(|node| &node.slots);
-    slots.filter_map(|slot| slot.last()).filter(|it| it.1 == look).map(|it| Naming::Letters.name(it.0)).collect()
+    slots
+        .filter_map(|slot| slot.last())
+        .filter(|it| it.1 == look)
+        .map(|it| Naming::Letters.name(it.0))
+        .collect()
 }
 
 #[test]
@@ -42,7 +47,10 @@ fn a_lost_record_was_acknowledged_and_never_copied() {
     let map = played(text);
     assert_eq!(ways(&map, 2), ["broker-1 acks producer-1", "producer-1 > broker-1"]);
     let copies = ["broker-2 > broker-1", "broker-2 > broker-3", "broker-2 > consumer-1"];
-    assert_eq!(ways(&map, 3), [&copies[..], &["broker-2 acks producer-1", "producer-1 > broker-2"]].concat());
+    assert_eq!(
+        ways(&map, 3),
+        [&copies[..], &["broker-2 acks producer-1", "producer-1 > broker-2"]].concat()
+    );
     assert_eq!(last(&map, Kind::Producer, Look::Lost), "C");
     let safe = played(&text.replace("acks = \"1\"", "acks = \"all\""));
     assert_eq!(last(&safe, Kind::Producer, Look::Acked), "ABCD");
@@ -79,5 +87,8 @@ fn a_record_leaves_only_a_node_that_had_it() {
 
 #[test]
 fn letters_continue_after_z() {
-    assert_eq!([0, 25, 26, 1_000_001].map(|value| Naming::Letters.name(value)), ["A", "Z", "AA", "2:B"]);
+    assert_eq!(
+        [0, 25, 26, 1_000_001].map(|value| Naming::Letters.name(value)),
+        ["A", "Z", "AA", "2:B"]
+    );
 }

@@ -38,17 +38,27 @@ fn checked(scenario: &Scenario, variant: usize) -> RunReport {
 fn what_the_fuzzer_has_found_stays_fixed() {
     for file in find_files(&["tests/fixtures/mirror".into()]).expect("fixtures exist") {
         let report = checked(&load(&file).expect("fixtures are valid"), 0);
-        assert!(report.expectations.iter().all(|it| it.passed), "{}: {:?}", file.display(), report.problems);
+        assert!(
+            report.expectations.iter().all(|it| it.passed),
+            "{}: {:?}",
+            file.display(),
+            report.problems
+        );
     }
 }
 
-/// The judge does not compare offsets after a loss on the source, so it would hide most such gaps in the record.
+/// The judge does not compare offsets after a loss on the source, so it would hide most such gaps
+/// in the record.
 #[test]
 fn a_mirror_goes_back_only_to_a_recorded_position() {
     let text = include_str!("../fixtures/mirror/source-reuses-expired-offsets.toml");
     let mut rewinds = 0;
-    for (seed, (retention, records)) in (1..).zip(itertools::iproduct!(["3815", "-1"], [12, 20, 40])) {
-        let text = text.replace("3815", retention).replace("records = 20", &format!("records = {records}"));
+    for (seed, (retention, records)) in
+        (1..).zip(itertools::iproduct!(["3815", "-1"], [12, 20, 40]))
+    {
+        let text = text
+            .replace("3815", retention)
+            .replace("records = 20", &format!("records = {records}"));
         let mut position = 0;
         for event in run_one(&read(&text), 0, seed).trace.iter() {
             match event.what {
@@ -57,7 +67,10 @@ fn a_mirror_goes_back_only_to_a_recorded_position() {
                     position = offset;
                 }
                 TraceKind::Mirror(MirrorEvent::Copied { offset, .. }) => {
-                    assert!(position <= offset, "seed {seed}: {offset} is copied at position {position}\n{text}");
+                    assert!(
+                        position <= offset,
+                        "seed {seed}: {offset} is copied at position {position}\n{text}"
+                    );
                     position = offset + 1;
                 }
                 _ => {}
@@ -72,17 +85,29 @@ fn a_mirror_goes_back_only_to_a_recorded_position() {
 fn a_restarted_broker_holds_the_records_that_it_loads_from_its_log_start_on() {
     let text = include_str!("../fixtures/mirror/source-loads-expired-batches.toml");
     let mut expired = 0;
-    for (seed, (crash, rate)) in (1..).zip(itertools::iproduct!(["2718ms", "4s", "5s"], ["10", "20.75", "60"])) {
-        let outcome = run_one(&read(&text.replace("2718ms", crash).replace("20.75", rate)), 0, seed);
+    for (seed, (crash, rate)) in
+        (1..).zip(itertools::iproduct!(["2718ms", "4s", "5s"], ["10", "20.75", "60"]))
+    {
+        let outcome =
+            run_one(&read(&text.replace("2718ms", crash).replace("20.75", rate)), 0, seed);
         let holdings = outcome.timeline.holdings("orders-0".into());
         for (at, event) in outcome.trace.iter().enumerate() {
-            if let TraceKind::Observed(Observation::Log(id, LogEvent::Loaded { batches, log_start, .. })) = &event.what
+            if let TraceKind::Observed(Observation::Log(
+                id,
+                LogEvent::Loaded { batches, log_start, .. },
+            )) = &event.what
                 && let Some(broker) = broker_of(&event.machine)
                 && id.name.as_str() == "orders-0"
             {
-                for (batch, offset) in batches.iter().flat_map(|it| [(it, it.base_offset), (it, it.last_offset)]) {
+                for (batch, offset) in
+                    batches.iter().flat_map(|it| [(it, it.base_offset), (it, it.last_offset)])
+                {
                     let is_held = holders(&holdings.of(batch, offset, 0), at).contains(&broker);
-                    assert_eq!(is_held, *log_start <= offset, "seed {seed}: offset {offset} at event {at}");
+                    assert_eq!(
+                        is_held,
+                        *log_start <= offset,
+                        "seed {seed}: offset {offset} at event {at}"
+                    );
                     expired += u32::from(!is_held);
                 }
             }
@@ -94,7 +119,10 @@ fn a_restarted_broker_holds_the_records_that_it_loads_from_its_log_start_on() {
 /// Checks a scenario with the fault at `at_ms` moved to nearby moments.
 fn check_around(text: &str, at_ms: u32) {
     for moved in (at_ms - 55..at_ms + 60).step_by(10) {
-        checked(&read(&text.replace(&format!("at = \"{at_ms}ms\""), &format!("at = '{moved}ms'"))), 0);
+        checked(
+            &read(&text.replace(&format!("at = \"{at_ms}ms\""), &format!("at = '{moved}ms'"))),
+            0,
+        );
     }
 }
 
@@ -111,9 +139,12 @@ fn a_loss_in_a_recreated_topic_counts_whenever_the_old_one_was_deleted() {
 #[test]
 fn a_run_ends_whatever_the_mirror_is_doing_when_its_source_halts_for_good() {
     let text = include_str!("../fixtures/mirror/source-stays-fenced.toml");
-    let exactly_once = "'exactly.once.source.support' = 'enabled'\n'consumer.isolation.level' = 'read_committed'";
+    let exactly_once =
+        "'exactly.once.source.support' = 'enabled'\n'consumer.isolation.level' = 'read_committed'";
     let settings = ["", exactly_once, "'refresh.topics.enabled' = false"];
-    for (restart, setting, records) in itertools::iproduct!(["1s", "4s", "8s", "15s"], settings, [10, 150]) {
+    for (restart, setting, records) in
+        itertools::iproduct!(["1s", "4s", "8s", "15s"], settings, [10, 150])
+    {
         let text = text
             .replace("15s", restart)
             .replace("[mirror.config]", &format!("[mirror.config]\n{setting}"))
@@ -125,11 +156,16 @@ fn a_run_ends_whatever_the_mirror_is_doing_when_its_source_halts_for_good() {
 
 #[test]
 fn a_target_that_cannot_be_read_gives_no_figures_and_is_a_bug_only_without_a_reason() {
-    let scenario = load("tests/fixtures/mirror/target-loses-transaction.toml".as_ref()).expect("it is valid");
+    let scenario =
+        load("tests/fixtures/mirror/target-loses-transaction.toml".as_ref()).expect("it is valid");
     let mut outcome = run_one(&scenario, 0, scenario.seed);
     assert_eq!((outcome.timeline.failover(), examine(&outcome)), (None, None));
     let [mut source, mut target] = [0, 1].map(|_| ClusterState::new(&scenario.variants[0]));
-    target.violate(Time::ZERO, faultline_protocol::TopicPartition::new("orders", 0), Breach::Unreadable { seconds: 1 });
+    target.violate(
+        Time::ZERO,
+        faultline_protocol::TopicPartition::new("orders", 0),
+        Breach::Unreadable { seconds: 1 },
+    );
     source.adopt(&target, &History::default(), &[]);
     (outcome.violations, outcome.started_at) = (source.violations, Time::ZERO);
     assert_eq!(examine(&outcome).expect("nothing allows it").signature.site, "unreadable");
@@ -159,7 +195,9 @@ fn the_second_opinion_notices_each_figure_that_is_wrong() {
         ("failover-groups", |it| it.groups[0].rto_ms.get_or_insert(0)),
     ];
     let truth = RunReport::figures(&scenario, 1, &outcome);
-    let wrong = |report| second_opinion::check(&scenario.variants[1], &outcome, &report).map(|it| it.signature.site);
+    let wrong = |report| {
+        second_opinion::check(&scenario.variants[1], &outcome, &report).map(|it| it.signature.site)
+    };
     assert_eq!(wrong(truth.clone()), None);
     for (name, figure) in figures {
         let mut report = truth.clone();
@@ -175,7 +213,8 @@ fn the_fuzzer_finds_each_defect_of_a_mirror() {
     for defect in [MirrorAddsDistance, MirrorKeepsOffset, MirrorDropsZero, MirrorKeepsOneSync] {
         let fails = |defects, seed| try_seed(Profile::Mirror, defects, seed).is_some();
         assert!(
-            (1..=200).any(|seed| fails(Defects::NONE.with(defect), seed) && !fails(Defects::NONE, seed)),
+            (1..=200)
+                .any(|seed| fails(Defects::NONE.with(defect), seed) && !fails(Defects::NONE, seed)),
             "{defect}"
         );
     }
@@ -184,9 +223,16 @@ fn the_fuzzer_finds_each_defect_of_a_mirror() {
 #[test]
 fn a_users_mirror_gets_faults_and_keeps_its_failover() {
     let own = read(BACKLOG);
-    let drawn = Vec::from_iter((1..=10).map(|seed| generate::schedule(&own, Profile::All, seed).variants.remove(0)));
+    let drawn = Vec::from_iter(
+        (1..=10).map(|seed| generate::schedule(&own, Profile::All, seed).variants.remove(0)),
+    );
     assert!(drawn.iter().all(|variant| variant.failover().is_some()));
-    assert!(drawn.iter().flat_map(|variant| &variant.faults).any(|fault| fault.target == Some(Target::Mirror)));
+    assert!(
+        drawn
+            .iter()
+            .flat_map(|variant| &variant.faults)
+            .any(|fault| fault.target == Some(Target::Mirror))
+    );
 }
 
 #[test]
@@ -200,7 +246,8 @@ fn a_group_skips_its_backlog_unless_its_offsets_reach_back_far_enough() {
     ];
     for (variant, keys, skips) in ways {
         let cut = "[[fault]]\nat = '18s'\ndo = 'isolate'\ntarget = 'mirror'";
-        let scenario = read(&BACKLOG.replace("\"failover\"", &format!("'failover'\n{keys}\n{cut}")));
+        let scenario =
+            read(&BACKLOG.replace("\"failover\"", &format!("'failover'\n{keys}\n{cut}")));
         let report = checked(&scenario, variant);
         let it = report.failover.as_ref().expect("the run is complete");
         assert_eq!((it.skipped > Some(0), it.repeated > Some(0)), (skips, !skips), "{keys}");
@@ -208,7 +255,13 @@ fn a_group_skips_its_backlog_unless_its_offsets_reach_back_far_enough() {
         assert!((50..60).contains(&it.missing) && (1_000..1_200).contains(&it.rpo_ms), "{it:?}");
         // The group does not continue if it has skipped everything.
         assert_eq!(it.rto_ms.is_none(), skips && keys.is_empty());
-        assert!(Language::ALL.iter().all(|language| report.answer(*language).harm.unwrap().contains("west")));
+        assert!(
+            Language::ALL.iter().all(|language| report
+                .answer(*language)
+                .harm
+                .unwrap()
+                .contains("west"))
+        );
     }
 }
 
@@ -216,9 +269,12 @@ fn a_group_skips_its_backlog_unless_its_offsets_reach_back_far_enough() {
 fn a_restarted_mirror_waits_for_its_old_session_or_for_the_first_rebalance() {
     // The last heartbeat is up to 3 s before the crash, and the tasks need about a second to start.
     for (down, expected) in [("1s", 7..12), ("20s", 23..25)] {
-        let outcome = run_one(&read(&CRASH.replace("for = \"2s\"", &format!("for = '{down}'"))), 0, 1);
+        let outcome =
+            run_one(&read(&CRASH.replace("for = \"2s\"", &format!("for = '{down}'"))), 0, 1);
         let events = outcome.all_events();
-        let copies = events.iter().filter(|it| matches!(it.what, TraceKind::Mirror(MirrorEvent::Copied { .. })));
+        let copies = events
+            .iter()
+            .filter(|it| matches!(it.what, TraceKind::Mirror(MirrorEvent::Copied { .. })));
         let times = Vec::from_iter(copies.map(|it| it.at));
         let pause = times.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap();
         assert!(expected.contains(&pause.as_secs()), "{down}: {pause:?}");
@@ -233,15 +289,23 @@ fn each_rule_fails_on_its_breach_and_passes_a_near_miss() {
     let held = |to| MirrorEvent::Held { copy, to, value: 0 };
     let synced = |to| MirrorEvent::Synced { group, copy, to };
     let begins = MirrorEvent::Begins { copy, to: 1 };
-    let back = MirrorEvent::Placed { partition, offset: 1, by: faultline_protocol::Placement::Sought };
+    let back =
+        MirrorEvent::Placed { partition, offset: 1, by: faultline_protocol::Placement::Sought };
     let sync = MirrorEvent::SyncRead { partition, offset: 1 };
     let scenario = read(CRASH);
     let broken = |events: &[MirrorEvent]| {
         let mut state = ClusterState::new(&scenario.variants[1]);
-        let acked = (0..4).map(|value| TraceKind::Acked { partition, value, offset: Some(value as i64) });
-        let events = [&[copied(0, 0), copied(1, 1)], events].concat().into_iter().map(TraceKind::Mirror);
-        for (id, what) in acked.chain(events).chain([TraceKind::Phase(Phase::FinalRead)]).enumerate() {
-            state.apply(EventId(id), &TraceEvent { at: Time::ZERO, machine: "mirror".into(), what, because: None });
+        let acked =
+            (0..4).map(|value| TraceKind::Acked { partition, value, offset: Some(value as i64) });
+        let events =
+            [&[copied(0, 0), copied(1, 1)], events].concat().into_iter().map(TraceKind::Mirror);
+        for (id, what) in
+            acked.chain(events).chain([TraceKind::Phase(Phase::FinalRead)]).enumerate()
+        {
+            state.apply(
+                EventId(id),
+                &TraceEvent { at: Time::ZERO, machine: "mirror".into(), what, because: None },
+            );
         }
         Vec::from_iter(state.violations.iter().filter(|it| it.ruling.is_bug()).map(|it| it.rule))
     };
@@ -250,7 +314,11 @@ fn each_rule_fails_on_its_breach_and_passes_a_near_miss() {
         (Rule::MirrorOrder, vec![copied(1, 2)], vec![back, copied(1, 2)]),
         (Rule::MirrorOffsetAhead, vec![translated(1, Some(2))], vec![translated(1, Some(1))]),
         (Rule::MirrorOffsetBeyondEnd, vec![translated(3, Some(3))], vec![translated(3, Some(2))]),
-        (Rule::MirrorUntranslated, vec![sync, translated(1, None)], vec![sync, translated(0, None)]),
+        (
+            Rule::MirrorUntranslated,
+            vec![sync, translated(1, None)],
+            vec![sync, translated(0, None)],
+        ),
         (
             Rule::MirrorExactlyOnce,
             vec![back, copied(1, 2), begins, held(1), held(2)],
@@ -258,7 +326,11 @@ fn each_rule_fails_on_its_breach_and_passes_a_near_miss() {
         ),
         (Rule::MirrorOrder, vec![held(1)], vec![begins, held(1)]),
         (Rule::MirrorOrder, vec![held(1)], vec![MirrorEvent::TargetLost { copy }, held(1)]),
-        (Rule::MirrorOffsetAhead, vec![translated(1, Some(1)), synced(2)], vec![translated(1, Some(1)), synced(1)]),
+        (
+            Rule::MirrorOffsetAhead,
+            vec![translated(1, Some(1)), synced(2)],
+            vec![translated(1, Some(1)), synced(1)],
+        ),
     ] {
         assert_eq!((broken(&wrong), broken(&right)), (vec![rule], vec![]));
     }
@@ -274,14 +346,19 @@ fn each_rule_fails_on_its_breach_and_passes_a_near_miss() {
 fn a_record_that_nobody_sent_to_the_target_is_a_bug_unless_it_is_a_copy() {
     let scenario = read(CRASH);
     let target = run_one(&scenario, 0, 1);
-    let polls = History::from_iter(target.history.to_events().into_iter().filter(|it| it.f != Function::Send));
+    let polls = History::from_iter(
+        target.history.to_events().into_iter().filter(|it| it.f != Function::Send),
+    );
     let first_ruling = |history, copies: &[String]| {
         let mut source = ClusterState::new(&scenario.variants[0]);
         source.adopt(&target.state, history, copies);
         source.violations.first().map(|it| (it.rule, it.ruling.is_bug()))
     };
     assert_eq!(first_ruling(&polls, &[]), Some((Rule::MirrorTarget, true)));
-    assert_eq!([first_ruling(&polls, &["orders".to_owned()]), first_ruling(&target.history, &[])], [None, None]);
+    assert_eq!(
+        [first_ruling(&polls, &["orders".to_owned()]), first_ruling(&target.history, &[])],
+        [None, None]
+    );
 }
 
 #[test]
@@ -305,11 +382,13 @@ fn what_is_not_simulated_is_rejected() {
 #[test]
 fn a_users_file_gives_one_flow_and_its_other_keys_are_named() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let text = "clusters = east, west\neast->west.enabled = true\neast->west.offset.lag.max = 7\noffset.lag.max = 9\n\
+    let text = "clusters = east, west\neast->west.enabled = true\neast->west.offset.lag.max = 7\n\
+                offset.lag.max = 9\n\
                 west->east.offset.lag.max = 1\noffset.flush.interval.ms = 4\n\
                 east->west.producer.max.request.size = 5\n";
     std::fs::write(&file, text).unwrap();
-    let scenario = read(&CRASH.replace("[mirror]", &format!("[mirror]\nproperties = {:?}", file.path())));
+    let scenario =
+        read(&CRASH.replace("[mirror]", &format!("[mirror]\nproperties = {:?}", file.path())));
     assert_eq!(scenario.variants[0].mirror.as_ref().unwrap().config().offset_lag_max, 7);
     // MirrorMaker ignores this key of the worker unless it has the target's prefix.
     let others = "not simulated: west->east.offset.lag.max, \
@@ -321,7 +400,10 @@ fn a_users_file_gives_one_flow_and_its_other_keys_are_named() {
 /// The suite `kafka-mirror` checks the same claims with MirrorMaker itself.
 #[test]
 fn a_large_record_is_copied_only_with_a_larger_request_size() {
-    let scenario = read(&include_str!("../suites/kafka/mirror/large-records.toml").replace("command =", "# command ="));
+    let scenario = read(
+        &include_str!("../suites/kafka/mirror/large-records.toml")
+            .replace("command =", "# command ="),
+    );
     for (variant, missing) in [(0, 3), (1, 0)] {
         assert_eq!(checked(&scenario, variant).failover.expect("it has a mirror").missing, missing);
     }
@@ -330,16 +412,27 @@ fn a_large_record_is_copied_only_with_a_larger_request_size() {
 #[test]
 fn no_written_topic_is_silently_left_out_of_the_comparison() {
     // Each topic has the releases whose MirrorMaker copies it.
-    let topics =
-        [("bills", "3.9 4.0"), ("a.internal", "4.0"), ("a-internal", "4.0"), ("a.replica", ""), ("west.a", "")];
-    for (text, release, (topic, copied_by)) in itertools::iproduct!([CRASH, BACKLOG], ["3.9", "4.0"], topics) {
+    let topics = [
+        ("bills", "3.9 4.0"),
+        ("a.internal", "4.0"),
+        ("a-internal", "4.0"),
+        ("a.replica", ""),
+        ("west.a", ""),
+    ];
+    for (text, release, (topic, copied_by)) in
+        itertools::iproduct!([CRASH, BACKLOG], ["3.9", "4.0"], topics)
+    {
         let text = text.replace("[cluster]", &format!("[cluster]\nkafka = '{release}'"))
             + &format!(
                 "[[topic]]\nname = '{topic}'\nreplication-factor = 1\n\
                  [[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 1\nacks = 'all'"
             );
         let refusal = parse("test", "", &text).err().map(|error| error.render(false, 400));
-        assert_eq!(refusal.is_none(), copied_by.contains(release), "{topic} with {release}: {refusal:?}");
+        assert_eq!(
+            refusal.is_none(),
+            copied_by.contains(release),
+            "{topic} with {release}: {refusal:?}"
+        );
         assert!(refusal.is_none_or(|said| said.contains(&format!("does not copy `{topic}`"))));
     }
 }
@@ -357,7 +450,8 @@ fn a_later_failover_does_not_change_why_a_record_is_missing() {
                 .cause
                 .expect("it has a cause")
         });
-        // With a failover, the target creates one more topic, which moves time zero by milliseconds.
+        // With a failover, the target creates one more topic, which moves time zero by
+        // milliseconds.
         assert_eq!(time.replace_all(&without, ""), time.replace_all(&with, ""), "{text}");
     }
 }
@@ -365,8 +459,10 @@ fn a_later_failover_does_not_change_why_a_record_is_missing() {
 #[test]
 fn two_flows_that_keep_their_names_are_rejected() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let policy = "replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy";
-    std::fs::write(&file, format!("east->west.enabled=true\nwest->east.enabled=true\n{policy}")).unwrap();
+    let policy =
+        "replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy";
+    std::fs::write(&file, format!("east->west.enabled=true\nwest->east.enabled=true\n{policy}"))
+        .unwrap();
     let text = CRASH.replace("[mirror]", &format!("[mirror]\nproperties = {:?}", file.path()));
     assert!(parse("test", "", &text).unwrap_err().render(false, 400).contains("in a circle"));
 }
@@ -383,7 +479,11 @@ fn no_spelling_of_a_key_that_selects_records_is_ignored() {
         "value.converter=x",
     ] {
         for (prefix, counts) in [("", true), ("east->west.", true), ("west->east.", false)] {
-            std::fs::write(&file, format!("clusters east, west\neast->west.enabled=true\n{prefix}{line}")).unwrap();
+            std::fs::write(
+                &file,
+                format!("clusters east, west\neast->west.enabled=true\n{prefix}{line}"),
+            )
+            .unwrap();
             assert_eq!(parse("test", "", &text).is_err(), counts, "{prefix}{line}");
         }
     }
@@ -393,7 +493,12 @@ fn no_spelling_of_a_key_that_selects_records_is_ignored() {
 fn a_file_is_rejected_if_mirror_maker_would_give_the_copies_other_names() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let text = CRASH.replace("[mirror]", &format!("[mirror]\nproperties = {:?}", file.path()));
-    let cases = itertools::iproduct!(["", "east->west."], ["Default", "Identity"], ["east", "", "a"], [".", "", "_"]);
+    let cases = itertools::iproduct!(
+        ["", "east->west."],
+        ["Default", "Identity"],
+        ["east", "", "a"],
+        [".", "", "_"]
+    );
     for (flow, policy, alias, separator) in cases {
         let lines = format!(
             "east->west.enabled=true\n\
@@ -409,7 +514,9 @@ fn a_file_is_rejected_if_mirror_maker_would_give_the_copies_other_names() {
 #[test]
 fn no_claim_holds_for_a_load_that_one_window_in_each_round_trip_cannot_carry() {
     let (unclaimed, claims) = BACKLOG.split_once("[expect").expect("it has claims");
-    for (latency_ms, partitions, producers, percent) in itertools::iproduct!([10, 75], [1, 3, 9], [1, 4], [80, 120]) {
+    for (latency_ms, partitions, producers, percent) in
+        itertools::iproduct!([10, 75], [1, 3, 9], [1, 4], [80, 120])
+    {
         let capacity = 90_000 * partitions.min(3) * 1000 / (2 * latency_ms);
         let bytes = capacity * percent / 100 / (producers * 50);
         let producer = format!(
@@ -417,10 +524,20 @@ fn no_claim_holds_for_a_load_that_one_window_in_each_round_trip_cannot_carry() {
              records = 900\nrate = 50\nvalue-bytes = {bytes}\n"
         );
         let text = unclaimed.replace("40ms", &format!("{latency_ms}ms"))
-            + &format!("[[topic]]\nname = 'bills'\nreplication-factor = 3\npartitions = {partitions}\n")
+            + &format!(
+                "[[topic]]\nname = 'bills'\nreplication-factor = 3\npartitions = {partitions}\n"
+            )
             + &producer.repeat(producers);
-        assert_eq!(read(&text).notes.iter().any(|note| note.contains("TCP's window")), percent > 100, "{text}");
-        assert_eq!(parse("test", "", &format!("{text}[expect{claims}")).is_err(), percent > 100, "{text}");
+        assert_eq!(
+            read(&text).notes.iter().any(|note| note.contains("TCP's window")),
+            percent > 100,
+            "{text}"
+        );
+        assert_eq!(
+            parse("test", "", &format!("{text}[expect{claims}")).is_err(),
+            percent > 100,
+            "{text}"
+        );
     }
 }
 
@@ -428,7 +545,8 @@ fn no_claim_holds_for_a_load_that_one_window_in_each_round_trip_cannot_carry() {
 fn the_library_counts_on_the_target_after_a_failover() {
     let cut = "'failover'\n[[fault]]\nat = '18s'\ndo = 'isolate'\ntarget = 'mirror'";
     let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
-    std::fs::write(&file, BACKLOG.replace("\"failover\"", cut).replace("power-loss", "crash")).unwrap();
+    std::fs::write(&file, BACKLOG.replace("\"failover\"", cut).replace("power-loss", "crash"))
+        .unwrap();
     let scenario = faultline_sim::Scenario::load(file.path()).unwrap();
     let run = scenario.variant("mirror.sync.group.offsets.enabled=true").unwrap().run();
     assert!(run.gone() >= 50 && run.metric("gone").is_err(), "{run}");

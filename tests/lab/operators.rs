@@ -40,15 +40,27 @@ fn a_reset_among_other_faults_breaks_no_rule() {
     ];
     let mut failures = Vec::new();
     for seed in 0..sweep(3, 600) {
-        let (other, to) = (others[seed as usize % 5], ["'earliest'", "'latest'", "10", "20"][seed as usize % 4]);
+        let (other, to) =
+            (others[seed as usize % 5], ["'earliest'", "'latest'", "10", "20"][seed as usize % 4]);
         let protocol = ["classic", "classic", "consumer"][seed as usize % 3];
         let text = RESET.replace("to-offset = \"earliest\"", &format!("to-offset = {to}"));
-        let text = text.replace("config = {", &format!("clients = 2\nconfig = {{ 'group.protocol' = '{protocol}',"));
-        let scenario = scenario(&format!("{text}[[fault]]\nat = '5s..22s'\nfor = '1s..12s'\n{other}\n"));
+        let text = text.replace(
+            "config = {",
+            &format!("clients = 2\nconfig = {{ 'group.protocol' = '{protocol}',"),
+        );
+        let scenario =
+            scenario(&format!("{text}[[fault]]\nat = '5s..22s'\nfor = '1s..12s'\n{other}\n"));
         let outcome = run_one(&scenario, 0, seed);
-        let opinion = second_opinion::check(&scenario.variants[0], &outcome, &RunReport::of(&scenario, 0, &outcome));
-        failures
-            .extend(faultline_judge::examine(&outcome).or(opinion).map(|failure| format!("seed {seed}: {failure}")));
+        let opinion = second_opinion::check(
+            &scenario.variants[0],
+            &outcome,
+            &RunReport::of(&scenario, 0, &outcome),
+        );
+        failures.extend(
+            faultline_judge::examine(&outcome)
+                .or(opinion)
+                .map(|failure| format!("seed {seed}: {failure}")),
+        );
     }
     assert!(failures.is_empty(), "{failures:#?}");
 }
@@ -57,18 +69,29 @@ fn a_reset_among_other_faults_breaks_no_rule() {
 fn a_group_with_members_cannot_be_reset() {
     let scenario = scenario(&RESET.replace("15100ms", "8s"));
     let report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, 1));
-    assert!(report.faults[0].refused.as_ref().unwrap().starts_with("UNKNOWN_MEMBER_ID: offsets can only be reset"));
+    assert!(
+        report.faults[0]
+            .refused
+            .as_ref()
+            .unwrap()
+            .starts_with("UNKNOWN_MEMBER_ID: offsets can only be reset")
+    );
     assert_eq!(report.repeated(), 0);
 }
 
 #[test]
 fn the_second_opinion_notices_a_wrong_cause() {
-    let crash =
-        |broker| format!("[[fault]]\nat = '2{broker}s'\ndo = 'crash'\ntarget = 'broker({broker})'\nfor = '1s'\n");
+    let crash = |broker| {
+        format!(
+            "[[fault]]\nat = '2{broker}s'\ndo = 'crash'\ntarget = 'broker({broker})'\nfor = '1s'\n"
+        )
+    };
     let scenario = scenario(&format!("{RESET}{}{}", crash(1), crash(3)));
     let truth = run_one(&scenario, 0, 1);
     let report = RunReport::figures(&scenario, 0, &truth);
-    let last = |is_it: fn(&TraceKind) -> bool| truth.trace.iter().rposition(|event| is_it(&event.what)).unwrap();
+    let last = |is_it: fn(&TraceKind) -> bool| {
+        truth.trace.iter().rposition(|event| is_it(&event.what)).unwrap()
+    };
     for at in [
         last(|what| matches!(what, TraceKind::Stopped { .. })),
         last(|what| matches!(what, TraceKind::Processed { .. })),
@@ -78,7 +101,10 @@ fn the_second_opinion_notices_a_wrong_cause() {
             events[at].because = because;
             outcome.trace = std::sync::Arc::new(events.into());
             assert_eq!(
-                second_opinion::check(&scenario.variants[0], &outcome, &report).unwrap().signature.site,
+                second_opinion::check(&scenario.variants[0], &outcome, &report)
+                    .unwrap()
+                    .signature
+                    .site,
                 "causes"
             );
         }
@@ -88,12 +114,20 @@ fn the_second_opinion_notices_a_wrong_cause() {
 #[test]
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn disks_that_were_replaced_together_are_replaced_in_turn() {
-    let faults = [1, 2, 3]
-        .map(|disk| format!("{{ at = '1{disk}s', do = 'disk-replace', target = 'disk({disk})', for = '15s' }}"));
+    let faults = [1, 2, 3].map(|disk| {
+        format!("{{ at = '1{disk}s', do = 'disk-replace', target = 'disk({disk})', for = '15s' }}")
+    });
     let report = investigated(&steady(90, &faults.join(", ")));
     let cause = report.answer(Default::default()).cause.unwrap();
-    assert!(cause.contains("Broker 3 lost offset 0 with its replaced disk") && !cause.contains("flushed"), "{cause}");
-    assert_eq!(report.experiments[0].causes, Causes::Sets(vec![[1, 2, 3].map(Factor::Fault).into()]));
+    assert!(
+        cause.contains("Broker 3 lost offset 0 with its replaced disk")
+            && !cause.contains("flushed"),
+        "{cause}"
+    );
+    assert_eq!(
+        report.experiments[0].causes,
+        Causes::Sets(vec![[1, 2, 3].map(Factor::Fault).into()])
+    );
     assert_eq!(
         (report.remedies[0].change.as_str(), report.remedies[0].effect.after),
         ("one machine at a time, 15s apart", 0)
@@ -112,8 +146,8 @@ fn a_broker_that_halted_on_a_full_disk_is_restarted() {
 
 #[test]
 fn no_timeout_is_tried_against_a_refused_permission() {
-    let fault =
-        "{ at = '2s', do = 'reject-client', target = 'brokers', error = 'TOPIC_AUTHORIZATION_FAILED', for = '3s' }";
+    let fault = "{ at = '2s', do = 'reject-client', target = 'brokers', error = \
+         'TOPIC_AUTHORIZATION_FAILED', for = '3s' }";
     let experiment = &investigated(&steady(8, fault)).experiments[0];
     assert!(
         experiment.is_testable && experiment.in_vain.iter().all(|change| !change.contains(".ms")),
@@ -123,7 +157,10 @@ fn no_timeout_is_tried_against_a_refused_permission() {
 
 #[test]
 fn a_release_from_the_time_of_zookeeper_says_that_it_runs_on_kraft() {
-    let says_so =
-        |release| scenario(&format!("{}[cluster]\nkafka = '{release}'", steady(1, ""))).assumed().contains("KRaft");
+    let says_so = |release| {
+        scenario(&format!("{}[cluster]\nkafka = '{release}'", steady(1, "")))
+            .assumed()
+            .contains("KRaft")
+    };
     assert_eq!(["2.8", "3.9", "4.0"].map(says_so), [true, true, false]);
 }

@@ -1,4 +1,5 @@
-//! Checks what `run`, `explain`, `shrink` and `fuzz` say about scenarios whose claim is refuted, as a user writes them.
+//! Checks what `run`, `explain`, `shrink` and `fuzz` say about scenarios whose claim is refuted, as
+//! a user writes them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -93,7 +94,9 @@ fn a_shrunk_file_keeps_its_release_and_the_refuting_damage_but_not_its_title() {
     assert_eq!(shrunk.failure.signature.rule.to_string(), "gone");
     let text = found::file(&shrunk, Origin::File("own.toml")).text;
     assert!(
-        text.contains("\nkafka = \"3.6\"") && !text.contains("\ndefects =") && !text.contains("KIP-966)."),
+        text.contains("\nkafka = \"3.6\"")
+            && !text.contains("\ndefects =")
+            && !text.contains("KIP-966)."),
         "{text}"
     );
     assert_eq!(read(&text).variants[0].cluster.config.eligible_leader_replicas_version, 0);
@@ -113,21 +116,32 @@ fn a_campaign_shrinks_only_the_faults_of_a_users_scenario() {
         topic = [{ name = "orders", partitions = 2, replication-factor = 3 }]
         workload = [{ kind = "produce", topic = "orders", records = 2, acks = "1" }]
         expect = { "*" = { sent = 4 } }"#;
-    let own = Some(UserScenario { file: "own.toml".to_owned(), text: text.to_owned(), variant: Vec::new() });
+    let own = Some(UserScenario {
+        file: "own.toml".to_owned(),
+        text: text.to_owned(),
+        variant: Vec::new(),
+    });
     let campaign = Campaign { own, ..Campaign::plain(Profile::Replication, 1) };
     let drawn = campaign.scenario(1);
     let failure = unexpected(&drawn, &run_one(&drawn, 0, 1)).expect("the claim is refuted");
     let shrunk = campaign.shrink(&Found { failure, seeds: BTreeSet::from([1]) }).scenario;
-    let [before, after] =
-        [&drawn, &shrunk].map(|of| &of.variants[0]).map(|of| (&of.cluster, &of.topics, &of.workloads));
+    let [before, after] = [&drawn, &shrunk]
+        .map(|of| &of.variants[0])
+        .map(|of| (&of.cluster, &of.topics, &of.workloads));
     assert_eq!(before, after);
 }
 
 #[test]
 fn a_leader_waits_only_for_followers_that_are_in_the_isr_at_that_time() {
     let (.., report) = run(LAST_REPLICA);
-    let pause = report.accounts.iter().find(|it| Harm::Paused.is_told_by(it.told.kind)).expect("writes pause");
-    let blamed = Vec::from_iter(pause.told.root.iter().map(|fault| report.faults[fault - 1].resolved.as_str()));
+    let pause = report
+        .accounts
+        .iter()
+        .find(|it| Harm::Paused.is_told_by(it.told.kind))
+        .expect("writes pause");
+    let blamed = Vec::from_iter(
+        pause.told.root.iter().map(|fault| report.faults[fault - 1].resolved.as_str()),
+    );
     assert!(blamed.contains(&"broker-2"), "{blamed:?}: {:#?}", pause.lines);
 }
 
@@ -139,8 +153,15 @@ fn the_refuting_damage_leads_and_a_defect_of_the_release_is_called_known() {
         (report.accounts[0].title.as_str(), report.experiments[0].damage),
         ("the first lost record", Harm::Gone)
     );
-    assert_eq!((report.remedies[0].change.as_str(), report.remedies[0].effect.damage), ("kafka=4.4", Harm::Gone));
-    assert!(report.headline().ends_with("(a bug, or known behaviour of Kafka 3.6)"), "{}", report.headline());
+    assert_eq!(
+        (report.remedies[0].change.as_str(), report.remedies[0].effect.damage),
+        ("kafka=4.4", Harm::Gone)
+    );
+    assert!(
+        report.headline().ends_with("(a bug, or known behaviour of Kafka 3.6)"),
+        "{}",
+        report.headline()
+    );
     assert!(
         report.accounts[1].lines.concat().contains("It is known behaviour of Kafka 3.6."),
         "{:?}",
@@ -150,20 +171,34 @@ fn the_refuting_damage_leads_and_a_defect_of_the_release_is_called_known() {
 
 #[test]
 fn a_kept_record_that_a_group_skipped_is_told_as_skipped() {
-    let of = |partition: &str| told(MORE_PARTITIONS, &Wanted::Record { partition: partition.to_owned(), offset: 0 });
+    let of = |partition: &str| {
+        told(MORE_PARTITIONS, &Wanted::Record { partition: partition.to_owned(), offset: 0 })
+    };
     let (skipped, processed) = (of("events-1"), of("events-0"));
-    let is_skip = |fact: &Fact| matches!(fact, Fact::NeverProcessed { group, .. } if group.as_str() == "indexer");
-    assert!(skipped.iter().any(is_skip) && skipped.iter().any(|it| matches!(it, Fact::Placed { .. })), "{skipped:?}");
+    let is_skip = |fact: &Fact| {
+        matches!(
+            fact,
+            Fact::NeverProcessed { group, .. } if group.as_str() == "indexer"
+        )
+    };
+    assert!(
+        skipped.iter().any(is_skip) && skipped.iter().any(|it| matches!(it, Fact::Placed { .. })),
+        "{skipped:?}"
+    );
     assert!(!processed.iter().any(is_skip), "{processed:?}");
 }
 
 #[test]
 fn the_title_of_a_timeline_hides_neither_skipped_records_nor_a_lost_leader() {
-    for (text, partition, said) in
-        [(MORE_PARTITIONS, "events-1", "records skipped."), (LAST_REPLICA, "payments-0", "went offline")]
-    {
+    for (text, partition, said) in [
+        (MORE_PARTITIONS, "events-1", "records skipped."),
+        (LAST_REPLICA, "payments-0", "went offline"),
+    ] {
         let (_, outcome, report) = run(text);
-        let svg = Course::of(&report, &outcome, TopicPartition::parse(partition).expect("a partition")).draw().svg();
+        let svg =
+            Course::of(&report, &outcome, TopicPartition::parse(partition).expect("a partition"))
+                .draw()
+                .svg();
         assert!(svg.contains(said), "{:?}", svg.lines().nth(1));
     }
 }
@@ -194,14 +229,18 @@ fn a_remedy_for_repeats_gives_means_and_promises_only_at_least_once() {
             { kind = "consume", topic = "orders", group = "billing", config = { "auto.offset.reset" = "earliest", "enable.auto.commit" = true } },
         ]"#,
     );
-    let remedy = report.remedies.iter().find(|it| it.change == "commit=after").expect("it helps").sentence();
+    let remedy =
+        report.remedies.iter().find(|it| it.change == "commit=after").expect("it helps").sentence();
     assert!(
-        remedy.contains("(mean of ") && remedy.contains("at least once") && !remedy.contains("No cost"),
+        remedy.contains("(mean of ")
+            && remedy.contains("at least once")
+            && !remedy.contains("No cost"),
         "{remedy}"
     );
 }
 
-/// A scenario with three replicas, 40 records and one group. The arguments are further keys, and the faults.
+/// A scenario with three replicas, 40 records and one group. The arguments are further keys, and
+/// the faults.
 fn with_group(topic: &str, producer: &str, member: &str, faults: &str) -> RunReport {
     investigated(&format!(
         r#"# A question from a course.
@@ -217,7 +256,8 @@ fn with_group(topic: &str, producer: &str, member: &str, faults: &str) -> RunRep
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_remedy_for_a_slow_group_does_not_claim_the_time_before_its_start() {
-    let report = with_group("partitions = 1", "acks = 'all'", "start = '100s', processing = '1s'", "");
+    let report =
+        with_group("partitions = 1", "acks = 'all'", "start = '100s', processing = '1s'", "");
     let effect = report.remedies[0].effect;
     assert!(effect.damage == Harm::Late && effect.before < 60_000, "{:?}", report.all_tried());
 }
@@ -227,18 +267,34 @@ fn a_remedy_for_a_slow_group_does_not_claim_the_time_before_its_start() {
 fn a_later_refresh_of_metadata_is_no_remedy_for_keys_that_move() {
     let producer = "acks = 'all', keys = 10, config = { 'metadata.max.age.ms' = 1000 }";
     let fault = "{ at = '5s', do = 'create-partitions', target = 'orders', count = 3 }";
-    let report = with_group("partitions = 2", producer, "start = '12s', clients = 3, processing = '50ms'", fault);
+    let report = with_group(
+        "partitions = 2",
+        producer,
+        "start = '12s', clients = 3, processing = '50ms'",
+        fault,
+    );
     assert!(report.metric("out-of-order") > 0);
-    assert!(!report.all_tried().concat().contains("metadata.max.age.ms"), "{:?}", report.all_tried());
+    assert!(
+        !report.all_tried().concat().contains("metadata.max.age.ms"),
+        "{:?}",
+        report.all_tried()
+    );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_result_names_a_group_that_missed_deleted_records_and_members_without_a_partition() {
-    let late = with_group("config = { 'retention.ms' = 60000 }", "acks = 'all'", "start = '10m'", "");
+    let late =
+        with_group("config = { 'retention.ms' = 60000 }", "acks = 'all'", "start = '10m'", "");
     assert_eq!(late.headline(), "40 records skipped");
-    assert!(late.accounts[0].lines.concat().contains("retention.ms"), "{:#?}", late.accounts[0].lines);
-    let idle = |clients: &str| with_group("partitions = 2", "acks = 'all'", clients, "").consumers.idle_members.len();
+    assert!(
+        late.accounts[0].lines.concat().contains("retention.ms"),
+        "{:#?}",
+        late.accounts[0].lines
+    );
+    let idle = |clients: &str| {
+        with_group("partitions = 2", "acks = 'all'", clients, "").consumers.idle_members.len()
+    };
     assert_eq!(["clients = 2", "clients = 4"].map(idle), [0, 2]);
 }
 
@@ -246,11 +302,19 @@ fn the_result_names_a_group_that_missed_deleted_records_and_members_without_a_pa
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn min_insync_replicas_is_named_where_it_keeps_records_with_acks_1_from_a_group() {
     let fault = "{ at = '5s', do = 'crash', target = 'follower(orders-0)', for = '120s' }";
-    let report = with_group("config = { 'min.insync.replicas' = 2 }", "acks = '1'", "clients = 1", fault);
+    let report =
+        with_group("config = { 'min.insync.replicas' = 2 }", "acks = '1'", "clients = 1", fault);
     let lines = &report.accounts[0].lines;
-    assert!(first_facts(&report).any(|fact| *fact == Fact::Rule { law: Law::MinIsr }), "{lines:#?}");
+    assert!(
+        first_facts(&report).any(|fact| *fact == Fact::Rule { law: Law::MinIsr }),
+        "{lines:#?}"
+    );
     assert!(lines.concat().contains("min.insync.replicas=2"), "{lines:#?}");
-    assert!(report.remedies.iter().any(|it| it.change == "min.insync.replicas=1"), "{:?}", report.all_tried());
+    assert!(
+        report.remedies.iter().any(|it| it.change == "min.insync.replicas=1"),
+        "{:?}",
+        report.all_tried()
+    );
 }
 
 #[test]
@@ -264,9 +328,14 @@ workload = [{{ kind = "produce", topic = "orders", records = 5, acks = "{acks}" 
 "#
         )
     };
-    for (kafka, acks, expected) in [("2.8", "all", 0), ("3.6", "all", 0), ("3.6", "1", 5), ("3.7", "all", 5)] {
+    for (kafka, acks, expected) in
+        [("2.8", "all", 0), ("3.6", "all", 0), ("3.6", "1", 5), ("3.7", "all", 5)]
+    {
         let (scenario, outcome, _) = run(&file(kafka, acks));
-        let acked = outcome.trace.iter().filter(|it| matches!(it.what, faultline_trace::TraceKind::Acked { .. }));
+        let acked = outcome
+            .trace
+            .iter()
+            .filter(|it| matches!(it.what, faultline_trace::TraceKind::Acked { .. }));
         assert_eq!(acked.count(), expected, "{kafka}, acks={acks}");
         assert!(unexpected(&scenario, &outcome).is_none(), "{kafka}, acks={acks}");
     }
@@ -295,29 +364,52 @@ config = {{ "cleanup.policy" = "compact", "segment.ms" = 1000, "delete.retention
     };
     let (scenario, outcome, report) = run(&file("acks = 'all'"));
     assert!(report.counts.compacted > 0 && report.metric("skipped") == 0, "{:?}", report.counts);
-    assert_eq!(RunReport::on_real_processes(&scenario, 0, &outcome, "Kafka".to_owned()).metric("skipped"), 0);
+    assert_eq!(
+        RunReport::on_real_processes(&scenario, 0, &outcome, "Kafka".to_owned()).metric("skipped"),
+        0
+    );
     let report = investigated(&file("acks = 'all', tombstones = 3"));
     assert!(report.metric("skipped") > 0);
-    assert!(report.remedies.iter().any(|it| it.change.starts_with("delete.retention.ms=")), "{:?}", report.all_tried());
+    assert!(
+        report.remedies.iter().any(|it| it.change.starts_with("delete.retention.ms=")),
+        "{:?}",
+        report.all_tried()
+    );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn records_that_expired_before_a_group_began_are_blamed_on_retention() {
     let topic = "config = { 'retention.ms' = 600000 }";
-    let fault = "{ at = '20s', do = 'clock-step', target = 'leader(orders-0)', by = '1h', for = '400s' }";
+    let fault =
+        "{ at = '20s', do = 'clock-step', target = 'leader(orders-0)', by = '1h', for = '400s' }";
     let report = with_group(topic, "acks = 'all'", "start = '400s'", fault);
     let story = report.accounts[0].lines.concat();
-    let is_expiry = |fact: &Fact| matches!(fact, Fact::LogStartMoved { reason: LogStartReason::RetentionTime, .. });
+    let is_expiry = |fact: &Fact| {
+        matches!(fact, Fact::LogStartMoved { reason: LogStartReason::RetentionTime, .. })
+    };
     assert!(first_facts(&report).any(is_expiry), "{story}");
-    assert!(report.remedies.iter().any(|it| it.change == "retention.ms=-1"), "{:?}", report.all_tried());
+    assert!(
+        report.remedies.iter().any(|it| it.change == "retention.ms=-1"),
+        "{:?}",
+        report.all_tried()
+    );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_paused_owner_is_not_told_as_busy() {
     let fault = "{ at = '8s', do = 'pause', target = 'client(consumer-1)', for = '60s' }";
-    let report = with_group("partitions = 1", "acks = 'all'", "clients = 2, processing = '300ms'", fault);
-    let late = report.accounts.iter().find(|it| Harm::Late.is_told_by(it.told.kind)).expect("a record is late");
-    assert!(late.told.root == [1] && !late.lines.concat().contains("processing records"), "{:#?}", late.lines);
+    let report =
+        with_group("partitions = 1", "acks = 'all'", "clients = 2, processing = '300ms'", fault);
+    let late = report
+        .accounts
+        .iter()
+        .find(|it| Harm::Late.is_told_by(it.told.kind))
+        .expect("a record is late");
+    assert!(
+        late.told.root == [1] && !late.lines.concat().contains("processing records"),
+        "{:#?}",
+        late.lines
+    );
 }

@@ -24,29 +24,42 @@ fn scenario(text: &str) -> Scenario {
     parse("own", "", text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
 }
 
-/// Adds one fault to the text of each seed. Neither the judge nor the second opinion may object to a run.
+/// Adds one fault to the text of each seed. Neither the judge nor the second opinion may object to
+/// a run.
 fn check_among_faults(text_of: impl Fn(usize) -> String) {
     let mut failures = Vec::new();
     for seed in 0..sweep(3, 140) {
         let (text, fault) = (text_of(seed as usize), FAULTS[seed as usize % 7]);
         let at = if seed % 11 == 0 { "0s" } else { "1s..20s" };
-        let scenario = scenario(&format!("{text}[[fault]]\nat = '{at}'\nfor = '1s..25s'\n{fault}\n"));
+        let scenario =
+            scenario(&format!("{text}[[fault]]\nat = '{at}'\nfor = '1s..25s'\n{fault}\n"));
         let outcome = run_one(&scenario, 0, seed);
-        let opinion = second_opinion::check(&scenario.variants[0], &outcome, &RunReport::of(&scenario, 0, &outcome));
-        failures
-            .extend(faultline_judge::examine(&outcome).or(opinion).map(|failure| format!("seed {seed}: {failure}")));
+        let opinion = second_opinion::check(
+            &scenario.variants[0],
+            &outcome,
+            &RunReport::of(&scenario, 0, &outcome),
+        );
+        failures.extend(
+            faultline_judge::examine(&outcome)
+                .or(opinion)
+                .map(|failure| format!("seed {seed}: {failure}")),
+        );
     }
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
 #[test]
 fn a_restart_from_a_stored_position_among_faults_breaks_no_rule() {
-    let timeouts = "config = { 'delivery.timeout.ms' = 3000, 'request.timeout.ms' = 1000, 'max.block.ms' = 2000 }";
+    let timeouts = "config = { 'delivery.timeout.ms' = 3000, 'request.timeout.ms' = 1000, \
+         'max.block.ms' = 2000 }";
     let resends = format!("on-error = 'resend'\n{timeouts}");
-    let copier = "[[topic]]\nname = 'copies'\nreplication-factor = 3\n[[workload]]\nkind = 'consume'\n\
-                  topic = 'changes'\ngroup = 'copiers'\noutput = 'copies'\ncommit = 'transaction'\n";
+    let copier = "[[topic]]\nname = 'copies'\nreplication-factor = 3\n[[workload]]\n\
+                  kind = 'consume'\n\
+                  topic = 'changes'\ngroup = 'copiers'\noutput = 'copies'\n\
+                  commit = 'transaction'\n";
     check_among_faults(|seed| {
-        let load = ["", "keys = 5", "clients = 2\narrivals = 'random'", timeouts, &resends][seed % 5];
+        let load =
+            ["", "keys = 5", "clients = 2\narrivals = 'random'", timeouts, &resends][seed % 5];
         let acks = ["all", "all", "1", "0"][seed % 4];
         // The judge allows a member to copy only those duplicates that the restart has caused.
         let copier = if acks == "all" && !load.contains("timeout") { copier } else { "" };
@@ -65,11 +78,15 @@ fn a_new_id_among_faults_breaks_no_rule() {
             "do = 'restart'\ntarget = 'broker(4)'",
         ][seed % 4];
         format!(
-            "# A claim.\n[cluster]\nbrokers = 4\n[cluster.config]\n'offsets.topic.num.partitions' = 3\n\
-             'offsets.topic.replication.factor' = {replicas}\n'unclean.leader.election.enable' = {is_unclean}\n\
+            "# A claim.\n[cluster]\nbrokers = 4\n[cluster.config]\n\
+             'offsets.topic.num.partitions' = 3\n\
+             'offsets.topic.replication.factor' = {replicas}\n\
+             'unclean.leader.election.enable' = {is_unclean}\n\
              [[topic]]\nname = 't'\npartitions = 3\nreplication-factor = {replicas}\n\
-             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 80\nrate = 2\nkeys = 9\nacks = 'all'\n\
-             [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\n[[workload]]\nkind = 'consume'\ntopic = 't'\n\
+             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 80\nrate = 2\nkeys = 9\n\
+             acks = 'all'\n\
+             [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\n[[workload]]\n\
+             kind = 'consume'\ntopic = 't'\n\
              [[fault]]\nat = '0s..20s'\ndo = 'change-id'\ntarget = 'broker(3)'\nnew-id = 4\n\
              [[fault]]\nat = '30s'\n{then}\n"
         )
@@ -78,7 +95,8 @@ fn a_new_id_among_faults_breaks_no_rule() {
 
 #[test]
 fn the_stored_position_does_not_pass_a_record_without_an_acknowledgement() {
-    let fault = "[[fault]]\nat = '4950ms'\ndo = 'isolate'\ntarget = 'client(producer-1)'\nfor = '12s'\n";
+    let fault =
+        "[[fault]]\nat = '4950ms'\ndo = 'isolate'\ntarget = 'client(producer-1)'\nfor = '12s'\n";
     let outcome = run_one(&scenario(&format!("{CONNECTOR}{fault}")), 0, 1);
     let resumed = TraceKind::Send(SendEvent::Resumed { from: 50, reached: 151 });
     assert!(outcome.trace.whole().unwrap().iter().any(|event| event.what == resumed));

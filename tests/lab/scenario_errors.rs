@@ -1,4 +1,5 @@
-//! The errors that a user reads when a scenario file is wrong. Each kind of error has a file and a snapshot.
+//! The errors that a user reads when a scenario file is wrong. Each kind of error has a file and a
+//! snapshot.
 
 use std::path::{Path, PathBuf};
 
@@ -27,7 +28,11 @@ fn every_diagnostic_has_a_line_of_the_file() {
         let error = load(&path).expect_err("a wrong file");
         assert!(!error.diagnostics.is_empty(), "{}", path.display());
         for diagnostic in &error.diagnostics {
-            assert!((1..=text.lines().count() + 1).contains(&diagnostic.line), "{}: {diagnostic:?}", path.display());
+            assert!(
+                (1..=text.lines().count() + 1).contains(&diagnostic.line),
+                "{}: {diagnostic:?}",
+                path.display()
+            );
             assert!(diagnostic.column >= 1, "{}: {diagnostic:?}", path.display());
         }
     }
@@ -40,7 +45,11 @@ fn colour_changes_no_word() {
     let (plain, colored) = (error.render(false, 120), error.render(true, 120));
     assert!(plain.is_ascii() && colored.contains('\u{1b}'));
     for diagnostic in &error.diagnostics {
-        assert!(plain.contains(&diagnostic.message) && colored.contains(&diagnostic.message), "{}", diagnostic.message);
+        assert!(
+            plain.contains(&diagnostic.message) && colored.contains(&diagnostic.message),
+            "{}",
+            diagnostic.message
+        );
     }
 }
 

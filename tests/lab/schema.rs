@@ -1,5 +1,6 @@
-//! The JSON Schema for editors agrees with the parser: it accepts every shipped scenario, and of the wrong files it
-//! rejects all that it can know to be wrong. The validator knows the keywords that the schema uses, and no others.
+//! The JSON Schema for editors agrees with the parser: it accepts every shipped scenario, and of
+//! the wrong files it rejects all that it can know to be wrong. The validator knows the keywords
+//! that the schema uses, and no others.
 
 use std::path::{Path, PathBuf};
 
@@ -7,8 +8,8 @@ use faultline_scenario::{find_files, schema};
 use serde_json::{Map, Value, json};
 use toml_edit::{DocumentMut, Item};
 
-/// Wrong files whose mistake is in how two parts of the file go together, or not in what TOML yields: only the parser
-/// can know. The rest must be rejected.
+/// Wrong files whose mistake is in how two parts of the file go together, or not in what TOML
+/// yields: only the parser can know. The rest must be rejected.
 const BEYOND_A_SCHEMA: &[&str] = &[
     "a_session_that_ends_before_the_next_heartbeat",
     "acks_set_twice",
@@ -99,7 +100,8 @@ fn every_wrong_file_is_rejected_unless_a_schema_cannot_know() {
     let mut accepted = Vec::new();
     for file in find_files(&[PathBuf::from("tests/fixtures/wrong")]).expect("fixtures exist") {
         if problems(&schema, &file).is_some_and(|problems| problems.is_empty()) {
-            accepted.push(file.file_stem().expect("a file has a name").to_string_lossy().into_owned());
+            accepted
+                .push(file.file_stem().expect("a file has a name").to_string_lossy().into_owned());
         }
     }
     assert_eq!(accepted, BEYOND_A_SCHEMA);
@@ -138,8 +140,12 @@ fn json_of(item: &Item) -> Value {
     match item {
         Item::None => Value::Null,
         Item::Value(value) => json_of_value(value),
-        Item::Table(table) => table.iter().map(|(key, item)| (key.to_owned(), json_of(item))).collect(),
-        Item::ArrayOfTables(tables) => tables.iter().map(|table| json_of(&Item::Table(table.clone()))).collect(),
+        Item::Table(table) => {
+            table.iter().map(|(key, item)| (key.to_owned(), json_of(item))).collect()
+        }
+        Item::ArrayOfTables(tables) => {
+            tables.iter().map(|table| json_of(&Item::Table(table.clone()))).collect()
+        }
     }
 }
 
@@ -172,28 +178,48 @@ fn validate(root: &Value, schema: &Value, value: &Value, at: &str) -> Vec<String
             "$schema" | "$defs" | "title" | "description" | "examples" | "default" | "then" => {}
             "$ref" => {
                 let pointer = argument.as_str().expect("a string").trim_start_matches('#');
-                problems.extend(validate(root, root.pointer(pointer).expect("it is defined"), value, at));
+                problems.extend(validate(
+                    root,
+                    root.pointer(pointer).expect("it is defined"),
+                    value,
+                    at,
+                ));
             }
             "type" => {
                 let types: Vec<&str> = match argument {
                     Value::String(one) => vec![one],
-                    several => several.as_array().expect("types").iter().filter_map(Value::as_str).collect(),
+                    several => several
+                        .as_array()
+                        .expect("types")
+                        .iter()
+                        .filter_map(Value::as_str)
+                        .collect(),
                 };
                 if !types.iter().any(|name| is_of_type(value, name)) {
                     problems.push(format!("{at}: not a {}", types.join(" or ")));
                 }
             }
-            "enum" if list().all(|one| one != value) => problems.push(format!("{at}: not one of the words")),
+            "enum" if list().all(|one| one != value) => {
+                problems.push(format!("{at}: not one of the words"))
+            }
             "const" if argument != value => problems.push(format!("{at}: not {argument}")),
             "enum" | "const" => {}
-            "minimum" if value.as_f64().is_some_and(|n| n < argument.as_f64().expect("a number")) => {
+            "minimum"
+                if value.as_f64().is_some_and(|n| n < argument.as_f64().expect("a number")) =>
+            {
                 problems.push(format!("{at}: below {argument}"));
             }
-            "maximum" if value.as_f64().is_some_and(|n| n > argument.as_f64().expect("a number")) => {
+            "maximum"
+                if value.as_f64().is_some_and(|n| n > argument.as_f64().expect("a number")) =>
+            {
                 problems.push(format!("{at}: above {argument}"));
             }
             "minimum" | "maximum" => {}
-            "pattern" if value.as_str().is_some_and(|text| !matches(argument.as_str().expect("a string"), text)) => {
+            "pattern"
+                if value
+                    .as_str()
+                    .is_some_and(|text| !matches(argument.as_str().expect("a string"), text)) =>
+            {
                 problems.push(format!("{at}: does not match"));
             }
             "pattern" => {}
@@ -217,7 +243,11 @@ fn validate(root: &Value, schema: &Value, value: &Value, at: &str) -> Vec<String
             }
             "patternProperties" => {
                 for (pattern, of) in argument.as_object().expect("patterns") {
-                    for (key, inner) in value.as_object().into_iter().flatten().filter(|(key, _)| matches(pattern, key))
+                    for (key, inner) in value
+                        .as_object()
+                        .into_iter()
+                        .flatten()
+                        .filter(|(key, _)| matches(pattern, key))
                     {
                         problems.extend(validate(root, of, inner, &format!("{at}/{key}")));
                     }
@@ -225,11 +255,16 @@ fn validate(root: &Value, schema: &Value, value: &Value, at: &str) -> Vec<String
             }
             "additionalProperties" => {
                 let known = schema.get("properties").and_then(Value::as_object);
-                let patterns = || schema.get("patternProperties").and_then(Value::as_object).into_iter().flatten();
-                let is_known = |key: &String| {
-                    known.is_some_and(|known| known.contains_key(key)) || patterns().any(|(of, _)| matches(of, key))
+                let patterns = || {
+                    schema.get("patternProperties").and_then(Value::as_object).into_iter().flatten()
                 };
-                for (key, inner) in value.as_object().into_iter().flatten().filter(|(key, _)| !is_known(key)) {
+                let is_known = |key: &String| {
+                    known.is_some_and(|known| known.contains_key(key))
+                        || patterns().any(|(of, _)| matches(of, key))
+                };
+                for (key, inner) in
+                    value.as_object().into_iter().flatten().filter(|(key, _)| !is_known(key))
+                {
                     problems.extend(validate(root, argument, inner, &format!("{at}/{key}")));
                 }
             }
@@ -237,7 +272,11 @@ fn validate(root: &Value, schema: &Value, value: &Value, at: &str) -> Vec<String
             "dependentRequired" => {
                 for (key, needed) in argument.as_object().expect("a table") {
                     if value.get(key).is_some() {
-                        problems.extend(lacking(value, needed.as_array().expect("a list").iter(), at));
+                        problems.extend(lacking(
+                            value,
+                            needed.as_array().expect("a list").iter(),
+                            at,
+                        ));
                     }
                 }
             }
@@ -274,9 +313,11 @@ fn is_of_type(value: &Value, name: &str) -> bool {
     }
 }
 
-/// Whether a regular expression of the schema matches a whole text: literals, `.`, classes, groups, `|`, `?`, `*`, `+`.
+/// Whether a regular expression of the schema matches a whole text: literals, `.`, classes, groups,
+/// `|`, `?`, `*`, `+`.
 fn matches(pattern: &str, text: &str) -> bool {
-    let inner = pattern.strip_prefix('^').and_then(|p| p.strip_suffix('$')).expect("patterns are anchored");
+    let inner =
+        pattern.strip_prefix('^').and_then(|p| p.strip_suffix('$')).expect("patterns are anchored");
     ends(inner, text).iter().any(|rest| rest.is_empty())
 }
 
@@ -294,7 +335,9 @@ fn ends<'t>(pattern: &str, text: &'t str) -> Vec<&'t str> {
         Some(c @ ('?' | '*' | '+')) => (Some(c), &rest[1..]),
         Some(_) | None => (None, rest),
     };
-    let once = |from: &'t str| if from.is_empty() && !atom.starts_with('(') { Vec::new() } else { one(atom, from) };
+    let once = |from: &'t str| {
+        if from.is_empty() && !atom.starts_with('(') { Vec::new() } else { one(atom, from) }
+    };
     let mut reached = if matches!(quantifier, Some('?' | '*')) { vec![text] } else { Vec::new() };
     let mut open = once(text);
     while let Some(from) = open.pop() {
@@ -376,7 +419,11 @@ fn split_outside(pattern: &str, separator: char) -> Vec<&str> {
 #[test]
 fn the_matcher_knows_the_expressions_of_the_schema() {
     for (pattern, good, bad) in [
-        (r"^[0-9]+(\.[0-9]+)? *(us|ms|s)$", vec!["2s", "0.5ms", "10 us"], vec!["", "2", "s", "2.s", "2sec", "2s "]),
+        (
+            r"^[0-9]+(\.[0-9]+)? *(us|ms|s)$",
+            vec!["2s", "0.5ms", "10 us"],
+            vec!["", "2", "s", "2.s", "2sec", "2s "],
+        ),
         (r"^ *(a|b)(\(.*\))? *$", vec!["a", " b(x, 1) ", "a()"], vec!["c", "a(", "ab"]),
         (r"^[+-]?[a-c._-]+$", vec!["a", "-b.c", "_"], vec!["", "d", "+"]),
     ] {

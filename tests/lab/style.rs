@@ -7,38 +7,47 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-/// `max_width` in `rustfmt.toml`.
-const WIDTH_MAX: usize = 120;
+/// rustfmt's default `max_width`.
+const WIDTH_MAX: usize = 100;
 
-/// These folders are about to be rewritten. Remove each from the list when that is done.
-const EXEMPT: [&str; 2] = ["src/lab/report", "src/lab/experiment"];
-
-/// The numbers of the lines that are too wide. A raw string cannot be continued on the next line, so it does not count.
+/// The numbers of the lines that are too wide. A raw string cannot be continued on the next line,
+/// so it does not count.
 fn wide_lines(source: &str) -> Vec<usize> {
-    static RAW: LazyLock<Regex> = LazyLock::new(|| Regex::new(r##"[ (\[](r#"(?s:.*?)"#|r".*?")"##).unwrap());
+    static RAW: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r##"[ (\[](r#"(?s:.*?)"#|r".*?")"##).unwrap());
     if source.lines().all(|line| line.len() <= WIDTH_MAX) {
         return Vec::new();
     }
-    let code = RAW.replace_all(source, |raw: &Captures<'_>| raw[0].matches('\n').collect::<String>());
-    (1..).zip(code.lines()).filter(|(_, line)| line.chars().count() > WIDTH_MAX).map(|(number, _)| number).collect()
+    let code =
+        RAW.replace_all(source, |raw: &Captures<'_>| raw[0].matches('\n').collect::<String>());
+    (1..)
+        .zip(code.lines())
+        .filter(|(_, line)| line.chars().count() > WIDTH_MAX)
+        .map(|(number, _)| number)
+        .collect()
 }
 
 fn files(path: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
     let path = path.as_ref();
     if path.is_dir() {
-        return fs::read_dir(path).unwrap().flat_map(|entry| files(entry.unwrap().path(), extension)).collect();
+        return fs::read_dir(path)
+            .unwrap()
+            .flat_map(|entry| files(entry.unwrap().path(), extension))
+            .collect();
     }
-    if path.extension().is_some_and(|ending| ending == extension) { vec![path.to_owned()] } else { Vec::new() }
+    if path.extension().is_some_and(|ending| ending == extension) {
+        vec![path.to_owned()]
+    } else {
+        Vec::new()
+    }
 }
 
 #[test]
 fn no_line_is_wider_than_rustfmt_allows() {
     let mut wide = Vec::new();
-    for file in ["src", "tests"].into_iter().flat_map(|folder| files(folder, "rs")) {
-        if !EXEMPT.iter().any(|folder| file.starts_with(folder)) {
-            let lines = wide_lines(&fs::read_to_string(&file).unwrap());
-            wide.extend(lines.iter().map(|line| format!("{}:{line}", file.display())));
-        }
+    for file in ["src", "tests", "examples"].into_iter().flat_map(|folder| files(folder, "rs")) {
+        let lines = wide_lines(&fs::read_to_string(&file).unwrap());
+        wide.extend(lines.iter().map(|line| format!("{}:{line}", file.display())));
     }
     assert!(wide.is_empty(), "wider than {WIDTH_MAX} columns: {wide:#?}");
 }
@@ -46,7 +55,10 @@ fn no_line_is_wider_than_rustfmt_allows() {
 #[test]
 fn only_a_raw_string_may_be_wide() {
     let text = "x".repeat(WIDTH_MAX);
-    assert_eq!(wide_lines(&format!("{text}\nf(r#\"\n{text}x\"#);\n// {text}\nf(\"{text}\");")), [4, 5]);
+    assert_eq!(
+        wide_lines(&format!("{text}\nf(r#\"\n{text}x\"#);\n// {text}\nf(\"{text}\");")),
+        [4, 5]
+    );
 }
 
 /// The phrases in `text` that read as if translated, each with what an engineer would write.
@@ -62,17 +74,25 @@ fn unidiomatic(text: &str) -> Vec<String> {
         ("lets? go of", "release"),
     ];
     static PATTERNS: LazyLock<[(Regex, &str); PHRASES.len()]> = LazyLock::new(|| {
-        PHRASES.map(|(phrase, better)| (Regex::new(&format!(r"(?i-u)\b({phrase})\b")).expect("it is valid"), better))
+        PHRASES.map(|(phrase, better)| {
+            (Regex::new(&format!(r"(?i-u)\b({phrase})\b")).expect("it is valid"), better)
+        })
     });
-    let prose = Vec::from_iter(text.split('`').step_by(2).flat_map(str::split_whitespace)).join(" ");
-    let advice = |(pattern, better): &(Regex, &str)| Some(format!("{} -> {better}", pattern.find(&prose)?.as_str()));
+    let prose =
+        Vec::from_iter(text.split('`').step_by(2).flat_map(str::split_whitespace)).join(" ");
+    let advice = |(pattern, better): &(Regex, &str)| {
+        Some(format!("{} -> {better}", pattern.find(&prose)?.as_str()))
+    };
     PATTERNS.iter().filter_map(advice).collect()
 }
 
 #[test]
 fn documents_use_the_words_that_engineers_use() {
     let mut found = Vec::new();
-    for file in ["docs", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"].map(|path| files(path, "md")).concat() {
+    for file in ["docs", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
+        .map(|path| files(path, "md"))
+        .concat()
+    {
         let advice = unidiomatic(&fs::read_to_string(&file).unwrap());
         found.extend(advice.iter().map(|advice| format!("{}: {advice}", file.display())));
     }

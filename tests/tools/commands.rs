@@ -1,4 +1,5 @@
-//! Unmodified programs on simulated time. These tests need only a shell. `tests/suites/programs/run` has real clients.
+//! Unmodified programs on simulated time. These tests need only a shell.
+//! `tests/suites/programs/run` has real clients.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
@@ -10,14 +11,19 @@ use crate::FAULTLINE;
 /// Returns the exit code, and stdout followed by stderr.
 fn faultline(directory: &Path, arguments: &[&str]) -> (i32, String) {
     let output = Command::new(FAULTLINE).args(arguments).current_dir(directory).output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    (
+        output.status.code().unwrap(),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
 }
 
-/// Returns a directory to work in. On a system that cannot trace programs, it checks the refusal and returns `None`.
+/// Returns a directory to work in. On a system that cannot trace programs, it checks the refusal
+/// and returns `None`.
 fn place() -> Option<tempfile::TempDir> {
     let directory = tempfile::tempdir().unwrap();
     let (code, text) = faultline(directory.path(), &["simulate", "--", "true"]);
-    let is_refused = code == 2 && (text.contains("forbids it") || text.contains("needs Linux on x86_64"));
+    let is_refused =
+        code == 2 && (text.contains("forbids it") || text.contains("needs Linux on x86_64"));
     assert!(code == 0 || is_refused, "{text}");
     (code == 0).then_some(directory)
 }
@@ -32,7 +38,9 @@ fn scenario(directory: &Path, script: &str, rest: &str) -> (i32, String) {
         "# A script runs.\nduration = '10s'\n[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
          [[workload]]\nkind = 'application'\ncommand = ['sh', 'job.sh']\ntopic = 'orders'\n{rest}"
     );
-    fs::write(directory.join("job.sh"), script).and_then(|()| fs::write(directory.join("job.toml"), text)).unwrap();
+    fs::write(directory.join("job.sh"), script)
+        .and_then(|()| fs::write(directory.join("job.toml"), text))
+        .unwrap();
     let (code, text) = faultline(directory, &["run", "job.toml", "--log", "client=info"]);
     (code, text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
@@ -40,7 +48,8 @@ fn scenario(directory: &Path, script: &str, rest: &str) -> (i32, String) {
 #[test]
 fn children_wait_on_simulated_time() {
     let Some(here) = place() else { return };
-    let (code, text) = shell(here.path(), "1", "(sleep 1200; echo late) & sleep 600; date +%F-%R; wait");
+    let (code, text) =
+        shell(here.path(), "1", "(sleep 1200; echo late) & sleep 600; date +%F-%R; wait");
     assert_eq!(code, 0, "{text}");
     assert!(text.starts_with(" 600.0") && text.contains("s 2024-01-01-00:10\n1200.0"), "{text}");
 }
@@ -51,7 +60,8 @@ fn a_mirror_gets_its_properties_and_has_no_figures_unless_it_reads() {
     let Some(here) = place() else { return };
     let run = |script: &str| {
         let mirror = format!("[mirror]\ncommand = ['sh', '-c', '{script}']");
-        let text = include_str!("../../scenarios/mirror/mirror-crash.toml").replace("[mirror]", &mirror);
+        let text =
+            include_str!("../../scenarios/mirror/mirror-crash.toml").replace("[mirror]", &mirror);
         fs::write(here.path().join("job.toml"), text).unwrap();
         let (code, text) = faultline(here.path(), &["run", "job.toml", "--format", "json"]);
         assert!(code != 0 && !text.contains("rpo_ms"), "{text}");
@@ -81,7 +91,11 @@ fn the_seed_decides_random_bytes_and_process_ids_are_fixed() {
 #[test]
 fn a_write_that_exceeds_a_pipe_waits_for_its_reader() {
     let Some(here) = place() else { return };
-    let (_, text) = shell(here.path(), "1", "dd if=/dev/zero bs=1000000 count=1 2>/dev/null | (sleep 5; wc -c)");
+    let (_, text) = shell(
+        here.path(),
+        "1",
+        "dd if=/dev/zero bs=1000000 count=1 2>/dev/null | (sleep 5; wc -c)",
+    );
     assert!(text.contains("s 1000000\n"), "{text}");
 }
 
@@ -102,7 +116,8 @@ fn a_loop_that_never_waits_ends_the_run_with_its_name() {
 #[test]
 fn the_counters_of_the_host_are_hidden() {
     let Some(here) = place() else { return };
-    let (code, text) = shell(here.path(), "1", "echo bytes: $(cat /proc/self/mountinfo /proc/self/io | wc -c)");
+    let (code, text) =
+        shell(here.path(), "1", "echo bytes: $(cat /proc/self/mountinfo /proc/self/io | wc -c)");
     assert!(code == 0 && text.contains("bytes: 0\n"), "{text}");
 }
 
@@ -116,23 +131,39 @@ fn no_child_outlives_a_killed_faultline() {
 fn no_child_outlives(signal: &str) {
     let Some(here) = place() else { return };
     let marker = format!("{}", here.path().display());
-    let script = format!("sh -c 'sleep 3000' {marker} & echo running; sleep 1; while :; do :; done # {marker}");
+    let script = format!(
+        "sh -c 'sleep 3000' {marker} & echo running; sleep 1; while :; do :; done # {marker}"
+    );
     // A shell starts its background jobs with SIGINT ignored, and their children inherit that.
     let mut command = Command::new("env");
     command.args(["--default-signal=INT", FAULTLINE]);
-    command.args(["simulate", "--keep-files", "--", "sh", "-c", &script]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+        .args(["simulate", "--keep-files", "--", "sh", "-c", &script])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     let count = || {
-        let lines =
-            fs::read_dir("/proc").unwrap().filter_map(|entry| fs::read(entry.ok()?.path().join("cmdline")).ok());
+        let lines = fs::read_dir("/proc")
+            .unwrap()
+            .filter_map(|entry| fs::read(entry.ok()?.path().join("cmdline")).ok());
         lines.filter(|line| String::from_utf8_lossy(line).contains(&marker)).count()
     };
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
     assert!(count() >= 2);
-    assert!(Command::new("sh").args(["-c", &format!("kill {signal} {}", child.id())]).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", &format!("kill {signal} {}", child.id())])
+            .status()
+            .unwrap()
+            .success()
+    );
     // The tracer shares this pipe, which ends with it.
     child.stderr.take().unwrap().read_to_end(&mut Vec::new()).unwrap();
-    assert_ne!(child.wait().unwrap().code(), Some(3), "the signal ends it, and not the limit on computing");
+    assert_ne!(
+        child.wait().unwrap().code(),
+        Some(3),
+        "the signal ends it, and not the limit on computing"
+    );
     assert!((0..10_000).any(|_| count() == 0));
 }
 
@@ -141,15 +172,21 @@ fn a_command_reaches_the_brokers_and_its_files_last_for_one_run() {
     let Some(here) = place() else { return };
     let script = format!(
         "echo life >> lives; echo lives: $(wc -l < lives)\n\
-         for at in localhost:9092 $BOOTSTRAP_SERVERS; do echo sees $('{FAULTLINE}' topics list --bootstrap-server \
-         $at); done\n\
+         for at in localhost:9092 $BOOTSTRAP_SERVERS; do echo sees $('{FAULTLINE}' topics list \
+         --bootstrap-server $at); done\n\
          trap 'echo goodbye; exit' TERM; sleep 1000 & wait"
     );
-    let fault = |at, action| format!("[[fault]]\nat = '{at}'\ndo = '{action}'\ntarget = 'client(job)'\nfor = '1s'\n");
-    let (code, text) = scenario(here.path(), &script, &(fault("2s", "crash") + &fault("5s", "controlled-shutdown")));
+    let fault = |at, action| {
+        format!("[[fault]]\nat = '{at}'\ndo = '{action}'\ntarget = 'client(job)'\nfor = '1s'\n")
+    };
+    let (code, text) = scenario(
+        here.path(),
+        &script,
+        &(fault("2s", "crash") + &fault("5s", "controlled-shutdown")),
+    );
     assert_eq!(code, 0, "{text}");
-    let counts =
-        ["printed: sees orders", "printed: goodbye", "printed: lives: 3"].map(|line| text.matches(line).count());
+    let counts = ["printed: sees orders", "printed: goodbye", "printed: lives: 3"]
+        .map(|line| text.matches(line).count());
     assert_eq!(counts, [6, 1, 1], "{text}");
     assert!(!here.path().join("lives").exists());
 }
@@ -172,14 +209,19 @@ fn a_command_that_fails_at_its_start_ends_the_run_with_its_output() {
     let Some(here) = place() else { return };
     let (code, text) = scenario(here.path(), "echo no module named kafka; exit 4", "");
     assert_eq!(code, 3, "{text}");
-    assert!(text.contains("job exited with code 4 before it connected to a broker. It printed: no module"), "{text}");
+    assert!(
+        text.contains(
+            "job exited with code 4 before it connected to a broker. It printed: no module"
+        ),
+        "{text}"
+    );
 }
 
 #[test]
 fn a_command_that_processes_nothing_does_not_pass() {
     let Some(here) = place() else { return };
-    let rest =
-        "processed = 'billed {value}'\n[[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 5\nacks = 'all'";
+    let rest = "processed = 'billed {value}'\n[[workload]]\nkind = 'produce'\ntopic = 'orders'\n\
+         records = 5\nacks = 'all'";
     let (code, text) = scenario(here.path(), "echo billed 1", rest);
     assert!(code == 1 && text.contains("no line of job fits `processed`"), "{text}");
 }
@@ -205,7 +247,11 @@ fn a_check_rules_only_if_it_is_steady_and_can_fail() {
         ("cat nothing", 3, "fails without any fault"),
     ];
     for (check, expected, words) in cases {
-        let (code, text) = scenario(here.path(), "echo row >> rows; sleep 5", &format!("check = '{check}'\n{CRASH}"));
+        let (code, text) = scenario(
+            here.path(),
+            "echo row >> rows; sleep 5",
+            &format!("check = '{check}'\n{CRASH}"),
+        );
         assert!(code == expected && text.contains(words), "{check}: {text}");
     }
 }
@@ -213,11 +259,17 @@ fn a_check_rules_only_if_it_is_steady_and_can_fail() {
 #[test]
 fn instances_share_their_directory_and_its_locks_but_not_tmp() {
     let Some(here) = place() else { return };
-    let script = "echo x | tee -a shared >> /tmp/lives-of-job; flock -n shared sleep 3 || echo locked\n\
+    let script = "echo x | tee -a shared >> /tmp/lives-of-job; flock -n shared sleep 3 || echo \
+                  locked\n\
                   echo sees $(wc -l < shared) and $(wc -l < /tmp/lives-of-job)";
-    let second = "[[workload]]\nkind = 'application'\nprogram = 'job-2'\ncommand = ['sh', 'job.sh']\ntopic = 'orders'";
+    let second = "[[workload]]\nkind = 'application'\nprogram = 'job-2'\n\
+         command = ['sh', 'job.sh']\n\
+         topic = 'orders'";
     let (_, text) = scenario(here.path(), script, &format!("{second}\nstart = '1s'"));
-    assert!(text.contains("job-2: printed: locked") && text.contains("job-2: printed: sees 2 and 1"), "{text}");
+    assert!(
+        text.contains("job-2: printed: locked") && text.contains("job-2: printed: sees 2 and 1"),
+        "{text}"
+    );
 }
 
 /// The companion is a server with a topic for each start of the service.
@@ -225,15 +277,22 @@ fn instances_share_their_directory_and_its_locks_but_not_tmp() {
 fn a_companion_answers_under_any_name_and_outlives_the_service() {
     let Some(here) = place() else { return };
     let serve = format!("sleep 1; exec \"{FAULTLINE}\" serve --listen 127.0.0.1:7000");
-    let companion = format!("[[workload]]\nkind = 'companion'\nprogram = 'db'\ncommand = ['sh', '-c', '{serve}']\n");
+    let companion = format!(
+        "[[workload]]\nkind = 'companion'\nprogram = 'db'\ncommand = ['sh', '-c', '{serve}']\n"
+    );
     let script = format!(
         "topics() {{ '{FAULTLINE}' topics $@; }}; echo x >> lives\n\
          topics create --bootstrap-server db:7000 --topic life-$(wc -l < lives)\n\
-         for at in localhost db.example.com; do echo $at has $(topics list --bootstrap-server $at:7000); done; sleep 9"
+         for at in localhost db.example.com; do echo $at has $(topics list --bootstrap-server \
+         $at:7000); done; sleep 9"
     );
     let (code, text) = scenario(here.path(), &script, &(companion + &CRASH.replace("2s", "6s")));
     assert_eq!(code, 0, "{text}");
-    assert!(text.contains("localhost has life-1 life-2") && text.contains("example.com has life-1 life-2"), "{text}");
+    assert!(
+        text.contains("localhost has life-1 life-2")
+            && text.contains("example.com has life-1 life-2"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -6,7 +6,8 @@ use std::process::Command;
 
 use crate::FAULTLINE;
 
-const WITH_COMMAND: &str = "# A script runs.\nduration = '2s'\n[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
+const WITH_COMMAND: &str = "# A script runs.\nduration = '2s'\n[[topic]]\nname = 'orders'\n\
+    replication-factor = 3\n\
     [[workload]]\nkind = 'application'\ncommand = ['sleep', '1']\ntopic = 'orders'\n";
 
 /// Returns the exit code and stderr.
@@ -17,14 +18,16 @@ fn said(command: &mut Command, directory: &Path, line: &str) -> (Option<i32>, St
 
 #[test]
 fn without_the_second_program_the_testbed_works_and_each_tool_says_what_to_type() {
-    // A hard link needs the same file system. A copy could still be open in the child of another test.
+    // A hard link needs the same file system. A copy could still be open in the child of another
+    // test.
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let (here, alone) = (directory.path(), directory.path().join("release/faultline"));
     fs::create_dir(here.join("release")).unwrap();
     fs::hard_link(FAULTLINE, &alone).unwrap();
     fs::write(here.join("job.toml"), WITH_COMMAND).unwrap();
     fs::create_dir(here.join("real")).unwrap();
-    fs::write(here.join(format!("real/{}-1-of-1.jsonl", faultline_fuzz::shard::REAL_CAMPAIGN)), "").unwrap();
+    fs::write(here.join(format!("real/{}-1-of-1.jsonl", faultline_fuzz::shard::REAL_CAMPAIGN)), "")
+        .unwrap();
     // With both programs, this leaves a report and a shard whose scenario has a command.
     for line in ["run job.toml", "fuzz --scenario job.toml --seeds 1 --shard 1/1 --out shards"] {
         let (code, text) = said(&mut Command::new(FAULTLINE), here, line);
@@ -53,7 +56,8 @@ fn without_the_second_program_the_testbed_works_and_each_tool_says_what_to_type(
         "explain reports/job",
         "export reports/job --format markdown",
     ] {
-        let expected = "error: this needs the program faultline-tools, which is missing: run `cargo build --release`\n";
+        let expected = "error: this needs the program faultline-tools, which is missing: run \
+             `cargo build --release`\n";
         assert_eq!(run(line), (Some(2), expected.to_owned()), "{line}");
     }
 }
@@ -61,7 +65,8 @@ fn without_the_second_program_the_testbed_works_and_each_tool_says_what_to_type(
 #[test]
 fn the_second_program_refuses_a_caller_from_another_build() {
     let mut tools = Command::new(env!("CARGO_BIN_EXE_faultline-tools"));
-    let (code, text) = said(tools.env("FAULTLINE_CALLER_BUILD", "0"), Path::new("."), "--an-option-of-that-build");
+    let (code, text) =
+        said(tools.env("FAULTLINE_CALLER_BUILD", "0"), Path::new("."), "--an-option-of-that-build");
     assert_eq!((code, text.lines().count()), (Some(2), 1), "{text}");
     assert!(text.contains("are from different builds: run `cargo build"), "{text}");
 }

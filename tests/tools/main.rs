@@ -1,4 +1,5 @@
-//! Tests of the tools. They start `faultline`, which hands over to `faultline-tools`, so build both first.
+//! Tests of the tools. They start `faultline`, which hands over to `faultline-tools`, so build both
+//! first.
 
 mod agreement;
 mod assess;
@@ -6,7 +7,8 @@ mod commands;
 mod hand_over;
 mod serve;
 
-/// The program `faultline`. Cargo names only the programs of the package under test, and this one lies beside them.
+/// The program `faultline`. Cargo names only the programs of the package under test, and this one
+/// lies beside them.
 const FAULTLINE: &str = {
     let tools = env!("CARGO_BIN_EXE_faultline-tools");
     tools.split_at(tools.len() - "-tools".len()).0

@@ -1,4 +1,5 @@
-//! `faultline serve` as an operating system process: what it must survive, and how its brokers are broken on purpose.
+//! `faultline serve` as an operating system process: what it must survive, and how its brokers are
+//! broken on purpose.
 #![expect(clippy::disallowed_types, reason = "a real server takes real time")]
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -20,17 +21,24 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic,
+};
 use kafka_protocol::messages::{
-    AddPartitionsToTxnRequest, ApiVersionsRequest, CreateTopicsRequest, DescribeConfigsRequest, DescribeLogDirsRequest,
-    DescribeProducersRequest, DescribeTransactionsRequest, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest,
-    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    AddPartitionsToTxnRequest, ApiVersionsRequest, CreateTopicsRequest, DescribeConfigsRequest,
+    DescribeLogDirsRequest, DescribeProducersRequest, DescribeTransactionsRequest, FetchRequest,
+    FindCoordinatorRequest, InitProducerIdRequest, ListPartitionReassignmentsRequest,
+    ListTransactionsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
     ProduceRequest, ProduceResponse, TopicName, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
-use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
+use kafka_protocol::records::{
+    Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
+};
 use serde_json::{Value, json};
 
 use crate::FAULTLINE;
@@ -58,8 +66,13 @@ impl Server {
         while server.brokers.len() < brokers || server.page.is_empty() {
             let mut line = String::new();
             assert_ne!(stderr.read_line(&mut line).unwrap(), 0, "it has ended");
-            server.page.extend(line.split_once("http://").map(|(_, address)| address.trim_end_matches(['/', '\n'])));
-            server.brokers.extend(line.trim_end().split_once(" listens on ").map(|(_, address)| address.to_owned()));
+            server.page.extend(
+                line.split_once("http://")
+                    .map(|(_, address)| address.trim_end_matches(['/', '\n'])),
+            );
+            server.brokers.extend(
+                line.trim_end().split_once(" listens on ").map(|(_, address)| address.to_owned()),
+            );
         }
         server.said = Some(std::thread::spawn(move || {
             let mut said = String::new();
@@ -75,15 +88,19 @@ impl Server {
         loop {
             match ask(&self.brokers[broker], request, version) {
                 Ok(response) => return response,
-                Err(error) => assert!(begin.elapsed() < Duration::from_secs(30), "no response: {error}"),
+                Err(error) => {
+                    assert!(begin.elapsed() < Duration::from_secs(30), "no response: {error}")
+                }
             }
         }
     }
 
     fn create_topic(&self, name: &str, partitions: i32) -> i16 {
-        let topic = CreatableTopic::default().with_name(TopicName(StrBytes::from_string(name.to_owned())));
+        let topic =
+            CreatableTopic::default().with_name(TopicName(StrBytes::from_string(name.to_owned())));
         let topic = topic.with_num_partitions(partitions).with_replication_factor(1);
-        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+        let request =
+            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
         self.ask(0, &request, 4).topics[0].error_code
     }
 
@@ -101,7 +118,11 @@ impl Server {
         };
         let begin = Instant::now();
         while shown().pointer(pointer) != Some(&value) {
-            assert!(begin.elapsed() < Duration::from_secs(60), "{pointer} is not {value}: {}", shown());
+            assert!(
+                begin.elapsed() < Duration::from_secs(60),
+                "{pointer} is not {value}: {}",
+                shown()
+            );
         }
     }
 
@@ -129,7 +150,9 @@ impl Drop for Server {
 
 fn serve(data_dir: &Path, brokers: usize) -> Command {
     let mut command = Command::new(FAULTLINE);
-    command.args(["serve", "--listen", "127.0.0.1:0", "--brokers", &brokers.to_string(), "--data-dir"]).arg(data_dir);
+    command
+        .args(["serve", "--listen", "127.0.0.1:0", "--brokers", &brokers.to_string(), "--data-dir"])
+        .arg(data_dir);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
@@ -168,10 +191,14 @@ fn a_directory_belongs_to_one_server_and_says_whose_it_is() {
     assert_eq!(second.status.code(), Some(2), "{said}");
     assert!(said.starts_with("error: a server is already running in "), "{said}");
     for (node, id) in [("controller", 3000), ("broker-1", 1)] {
-        let properties = std::fs::read_to_string(dir.path().join(node).join("meta.properties")).unwrap();
+        let properties =
+            std::fs::read_to_string(dir.path().join(node).join("meta.properties")).unwrap();
         let has = |line: &str| properties.lines().any(|other| other == line);
         assert!(has("version=1") && has(&format!("node.id={id}")), "{properties}");
-        assert!(properties.contains("\ncluster.id=") && properties.contains("\ndirectory.id="), "{properties}");
+        assert!(
+            properties.contains("\ncluster.id=") && properties.contains("\ndirectory.id="),
+            "{properties}"
+        );
     }
     drop(server);
     Server::start(dir.path(), 1).metadata(0);
@@ -188,7 +215,11 @@ fn a_killed_server_serves_again_before_the_sessions_of_its_brokers_have_ended() 
     let server = Server::start(dir.path(), 1);
     let leaders: Vec<i32> = loop {
         let response = server.metadata(0);
-        let leaders = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_id.0);
+        let leaders = response
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|partition| partition.leader_id.0);
         let leaders: Vec<i32> = leaders.collect();
         if !leaders.contains(&-1) {
             break leaders;
@@ -205,17 +236,22 @@ fn the_first_client_sees_a_complete_cluster_also_after_a_kill() {
         let mut process = serve(dir.path(), 3).spawn().unwrap();
         let mut said = BufReader::new(process.stderr.take().unwrap()).lines().map(Result::unwrap);
         // The other brokers do not even listen yet.
-        let first = said.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned())).unwrap();
+        let first =
+            said.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned())).unwrap();
         let server = Server { process, brokers: vec![first], page: String::new(), said: None };
         let metadata = server.metadata(0);
         assert_eq!(metadata.brokers.len(), 3);
         if is_new {
             let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into());
             let topic = topic.with_num_partitions(3).with_replication_factor(3);
-            let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+            let request =
+                CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
             assert_eq!(server.ask(0, &request, 4).topics[0].error_code, 0);
         } else {
-            assert!(metadata.topics[0].partitions.iter().all(|partition| partition.leader_id.0 > 0), "{metadata:?}");
+            assert!(
+                metadata.topics[0].partitions.iter().all(|partition| partition.leader_id.0 > 0),
+                "{metadata:?}"
+            );
         }
     }
 }
@@ -229,9 +265,11 @@ fn all_brokers_share_the_configured_memory_for_requests() {
     assert!(said.contains("must be at least socket.request.max.bytes"), "{said}");
     command.arg("--config=socket.request.max.bytes=100000");
     let server = Server::run(command, 2);
-    let send = |broker: usize, bytes| ask(&server.brokers[broker], &produce(0, vec![0; bytes].into()), 7);
+    let send =
+        |broker: usize, bytes| ask(&server.brokers[broker], &produce(0, vec![0; bytes].into()), 7);
     assert!(send(0, 100_000).is_err());
-    // Half a request to one broker takes all the memory. It loses its connection when the other broker needs some.
+    // Half a request to one broker takes all the memory. It loses its connection when the other
+    // broker needs some.
     let mut half = TcpStream::connect(&server.brokers[0]).unwrap();
     half.write_all(&[&100_000u32.to_be_bytes()[..], &[0; 100]].concat()).unwrap();
     half.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
@@ -242,7 +280,8 @@ fn all_brokers_share_the_configured_memory_for_requests() {
     settled(is_open, |is_open| i16::from(*is_open));
 }
 
-/// Old versions of CreateTopics have room for 32,767 bytes in an error message, which names the topic.
+/// Old versions of CreateTopics have room for 32,767 bytes in an error message, which names the
+/// topic.
 #[test]
 fn a_refusal_that_names_a_long_topic_is_cut_and_ends_nothing() {
     let dir = tempfile::tempdir().unwrap();
@@ -259,11 +298,17 @@ fn brokers_are_crashed_stopped_paused_isolated_and_started_one_by_one() {
     let metadata = || ask(&server.brokers[1], &MetadataRequest::default(), 9);
     let said = |text: &str| format!("{text}\n");
     server.metadata(1);
-    assert_eq!(broker(dir.path(), "resume", 2), (1, said("error: broker-2 is neither paused nor isolated")));
+    assert_eq!(
+        broker(dir.path(), "resume", 2),
+        (1, said("error: broker-2 is neither paused nor isolated"))
+    );
     for (verb, done) in [("pause", "paused"), ("isolate", "isolated")] {
         assert_eq!(broker(dir.path(), verb, 2), (0, said(&format!("broker-2 {done}"))));
         let error = metadata().unwrap_err();
-        assert!(matches!(error.kind(), std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut), "{error}");
+        assert!(
+            matches!(error.kind(), std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut),
+            "{error}"
+        );
         assert_eq!(broker(dir.path(), "resume", 2), (0, said("broker-2 resumed")));
         server.metadata(1);
     }
@@ -284,9 +329,10 @@ fn brokers_are_crashed_stopped_paused_isolated_and_started_one_by_one() {
 fn quorum(server: &Server) -> (i32, i32) {
     use kafka_protocol::messages::DescribeQuorumRequest;
     use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-    let topic = TopicData::default().with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")));
-    let request =
-        DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![PartitionData::default()])]);
+    let topic = TopicData::default()
+        .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")));
+    let request = DescribeQuorumRequest::default()
+        .with_topics(vec![topic.with_partitions(vec![PartitionData::default()])]);
     let partition = server.ask(0, &request, 2).topics[0].partitions[0].clone();
     assert_eq!((partition.error_code, partition.current_voters.len()), (0, 3));
     (partition.leader_id.0, partition.leader_epoch)
@@ -304,9 +350,11 @@ fn three_controllers_survive_the_loss_of_the_active_one_and_of_the_whole_server(
     let server = Server::run(serve("3"), 3);
     let (first, epoch) = quorum(&server);
     assert!((3001..=3003).contains(&first));
-    let (name, by_node_id) = (format!("controller-{}", first - 3000), format!("controller-{first}"));
+    let (name, by_node_id) =
+        (format!("controller-{}", first - 3000), format!("controller-{first}"));
     assert_eq!(node(dir.path(), "crash", &by_node_id), (0, format!("{name} crashed\n")));
-    // If the test was too impatient for the first response, the second one is that the topic exists.
+    // If the test was too impatient for the first response, the second one is that the topic
+    // exists.
     assert!([0, 36].contains(&server.create_topic("orders", 3)));
     let (second, next_epoch) = quorum(&server);
     assert!(second != first && next_epoch > epoch);
@@ -324,14 +372,21 @@ fn three_controllers_survive_the_loss_of_the_active_one_and_of_the_whole_server(
 
     let wrong = serve("1").output().unwrap();
     let said = String::from_utf8(wrong.stderr).unwrap();
-    assert_eq!((wrong.status.code(), said.contains("add --controllers 3")), (Some(2), true), "{said}");
+    assert_eq!(
+        (wrong.status.code(), said.contains("add --controllers 3")),
+        (Some(2), true),
+        "{said}"
+    );
     let server = Server::run(serve("3"), 3);
     assert_eq!(settled(|| topics(&server), |known| i16::from(known.len() != 2)), known);
     assert!(quorum(&server).1 > next_epoch);
 }
 
 /// Makes one call of the admin client. The error says why the cluster rejected it.
-fn admin(server: &Server, call: impl Fn(&mut Admin, Time, &mut Endpoint) -> AdminRequestId) -> Result<(), String> {
+fn admin(
+    server: &Server,
+    call: impl Fn(&mut Admin, Time, &mut Endpoint) -> AdminRequestId,
+) -> Result<(), String> {
     struct OneCall<F>(Admin, Time, F);
     impl<F: Fn(&mut Admin, Time, &mut Endpoint) -> AdminRequestId> Process for OneCall<F> {
         fn start(&mut self, net: &mut Endpoint) {
@@ -354,7 +409,9 @@ fn admin(server: &Server, call: impl Fn(&mut Admin, Time, &mut Endpoint) -> Admi
     let brokers = server.brokers.iter().map(|address| host_port(address)).collect();
     let mut process = OneCall(Admin::new(&world, "test", brokers), world.now(), call);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async { faultline_world::run(&mut process, &mut Endpoint::Real(RealEndpoint::new())).await });
+    runtime.block_on(async {
+        faultline_world::run(&mut process, &mut Endpoint::Real(RealEndpoint::new())).await
+    });
     let result = process.0.take_results().next().unwrap();
     result.outcome.unwrap().check()
 }
@@ -365,19 +422,27 @@ fn host_port(address: &str) -> HostPort {
 }
 
 /// Sets `KEY=VALUE KEY=VALUE…` for a topic, or for all brokers.
-fn alter_configs(server: &Server, topic: Option<&'static str>, settings: &str) -> Result<(), String> {
+fn alter_configs(
+    server: &Server,
+    topic: Option<&'static str>,
+    settings: &str,
+) -> Result<(), String> {
     let settings = settings.split(' ').filter_map(|setting| setting.split_once('='));
     let settings = settings.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).collect();
     let topic = topic.map(|name| TopicName(name.into()));
     admin(server, |admin, now, net| admin.alter_configs(now, topic.as_ref(), &settings, net))
 }
 
-/// Returns the log directories of a broker, by its index, and whether each of them holds a log of `orders`.
+/// Returns the log directories of a broker, by its index, and whether each of them holds a log of
+/// `orders`.
 fn log_dirs(server: &Server, broker: usize) -> Vec<(String, bool)> {
     let response = server.ask(broker, &DescribeLogDirsRequest::default().with_topics(None), 4);
     assert_eq!(response.error_code, 0);
     let dirs = response.results.iter();
-    dirs.map(|dir| (dir.log_dir.to_string(), dir.topics.iter().any(|topic| topic.name.as_str() == "orders"))).collect()
+    dirs.map(|dir| {
+        (dir.log_dir.to_string(), dir.topics.iter().any(|topic| topic.name.as_str() == "orders"))
+    })
+    .collect()
 }
 
 /// Returns the node id and the log end of each voter, and the node id of their leader.
@@ -385,15 +450,23 @@ fn voters(server: &Server) -> (Vec<(i32, i64)>, i32) {
     let response = server.ask(0, &describe_quorum_request(), 2);
     let quorum = &response.topics[0].partitions[0];
     assert_eq!(quorum.error_code, 0);
-    (quorum.current_voters.iter().map(|voter| (voter.replica_id.0, voter.log_end_offset)).collect(), quorum.leader_id.0)
+    (
+        quorum
+            .current_voters
+            .iter()
+            .map(|voter| (voter.replica_id.0, voter.log_end_offset))
+            .collect(),
+        quorum.leader_id.0,
+    )
 }
 
 #[test]
 fn a_single_controller_is_upgraded_and_then_replaced_by_another() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), 1);
-    let remove_first =
-        |server: &Server| admin(server, |admin, now, net| admin.change_voter(now, BrokerId(3000), None, net));
+    let remove_first = |server: &Server| {
+        admin(server, |admin, now, net| admin.change_voter(now, BrokerId(3000), None, net))
+    };
     assert!(remove_first(&server).unwrap_err().contains("kraft.version is 0"));
     let update = |feature: &str, level: &str, is_downgrade: bool| {
         let levels = [(feature.to_owned(), parse_level(feature, level).unwrap())];
@@ -408,16 +481,30 @@ fn a_single_controller_is_upgraded_and_then_replaced_by_another() {
     command.args(["--controllers", "2", "--controller-listen", &format!("127.0.0.2:{}", port - 1)]);
     let server = Server::run(command, 1);
     let second = HostPort::new("127.0.0.2".to_owned(), port);
-    admin(&server, |admin, now, net| admin.change_voter(now, BrokerId(3002), Some(second.clone()), net)).unwrap();
+    admin(&server, |admin, now, net| {
+        admin.change_voter(now, BrokerId(3002), Some(second.clone()), net)
+    })
+    .unwrap();
     remove_first(&server).unwrap();
     assert_eq!(node(dir.path(), "crash", "controller-3000").0, 0);
     let (voters, leader) = voters(&server);
     assert_eq!((voters[0].0, leader), (3002, 3002));
     let request = ApiVersionsRequest::default().with_client_software_name("test".into());
     let versions = server.ask(0, &request.with_client_software_version("1".into()), 4);
-    let supported = versions.supported_features.iter().find(|feature| &*feature.name == "kraft.version").unwrap();
-    let finalized = versions.finalized_features.iter().find(|feature| &*feature.name == "kraft.version").unwrap();
-    assert_eq!((supported.min_version, supported.max_version, finalized.max_version_level), (0, 1, 1));
+    let supported = versions
+        .supported_features
+        .iter()
+        .find(|feature| &*feature.name == "kraft.version")
+        .unwrap();
+    let finalized = versions
+        .finalized_features
+        .iter()
+        .find(|feature| &*feature.name == "kraft.version")
+        .unwrap();
+    assert_eq!(
+        (supported.min_version, supported.max_version, finalized.max_version_level),
+        (0, 1, 1)
+    );
 }
 
 #[test]
@@ -431,7 +518,9 @@ fn a_combined_node_crashes_as_a_whole_and_a_move_waits_for_it() {
     }
     assert!([0, 36].contains(&server.create_topic("orders", 1)));
     let orders = [TopicPartition::new("orders", 0)];
-    let move_to = |id| admin(&server, |admin, now, net| admin.reassign(now, &orders, Some(&[BrokerId(id)]), net));
+    let move_to = |id| {
+        admin(&server, |admin, now, net| admin.reassign(now, &orders, Some(&[BrokerId(id)]), net))
+    };
     move_to(1).unwrap();
     assert_eq!(broker(dir.path(), "crash", 3).0, 0);
     move_to(3).unwrap();
@@ -444,12 +533,14 @@ fn a_combined_node_crashes_as_a_whole_and_a_move_waits_for_it() {
     // The directories say that the nodes are combined.
     let server = Server::start(dir.path(), 3);
     assert!((1..=3).contains(&quorum(&server).0));
-    let holders = || [0, 1, 2].map(|broker| log_dirs(&server, broker).iter().any(|(_, has_orders)| *has_orders));
+    let holders = || {
+        [0, 1, 2].map(|broker| log_dirs(&server, broker).iter().any(|(_, has_orders)| *has_orders))
+    };
     settled(holders, |holders| i16::from(*holders != [false, false, true]));
 }
 
-/// Nobody can take over the partitions of a broker while there is no controller. Its stop waits for one, and others are
-/// served meanwhile.
+/// Nobody can take over the partitions of a broker while there is no controller. Its stop waits for
+/// one, and others are served meanwhile.
 #[test]
 fn a_replica_moves_to_another_log_directory_and_stays_there() {
     let dir = tempfile::tempdir().unwrap();
@@ -460,11 +551,21 @@ fn a_replica_moves_to_another_log_directory_and_stays_there() {
     settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
     let (empty, _) = &log_dirs(&server, 0).into_iter().find(|(_, has_orders)| !has_orders).unwrap();
     let (broker, orders) = (host_port(&server.brokers[0]), [TopicPartition::new("orders", 0)]);
-    admin(&server, |admin, now, net| admin.move_replicas(now, broker.clone(), empty.clone(), &orders, net)).unwrap();
-    // The old log goes last. As in Kafka, a broker that dies before that finds two logs and does not start.
-    let holders =
-        || ["broker-1", "broker-1-disk-2"].into_iter().filter(|name| dir.path().join(name).join("orders-0").exists());
-    settled(|| holders().map(|name| empty.ends_with(name)).eq([true]), |has_moved| i16::from(!has_moved));
+    admin(&server, |admin, now, net| {
+        admin.move_replicas(now, broker.clone(), empty.clone(), &orders, net)
+    })
+    .unwrap();
+    // The old log goes last. As in Kafka, a broker that dies before that finds two logs and does
+    // not start.
+    let holders = || {
+        ["broker-1", "broker-1-disk-2"]
+            .into_iter()
+            .filter(|name| dir.path().join(name).join("orders-0").exists())
+    };
+    settled(
+        || holders().map(|name| empty.ends_with(name)).eq([true]),
+        |has_moved| i16::from(!has_moved),
+    );
     server.kill();
 
     let server = Server::start(dir.path(), 1);
@@ -486,7 +587,10 @@ fn small_segments_stay_out_of_the_metadata_log() {
         assert!(rejected.contains("INVALID_"), "{rejected}");
         alter_configs(&server, topic, &format!("{key}=1048576")).unwrap();
     }
-    let internal = serve(dir.path(), 1).args(["--config", "offsets.topic.segment.bytes=1000"]).output().unwrap();
+    let internal = serve(dir.path(), 1)
+        .args(["--config", "offsets.topic.segment.bytes=1000"])
+        .output()
+        .unwrap();
     assert!(String::from_utf8(internal.stderr).unwrap().contains("at least 1048576"));
 }
 
@@ -497,18 +601,31 @@ fn a_running_broker_stops_verifying_transactions_and_reports_unknown_keys() {
     assert_eq!(server.create_topic("orders", 1), 0);
     settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
     // No coordinator knows this producer.
-    let late = produce(0, batch(Some(4242))).with_transactional_id(Some(StrBytes::from_static_str("job-1").into()));
+    let late = produce(0, batch(Some(4242)))
+        .with_transactional_id(Some(StrBytes::from_static_str("job-1").into()));
     assert_ne!(produce_error(&server.ask(0, &late, 11)), 0);
-    let keys = "transaction.partition.verification.enable=false listener.name.plaintext.max.connections=5 my.plugin=1";
+    let keys = "transaction.partition.verification.enable=false \
+         listener.name.plaintext.max.connections=5 my.plugin=1";
     alter_configs(&server, None, keys).unwrap();
     settled(|| server.ask(0, &late, 11), produce_error);
 
-    let all_brokers = DescribeConfigsResource::default().with_resource_type(4).with_configuration_keys(None);
-    let described = server.ask(0, &DescribeConfigsRequest::default().with_resources(vec![all_brokers]), 4);
+    let all_brokers =
+        DescribeConfigsResource::default().with_resource_type(4).with_configuration_keys(None);
+    let described =
+        server.ask(0, &DescribeConfigsRequest::default().with_resources(vec![all_brokers]), 4);
     let value = |name: &str| {
-        described.results[0].configs.iter().find(|key| key.name.as_str() == name).unwrap().value.as_deref()
+        described.results[0]
+            .configs
+            .iter()
+            .find(|key| key.name.as_str() == name)
+            .unwrap()
+            .value
+            .as_deref()
     };
-    assert_eq!((value("listener.name.plaintext.max.connections"), value("my.plugin")), (Some("5"), None));
+    assert_eq!(
+        (value("listener.name.plaintext.max.connections"), value("my.plugin")),
+        (Some("5"), None)
+    );
 }
 
 #[test]
@@ -522,7 +639,10 @@ fn a_broker_that_stops_waits_for_a_controller() {
         while broker(dir.path(), "pause", 2).1 != "error: broker-2 is stopping\n" {
             broker(dir.path(), "resume", 2);
         }
-        assert_eq!(node(dir.path(), "start", "controller-1"), (0, "controller-1 started\n".to_owned()));
+        assert_eq!(
+            node(dir.path(), "start", "controller-1"),
+            (0, "controller-1 started\n".to_owned())
+        );
         assert_eq!(stops.join().unwrap(), (0, "broker-2 stopped\n".to_owned()));
     });
 }
@@ -531,7 +651,11 @@ fn a_broker_that_stops_waits_for_a_controller() {
 fn a_schedule_hits_the_active_controller_and_starts_the_same_one_again() {
     let dir = tempfile::tempdir().unwrap();
     let faults = dir.path().join("faults.toml");
-    std::fs::write(&faults, "[[fault]]\nat = \"6s\"\ndo = \"crash\"\ntarget = \"controller\"\nfor = \"2s\"\n").unwrap();
+    std::fs::write(
+        &faults,
+        "[[fault]]\nat = \"6s\"\ndo = \"crash\"\ntarget = \"controller\"\nfor = \"2s\"\n",
+    )
+    .unwrap();
     let mut command = serve(&dir.path().join("data"), 1);
     command.args(["--controllers", "3", "--faults"]).arg(&faults);
     let server = Server::run(command, 1);
@@ -545,21 +669,33 @@ fn a_schedule_hits_the_active_controller_and_starts_the_same_one_again() {
     assert!(said.contains(&format!("{name} started, 8.0 s after the start")), "{said}");
 }
 
-/// A server whose topic `orders` has one record on every broker. Then the faults begin. Semicolons separate their keys.
+/// A server whose topic `orders` has one record on every broker. Then the faults begin. Semicolons
+/// separate their keys.
 fn with_faults(dir: &Path, brokers: usize, config: &[&str], faults: &[&str]) -> Server {
     let faults: String = faults
         .iter()
-        .map(|keys| format!("[[fault]]\nwhen = 'acked(orders) >= 1'\n{}\n", keys.replace("; ", "\n")))
+        .map(|keys| {
+            format!("[[fault]]\nwhen = 'acked(orders) >= 1'\n{}\n", keys.replace("; ", "\n"))
+        })
         .collect();
     std::fs::write(dir.join("faults.toml"), faults).unwrap();
     let mut command = serve(dir, brokers);
-    command.arg("--faults").arg(dir.join("faults.toml")).args(config.iter().map(|line| format!("--config={line}")));
+    command
+        .arg("--faults")
+        .arg(dir.join("faults.toml"))
+        .args(config.iter().map(|line| format!("--config={line}")));
     let server = Server::run(command, brokers);
-    let replicas =
-        CreatableReplicaAssignment::default().with_broker_ids((1..=brokers as i32).map(Into::into).collect());
-    let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into()).with_assignments(vec![replicas]);
+    let replicas = CreatableReplicaAssignment::default()
+        .with_broker_ids((1..=brokers as i32).map(Into::into).collect());
+    let topic = CreatableTopic::default()
+        .with_name(StrBytes::from("orders").into())
+        .with_assignments(vec![replicas]);
     let topic = topic.with_num_partitions(-1).with_replication_factor(-1);
-    server.ask(0, &CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000), 4);
+    server.ask(
+        0,
+        &CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000),
+        4,
+    );
     settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
     server
 }
@@ -573,11 +709,17 @@ fn wait_for_mark(server: &Server) {
 
 #[test]
 fn a_power_loss_destroys_only_what_was_not_flushed() {
-    for (flush, lost) in [("log.flush.interval.messages=1000", 1), ("log.flush.interval.messages=1", 0)] {
+    for (flush, lost) in
+        [("log.flush.interval.messages=1000", 1), ("log.flush.interval.messages=1", 0)]
+    {
         let dir = tempfile::tempdir().unwrap();
         let config = [flush, "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=300"];
-        let server =
-            with_faults(dir.path(), 1, &config, &["after = '1s'; do = 'power-loss'; target = 'leader(orders-0)'"]);
+        let server = with_faults(
+            dir.path(),
+            1,
+            &config,
+            &["after = '1s'; do = 'power-loss'; target = 'leader(orders-0)'"],
+        );
         server.shows("/nodes/1/process", json!("no power"));
         assert_eq!(broker(dir.path(), "start", 1).0, 0);
         let next = settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
@@ -599,14 +741,17 @@ fn a_partition_shrinks_the_isr_until_it_heals() {
     server.shows("/partitions/0/isr", json!([1, 2]));
 }
 
-/// The first condition holds for no partition, so it must wait for its topic. The others form a chain.
+/// The first condition holds for no partition, so it must wait for its topic. The others form a
+/// chain.
 #[test]
 fn faults_wait_for_their_topic_and_for_the_end_of_other_faults() {
     let dir = tempfile::tempdir().unwrap();
     let faults = [
         "when = 'leader(missing-0) != 1'; do = 'crash'; target = 'controller'",
-        "at = '0s'; do = 'pause-loop'; target = 'broker(1)'; period = '200ms'; duty = '50%'; count = 2",
-        "when = 'fault(2).ended'; do = 'drop-message'; request = 'BrokerHeartbeat'; direction = 'request'; count = 1",
+        "at = '0s'; do = 'pause-loop'; target = 'broker(1)'; period = '200ms'; duty = '50%'; count \
+         = 2",
+        "when = 'fault(2).ended'; do = 'drop-message'; request = 'BrokerHeartbeat'; direction = \
+         'request'; count = 1",
         "when = 'fault(3).ended'; do = 'isolate'; target = 'broker(1)'",
         "when = 'fault(4).started'; do = 'heal'",
         &format!("when = 'fault(4).ended'; {MARK}"),
@@ -619,14 +764,16 @@ fn faults_wait_for_their_topic_and_for_the_end_of_other_faults() {
     wait_for_mark(&server);
     server.metadata(0);
     let said = server.kill();
-    let counts = ["broker-1 paused", "broker-1 resumed", "crashed"].map(|line| said.matches(line).count());
+    let counts =
+        ["broker-1 paused", "broker-1 resumed", "crashed"].map(|line| said.matches(line).count());
     assert_eq!(counts, [2, 2, 0], "{said}");
 }
 
 #[test]
 fn a_dropped_response_closes_the_connection_after_the_record_was_written() {
     let dir = tempfile::tempdir().unwrap();
-    let fault = "after = '1s'; do = 'drop-message'; request = 'Produce'; direction = 'response'; count = 1";
+    let fault =
+        "after = '1s'; do = 'drop-message'; request = 'Produce'; direction = 'response'; count = 1";
     let server = with_faults(dir.path(), 1, &[], &[fault, &format!("after = '1s'; {MARK}")]);
     wait_for_mark(&server);
     let send = || ask(&server.brokers[0], &produce(0, batch(None)), 7);
@@ -640,8 +787,8 @@ fn a_dropped_response_closes_the_connection_after_the_record_was_written() {
 #[test]
 fn a_rejected_request_gets_the_chosen_error_and_is_not_executed() {
     let dir = tempfile::tempdir().unwrap();
-    let fault =
-        "do = 'reject-client'; target = 'client(test)'; request = 'Produce'; error = 'INVALID_RECORD'; count = 2";
+    let fault = "do = 'reject-client'; target = 'client(test)'; request = 'Produce'; error = \
+         'INVALID_RECORD'; count = 2";
     let server = with_faults(dir.path(), 1, &[], &[fault, MARK]);
     wait_for_mark(&server);
     let send = || {
@@ -669,19 +816,24 @@ fn slow_links_requests_and_disks_delay_an_acknowledgement() {
 
 #[test]
 fn a_full_or_failing_disk_stops_its_broker_and_not_the_server() {
-    for fault in ["do = 'disk-full'; target = 'disk(1)'; free-bytes = 0", "do = 'write-fail'; target = 'disk(1)'"] {
+    for fault in [
+        "do = 'disk-full'; target = 'disk(1)'; free-bytes = 0",
+        "do = 'write-fail'; target = 'disk(1)'",
+    ] {
         let dir = tempfile::tempdir().unwrap();
         let server = with_faults(dir.path(), 2, &[], &[fault, MARK]);
         wait_for_mark(&server);
         assert!(
-            !ask(&server.brokers[0], &produce(0, batch(None)), 7).is_ok_and(|response| produce_error(&response) == 0)
+            !ask(&server.brokers[0], &produce(0, batch(None)), 7)
+                .is_ok_and(|response| produce_error(&response) == 0)
         );
         server.shows("/nodes/1/process", json!("down"));
         server.metadata(1);
     }
 }
 
-/// Asks until there is no error: a broker hears of a new topic, and gets its producer ids, a little later.
+/// Asks until there is no error: a broker hears of a new topic, and gets its producer ids, a little
+/// later.
 fn settled<T>(ask: impl Fn() -> T, error_code: impl Fn(&T) -> i16) -> T {
     let begin = Instant::now();
     loop {
@@ -745,7 +897,9 @@ fn a_new_topic_takes_records_as_soon_as_the_metadata_names_it() {
     assert!(server.ask(0, &request, 4).topics.iter().all(|topic| topic.error_code == 0));
     for name in names {
         let topic = MetadataRequestTopic::default().with_name(Some(name.clone()));
-        let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
+        let request = MetadataRequest::default()
+            .with_topics(Some(vec![topic]))
+            .with_allow_auto_topic_creation(false);
         settled(|| server.ask(0, &request, 9), |response| response.topics[0].error_code);
         assert_eq!(produce_error(&server.ask(0, &produce_to(name, 4, batch(None)), 7)), 0);
     }
@@ -772,7 +926,8 @@ fn the_server_says_in_the_end_what_its_brokers_saw() {
     settled(|| server.ask(0, &find, 2), |response| response.error_code);
     let both = OffsetCommitRequestPartition::default().with_committed_offset(2);
     let topic = OffsetCommitRequestTopic::default().with_name(orders).with_partitions(vec![both]);
-    let commit = OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
+    let commit =
+        OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
     settled(|| server.ask(0, &commit, 7), |response| response.topics[0].partitions[0].error_code);
     let said = server.interrupt();
     let counts = "orders: 2 records acknowledged, 0 more written, 2 sent to consumers again\n\
@@ -797,12 +952,19 @@ fn a_temporary_server_disappears_with_its_records_when_its_input_closes() {
     assert_eq!(left(), 0);
 }
 
-/// Starts a temporary server. Returns it with its addresses, and a function that sends it a request.
+/// Starts a temporary server. Returns it with its addresses, and a function that sends it a
+/// request.
 fn temporary(options: &[&str]) -> (Child, String, impl FnMut(&str) -> String + use<>) {
     let mut command = Command::new(FAULTLINE);
     command.args(["serve", "--temporary"]).args(options);
-    let mut server = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut input, mut lines) = (server.stdin.take().unwrap(), BufReader::new(server.stdout.take().unwrap()).lines());
+    let mut server = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let (mut input, mut lines) =
+        (server.stdin.take().unwrap(), BufReader::new(server.stdout.take().unwrap()).lines());
     let addresses = lines.next().unwrap().unwrap();
     let request = move |line: &str| {
         writeln!(input, "{line}").unwrap();
@@ -832,18 +994,35 @@ fn only_faults_without_an_effect_fail_a_server() {
         r#""do": "crash", "target": "leader(order-0)""#,
         r#""do": "reject-client", "target": "brokers", "request": "JoinGroup", "error": "NOT_COORDINATOR""#,
     ] {
-        assert_eq!(request(&format!("fault {{{keys}}}")) == "ok added", !keys.contains("typo"), "{keys}");
+        assert_eq!(
+            request(&format!("fault {{{keys}}}")) == "ok added",
+            !keys.contains("typo"),
+            "{keys}"
+        );
     }
     settled(|| ask(&address, &produce(0, batch(None)), 7).unwrap(), produce_error);
     assert_eq!(request("wait fault(6).ended"), "ok it holds");
-    for wrong in ["crash", "crash 2", "wait fault(9).ended", "wait sent(orders) > 1", "wait leader(controllers) == 2"] {
+    for wrong in [
+        "crash",
+        "crash 2",
+        "wait fault(9).ended",
+        "wait sent(orders) > 1",
+        "wait leader(controllers) == 2",
+    ] {
         assert!(request(wrong).starts_with("error "), "{wrong}");
     }
     drop(request);
     let Output { status, stderr, .. } = server.wait_with_output().unwrap();
     let said = String::from_utf8(stderr).unwrap();
-    let unfired = said.lines().filter(|line| line.contains("never fired")).map(|line| line.split(' ').nth(2).unwrap());
-    assert_eq!((status.code(), unfired.collect()), (Some(1), vec!["1", "3", "5", "7", "8"]), "{said}");
+    let unfired = said
+        .lines()
+        .filter(|line| line.contains("never fired"))
+        .map(|line| line.split(' ').nth(2).unwrap());
+    assert_eq!(
+        (status.code(), unfired.collect()),
+        (Some(1), vec!["1", "3", "5", "7", "8"]),
+        "{said}"
+    );
 }
 
 #[test]
@@ -862,27 +1041,46 @@ fn brokers_advertise_other_addresses_and_replicate_new_topics() {
     let mut command = serve(dir.path(), 3);
     command.args(["--advertise", "kafka.invalid:29092"]);
     let server = Server::run(command, 3);
-    let brokers = server.metadata(0).brokers.into_iter().map(|it| format!("{} {}:{}", *it.node_id, it.host, it.port));
+    let brokers = server
+        .metadata(0)
+        .brokers
+        .into_iter()
+        .map(|it| format!("{} {}:{}", *it.node_id, it.host, it.port));
     let mut brokers: Vec<String> = brokers.collect();
     brokers.sort();
-    assert_eq!(brokers, ["1 kafka.invalid:29092", "2 kafka.invalid:29093", "3 kafka.invalid:29094"]);
+    assert_eq!(
+        brokers,
+        ["1 kafka.invalid:29092", "2 kafka.invalid:29093", "3 kafka.invalid:29094"]
+    );
     let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into());
     let topic = topic.with_num_partitions(-1).with_replication_factor(-1);
-    server.ask(0, &CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000), 4);
+    server.ask(
+        0,
+        &CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000),
+        4,
+    );
     let leader = faultline_serve::control::request(dir.path(), "leader orders-0").unwrap().unwrap();
-    settled(|| server.ask(leader.parse::<usize>().unwrap() - 1, &produce(0, batch(None)), 7), produce_error);
+    settled(
+        || server.ask(leader.parse::<usize>().unwrap() - 1, &produce(0, batch(None)), 7),
+        produce_error,
+    );
     assert_eq!(server.metadata(0).topics[0].partitions[0].isr_nodes.len(), 3);
 }
 
 #[test]
 fn a_test_in_rust_has_a_broker_of_its_own() {
     let config = vec![("auto.create.topics.enable".to_owned(), "false".to_owned())];
-    let kafka = faultline_serve::Server::start(faultline_serve::Options { config, ..Default::default() }).unwrap();
+    let kafka =
+        faultline_serve::Server::start(faultline_serve::Options { config, ..Default::default() })
+            .unwrap();
     ask(kafka.addresses(), &MetadataRequest::default(), 9).unwrap();
     let (address, data_dir) = (kafka.addresses().to_owned(), kafka.data_dir().to_owned());
     assert_eq!(broker(&data_dir, "pause", 1), (0, "broker-1 paused\n".to_owned()));
     drop(kafka);
-    assert_eq!(TcpStream::connect(address).unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused);
+    assert_eq!(
+        TcpStream::connect(address).unwrap_err().kind(),
+        std::io::ErrorKind::ConnectionRefused
+    );
     assert!(!data_dir.exists());
 }
 
@@ -893,25 +1091,38 @@ fn a_hanging_transaction_is_found_and_aborted() {
     command.args(["--config", "transaction.partition.verification.enable=false"]);
     let server = Server::run(command, 1);
     assert_eq!(server.create_topic("orders", 2), 0);
-    // A late batch of a producer that no coordinator knows opens a transaction, as verification is off.
+    // A late batch of a producer that no coordinator knows opens a transaction, as verification is
+    // off.
     let request = produce(1, batch(Some(4242)));
     let request = request.with_transactional_id(Some(StrBytes::from_static_str("job-1").into()));
     settled(|| server.ask(0, &request, 11), produce_error);
 
     // These are the requests of `kafka-transactions find-hanging` and `abort` (KIP-664).
     let producers = |partition| {
-        let topic =
-            TopicRequest::default().with_name(TopicName("orders".into())).with_partition_indexes(vec![partition]);
-        let response = server.ask(0, &DescribeProducersRequest::default().with_topics(vec![topic]), 0);
+        let topic = TopicRequest::default()
+            .with_name(TopicName("orders".into()))
+            .with_partition_indexes(vec![partition]);
+        let response =
+            server.ask(0, &DescribeProducersRequest::default().with_topics(vec![topic]), 0);
         let producers = response.topics[0].partitions[0].active_producers.iter();
-        producers.map(|of| (of.producer_id.0, of.last_timestamp, of.current_txn_start_offset)).collect::<Vec<_>>()
+        producers
+            .map(|of| (of.producer_id.0, of.last_timestamp, of.current_txn_start_offset))
+            .collect::<Vec<_>>()
     };
     assert_eq!((producers(0), producers(1)), (vec![], vec![(4242, 1, 0)]));
     let list = ListTransactionsRequest::default().with_producer_id_filters(vec![4242.into()]);
-    assert!(settled(|| server.ask(0, &list, 0), |response| response.error_code).transaction_states.is_empty());
-    let topic = WritableTxnMarkerTopic::default().with_name(TopicName("orders".into())).with_partition_indexes(vec![1]);
-    let abort = WritableTxnMarker::default().with_producer_id(4242.into()).with_transaction_result(false);
-    let request = WriteTxnMarkersRequest::default().with_markers(vec![abort.with_topics(vec![topic])]);
+    assert!(
+        settled(|| server.ask(0, &list, 0), |response| response.error_code)
+            .transaction_states
+            .is_empty()
+    );
+    let topic = WritableTxnMarkerTopic::default()
+        .with_name(TopicName("orders".into()))
+        .with_partition_indexes(vec![1]);
+    let abort =
+        WritableTxnMarker::default().with_producer_id(4242.into()).with_transaction_result(false);
+    let request =
+        WriteTxnMarkersRequest::default().with_markers(vec![abort.with_topics(vec![topic])]);
     assert_eq!(server.ask(0, &request, 1).markers[0].topics[0].partitions[0].error_code, 0);
     assert!(matches!(producers(1)[..], [(4242, _, -1)]), "no transaction is open");
 }
@@ -930,7 +1141,8 @@ fn a_transactional_id_is_listed_described_and_terminated() {
     let request = InitProducerIdRequest::default().with_transactional_id(Some(id().into()));
     let init = request.with_transaction_timeout_ms(60_000);
     let begun = settled(|| server.ask(0, &init, 4), |response| response.error_code);
-    let topic = AddPartitionsToTxnTopic::default().with_name(TopicName(StrBytes::from_static_str("orders")));
+    let topic = AddPartitionsToTxnTopic::default()
+        .with_name(TopicName(StrBytes::from_static_str("orders")));
     let request = AddPartitionsToTxnRequest::default()
         .with_v3_and_below_transactional_id(id().into())
         .with_v3_and_below_producer_id(begun.producer_id)
@@ -940,8 +1152,14 @@ fn a_transactional_id_is_listed_described_and_terminated() {
 
     let open = describe();
     assert_eq!((&*open.transaction_state, open.topics.len()), ("Ongoing", 1));
-    assert_eq!((open.topics[0].topic.as_str(), &open.topics[0].partitions[..]), ("orders", &[0, 1][..]));
-    let listed = settled(|| server.ask(0, &ListTransactionsRequest::default(), 0), |response| response.error_code);
+    assert_eq!(
+        (open.topics[0].topic.as_str(), &open.topics[0].partitions[..]),
+        ("orders", &[0, 1][..])
+    );
+    let listed = settled(
+        || server.ask(0, &ListTransactionsRequest::default(), 0),
+        |response| response.error_code,
+    );
     let [one] = &listed.transaction_states[..] else { panic!("{listed:?}") };
     assert_eq!(
         (&one.transactional_id.0, one.producer_id, &*one.transaction_state),

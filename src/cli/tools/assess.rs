@@ -7,14 +7,16 @@ use faultline_config::ClientProfile;
 
 /// Find which of your topics can lose data or stall, and the fixes.
 ///
-/// Your cluster is read from its files or from its brokers, and simulated with its real placement of replicas. Each
-/// broker, disk and zone fails in turn. The fixes are simulated too, and written for Kafka's tools. Faultline sends
-/// only requests that read, and never applies a fix.
+/// Your cluster is read from its files or from its brokers, and simulated with its real placement
+/// of replicas. Each broker, disk and zone fails in turn. The fixes are simulated too, and written
+/// for Kafka's tools. Faultline sends only requests that read, and never applies a fix.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  faultline assess server.properties topics.txt --racks 1=a,2=b,3=c --producer producer.properties
-  faultline assess topics.txt --producer 'clicks.*=analytics.properties' --producer others.properties
+  faultline assess server.properties topics.txt --racks 1=a,2=b,3=c \\
+      --producer producer.properties
+  faultline assess topics.txt --producer 'clicks.*=analytics.properties' \\
+      --producer others.properties
   faultline assess compose.yaml
   faultline assess --bootstrap-server kafka-1:9094 --command-config admin.properties
   faultline assess --bootstrap-server kafka-1:9092 --restart 3
@@ -23,34 +25,37 @@ Examples:
 
 Exit codes:
   0  the report is written, and the policy holds. With --restart: the restart is safe
-  1  the policy is broken, a plan cannot end, something becomes less safe, or the restart is not safe
+  1  the policy is broken, a plan cannot end, something becomes less safe, or the restart is not
+     safe
   2  wrong usage, or a file that is not understood. With --restart: the inputs cannot tell
   3  a run could not finish")]
 pub struct AssessArgs {
-    /// server.properties, the output of `kafka-topics --describe` or `kcat -L -J`, a Compose file, Strimzi's resources,
-    /// a reassignment plan, a snapshot, or the output of `kafka-consumer-groups --describe` or
-    /// `kafka-metadata-quorum describe --replication`. Each is recognized by its content.
+    /// server.properties, the output of `kafka-topics --describe` or `kcat -L -J`, a Compose file,
+    /// Strimzi's resources, a reassignment plan, a snapshot, or the output of
+    /// `kafka-consumer-groups --describe` or `kafka-metadata-quorum describe --replication`. Each
+    /// is recognized by its content.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// The same as FILE.
     #[arg(long, value_name = "FILE", hide = true)]
     pub properties: Vec<PathBuf>,
-    /// The settings of your producers: Java's or librdkafka's properties, or Spring Boot's. Repeat it with
-    /// patterns of topics, as in 'payments.*=payments.properties'. A plain FILE is for all other topics [default:
-    /// Java's defaults]
+    /// The settings of your producers: Java's or librdkafka's properties, or Spring Boot's. Repeat
+    /// it with patterns of topics, as in 'payments.*=payments.properties'. A plain FILE is for all
+    /// other topics [default: Java's defaults]
     #[arg(long, value_name = "[PATTERN=]FILE")]
     pub producer: Vec<String>,
     /// The settings of your consumers, in the same forms.
     #[arg(long, value_name = "FILE")]
     pub consumer: Option<PathBuf>,
-    /// The library of your clients, such as librdkafka, sarama or "kafka-python 2.0" [default: what the files show, or
-    /// java]
+    /// The library of your clients, such as librdkafka, sarama or "kafka-python 2.0" [default: what
+    /// the files show, or java]
     #[arg(long, value_name = "NAME", value_parser = crate::clients::named)]
     pub client: Option<&'static ClientProfile>,
     /// The zone of each broker and controller, where the files do not say.
     #[arg(long, value_name = "ID=ZONE,…")]
     pub racks: Option<String>,
-    /// The release of Apache Kafka, with its defaults and known defects [default: what the inputs show, or 4.4]
+    /// The release of Apache Kafka, with its defaults and known defects [default: what the inputs
+    /// show, or 4.4]
     #[arg(long, value_name = "RELEASE")]
     pub kafka: Option<String>,
     /// Read a running cluster, and save it as snapshot.json without secrets.
@@ -59,13 +64,15 @@ pub struct AssessArgs {
     /// The properties with which to connect: TLS and SASL, as for Kafka's own tools.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     pub command_config: Option<PathBuf>,
-    /// Only say whether this node may restart now, by the exit code. It simulates nothing, and writes no file.
+    /// Only say whether this node may restart now, by the exit code. It simulates nothing, and
+    /// writes no file.
     #[arg(long, value_name = "ID", conflicts_with_all = ["require", "policy", "baseline", "open"])]
     pub restart: Option<String>,
     /// Print only what became safer or less safe since this report.json, as Markdown.
     #[arg(long, value_name = "FILE")]
     pub baseline: Option<PathBuf>,
-    /// A rule that must hold: 'payments.* survives any zone', or 'logs loses nothing in any broker'.
+    /// A rule that must hold: 'payments.* survives any zone', or 'logs loses nothing in any
+    /// broker'.
     #[arg(long, value_name = "RULE")]
     pub require: Vec<String>,
     /// A file with one such rule on each line.
@@ -75,7 +82,12 @@ pub struct AssessArgs {
     #[arg(long, value_name = "KIND=TIMES", value_delimiter = ',')]
     pub per_year: Vec<String>,
     /// The seeds for each class of partitions. Its worst run counts.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 3,
+        value_parser = clap::value_parser!(u64).range(1..=1_000)
+    )]
     pub seeds: u64,
     /// The number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]

@@ -1,7 +1,8 @@
-//! The tools for users' own systems are in a second program, `faultline-tools`, so that the testbed builds quickly.
+//! The tools for users' own systems are in a second program, `faultline-tools`, so that the testbed
+//! builds quickly.
 //!
-//! This module has their arguments, so help, completions and the manual cover them. [`hand_over`] replaces this process
-//! with the second program, which gets the same arguments.
+//! This module has their arguments, so help, completions and the manual cover them. [`hand_over`]
+//! replaces this process with the second program, which gets the same arguments.
 
 pub mod assess;
 pub mod real;
@@ -41,16 +42,23 @@ pub enum Tool {
 
 /// Lets the second program do the whole command. It returns only if that program cannot start.
 pub(crate) fn hand_over() -> anyhow::Error {
-    let error = process::Command::new(path()).args(env::args_os().skip(1)).env(CALLER, BUILD).exec();
+    let error =
+        process::Command::new(path()).args(env::args_os().skip(1)).env(CALLER, BUILD).exec();
     match error.kind() {
-        io::ErrorKind::NotFound => anyhow!("this needs the program {PROGRAM}, which is missing: {}", remedy()),
+        io::ErrorKind::NotFound => {
+            anyhow!("this needs the program {PROGRAM}, which is missing: {}", remedy())
+        }
         _ => anyhow!("cannot start {}: {error}", path().display()),
     }
 }
 
-/// Hands over if a scenario starts a command, and this program cannot. Call it before anything is printed or written.
-pub(crate) fn hand_over_for<'a>(scenarios: impl IntoIterator<Item = &'a Scenario>) -> anyhow::Result<()> {
-    let has_commands = scenarios.into_iter().flat_map(|scenario| &scenario.variants).any(Variant::has_commands);
+/// Hands over if a scenario starts a command, and this program cannot. Call it before anything is
+/// printed or written.
+pub(crate) fn hand_over_for<'a>(
+    scenarios: impl IntoIterator<Item = &'a Scenario>,
+) -> anyhow::Result<()> {
+    let has_commands =
+        scenarios.into_iter().flat_map(|scenario| &scenario.variants).any(Variant::has_commands);
     if has_commands && !faultline_runner::commands::is_installed() {
         return Err(hand_over());
     }

@@ -25,25 +25,27 @@ pub const NODE_ACTIONS: [(&str, &str); 9] = [
 /// Run the brokers on real sockets and files, for real Kafka clients.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "Examples:\n  faultline serve\n  kcat -b 127.0.0.1:9092 -L\n  faultline serve --brokers 3 --listen \
-        127.0.0.1:19092 --data-dir /tmp/three --racks a,b,c\n\nCtrl-C ends the server. It then prints what the brokers \
-        saw: how many records they acknowledged, wrote and sent,\nand how far groups have committed."
+    after_help = "Examples:\n  faultline serve\n  kcat -b 127.0.0.1:9092 -L\n  faultline serve \
+        --brokers 3 --listen 127.0.0.1:19092 --data-dir /tmp/three --racks a,b,c\n\n\
+        Ctrl-C ends the server. It then prints what the brokers saw: how many records they \
+        acknowledged, wrote and sent,\nand how far groups have committed."
 )]
 pub struct ServeArgs {
-    /// How many brokers to run, at most 64; they listen on consecutive ports [default: those of the directory, or 1]
+    /// How many brokers to run, at most 64; they listen on consecutive ports [default: those of the
+    /// directory, or 1]
     #[arg(long)]
     pub brokers: Option<u16>,
-    /// How many controllers to run, at most 5. The cluster needs a majority of them. A directory keeps the number that
-    /// it began with, unless it has kraft.version=1: then further ones start as observers [default: those of the
-    /// directory, or 1]
+    /// How many controllers to run, at most 5. The cluster needs a majority of them. A directory
+    /// keeps the number that it began with, unless it has kraft.version=1: then further ones start
+    /// as observers [default: those of the directory, or 1]
     #[arg(long, value_name = "N")]
     pub controllers: Option<u16>,
-    /// Run each controller in a broker (process.roles=broker,controller). They share a node id and a directory, and
-    /// fail together.
+    /// Run each controller in a broker (process.roles=broker,controller). They share a node id and
+    /// a directory, and fail together.
     #[arg(long)]
     pub combined: bool,
-    /// Where the first controller listens; the others have the next ports. With kraft.version=1 the metadata log gets
-    /// these addresses [default: free ports]
+    /// Where the first controller listens; the others have the next ports. With kraft.version=1 the
+    /// metadata log gets these addresses [default: free ports]
     #[arg(long, value_name = "HOST:PORT")]
     pub controller_listen: Option<HostPort>,
     /// Where the first broker listens. Port 0 picks a free port for each broker.
@@ -54,50 +56,56 @@ pub struct ServeArgs {
         default_value_if("temporary", "true", "127.0.0.1:0")
     )]
     pub listen: HostPort,
-    /// Where clients reach the first broker, for example through a mapped port (advertised.listeners). The others have
-    /// the next ports. With port 0, each has the port on which it listens [default: the address of --listen]
+    /// Where clients reach the first broker, for example through a mapped port
+    /// (advertised.listeners). The others have the next ports. With port 0, each has the port on
+    /// which it listens [default: the address of --listen]
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<HostPort>,
-    /// Where logs are kept, in Kafka's file layout. It is created if needed, and existing data is reused.
-    /// It may also be the log directory of a stopped Apache Kafka, or contain those of all its nodes.
+    /// Where logs are kept, in Kafka's file layout. It is created if needed, and existing data is
+    /// reused. It may also be the log directory of a stopped Apache Kafka, or contain those of all
+    /// its nodes.
     #[arg(long, value_name = "DIR", default_value = "faultline-data")]
     pub data_dir: PathBuf,
-    /// How many log directories each broker has (log.dirs), at most 16. A broker keeps those that it already has
-    /// [default: those of the directory, or 1]
+    /// How many log directories each broker has (log.dirs), at most 16. A broker keeps those that
+    /// it already has [default: those of the directory, or 1]
     #[arg(long, value_name = "N")]
     pub log_dirs: Option<u16>,
-    /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into rack a. Replicas are
-    /// spread over them; with --config replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
-    /// consumers read in the rack of their client.rack.
+    /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into
+    /// rack a. Replicas are spread over them; with --config
+    /// replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector consumers
+    /// read in the rack of their client.rack.
     #[arg(long, value_name = "RACK,…", value_delimiter = ',')]
     pub racks: Vec<String>,
-    /// Sets one of Kafka's broker properties, such as auto.create.topics.enable=false; may be given several times.
-    /// Unless set here, default.replication.factor, offsets.topic.replication.factor and
-    /// transaction.state.log.replication.factor are the number of brokers, at most 3, transaction.state.log.min.isr is
-    /// 1 with fewer than 3 brokers, and group.initial.rebalance.delay.ms is 0, as in the server.properties that Kafka
-    /// comes with.
+    /// Sets one of Kafka's broker properties, such as auto.create.topics.enable=false; may be given
+    /// several times. Unless set here, default.replication.factor, offsets.topic.replication.factor
+    /// and transaction.state.log.replication.factor are the number of brokers, at most 3,
+    /// transaction.state.log.min.isr is 1 with fewer than 3 brokers, and
+    /// group.initial.rebalance.delay.ms is 0, as in the server.properties that Kafka comes with.
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
     pub config: Vec<(String, String)>,
-    /// Break brokers and controllers as the `[[fault]]` entries of this file say; `at` counts from the start of the
-    /// server. Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume.
-    /// Network: all faults, such as partition, delay, drop-message and reject-client. Disks: disk-full, disk-throttle,
-    /// write-slow, write-fail, read-slow, read-fail, fsync-slow, fsync-fail, fsync-lie. If a fault never fires, the
-    /// exit code is 1.
+    /// Break brokers and controllers as the `[[fault]]` entries of this file say; `at` counts from
+    /// the start of the server. Processes: crash, crash-loop, power-loss, controlled-shutdown,
+    /// restart, pause, pause-loop, resume. Network: all faults, such as partition, delay,
+    /// drop-message and reject-client. Disks: disk-full, disk-throttle, write-slow, write-fail,
+    /// read-slow, read-fail, fsync-slow, fsync-fail, fsync-lie. If a fault never fires, the exit
+    /// code is 1.
     #[arg(long, value_name = "FILE")]
     pub faults: Option<PathBuf>,
-    /// Require TLS from clients. They trust ca.pem or truststore.jks (password "changeit") in the data directory.
+    /// Require TLS from clients. They trust ca.pem or truststore.jks (password "changeit") in the
+    /// data directory.
     #[arg(long)]
     pub tls: bool,
     /// Require a SASL login with PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512; may be given several times.
     #[arg(long = "login", value_name = "USER:PASSWORD", value_parser = login)]
     pub logins: Vec<(String, String)>,
-    /// Port on 127.0.0.1 of a page that shows leaders, ISR and groups, and has buttons to break the cluster [default: a
-    /// free one; no page with --temporary]
+    /// Port on 127.0.0.1 of a page that shows leaders, ISR and groups, and has buttons to break the
+    /// cluster [default: a free one; no page with --temporary]
     #[arg(long, value_name = "PORT")]
     pub page: Option<u16>,
-    /// For tests: use free ports and a new directory, print the brokers' addresses on stdout, and end when standard
-    /// input closes, as it does when the parent process exits. Then the directory is deleted. Each line
-    /// of standard input is a request, such as `crash 2` or `leader orders-0`, and gets one line on stdout.
+    /// For tests: use free ports and a new directory, print the brokers' addresses on stdout, and
+    /// end when standard input closes, as it does when the parent process exits. Then the directory
+    /// is deleted. Each line of standard input is a request, such as `crash 2` or `leader
+    /// orders-0`, and gets one line on stdout.
     #[arg(long, conflicts_with = "data_dir")]
     pub temporary: bool,
     #[command(flatten)]
@@ -125,13 +133,14 @@ pub struct NodeArgs {
         NODE_ACTIONS.map(|(name, help)| PossibleValue::new(name).help(help))
     ))]
     pub action: String,
-    /// The node, such as broker-2 or controller-1. A bare number means a broker. A controller also has Kafka's node id:
-    /// controller-3002 is the second of several.
+    /// The node, such as broker-2 or controller-1. A bare number means a broker. A controller also
+    /// has Kafka's node id: controller-3002 is the second of several.
     pub node: String,
     /// For `reject`: the name of Kafka's error code, such as NOT_ENOUGH_REPLICAS.
     #[arg(long, required_if_eq("action", "reject"))]
     pub error: Option<String>,
-    /// For `reject`: the kind of request, such as Produce [default: all with which clients produce and consume]
+    /// For `reject`: the kind of request, such as Produce [default: all with which clients produce
+    /// and consume]
     #[arg(long, requires = "error")]
     pub request: Option<String>,
     /// For `reject`: the number of requests [default: all until `resume`]
@@ -152,7 +161,8 @@ pub struct ServeNodeArgs {
 }
 
 fn property(text: &str) -> anyhow::Result<(String, String)> {
-    let (key, value) = text.split_once('=').with_context(|| format!("expected KEY=VALUE, not `{text}`"))?;
+    let (key, value) =
+        text.split_once('=').with_context(|| format!("expected KEY=VALUE, not `{text}`"))?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 

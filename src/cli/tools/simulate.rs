@@ -4,8 +4,9 @@ use clap::Args;
 
 /// Run any command and its children on simulated time.
 ///
-/// Threads run one at a time, in the order that the seed decides, and waiting takes no real time. The processes can
-/// connect to each other on localhost, and to nothing else. This needs Linux on x86-64. It is not a sandbox.
+/// Threads run one at a time, in the order that the seed decides, and waiting takes no real time.
+/// The processes can connect to each other on localhost, and to nothing else. This needs Linux on
+/// x86-64. It is not a sandbox.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:

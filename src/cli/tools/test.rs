@@ -10,10 +10,10 @@ use crate::RunFormat;
 
 /// Test your program: crash it, its brokers and its database.
 ///
-/// The program runs unmodified on simulated time, against three simulated brokers. It finds them in BOOTSTRAP_SERVERS
-/// and under any name at port 9092, also with SASL or TLS. It fails an incident if its result differs from that without
-/// faults. The result is what --check prints, and what its output topics hold. This needs Linux on x86-64. It is no
-/// security sandbox.
+/// The program runs unmodified on simulated time, against three simulated brokers. It finds them in
+/// BOOTSTRAP_SERVERS and under any name at port 9092, also with SASL or TLS. It fails an incident
+/// if its result differs from that without faults. The result is what --check prints, and what its
+/// output topics hold. This needs Linux on x86-64. It is no security sandbox.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -29,32 +29,39 @@ Exit codes:
   2  wrong usage, the check is inconclusive, or the program cannot be simulated here
   3  a run could not finish")]
 pub struct TestArgs {
-    /// A shell command that prints the program's result. It runs at the end of each run, with the program's files and
-    /// companions, and must print the same as without faults.
+    /// A shell command that prints the program's result. It runs at the end of each run, with the
+    /// program's files and companions, and must print the same as without faults.
     #[arg(long, value_name = "COMMAND")]
     pub check: Option<String>,
-    /// Start a companion, such as a database, on a machine with this name. Its ports also answer on the program's
-    /// localhost. May be given several times.
+    /// Start a companion, such as a database, on a machine with this name. Its ports also answer on
+    /// the program's localhost. May be given several times.
     #[arg(long, value_name = "NAME=COMMAND", value_parser = companion)]
     pub with: Vec<(String, String)>,
-    /// What the program prints for each record that it has processed, with {value} or {offset}. It may also have
-    /// {partition}, and {} for any text.
+    /// What the program prints for each record that it has processed, with {value} or {offset}. It
+    /// may also have {partition}, and {} for any text.
     #[arg(long, value_name = "TEXT")]
     pub processed: Option<String>,
-    /// A file with one JSON value on each line, or a shell command that writes the input [default: 1000 numbers]
+    /// A file with one JSON value on each line, or a shell command that writes the input [default:
+    /// 1000 numbers]
     #[arg(long, value_name = "FILE|COMMAND")]
     pub input: Option<String>,
     /// The field of those JSON values that is the record's key [default: no key]
     #[arg(long, value_name = "FIELD", requires = "input")]
     pub key: Option<String>,
     /// The number of partitions of each topic.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 3,
+        value_parser = clap::value_parser!(u16).range(1..=100)
+    )]
     pub partitions: u16,
-    /// A variable for all commands. Without a value it is inherited. It is saved in the scenario files.
+    /// A variable for all commands. Without a value it is inherited. It is saved in the scenario
+    /// files.
     #[arg(long, value_name = "KEY=VALUE", value_parser = variable)]
     pub env: Vec<(String, String)>,
-    /// A SASL login that the brokers know. It is saved in the scenario files [default: any with PLAIN. For SCRAM, a
-    /// password in --env or among the arguments]
+    /// A SASL login that the brokers know. It is saved in the scenario files [default: any with
+    /// PLAIN. For SCRAM, a password in --env or among the arguments]
     #[arg(long, value_name = "USER:PASSWORD", value_parser = login)]
     pub login: Vec<(String, String)>,
     /// The program's own PEM file of certificate authorities. Runs put the brokers' CA there.
@@ -63,21 +70,23 @@ pub struct TestArgs {
     /// The topic that the program reads [default: the first that it asks for and does not write]
     #[arg(long, value_name = "NAME")]
     pub topic: Option<String>,
-    /// Create this topic too, for a client that does not ask for its topics by name. May be given several times.
+    /// Create this topic too, for a client that does not ask for its topics by name. May be given
+    /// several times.
     #[arg(long, value_name = "NAME")]
     pub create_topic: Vec<String>,
-    /// The number of distinct records that it must leave in the topic that it writes most. 0 checks none [default: as
-    /// many as without faults]
+    /// The number of distinct records that it must leave in the topic that it writes most. 0 checks
+    /// none [default: as many as without faults]
     #[arg(long, value_name = "N")]
     pub outputs: Option<u64>,
-    /// Also fail if an output topic repeats a record. Without --check, also if a record is processed twice.
+    /// Also fail if an output topic repeats a record. Without --check, also if a record is
+    /// processed twice.
     #[arg(long)]
     pub exactly_once: bool,
     /// Run only this incident, or all with this prefix. May be given several times.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub incident: Vec<String>,
-    /// Runs of each incident. The seed moves the start of the program and of the fault [default: 2 where the moment
-    /// matters, and otherwise 1]
+    /// Runs of each incident. The seed moves the start of the program and of the fault [default: 2
+    /// where the moment matters, and otherwise 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub seeds: Option<u64>,
     /// What to print on stdout.
@@ -105,17 +114,23 @@ pub struct FeedArgs {
 }
 
 fn companion(text: &str) -> anyhow::Result<(String, String)> {
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
-    let parts = text.split_once('=').filter(|(name, command)| is_name(name) && !command.trim().is_empty());
-    let (name, command) = parts.context("expected a host name and a command, such as 'db=postgres -D data'")?;
+    let is_name = |name: &str| {
+        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+    };
+    let parts =
+        text.split_once('=').filter(|(name, command)| is_name(name) && !command.trim().is_empty());
+    let (name, command) =
+        parts.context("expected a host name and a command, such as 'db=postgres -D data'")?;
     Ok((name.to_owned(), command.to_owned()))
 }
 
 fn variable(text: &str) -> anyhow::Result<(String, String)> {
     Ok(match text.split_once('=') {
         Some((key, value)) => (key.to_owned(), value.to_owned()),
-        None => {
-            (text.to_owned(), std::env::var(text).context("expected KEY=VALUE, or the name of a variable that is set")?)
-        }
+        None => (
+            text.to_owned(),
+            std::env::var(text)
+                .context("expected KEY=VALUE, or the name of a variable that is set")?,
+        ),
     })
 }

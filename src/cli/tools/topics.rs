@@ -9,8 +9,10 @@ use crate::HumanOrJson;
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
-  faultline topics create --bootstrap-server localhost:9092 --replication-factor 1 --partitions 1 --topic test-topic
-  faultline topics create --bootstrap-server localhost:9092 --topic log --config cleanup.policy=compact
+  faultline topics create --bootstrap-server localhost:9092 --replication-factor 1 \\
+      --partitions 1 --topic test-topic
+  faultline topics create --bootstrap-server localhost:9092 --topic log \\
+      --config cleanup.policy=compact
   faultline topics list --bootstrap-server localhost:9092
   faultline topics describe --bootstrap-server localhost:9092 --topic test-topic --format json
   faultline topics alter --bootstrap-server localhost:9092 --topic test-topic --partitions 4
@@ -106,7 +108,12 @@ pub struct Connection {
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
     pub bootstrap_server: Vec<HostPort>,
     /// How long to wait for the cluster's response.
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = 60,
+        value_parser = clap::value_parser!(u64).range(1..=3600)
+    )]
     pub timeout: u64,
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]

@@ -1,4 +1,5 @@
-//! The connections that the broker opens itself. Each of the eight RPC channels belongs to one part.
+//! The connections that the broker opens itself. Each of the eight RPC channels belongs to one
+//! part.
 
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ pub(crate) enum Wakeup<'a> {
 }
 
 impl Wakeup<'_> {
-    /// Polls a channel and adds its completed requests to `out`. Returns false if the event is not for this channel.
+    /// Polls a channel and adds its completed requests to `out`. Returns false if the event is not
+    /// for this channel.
     pub fn poll_into<T>(
         &mut self,
         now: Time,
@@ -41,7 +43,12 @@ impl Wakeup<'_> {
     }
 
     /// Polls a channel and returns its completed requests.
-    pub fn poll<T>(&mut self, now: Time, rpc: &mut RpcClient<T>, net: &mut Endpoint) -> Vec<Completion<T>> {
+    pub fn poll<T>(
+        &mut self,
+        now: Time,
+        rpc: &mut RpcClient<T>,
+        net: &mut Endpoint,
+    ) -> Vec<Completion<T>> {
         let mut completions = Vec::new();
         self.poll_into(now, rpc, net, &mut completions);
         completions
@@ -91,7 +98,9 @@ impl Broker {
     }
 
     fn poll_lifecycle(&mut self, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
-        let Some(progress) = self.controller.lifecycle.poll(&mut self.cx, &mut self.replicas, wakeup, net) else {
+        let Some(progress) =
+            self.controller.lifecycle.poll(&mut self.cx, &mut self.replicas, wakeup, net)
+        else {
             return;
         };
         if progress == Progress::Registered {
@@ -104,8 +113,13 @@ impl Broker {
     }
 }
 
-/// The settings of a channel. It does not discover API versions, because all nodes run the same build.
-pub(crate) fn rpc_config(options: &BrokerOptions, channel: &str, reconnect_backoff: Duration) -> RpcConfig {
+/// The settings of a channel. It does not discover API versions, because all nodes run the same
+/// build.
+pub(crate) fn rpc_config(
+    options: &BrokerOptions,
+    channel: &str,
+    reconnect_backoff: Duration,
+) -> RpcConfig {
     RpcConfig {
         client_id: StrBytes::from_string(format!("broker-{}-{channel}", options.id)),
         reconnect_backoff,

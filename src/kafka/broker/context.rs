@@ -22,8 +22,9 @@ use crate::{BrokerOptions, Key};
 /// `num.io.threads`
 const IO_THREADS: usize = 8;
 
-/// The most partitions that a broker remembers although the metadata does not know them. Clients name a few such
-/// partitions after a topic is created or deleted. A thousand is far more than that, and costs about a megabyte.
+/// The most partitions that a broker remembers although the metadata does not know them. Clients
+/// name a few such partitions after a topic is created or deleted. A thousand is far more than
+/// that, and costs about a megabyte.
 pub(crate) const UNKNOWN_PARTITIONS_MAX: usize = 1_000;
 /// `Topic.MAX_NAME_LENGTH`
 pub(crate) const TOPIC_NAME_LENGTH_MAX: usize = 249;
@@ -57,7 +58,11 @@ impl Context {
                 replica_lag_time_max: options.config.replica_lag_time_max,
                 image: MetadataImage::default(),
             },
-            connections: Connections::new(&world, IO_THREADS, idle_limit(options.config.connections_max_idle_ms)),
+            connections: Connections::new(
+                &world,
+                IO_THREADS,
+                idle_limit(options.config.connections_max_idle_ms),
+            ),
             client_observer: None,
             unknown_partitions: RefCell::default(),
             world,
@@ -73,9 +78,10 @@ impl Context {
         !self.env.image.client_quotas.is_empty()
     }
 
-    /// Interns a partition that a client has named. A [`TopicPartition`] is never freed, so this returns `None` for
-    /// an unknown partition once [`UNKNOWN_PARTITIONS_MAX`] is reached. The limit counts only this broker's own calls,
-    /// so a trace does not depend on other runs in the process.
+    /// Interns a partition that a client has named. A [`TopicPartition`] is never freed, so this
+    /// returns `None` for an unknown partition once [`UNKNOWN_PARTITIONS_MAX`] is reached. The
+    /// limit counts only this broker's own calls, so a trace does not depend on other runs in the
+    /// process.
     pub fn intern_partition(&self, topic: &str, index: i32) -> Option<TopicPartition> {
         if self.env.image.topic(topic).is_some_and(|topic| topic.partitions.contains_key(&index)) {
             return Some(TopicPartition::new(topic, index));
@@ -100,12 +106,22 @@ impl Context {
     }
 
     /// Describes each registered broker among `ids` once, in order, by its id, host and port.
-    pub fn map_endpoints<T>(&self, mut ids: Vec<BrokerId>, describe: impl Fn(BrokerId, StrBytes, i32) -> T) -> Vec<T> {
+    pub fn map_endpoints<T>(
+        &self,
+        mut ids: Vec<BrokerId>,
+        describe: impl Fn(BrokerId, StrBytes, i32) -> T,
+    ) -> Vec<T> {
         ids.sort();
         ids.dedup();
         let registered = ids.iter().filter_map(|id| self.env.image.brokers.get(id));
         registered
-            .map(|b| describe(b.id, StrBytes::from_string(b.endpoint.host.clone()), b.endpoint.port.into()))
+            .map(|b| {
+                describe(
+                    b.id,
+                    StrBytes::from_string(b.endpoint.host.clone()),
+                    b.endpoint.port.into(),
+                )
+            })
             .collect()
     }
 

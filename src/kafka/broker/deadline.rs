@@ -1,4 +1,5 @@
-//! The event loop asks for the broker's deadline after every event, but most events change only the partitions.
+//! The event loop asks for the broker's deadline after every event, but most events change only the
+//! partitions.
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};

@@ -1,12 +1,14 @@
-//! The broker: one process that owns its partitions' replicas, serves clients and other brokers, fetches from
-//! leaders, and follows the controller's metadata.
+//! The broker: one process that owns its partitions' replicas, serves clients and other brokers,
+//! fetches from leaders, and follows the controller's metadata.
 //!
-//! [`Broker`] handles one event at a time, synchronously. It holds the event loop, the dispatch of requests (`apis`)
-//! and the polling of its own connections (`channels`). All other state belongs to parts with private fields:
+//! [`Broker`] handles one event at a time, synchronously. It holds the event loop, the dispatch of
+//! requests (`apis`) and the polling of its own connections (`channels`). All other state belongs
+//! to parts with private fields:
 //!
-//! - `replica_manager` owns the partitions, log directories, waiting requests and fetchers. It leaves every decision
-//!   about a single partition to `replica`.
-//! - `controller` holds the clients of the controller: heartbeats, the metadata log, forwarding, ISR changes.
+//! - `replica_manager` owns the partitions, log directories, waiting requests and fetchers. It
+//!   leaves every decision about a single partition to `replica`.
+//! - `controller` holds the clients of the controller: heartbeats, the metadata log, forwarding,
+//!   ISR changes.
 //! - `groups` and `transactions` connect the two coordinators to requests and to their logs.
 //!
 //! A part receives the `Context` that all share, and any other part that it needs, as parameters.
@@ -57,12 +59,14 @@ const NOTABLE_RECOVERY: Duration = Duration::from_millis(100);
 pub struct BrokerOptions {
     pub cluster_id: String,
     pub id: BrokerId,
-    /// The address on which the broker listens. It also advertises this address to clients and brokers.
+    /// The address on which the broker listens. It also advertises this address to clients and
+    /// brokers.
     pub listen: HostPort,
     /// The node ids and addresses of all controllers (`controller.quorum.voters`).
     pub controllers: Vec<(BrokerId, HostPort)>,
     pub config: BrokerConfig,
-    /// The log directories (`log.dirs`), relative to the machine's disk. There must be at least one.
+    /// The log directories (`log.dirs`), relative to the machine's disk. There must be at least
+    /// one.
     pub log_dirs: Vec<String>,
     /// `broker.rack`
     pub rack: Option<String>,
@@ -86,14 +90,18 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Opens the log directories and recovers every log that needs it. Nothing is sent before [`Process::start`].
-    /// Fails if the disk does.
+    /// Opens the log directories and recovers every log that needs it. Nothing is sent before
+    /// [`Process::start`]. Fails if the disk does.
     pub fn open(world: World, options: BrokerOptions, observer: Observer) -> io::Result<Broker> {
         let cx = Context::new(world, options, observer);
         let replicas = ReplicaManager::open(&cx)?;
         let recovery = cx.world.disk().take_wait();
-        if let Some(needs) = recovery.map(|wait| wait.until.since(cx.now)).filter(|needs| *needs >= NOTABLE_RECOVERY) {
-            cx.observe(Observation::Broker(BrokerEvent::Recovering { needs_ms: needs.as_millis() as u64 }));
+        if let Some(needs) =
+            recovery.map(|wait| wait.until.since(cx.now)).filter(|needs| *needs >= NOTABLE_RECOVERY)
+        {
+            cx.observe(Observation::Broker(BrokerEvent::Recovering {
+                needs_ms: needs.as_millis() as u64,
+            }));
         }
         Ok(Broker {
             controller: CachedDeadline::new(ControllerChannels {
@@ -131,7 +139,9 @@ impl Broker {
         match event {
             Event::Accepted(conn) => connections.open(*conn, net),
             Event::Closed(conn) if connections.owns(*conn) => connections.on_closed(*conn),
-            Event::Terminate => self.controller.lifecycle.begin_shutdown(&self.cx, &mut self.replicas, net),
+            Event::Terminate => {
+                self.controller.lifecycle.begin_shutdown(&self.cx, &mut self.replicas, net)
+            }
             Event::IoReady => {
                 connections.release(self.cx.now, net);
                 self.finish_recovery(net);
@@ -140,7 +150,9 @@ impl Broker {
                 transactions.on_timer(&mut host, groups);
                 self.replicas.wake_fetchers();
             }
-            Event::Connected(_) | Event::Frame(..) | Event::Closed(_) => self.poll_channels(Wakeup::Event(event), net),
+            Event::Connected(_) | Event::Frame(..) | Event::Closed(_) => {
+                self.poll_channels(Wakeup::Event(event), net)
+            }
         }
     }
 
@@ -197,10 +209,15 @@ impl Broker {
         }
     }
 
-    /// Publishes an image to the replicas, then to the coordinators (`BrokerMetadataPublisher.onMetadataUpdate`).
+    /// Publishes an image to the replicas, then to the coordinators
+    /// (`BrokerMetadataPublisher.onMetadataUpdate`).
     fn continue_publishing(&mut self, net: &mut Endpoint) {
         let ControllerChannels { metadata, lifecycle, .. } = &mut *self.controller;
-        let changes = metadata.publish_partitions(&self.cx, &mut self.replicas, lifecycle.is_in_controlled_shutdown());
+        let changes = metadata.publish_partitions(
+            &self.cx,
+            &mut self.replicas,
+            lifecycle.is_in_controlled_shutdown(),
+        );
         lifecycle.set_applied_offset(metadata.applied_offset());
         let Some(changes) = changes else { return };
         self.groups.on_metadata(&self.cx, &mut self.replicas, &changes);

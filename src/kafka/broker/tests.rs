@@ -1,4 +1,5 @@
-//! Whole clusters in the simulated world: a controller, three brokers, and a client that speaks the protocol.
+//! Whole clusters in the simulated world: a controller, three brokers, and a client that speaks the
+//! protocol.
 
 mod administration;
 mod log_dirs;
@@ -14,7 +15,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_controller::{Controller, ControllerConfig};
-use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_protocol::observe::{
+    BrokerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent,
+};
 use faultline_protocol::{ErrorCode, Offset, wire};
 use faultline_testkit::log::batch_of;
 use faultline_world::sim::{SimConfig, Simulation};
@@ -30,8 +33,9 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{MetadataResponse, MetadataResponsePartition};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest, FetchRequest,
-    InitProducerIdRequest, ListOffsetsRequest, MetadataRequest, OffsetForLeaderEpochRequest, ProduceRequest, TopicName,
+    ApiVersionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest,
+    FetchRequest, InitProducerIdRequest, ListOffsetsRequest, MetadataRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, TopicName,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use kafka_protocol::records::RecordBatchDecoder;
@@ -76,18 +80,32 @@ where
 }
 
 /// [`with_cluster`] of brokers that have these log directories.
-fn with_log_dirs<F, S>(seed: u64, log_dirs: &'static [&'static str], config: BrokerConfig, script: S) -> Outcome
+fn with_log_dirs<F, S>(
+    seed: u64,
+    log_dirs: &'static [&'static str],
+    config: BrokerConfig,
+    script: S,
+) -> Outcome
 where
     F: Future<Output = ()>,
     S: Fn(Client) -> F + Send + Sync + 'static,
 {
     std::thread::scope(|scope| {
-        let simulate = || Simulation::block_on(seed, SimConfig::default(), |s| supervise(s, log_dirs, config, script));
+        let simulate = || {
+            Simulation::block_on(seed, SimConfig::default(), |s| {
+                supervise(s, log_dirs, config, script)
+            })
+        };
         scope.spawn(simulate).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 
-async fn supervise<F, S>(simulation: Simulation, log_dirs: &[&str], config: BrokerConfig, script: S) -> Outcome
+async fn supervise<F, S>(
+    simulation: Simulation,
+    log_dirs: &[&str],
+    config: BrokerConfig,
+    script: S,
+) -> Outcome
 where
     F: Future<Output = ()>,
     S: Fn(Client) -> F + Send + Sync + 'static,
@@ -141,7 +159,8 @@ where
                 Order::Start(id) => simulation.start(&host(id).host),
                 Order::Terminate(id) => simulation.terminate(&host(id).host),
                 Order::Isolate(id) => {
-                    let peers = (1..=BROKERS).filter(|other| *other != id).map(|other| host(other).host);
+                    let peers =
+                        (1..=BROKERS).filter(|other| *other != id).map(|other| host(other).host);
                     for peer in peers.chain(["controller".to_owned()]) {
                         simulation.block(&host(id).host, &peer);
                         simulation.block(&peer, &host(id).host);
@@ -155,8 +174,18 @@ where
     Outcome { digest: simulation.digest(), observed }
 }
 
-fn add_controller(simulation: &Simulation, listen: &HostPort, config: &BrokerConfig, observer: &Observer) {
-    let config = ControllerConfig::new(BrokerId(3000), &[(BrokerId(3000), listen.clone())], config.clone(), "metadata");
+fn add_controller(
+    simulation: &Simulation,
+    listen: &HostPort,
+    config: &BrokerConfig,
+    observer: &Observer,
+) {
+    let config = ControllerConfig::new(
+        BrokerId(3000),
+        &[(BrokerId(3000), listen.clone())],
+        config.clone(),
+        "metadata",
+    );
     let observer = observer.clone();
     simulation.add_machine(&listen.host, true, move |world, mut net| {
         let (config, observer) = (config.clone(), observer.clone());
@@ -229,7 +258,8 @@ impl Client {
     fn send<R: Request>(&mut self, conn: ConnId, api_version: i16, body: &R) -> i32 {
         self.correlation_id += 1;
         let client_id = StrBytes::from_static_str("test");
-        self.net.send(conn, wire::encode_request(body, api_version, self.correlation_id, &client_id));
+        self.net
+            .send(conn, wire::encode_request(body, api_version, self.correlation_id, &client_id));
         self.correlation_id
     }
 
@@ -259,7 +289,12 @@ impl Client {
         }
     }
 
-    async fn call<R: Request>(&mut self, id: i32, api_version: i16, body: &R) -> Option<R::Response> {
+    async fn call<R: Request>(
+        &mut self,
+        id: i32,
+        api_version: i16,
+        body: &R,
+    ) -> Option<R::Response> {
         let conn = self.connect(id).await?;
         let correlation_id = self.send(conn, api_version, body);
         let frame = self.receive(conn).await?;
@@ -279,8 +314,10 @@ impl Client {
         for _ in 0..2_000 {
             for id in 1..=BROKERS {
                 let Some(metadata) = self.metadata(id).await else { continue };
-                let topics =
-                    metadata.topics.into_iter().filter(|t| t.name.as_ref().is_some_and(|n| n.as_str() == TOPIC));
+                let topics = metadata
+                    .topics
+                    .into_iter()
+                    .filter(|t| t.name.as_ref().is_some_and(|n| n.as_str() == TOPIC));
                 for topic in topics {
                     if let Some(partition) = topic.partitions.into_iter().find(&is_wanted) {
                         return (topic.topic_id, partition);
@@ -293,10 +330,15 @@ impl Client {
     }
 
     async fn leader_other_than(&mut self, id: i32) -> i32 {
-        self.partition_when(|p| p.error_code == 0 && p.leader_id.0 >= 0 && p.leader_id.0 != id).await.1.leader_id.0
+        self.partition_when(|p| p.error_code == 0 && p.leader_id.0 >= 0 && p.leader_id.0 != id)
+            .await
+            .1
+            .leader_id
+            .0
     }
 
-    /// Waits for all brokers, then creates the topic with one partition on all of them; returns its leader.
+    /// Waits for all brokers, then creates the topic with one partition on all of them; returns its
+    /// leader.
     async fn create_topic(&mut self, configs: &[(&'static str, &'static str)]) -> i32 {
         self.create_topic_of(1, configs).await;
         self.partition_when(|p| p.leader_id.0 >= 0 && p.isr_nodes.len() == 3).await.1.leader_id.0
@@ -321,7 +363,8 @@ impl Client {
             .with_num_partitions(partitions)
             .with_replication_factor(3)
             .with_configs(configs.iter().map(config).collect());
-        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+        let request =
+            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
         let response = self.call(2, 7, &request).await.unwrap();
         assert_eq!(response.topics[0].error_code, 0, "{response:?}");
     }
@@ -367,9 +410,12 @@ impl Client {
     }
 
     async fn latest_offset(&mut self, from: i32) -> (i16, i64) {
-        let partition = ListOffsetsPartition::default().with_timestamp(-1).with_current_leader_epoch(-1);
-        let topic = ListOffsetsTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
-        let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+        let partition =
+            ListOffsetsPartition::default().with_timestamp(-1).with_current_leader_epoch(-1);
+        let topic =
+            ListOffsetsTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
+        let request =
+            ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
         let response = self.call(from, 9, &request).await.unwrap();
         let partition = &response.topics[0].partitions[0];
         (partition.error_code, partition.offset)
@@ -385,15 +431,21 @@ fn topic_name() -> TopicName {
 }
 
 fn produce_request(acks: i16, number: i64) -> ProduceRequest {
-    let data = PartitionProduceData::default().with_index(0).with_records(Some(batch_of(1, 20, number)));
+    let data =
+        PartitionProduceData::default().with_index(0).with_records(Some(batch_of(1, 20, number)));
     let topic = TopicProduceData::default().with_name(topic_name()).with_partition_data(vec![data]);
     ProduceRequest::default().with_acks(acks).with_timeout_ms(5_000).with_topic_data(vec![topic])
 }
 
 fn fetch_request(topic_id: Uuid, offset: i64) -> FetchRequest {
-    let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20);
+    let partition =
+        FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20);
     let topic = FetchTopic::default().with_topic_id(topic_id).with_partitions(vec![partition]);
-    FetchRequest::default().with_max_wait_ms(100).with_min_bytes(1).with_max_bytes(1 << 20).with_topics(vec![topic])
+    FetchRequest::default()
+        .with_max_wait_ms(100)
+        .with_min_bytes(1)
+        .with_max_bytes(1 << 20)
+        .with_topics(vec![topic])
 }
 
 /// Sessions short enough that a dead broker is noticed soon.
@@ -418,7 +470,8 @@ async fn fail_over(mut client: Client) {
     for number in 80..100 {
         client.send(conn, 11, &produce_request(0, number));
     }
-    // On one connection requests are served in order: once this one is acknowledged, the others are appended.
+    // On one connection requests are served in order: once this one is acknowledged, the others are
+    // appended.
     assert_eq!(client.produce(leader, -1, 100).await, Some((0, 100)));
     client.order(Order::Kill(leader));
     let next = client.leader_other_than(leader).await;
@@ -438,15 +491,13 @@ async fn fail_over(mut client: Client) {
 #[test]
 fn acknowledged_records_survive_the_death_of_the_leader() {
     let outcome = with_cluster(1, quick(), fail_over);
-    let became_leader = outcome
-        .observed
-        .iter()
-        .filter(|(_, _, o)| matches!(o, Observation::Replica(_, ReplicaEvent::BecameLeader { .. })));
+    let became_leader = outcome.observed.iter().filter(|(_, _, o)| {
+        matches!(o, Observation::Replica(_, ReplicaEvent::BecameLeader { .. }))
+    });
     assert_eq!(became_leader.count(), 2);
-    let acknowledged = outcome
-        .observed
-        .iter()
-        .filter(|(_, _, o)| matches!(o, Observation::Response(_, ResponseEvent::Acknowledged { .. })));
+    let acknowledged = outcome.observed.iter().filter(|(_, _, o)| {
+        matches!(o, Observation::Response(_, ResponseEvent::Acknowledged { .. }))
+    });
     assert!(acknowledged.count() >= 130);
 }
 
@@ -461,7 +512,8 @@ fn what_its_replicas_have_is_acknowledged_although_its_request_waits_for_another
             .with_num_partitions(-1)
             .with_replication_factor(-1)
             .with_assignments(vec![assignment]);
-        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+        let request =
+            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
         assert_eq!(client.call(2, 7, &request).await.unwrap().topics[0].error_code, 0);
         client.sleep(Duration::from_secs(1)).await;
         client.order(Order::Kill(1 + leader % BROKERS));
@@ -473,10 +525,13 @@ fn what_its_replicas_have_is_acknowledged_although_its_request_waits_for_another
         let errors = response.responses.iter().map(|topic| topic.partition_responses[0].error_code);
         assert_eq!(errors.collect::<Vec<_>>(), [0, 0]);
     });
-    let acknowledged = outcome.observed.iter().filter_map(|(at, _, observation)| match observation {
-        Observation::Response(partition, ResponseEvent::Acknowledged { .. }) => Some((partition.topic.0.as_str(), *at)),
-        _ => None,
-    });
+    let acknowledged =
+        outcome.observed.iter().filter_map(|(at, _, observation)| match observation {
+            Observation::Response(partition, ResponseEvent::Acknowledged { .. }) => {
+                Some((partition.topic.0.as_str(), *at))
+            }
+            _ => None,
+        });
     let acknowledged: Vec<(&str, Time)> = acknowledged.collect();
     let [("alone", first), (TOPIC, second)] = acknowledged[..] else { panic!("{acknowledged:?}") };
     assert!(
@@ -487,7 +542,8 @@ fn what_its_replicas_have_is_acknowledged_although_its_request_waits_for_another
 
 #[test]
 fn equal_seeds_give_equal_runs_and_other_seeds_others() {
-    let outcomes: Vec<Outcome> = [5, 5, 6].map(|seed| with_cluster(seed, quick(), fail_over)).into();
+    let outcomes: Vec<Outcome> =
+        [5, 5, 6].map(|seed| with_cluster(seed, quick(), fail_over)).into();
     assert_eq!(outcomes[0].digest, outcomes[1].digest);
     assert_eq!(outcomes[0].observed, outcomes[1].observed);
     assert_ne!(outcomes[0].digest, outcomes[2].digest);
@@ -507,10 +563,14 @@ fn power_loss_of_every_broker_loses_nothing_that_was_flushed() {
         for id in 1..=BROKERS {
             client.order(Order::Start(id));
         }
-        let (topic_id, partition) = client.partition_when(|p| p.error_code == 0 && p.isr_nodes.len() == 3).await;
+        let (topic_id, partition) =
+            client.partition_when(|p| p.error_code == 0 && p.isr_nodes.len() == 3).await;
         client.produce_surely(-1, 20).await;
         let all = client.read_all(partition.leader_id.0, topic_id).await;
-        assert_eq!(all.iter().map(|(_, number)| *number).collect::<Vec<_>>(), (0..=20).collect::<Vec<_>>());
+        assert_eq!(
+            all.iter().map(|(_, number)| *number).collect::<Vec<_>>(),
+            (0..=20).collect::<Vec<_>>()
+        );
     });
 }
 
@@ -556,12 +616,20 @@ fn isolated_leader_stops_committing_and_truncates_what_only_it_had() {
         };
         assert_eq!(client.produce(next, -1, 3).await, Some((0, 1)));
         client.order(Order::Heal);
-        let (topic_id, _) = client.partition_when(|p| p.isr_nodes.len() == 3 && p.leader_epoch > 0).await;
+        let (topic_id, _) =
+            client.partition_when(|p| p.isr_nodes.len() == 3 && p.leader_epoch > 0).await;
         assert_eq!(client.read_all(next, topic_id).await, [(0, 0), (1, 3)]);
-        assert_eq!(client.read_all(leader, topic_id).await, [(0, 0), (1, 3)], "a follower serves consumers too");
+        assert_eq!(
+            client.read_all(leader, topic_id).await,
+            [(0, 0), (1, 3)],
+            "a follower serves consumers too"
+        );
     });
     let is_cut = |what: &Observation| {
-        matches!(what, Observation::Log(_, LogEvent::Truncated { from: Offset(3), to: Offset(1), .. }))
+        matches!(
+            what,
+            Observation::Log(_, LogEvent::Truncated { from: Offset(3), to: Offset(1), .. })
+        )
     };
     assert!(outcome.observed.iter().any(|(_, _, what)| is_cut(what)));
 }
@@ -576,14 +644,18 @@ fn controlled_shutdown_moves_the_leader_and_leaves_a_clean_log() {
         client.order(Order::Terminate(leader));
         client.leader_other_than(leader).await;
         let machine = host(leader).host;
-        while !client.saw(|m, what| m == machine && *what == Observation::Broker(BrokerEvent::CleanShutdown)) {
+        while !client
+            .saw(|m, what| m == machine && *what == Observation::Broker(BrokerEvent::CleanShutdown))
+        {
             client.sleep(Duration::from_millis(20)).await;
         }
         client.order(Order::Start(leader));
         client.partition_when(|p| p.isr_nodes.len() == 3).await;
         let is_clean_load = |m: &str, what: &Observation| {
-            let is_clean =
-                matches!(what, Observation::Log(_, LogEvent::Loaded { clean: true, log_end: Offset(10), .. }));
+            let is_clean = matches!(
+                what,
+                Observation::Log(_, LogEvent::Loaded { clean: true, log_end: Offset(10), .. })
+            );
             m == machine && is_clean
         };
         assert!(client.saw(is_clean_load));
@@ -595,7 +667,9 @@ fn topics_come_into_being_on_demand_and_go_with_their_logs() {
     let config = BrokerConfig { num_partitions: 2, default_replication_factor: 3, ..quick() };
     let outcome = with_cluster(5, config, |mut client| async move {
         let asked = MetadataRequestTopic::default().with_name(Some(topic_name()));
-        let request = MetadataRequest::default().with_topics(Some(vec![asked])).with_allow_auto_topic_creation(true);
+        let request = MetadataRequest::default()
+            .with_topics(Some(vec![asked]))
+            .with_allow_auto_topic_creation(true);
         let first = client.call(1, 12, &request).await.unwrap();
         assert_eq!(first.topics[0].error_code, ErrorCode::UnknownTopicOrPartition.code());
         let partitions = loop {
@@ -608,7 +682,8 @@ fn topics_come_into_being_on_demand_and_go_with_their_logs() {
         assert_eq!(partitions, 2);
         client.produce_surely(-1, 0).await;
         let state = DeleteTopicState::default().with_name(Some(topic_name()));
-        let request = DeleteTopicsRequest::default().with_topics(vec![state]).with_timeout_ms(10_000);
+        let request =
+            DeleteTopicsRequest::default().with_topics(vec![state]).with_timeout_ms(10_000);
         let response = client.call(3, 6, &request).await.unwrap();
         assert_eq!(response.responses[0].error_code, 0);
         client.sleep(Duration::from_secs(1)).await;
@@ -618,7 +693,12 @@ fn topics_come_into_being_on_demand_and_go_with_their_logs() {
         let (topic_id, _) = client.partition_when(|p| p.leader_id.0 == again).await;
         assert_eq!(client.read_all(again, topic_id).await, []);
     });
-    assert!(outcome.observed.iter().any(|(_, _, o)| matches!(o, Observation::Log(_, LogEvent::Appended { .. }))));
+    assert!(
+        outcome
+            .observed
+            .iter()
+            .any(|(_, _, o)| matches!(o, Observation::Log(_, LogEvent::Appended { .. })))
+    );
 }
 
 #[test]
@@ -652,7 +732,8 @@ fn what_cannot_be_served_costs_its_connection_and_nothing_else() {
         assert_eq!(client.receive(garbage).await, None);
 
         let truncated = client.connect(leader).await.unwrap();
-        let whole = wire::encode_request(&produce_request(1, 0), 11, 1, &StrBytes::from_static_str("test"));
+        let whole =
+            wire::encode_request(&produce_request(1, 0), 11, 1, &StrBytes::from_static_str("test"));
         client.net.send(truncated, whole.slice(..whole.len() - 5));
         assert_eq!(client.receive(truncated).await, None);
 
@@ -662,8 +743,14 @@ fn what_cannot_be_served_costs_its_connection_and_nothing_else() {
 
         client.connections.insert(leader, bystander);
         assert_eq!(client.produce(leader, -1, 1).await, Some((0, 0)));
-        assert_eq!(client.produce(other, 1, 2).await, Some((ErrorCode::NotLeaderOrFollower.code(), -1)));
-        assert_eq!(client.produce(leader, 7, 2).await, Some((ErrorCode::InvalidRequiredAcks.code(), -1)));
+        assert_eq!(
+            client.produce(other, 1, 2).await,
+            Some((ErrorCode::NotLeaderOrFollower.code(), -1))
+        );
+        assert_eq!(
+            client.produce(leader, 7, 2).await,
+            Some((ErrorCode::InvalidRequiredAcks.code(), -1))
+        );
     });
 }
 
@@ -672,7 +759,12 @@ fn newer_client_learns_the_versions_from_an_old_response() {
     with_cluster(8, quick(), |mut client| async move {
         client.create_topic(&[]).await;
         let conn = client.connect(1).await.unwrap();
-        let whole = wire::encode_request(&ApiVersionsRequest::default(), 4, 7, &StrBytes::from_static_str("test"));
+        let whole = wire::encode_request(
+            &ApiVersionsRequest::default(),
+            4,
+            7,
+            &StrBytes::from_static_str("test"),
+        );
         let newer = [&whole[..2], &[0, 9], &whole[4..]].concat();
         client.net.send(conn, Bytes::from(newer));
         let frame = client.receive(conn).await.unwrap();
@@ -721,14 +813,20 @@ fn no_byte_of_a_record_is_copied_from_the_page_cache_to_the_connection() {
         let disk = client.simulation.disk(&host(leader).host);
         let file = disk.open("data/orders-0/00000000000000000000.log").unwrap();
         let cached = file.read_pieces(0, file.len() as usize).unwrap();
-        let is_cached = |piece: &&Bytes| cached.pieces().any(|page| page.as_ptr_range().contains(&piece.as_ptr()));
+        let is_cached = |piece: &&Bytes| {
+            cached.pieces().any(|page| page.as_ptr_range().contains(&piece.as_ptr()))
+        };
         let (stored, envelope): (Vec<&Bytes>, Vec<&Bytes>) = frame.pieces().partition(is_cached);
         assert!(stored.len() > 1, "the followers' fetches have cut the cache into pieces");
         let response = wire::decode_response::<FetchRequest>(&frame.to_bytes(), 16).unwrap();
         let records = response.responses[0].partitions[0].records.clone().unwrap();
         let read = RecordBatchDecoder::decode_all(&mut records.clone()).unwrap();
         assert_eq!(read.iter().map(|set| set.records.len()).sum::<usize>(), 20);
-        assert_eq!(stored.iter().map(|piece| piece.len()).sum::<usize>(), records.len(), "every byte of them");
+        assert_eq!(
+            stored.iter().map(|piece| piece.len()).sum::<usize>(),
+            records.len(),
+            "every byte of them"
+        );
         assert_eq!(envelope.len(), 2, "before the records and behind them");
     });
 }
@@ -749,17 +847,28 @@ fn administrative_responses_are_complete_in_every_version() {
         for version in 3..=13 {
             let mut request = produce_request(-1, i64::from(version));
             if version >= 13 {
-                (request.topic_data[0].name, request.topic_data[0].topic_id) = (TopicName::default(), topic_id);
+                (request.topic_data[0].name, request.topic_data[0].topic_id) =
+                    (TopicName::default(), topic_id);
             }
             let response = client.call(leader, version, &request).await.unwrap();
-            assert_eq!(response.responses[0].partition_responses[0].error_code, 0, "version {version}");
-            assert_eq!(response.responses[0].topic_id, request.topic_data[0].topic_id, "version {version}");
+            assert_eq!(
+                response.responses[0].partition_responses[0].error_code, 0,
+                "version {version}"
+            );
+            assert_eq!(
+                response.responses[0].topic_id, request.topic_data[0].topic_id,
+                "version {version}"
+            );
         }
         let mut request = produce_request(-1, 0);
-        (request.topic_data[0].name, request.topic_data[0].topic_id) = (TopicName::default(), Uuid::from_u128(7));
+        (request.topic_data[0].name, request.topic_data[0].topic_id) =
+            (TopicName::default(), Uuid::from_u128(7));
         let refused = client.call(leader, 13, &request).await.unwrap().responses.remove(0);
         let error = ErrorCode::UnknownTopicId.code();
-        assert_eq!((refused.topic_id, refused.partition_responses[0].error_code), (Uuid::from_u128(7), error));
+        assert_eq!(
+            (refused.topic_id, refused.partition_responses[0].error_code),
+            (Uuid::from_u128(7), error)
+        );
         for version in 4..=18 {
             let mut request = fetch_request(if version >= 13 { topic_id } else { Uuid::nil() }, 0);
             if version < 13 {
@@ -769,25 +878,36 @@ fn administrative_responses_are_complete_in_every_version() {
             assert!(response.responses[0].partitions[0].records.is_some(), "version {version}");
         }
         for version in 1..=11 {
-            let partition = ListOffsetsPartition::default().with_timestamp(-2).with_current_leader_epoch(-1);
-            let topic = ListOffsetsTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
-            let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+            let partition =
+                ListOffsetsPartition::default().with_timestamp(-2).with_current_leader_epoch(-1);
+            let topic = ListOffsetsTopic::default()
+                .with_name(topic_name())
+                .with_partitions(vec![partition]);
+            let request =
+                ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
             let response = client.call(leader, version, &request).await.unwrap();
             assert_eq!(response.topics[0].partitions[0].offset, 0, "version {version}");
         }
         for version in 2..=4 {
             use kafka_protocol::messages::offset_for_leader_epoch_request as request;
-            let partition =
-                request::OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(0);
-            let topic =
-                request::OffsetForLeaderTopic::default().with_topic(topic_name()).with_partitions(vec![partition]);
+            let partition = request::OffsetForLeaderPartition::default()
+                .with_current_leader_epoch(-1)
+                .with_leader_epoch(0);
+            let topic = request::OffsetForLeaderTopic::default()
+                .with_topic(topic_name())
+                .with_partitions(vec![partition]);
             let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
             let response = client.call(leader, version, &request).await.unwrap();
             let end = &response.topics[0].partitions[0];
-            assert_eq!((end.error_code, end.leader_epoch, end.end_offset), (0, 0, 12), "version {version}");
+            assert_eq!(
+                (end.error_code, end.leader_epoch, end.end_offset),
+                (0, 0, 12),
+                "version {version}"
+            );
         }
         for version in 0..=2 {
-            let response = client.call(leader, version, &DescribeClusterRequest::default()).await.unwrap();
+            let response =
+                client.call(leader, version, &DescribeClusterRequest::default()).await.unwrap();
             assert_eq!(response.brokers.len(), 3);
         }
         let mut ids = Vec::new();
@@ -803,7 +923,8 @@ fn administrative_responses_are_complete_in_every_version() {
             ids.push(response.producer_id.0);
         }
         assert_eq!(ids, [0, 1, 2, 3, 4, 5]);
-        let request = InitProducerIdRequest::default().with_transactional_id(None).with_producer_epoch(3);
+        let request =
+            InitProducerIdRequest::default().with_transactional_id(None).with_producer_epoch(3);
         let response = client.call(leader, 4, &request).await.unwrap();
         assert_eq!(response.error_code, ErrorCode::InvalidRequest.code(), "an epoch without an id");
     });

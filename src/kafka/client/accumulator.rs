@@ -1,5 +1,5 @@
-//! Batches records per partition and decides which batches are ready to send (`RecordAccumulator`, `ProducerBatch`, and
-//! the byte accounting of `BufferPool`).
+//! Batches records per partition and decides which batches are ready to send (`RecordAccumulator`,
+//! `ProducerBatch`, and the byte accounting of `BufferPool`).
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use faultline_log::batch::{
-    self, BatchError, HEADER_BYTES, Header, NO_SEQUENCE, NO_TIMESTAMP, TRANSACTIONAL, set_producer_state,
+    self, BatchError, HEADER_BYTES, Header, NO_SEQUENCE, NO_TIMESTAMP, TRANSACTIONAL,
+    set_producer_state,
 };
 use faultline_log::compression::{Compression, compress, in_attributes};
 use faultline_log::record::{Records, put_record};
@@ -27,10 +28,12 @@ use super::transaction_manager::{ProducerIdAndEpoch, ProducerState, increment};
 
 /// The position of the CRC in a batch header.
 const CRC_AT: usize = 17;
-/// The maximum size of a record's length, attributes and deltas (`DefaultRecord.MAX_RECORD_OVERHEAD`).
+/// The maximum size of a record's length, attributes and deltas
+/// (`DefaultRecord.MAX_RECORD_OVERHEAD`).
 const RECORD_OVERHEAD_BYTES_MAX: usize = 21;
 
-/// Returns an upper bound for the size of a batch with this one record (`estimateSizeInBytesUpperBound`).
+/// Returns an upper bound for the size of a batch with this one record
+/// (`estimateSizeInBytesUpperBound`).
 pub(super) fn batch_bytes_max(record: &ProducerRecord) -> usize {
     HEADER_BYTES + RECORD_OVERHEAD_BYTES_MAX + payload_bytes(record)
 }
@@ -41,7 +44,10 @@ fn payload_bytes(record: &ProducerRecord) -> usize {
     let field = |field: Option<&Bytes>| field.map_or(1, |bytes| sized(bytes.len()));
     let header = |header: &RecordHeader| sized(header.key.len()) + field(header.value.as_ref());
     let headers: usize = record.headers.iter().map(header).sum();
-    field(record.key.as_ref()) + field(record.value.as_ref()) + varint_bytes(record.headers.len() as i64) + headers
+    field(record.key.as_ref())
+        + field(record.value.as_ref())
+        + varint_bytes(record.headers.len() as i64)
+        + headers
 }
 
 /// A record's length without its length prefix.
@@ -81,7 +87,8 @@ pub(super) struct ProducerBatch {
     pub is_split: bool,
     /// The encoded records, before compression (`MemoryRecordsBuilder`).
     records: Vec<u8>,
-    /// The whole batch, empty until it is drained. Retries send the same bytes unless the producer state changes.
+    /// The whole batch, empty until it is drained. Retries send the same bytes unless the producer
+    /// state changes.
     encoded: Bytes,
     /// The uncompressed size of the records, set when the batch is encoded.
     records_bytes: usize,
@@ -145,7 +152,8 @@ impl ProducerBatch {
         if self.is_split { 0 } else { self.bytes_max }
     }
 
-    /// Returns the encoded size. It is an estimate until a compressed batch is encoded (`estimatedBytesWritten`).
+    /// Returns the encoded size. It is an estimate until a compressed batch is encoded
+    /// (`estimatedBytesWritten`).
     pub fn bytes(&self) -> usize {
         match self.encoded.len() {
             0 => HEADER_BYTES + self.ratio.estimate(self.records.len()),
@@ -158,7 +166,12 @@ impl ProducerBatch {
     }
 
     /// Appends a record unless the batch is full; the first always fits. Returns the bytes added.
-    fn try_append(&mut self, id: RecordId, timestamp: i64, record: &ProducerRecord) -> Option<usize> {
+    fn try_append(
+        &mut self,
+        id: RecordId,
+        timestamp: i64,
+        record: &ProducerRecord,
+    ) -> Option<usize> {
         let offset = self.ids.len();
         if offset == 0 {
             self.base_timestamp = timestamp;
@@ -170,8 +183,15 @@ impl ProducerBatch {
             self.closed = true;
             return None;
         }
-        let headers = record.headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref()));
-        put_record(&mut self.records, body_bytes, deltas, (record.key.as_deref(), record.value.as_deref()), headers);
+        let headers =
+            record.headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref()));
+        put_record(
+            &mut self.records,
+            body_bytes,
+            deltas,
+            (record.key.as_deref(), record.value.as_deref()),
+            headers,
+        );
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.ids.push(id);
         Some(bytes)
@@ -180,7 +200,10 @@ impl ProducerBatch {
     /// Changes the producer state (`resetProducerState`).
     pub fn reassign(&mut self, producer: ProducerState) {
         if !self.encoded.is_empty() {
-            let ProducerState { producer: ProducerIdAndEpoch { producer_id, epoch }, base_sequence } = producer;
+            let ProducerState {
+                producer: ProducerIdAndEpoch { producer_id, epoch },
+                base_sequence,
+            } = producer;
             let mut bytes = BytesMut::from(&self.encoded[..]);
             set_producer_state(&mut bytes, producer_id, epoch, base_sequence);
             self.encoded = bytes.freeze();
@@ -189,9 +212,15 @@ impl ProducerBatch {
         self.was_reassigned = true;
     }
 
-    /// Splits the batch, keeping its order, age and sequences (KIP-126, `ProducerBatch.split`). The parts hold at most
-    /// `batch_size` bytes, or half of this batch if it is a part itself. One record always fits.
-    fn split(&self, batch_size: usize, topic: &TopicName, ratio: CompressionRatio) -> Vec<ProducerBatch> {
+    /// Splits the batch, keeping its order, age and sequences (KIP-126, `ProducerBatch.split`). The
+    /// parts hold at most `batch_size` bytes, or half of this batch if it is a part itself. One
+    /// record always fits.
+    fn split(
+        &self,
+        batch_size: usize,
+        topic: &TopicName,
+        ratio: CompressionRatio,
+    ) -> Vec<ProducerBatch> {
         let records = self.sent_records(topic).expect("it was encoded here");
         let largest = records.iter().map(|(_, record)| batch_bytes_max(record)).max().unwrap_or(0);
         let target = if self.is_split { largest.max(self.bytes() / 2) } else { batch_size };
@@ -201,7 +230,14 @@ impl ProducerBatch {
                 continue;
             }
             let bytes_max = target.max(batch_bytes_max(record));
-            let mut part = ProducerBatch::new(self.topic, self.partition, self.created, bytes_max, Vec::new(), ratio);
+            let mut part = ProducerBatch::new(
+                self.topic,
+                self.partition,
+                self.created,
+                bytes_max,
+                Vec::new(),
+                ratio,
+            );
             part.is_split = true;
             part.maybe_appended = self.maybe_appended;
             part.try_append(id, *timestamp, record).expect("an empty batch takes any record");
@@ -211,7 +247,8 @@ impl ProducerBatch {
         for part in &mut parts {
             part.closed = true;
             part.producer = next;
-            let behind = |state: ProducerState| increment(state.base_sequence, part.ids.len() as i32);
+            let behind =
+                |state: ProducerState| increment(state.base_sequence, part.ids.len() as i32);
             next = next.map(|state| ProducerState { base_sequence: behind(state), ..state });
         }
         parts
@@ -223,8 +260,13 @@ impl ProducerBatch {
         let mut records = Records::open(&header, &self.encoded)?;
         let mut sent = Vec::with_capacity(self.ids.len());
         while let Some(record) = records.next().transpose()? {
-            let field = |place: &Option<Range<usize>>| place.clone().map(|place| records.bytes().slice(place));
-            let headers = records.headers(&record)?.into_iter().map(|(key, value)| RecordHeader { key, value });
+            let field = |place: &Option<Range<usize>>| {
+                place.clone().map(|place| records.bytes().slice(place))
+            };
+            let headers = records
+                .headers(&record)?
+                .into_iter()
+                .map(|(key, value)| RecordHeader { key, value });
             let timestamp = header.timestamp_of(&record);
             sent.push((
                 timestamp,
@@ -252,7 +294,10 @@ impl ProducerBatch {
             size_bytes: 0,
             leader_epoch: LeaderEpoch::NONE,
             crc: 0,
-            attributes: in_attributes(if is_transactional { TRANSACTIONAL } else { 0 }, compression),
+            attributes: in_attributes(
+                if is_transactional { TRANSACTIONAL } else { 0 },
+                compression,
+            ),
             last_offset_delta: records_count - 1,
             base_timestamp: self.base_timestamp,
             max_timestamp: self.max_timestamp,
@@ -271,7 +316,8 @@ impl ProducerBatch {
         now.since(self.created) >= delivery_timeout
     }
 
-    /// Notes the leader epoch, because a retry to a new leader skips the backoff (KIP-951, `maybeUpdateLeaderEpoch`).
+    /// Notes the leader epoch, because a retry to a new leader skips the backoff (KIP-951,
+    /// `maybeUpdateLeaderEpoch`).
     fn note_leader_epoch(&mut self, epoch: LeaderEpoch) {
         if epoch > self.leader_epoch {
             self.leader_epoch = epoch;
@@ -288,7 +334,8 @@ impl ProducerBatch {
 
     /// The end of its `linger.ms`, unless it may be sent already.
     pub fn lingers_until(&self, now: Time, linger: Duration, is_urged: bool) -> Option<Time> {
-        Some(self.last_attempt + linger).filter(|until| now < *until && !is_urged && !self.is_full())
+        Some(self.last_attempt + linger)
+            .filter(|until| now < *until && !is_urged && !self.is_full())
     }
 }
 
@@ -297,7 +344,8 @@ struct PartitionQueue {
     /// The name is interned on first use.
     name: Option<TopicPartition>,
     batches: VecDeque<ProducerBatch>,
-    /// A batch is in flight, and the next one must wait (`max.in.flight.requests.per.connection=1`).
+    /// A batch is in flight, and the next one must wait
+    /// (`max.in.flight.requests.per.connection=1`).
     muted: bool,
 }
 
@@ -341,7 +389,8 @@ pub(super) struct Candidate {
     pub leader: BrokerId,
     pub topic: usize,
     pub partition: i32,
-    /// The batch is full, has lingered or is flushed, so it triggers a request. Other batches only join one.
+    /// The batch is full, has lingered or is flushed, so it triggers a request. Other batches only
+    /// join one.
     pub is_sendable: bool,
 }
 
@@ -407,7 +456,8 @@ impl RecordAccumulator {
             return index;
         }
         let ratio = CompressionRatio::of(self.attributes.compression);
-        let queues = TopicQueues { partitioner: TopicPartitioner::default(), ratio, partitions: Vec::new() };
+        let queues =
+            TopicQueues { partitioner: TopicPartitioner::default(), ratio, partitions: Vec::new() };
         self.topics.insert_full(name.clone(), queues).0
     }
 
@@ -443,7 +493,8 @@ impl RecordAccumulator {
         };
         let queues = &mut self.topics[topic];
         let (ratio, queue) = (queues.ratio, queue_mut(&mut queues.partitions, partition));
-        let into_open = queue.batches.back_mut().and_then(|last| last.try_append(id, timestamp, record));
+        let into_open =
+            queue.batches.back_mut().and_then(|last| last.try_append(id, timestamp, record));
         let (bytes, is_new) = match into_open {
             Some(bytes) => (bytes, false),
             None => {
@@ -466,7 +517,8 @@ impl RecordAccumulator {
         Ok(Appended { partition, wakes_sender: is_full || is_new })
     }
 
-    /// Returns the sticky partition. A switch that waited for an open batch happens first, if that batch is gone.
+    /// Returns the sticky partition. A switch that waited for an open batch happens first, if that
+    /// batch is gone.
     fn sticky_partition(&mut self, topic: usize, metadata: &TopicMetadata) -> i32 {
         let TopicQueues { partitioner, partitions, .. } = &mut self.topics[topic];
         let partition = partitioner.sticky(metadata, &mut self.rng);
@@ -476,8 +528,8 @@ impl RecordAccumulator {
         partitioner.sticky(metadata, &mut self.rng)
     }
 
-    /// Collects the partitions whose first batch may be sent now, ordered by leader. `send_all` ends lingering, for a
-    /// flush, a close or a record that waits for memory.
+    /// Collects the partitions whose first batch may be sent now, ordered by leader. `send_all`
+    /// ends lingering, for a flush, a close or a record that waits for memory.
     pub fn ready(
         &mut self,
         now: Time,
@@ -497,7 +549,9 @@ impl RecordAccumulator {
                 let is_crowded = queue.batches.len() > 1;
                 let Some(batch) = queue.batches.front_mut() else { continue };
                 let known = topic_metadata.map(|t| t.leader(partition));
-                let Some((leader, epoch)) = known.and_then(|l| l.leader.map(|leader| (leader, l.epoch))) else {
+                let Some((leader, epoch)) =
+                    known.and_then(|l| l.leader.map(|leader| (leader, l.epoch)))
+                else {
                     check.has_unknown_leader = true;
                     continue;
                 };
@@ -506,12 +560,22 @@ impl RecordAccumulator {
                     continue;
                 }
                 let backs_off_until = batch.backs_off_until(now);
-                let wait = backs_off_until.or(batch.lingers_until(now, self.linger, is_crowded || send_all));
+                let wait = backs_off_until.or(batch.lingers_until(
+                    now,
+                    self.linger,
+                    is_crowded || send_all,
+                ));
                 if let Some(until) = wait {
-                    check.next_check_at = Some(check.next_check_at.map_or(until, |at| at.min(until)));
+                    check.next_check_at =
+                        Some(check.next_check_at.map_or(until, |at| at.min(until)));
                 }
                 if backs_off_until.is_none() {
-                    candidates.push(Candidate { leader, topic, partition, is_sendable: wait.is_none() });
+                    candidates.push(Candidate {
+                        leader,
+                        topic,
+                        partition,
+                        is_sendable: wait.is_none(),
+                    });
                 }
             }
         }
@@ -519,18 +583,19 @@ impl RecordAccumulator {
         check
     }
 
-    /// The oldest queued batch of each partition, with the name of its topic, and whether others follow it.
+    /// The oldest queued batch of each partition, with the name of its topic, and whether others
+    /// follow it.
     pub fn first_batches(&self) -> impl Iterator<Item = (&TopicName, &ProducerBatch, bool)> {
         self.topics.iter().flat_map(|(name, queues)| {
-            queues
-                .partitions
-                .iter()
-                .filter_map(move |queue| Some((name, queue.batches.front()?, queue.batches.len() > 1)))
+            queues.partitions.iter().filter_map(move |queue| {
+                Some((name, queue.batches.front()?, queue.batches.len() > 1))
+            })
         })
     }
 
-    /// Counts a failure for the first batch of each partition that is due, and for which `error` has a reason not to
-    /// send it. Returns the batches that have no retry left, and the time of the next count.
+    /// Counts a failure for the first batch of each partition that is due, and for which `error`
+    /// has a reason not to send it. Returns the batches that have no retry left, and the time of
+    /// the next count.
     pub fn count_unreachable(
         &mut self,
         now: Time,
@@ -553,16 +618,22 @@ impl RecordAccumulator {
                     batch.counts_again_at = now + backoff.max(Duration::from_millis(1));
                     (batch.retries_used, batch.closed) = (batch.retries_used + 1, true);
                 }
-                next = Time::earliest([next, Some(batch.counts_again_at.max(batch.created + self.linger))]);
+                next = Time::earliest([
+                    next,
+                    Some(batch.counts_again_at.max(batch.created + self.linger)),
+                ]);
             }
         }
         (failed, next)
     }
 
-    /// Closes the open batches of a topic that began before `since`, and frees the room that they have not used.
+    /// Closes the open batches of a topic that began before `since`, and frees the room that they
+    /// have not used.
     pub fn close_older(&mut self, topic: usize, since: Time) {
         for queue in &mut self.topics[topic].partitions {
-            let Some(batch) = queue.batches.back_mut().filter(|batch| !batch.closed && batch.created < since) else {
+            let Some(batch) =
+                queue.batches.back_mut().filter(|batch| !batch.closed && batch.created < since)
+            else {
                 continue;
             };
             let unused = batch.bytes_max.saturating_sub(batch.bytes());
@@ -580,8 +651,8 @@ impl RecordAccumulator {
         queue.batches.front().expect("a candidate has a batch")
     }
 
-    /// Removes a candidate's first batch, closed and encoded. `producer` applies if the batch has no state yet. The
-    /// caller clears [`ProducerBatch::was_reassigned`].
+    /// Removes a candidate's first batch, closed and encoded. `producer` applies if the batch has
+    /// no state yet. The caller clears [`ProducerBatch::was_reassigned`].
     pub fn drain(
         &mut self,
         candidate: Candidate,
@@ -593,9 +664,14 @@ impl RecordAccumulator {
         let mut batch = queue.batches.pop_front().expect("a candidate has a batch");
         self.queued -= 1;
         assert!(!queue.muted);
-        let is_overtaking =
-            queue.batches.front().is_some_and(|next| batch.producer.is_none() && next.producer.is_some());
-        assert!(!is_overtaking || self.defects.has(Defect::RetryUnordered), "a new batch waits for the retries");
+        let is_overtaking = queue
+            .batches
+            .front()
+            .is_some_and(|next| batch.producer.is_none() && next.producer.is_some());
+        assert!(
+            !is_overtaking || self.defects.has(Defect::RetryUnordered),
+            "a new batch waits for the retries"
+        );
         queue.muted = mute;
         if batch.encoded.is_empty() {
             batch.closed = true;
@@ -615,8 +691,9 @@ impl RecordAccumulator {
         queue_mut(&mut self.topics[topic].partitions, partition).muted = false;
     }
 
-    /// Puts a batch back at the front of its partition for a retry. Without idempotence, batches that were in flight
-    /// together return in reverse order, as in Kafka. With it they are sorted by sequence (`insertInSequenceOrder`).
+    /// Puts a batch back at the front of its partition for a retry. Without idempotence, batches
+    /// that were in flight together return in reverse order, as in Kafka. With it they are sorted
+    /// by sequence (`insertInSequenceOrder`).
     pub fn reenqueue(&mut self, now: Time, mut batch: ProducerBatch) {
         assert!(!batch.encoded.is_empty(), "only what was sent is sent again");
         let earlier = batch.attempts.max(batch.retries_used.saturating_sub(1));
@@ -627,10 +704,12 @@ impl RecordAccumulator {
         self.enqueue_again(batch);
     }
 
-    /// Splits an oversized batch and puts the parts, with no attempts, at the front of the partition. The compression
-    /// estimate is reset (KIP-126, `splitAndReenqueue`). Returns each part's producer state and record count.
+    /// Splits an oversized batch and puts the parts, with no attempts, at the front of the
+    /// partition. The compression estimate is reset (KIP-126, `splitAndReenqueue`). Returns each
+    /// part's producer state and record count.
     pub fn split(&mut self, batch: &ProducerBatch) -> Vec<(Option<ProducerState>, usize)> {
-        let (name, queues) = self.topics.get_index_mut(batch.topic).expect("topics are never removed");
+        let (name, queues) =
+            self.topics.get_index_mut(batch.topic).expect("topics are never removed");
         queues.ratio.reset(batch.records_bytes, batch.encoded.len() - HEADER_BYTES);
         let parts = batch.split(self.batch_size, name, queues.ratio);
         assert!(parts.iter().map(|part| part.ids.len()).sum::<usize>() == batch.ids.len());
@@ -644,12 +723,14 @@ impl RecordAccumulator {
     fn enqueue_again(&mut self, batch: ProducerBatch) {
         self.queued += 1;
         let queue = queue_mut(&mut self.topics[batch.topic].partitions, batch.partition);
-        let sequence = |batch: &ProducerBatch| batch.producer.map(|producer| producer.base_sequence);
+        let sequence =
+            |batch: &ProducerBatch| batch.producer.map(|producer| producer.base_sequence);
         if self.defects.has(Defect::RetryUnordered) {
             // The batches that were behind it are sent first, even with only one request in flight.
             queue.batches.push_back(batch);
         } else if let Some(own) = sequence(&batch) {
-            let is_before = |other: &&ProducerBatch| sequence(other).is_some_and(|other| other < own);
+            let is_before =
+                |other: &&ProducerBatch| sequence(other).is_some_and(|other| other < own);
             let at = queue.batches.iter().take_while(is_before).count();
             queue.batches.insert(at, batch);
         } else {
@@ -658,7 +739,11 @@ impl RecordAccumulator {
     }
 
     /// Returns a partition's queued batches, including retries.
-    pub fn queued_mut(&mut self, topic: usize, partition: i32) -> impl Iterator<Item = &mut ProducerBatch> {
+    pub fn queued_mut(
+        &mut self,
+        topic: usize,
+        partition: i32,
+    ) -> impl Iterator<Item = &mut ProducerBatch> {
         queue_mut(&mut self.topics[topic].partitions, partition).batches.iter_mut()
     }
 
@@ -667,8 +752,14 @@ impl RecordAccumulator {
         assert!(self.memory_free <= self.memory, "a batch gives its memory back once");
     }
 
-    /// Removes the batches whose delivery timeout has passed, in send order. Returns the next expiry time.
-    pub fn expired(&mut self, now: Time, delivery_timeout: Duration, expired: &mut Vec<ProducerBatch>) -> Option<Time> {
+    /// Removes the batches whose delivery timeout has passed, in send order. Returns the next
+    /// expiry time.
+    pub fn expired(
+        &mut self,
+        now: Time,
+        delivery_timeout: Duration,
+        expired: &mut Vec<ProducerBatch>,
+    ) -> Option<Time> {
         let mut next: Option<Time> = None;
         for queue in self.topics.values_mut().flat_map(|t| t.partitions.iter_mut()) {
             while let Some(batch) = queue.batches.pop_front() {
@@ -728,8 +819,13 @@ mod tests {
         compressing(Compression::None, batch_size, memory)
     }
 
-    fn compressing(compression: Compression, batch_size: usize, memory: usize) -> RecordAccumulator {
-        let backoff = ExponentialBackoff::new(Duration::from_millis(100), Duration::from_millis(100));
+    fn compressing(
+        compression: Compression,
+        batch_size: usize,
+        memory: usize,
+    ) -> RecordAccumulator {
+        let backoff =
+            ExponentialBackoff::new(Duration::from_millis(100), Duration::from_millis(100));
         RecordAccumulator::new(
             BatchAttributes { compression, is_transactional: false },
             batch_size,
@@ -760,8 +856,14 @@ mod tests {
         };
         let bytes = if headers.is_empty() { bytes } else { bytes.saturating_sub(3) };
         let value = Some(Bytes::from(vec![b'x'; bytes]));
-        let record =
-            ProducerRecord { topic: topic_name(), partition: None, key: None, value, headers, timestamp_ms: None };
+        let record = ProducerRecord {
+            topic: topic_name(),
+            partition: None,
+            key: None,
+            value,
+            headers,
+            timestamp_ms: None,
+        };
         accumulator.append(now, topic, Placement::Partition(0), RecordId(0), 1_000, &record, known)
     }
 
@@ -890,7 +992,8 @@ mod tests {
         }
         let producer = ProducerIdAndEpoch { producer_id: 42, epoch: 3 };
         let state = |base_sequence| Some(ProducerState { producer, base_sequence });
-        let mut sent: Vec<_> = (0..4).map(|at| accumulator.drain(candidate(true), false, state(at)).0).collect();
+        let mut sent: Vec<_> =
+            (0..4).map(|at| accumulator.drain(candidate(true), false, state(at)).0).collect();
         for back in [2, 0, 1, 0] {
             accumulator.reenqueue(at(0), sent.remove(back));
         }
@@ -912,7 +1015,8 @@ mod tests {
             producer: ProducerIdAndEpoch { producer_id: 42, epoch },
             base_sequence,
         };
-        let (mut batch, encoded) = accumulator.drain(candidate(true), false, Some(state(0, i32::MAX)));
+        let (mut batch, encoded) =
+            accumulator.drain(candidate(true), false, Some(state(0, i32::MAX)));
         assert_eq!(says(&encoded), (42, 0, i32::MAX, 3));
         batch.reassign(state(1, 0));
         accumulator.reenqueue(at(0), batch);
@@ -921,8 +1025,11 @@ mod tests {
 
     #[test]
     fn a_batch_takes_more_records_once_the_topic_has_been_seen_to_compress() {
-        for compression in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
-            let (metadata, mut accumulator) = (known(&[(1, 0)]), compressing(compression, 2_000, 1 << 20));
+        for compression in
+            [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd]
+        {
+            let (metadata, mut accumulator) =
+                (known(&[(1, 0)]), compressing(compression, 2_000, 1 << 20));
             let mut sizes = Vec::new();
             for _ in 0..200 {
                 while accumulator.topics.is_empty()
@@ -932,7 +1039,8 @@ mod tests {
                 }
                 let (batch, encoded) = accumulator.drain(candidate(true), false, None);
                 let header = Header::parse(&encoded).expect("a valid batch");
-                let mut records = Records::open(&header, &encoded).expect("records that can be unpacked");
+                let mut records =
+                    Records::open(&header, &encoded).expect("records that can be unpacked");
                 let count = std::iter::from_fn(|| records.next()).filter(Result::is_ok).count();
                 let used = faultline_log::compression::of_attributes(header.attributes);
                 assert_eq!((used, count), (Ok(compression), batch.ids.len()));
@@ -940,7 +1048,12 @@ mod tests {
                 sizes.push(batch.ids.len());
                 accumulator.deallocate(&batch);
             }
-            assert!(sizes[199] > 3 * sizes[0], "{compression:?}: {} and then {}", sizes[0], sizes[199]);
+            assert!(
+                sizes[199] > 3 * sizes[0],
+                "{compression:?}: {} and then {}",
+                sizes[0],
+                sizes[199]
+            );
         }
     }
 }

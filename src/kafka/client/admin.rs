@@ -1,5 +1,6 @@
-//! A small admin client (`KafkaAdminClient`). It creates, deletes and configures topics, elects leaders and describes
-//! the cluster. Most requests can go to any broker, because KRaft brokers forward them to the controller.
+//! A small admin client (`KafkaAdminClient`). It creates, deletes and configures topics, elects
+//! leaders and describes the cluster. Most requests can go to any broker, because KRaft brokers
+//! forward them to the controller.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,8 +9,12 @@ use std::vec;
 use faultline_protocol::rpc::{Completion, PeerId, Reply, RpcClient, RpcConfig, RpcError};
 use faultline_protocol::{BrokerId, ErrorCode, ErrorName, Offset, TopicAndIndex, TopicPartition};
 use faultline_world::{Endpoint, Event, HostPort, Rng, Time, World};
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic,
+};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
@@ -17,14 +22,16 @@ use kafka_protocol::messages::create_topics_request::{
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, DescribeConfigsRequest, DescribeConfigsResponse, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, ListGroupsRequest, MetadataRequest, MetadataResponse, TopicName,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, DescribeConfigsResponse,
+    ElectLeadersRequest, IncrementalAlterConfigsRequest, ListGroupsRequest, MetadataRequest,
+    MetadataResponse, TopicName, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use rand::RngExt;
@@ -64,7 +71,8 @@ pub struct NewTopic {
     pub name: String,
     pub partitions: i32,
     pub replication_factor: i16,
-    /// The replicas of each partition, in place of the two numbers. If it is empty, the controller places them.
+    /// The replicas of each partition, in place of the two numbers. If it is empty, the controller
+    /// places them.
     pub assignments: Vec<Vec<BrokerId>>,
     pub configs: BTreeMap<String, String>,
 }
@@ -92,7 +100,8 @@ pub enum AdminOutcome {
     TopicsDeleted(Vec<(TopicName, Option<ErrorCode>)>),
     /// Each topic with its error, or `None` if it has grown.
     PartitionsCreated(Vec<(TopicName, Option<ErrorCode>)>),
-    /// Each topic or broker with its error, or `None` if it was altered. An empty name means all brokers.
+    /// Each topic or broker with its error, or `None` if it was altered. An empty name means all
+    /// brokers.
     ConfigsAltered(Vec<(TopicName, Option<ErrorCode>)>),
     /// Each partition with its error, or `None` if its move was started or cancelled.
     Reassigned(Vec<(TopicPartition, Option<ErrorCode>)>),
@@ -100,7 +109,8 @@ pub enum AdminOutcome {
     ConfigsDescribed(DescribeConfigsResponse),
     /// Each partition with its error or its low watermark, below which no live replica has records.
     RecordsDeleted(Vec<(TopicPartition, Result<Offset, ErrorCode>)>),
-    /// Each partition with its error, or `None` if a leader was elected. The error may be ELECTION_NOT_NEEDED.
+    /// Each partition with its error, or `None` if a leader was elected. The error may be
+    /// ELECTION_NOT_NEEDED.
     LeadersElected(Vec<(TopicPartition, Option<ErrorCode>)>),
     /// The broker's unchanged response, with brokers, topics, leaders and replicas.
     Described(MetadataResponse),
@@ -116,30 +126,45 @@ impl AdminOutcome {
     /// Returns the first error in the outcome as text.
     pub fn check(&self) -> Result<(), String> {
         let failure = match self {
-            AdminOutcome::Rejected(error, message) if message.is_empty() => Some(ErrorName(*error).to_string()),
-            AdminOutcome::Rejected(error, message) => Some(format!("{}: {message}", ErrorName(*error))),
+            AdminOutcome::Rejected(error, message) if message.is_empty() => {
+                Some(ErrorName(*error).to_string())
+            }
+            AdminOutcome::Rejected(error, message) => {
+                Some(format!("{}: {message}", ErrorName(*error)))
+            }
             AdminOutcome::TopicsCreated(topics) => {
                 // A retry finds the topic that its first attempt created.
                 first_error(topics, Some(ErrorCode::TopicAlreadyExists))
             }
             // Likewise, a retry finds that the topic has grown already.
-            AdminOutcome::PartitionsCreated(topics) => first_error(topics, Some(ErrorCode::InvalidPartitions)),
+            AdminOutcome::PartitionsCreated(topics) => {
+                first_error(topics, Some(ErrorCode::InvalidPartitions))
+            }
             AdminOutcome::ConfigsAltered(resources) => first_error(resources, None),
             AdminOutcome::LeadersElected(partitions) => {
                 // ELECTION_NOT_NEEDED counts as an error only if all partitions report it.
-                let errors = || partitions.iter().filter_map(|(partition, error)| error.map(|e| (partition, e)));
+                let errors = || {
+                    partitions.iter().filter_map(|(partition, error)| error.map(|e| (partition, e)))
+                };
                 let mut failure = errors().filter(|(_, e)| *e != ErrorCode::ElectionNotNeeded);
-                let none_needed = || errors().next().filter(|_| errors().count() == partitions.len());
+                let none_needed =
+                    || errors().next().filter(|_| errors().count() == partitions.len());
                 let failure = failure.next().or_else(none_needed);
                 failure.map(|(partition, e)| format!("{partition}: {}", ErrorName(e)))
             }
             AdminOutcome::Reassigned(partitions) => {
-                partitions.iter().find_map(|(partition, error)| error.map(|e| format!("{partition}: {}", ErrorName(e))))
+                partitions.iter().find_map(|(partition, error)| {
+                    error.map(|e| format!("{partition}: {}", ErrorName(e)))
+                })
             }
-            AdminOutcome::RecordsDeleted(partitions) => partitions
-                .iter()
-                .find_map(|(partition, result)| result.err().map(|e| format!("{partition}: {}", ErrorName(e)))),
-            AdminOutcome::TopicsDeleted(topics) => first_error(topics, Some(ErrorCode::UnknownTopicOrPartition)),
+            AdminOutcome::RecordsDeleted(partitions) => {
+                partitions.iter().find_map(|(partition, result)| {
+                    result.err().map(|e| format!("{partition}: {}", ErrorName(e)))
+                })
+            }
+            AdminOutcome::TopicsDeleted(topics) => {
+                first_error(topics, Some(ErrorCode::UnknownTopicOrPartition))
+            }
             AdminOutcome::Done
             | AdminOutcome::OffsetsReset(_)
             | AdminOutcome::OffsetsListed(_)
@@ -152,15 +177,21 @@ impl AdminOutcome {
 }
 
 /// Describes the first error other than `done`, which means that nothing was left to do.
-fn first_error(topics: &[(TopicName, Option<ErrorCode>)], done: Option<ErrorCode>) -> Option<String> {
+fn first_error(
+    topics: &[(TopicName, Option<ErrorCode>)],
+    done: Option<ErrorCode>,
+) -> Option<String> {
     topics.iter().find_map(|(topic, error)| {
-        error.filter(|e| Some(*e) != done).map(|e| format!("{}: {}", topic.0.as_str(), ErrorName(e)))
+        error
+            .filter(|e| Some(*e) != done)
+            .map(|e| format!("{}: {}", topic.0.as_str(), ErrorName(e)))
     })
 }
 
 /// The requests of one call, and its handling of their responses.
 pub(super) trait Call: Send {
-    /// Its broker takes no connection. A call that has looked that broker up may forget it, to look it up again.
+    /// Its broker takes no connection. A call that has looked that broker up may forget it, to look
+    /// it up again.
     fn forget_broker(&mut self) {}
 
     /// Returns the broker that must receive the next request, or `None` if any will do.
@@ -170,7 +201,8 @@ pub(super) trait Call: Send {
 
     fn send(&self, to: Recipient<'_>);
 
-    /// Handles the response to the last request, which is `None` if it was lost. Returns `None` for a retry.
+    /// Handles the response to the last request, which is `None` if it was lost. Returns `None` for
+    /// a retry.
     fn take_response(&mut self, reply: Option<Reply>) -> Option<CallProgress>;
 }
 
@@ -270,7 +302,12 @@ impl Admin {
         }
     }
 
-    pub fn create_topics(&mut self, now: Time, topics: &[NewTopic], net: &mut Endpoint) -> AdminRequestId {
+    pub fn create_topics(
+        &mut self,
+        now: Time,
+        topics: &[NewTopic],
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
         let config = |(name, value): (&String, &String)| {
             CreatableTopicConfig::default()
                 .with_name(StrBytes::from_string(name.clone()))
@@ -279,10 +316,15 @@ impl Admin {
         let topic = |topic: &NewTopic| {
             let assignment = |(index, replicas): (i32, &Vec<BrokerId>)| {
                 let brokers = replicas.iter().map(|broker| broker.0.into()).collect();
-                CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(brokers)
+                CreatableReplicaAssignment::default()
+                    .with_partition_index(index)
+                    .with_broker_ids(brokers)
             };
-            let (partitions, replicas) =
-                if topic.assignments.is_empty() { (topic.partitions, topic.replication_factor) } else { (-1, -1) };
+            let (partitions, replicas) = if topic.assignments.is_empty() {
+                (topic.partitions, topic.replication_factor)
+            } else {
+                (-1, -1)
+            };
             CreatableTopic::default()
                 .with_assignments((0..).zip(&topic.assignments).map(assignment).collect())
                 .with_name(TopicName(StrBytes::from_string(topic.name.clone())))
@@ -294,17 +336,26 @@ impl Admin {
             .with_topics(topics.iter().map(topic).collect())
             .with_timeout_ms(REQUEST_TIMEOUT_MS);
         self.request(now, CREATE_TOPICS_VERSION, request, net, |response| {
-            of_topics(AdminOutcome::TopicsCreated, response.topics.into_iter().map(|t| (t.name, t.error_code)))
+            of_topics(
+                AdminOutcome::TopicsCreated,
+                response.topics.into_iter().map(|t| (t.name, t.error_code)),
+            )
         })
     }
 
-    pub fn delete_topics(&mut self, now: Time, topics: &[TopicName], net: &mut Endpoint) -> AdminRequestId {
+    pub fn delete_topics(
+        &mut self,
+        now: Time,
+        topics: &[TopicName],
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
         let topic = |name: &TopicName| DeleteTopicState::default().with_name(Some(name.clone()));
         let request = DeleteTopicsRequest::default()
             .with_topics(topics.iter().map(topic).collect())
             .with_timeout_ms(REQUEST_TIMEOUT_MS);
         self.request(now, DELETE_TOPICS_VERSION, request, net, |response| {
-            let topics = response.responses.into_iter().filter_map(|t| Some((t.name?, t.error_code)));
+            let topics =
+                response.responses.into_iter().filter_map(|t| Some((t.name?, t.error_code)));
             of_topics(AdminOutcome::TopicsDeleted, topics)
         })
     }
@@ -317,17 +368,24 @@ impl Admin {
         net: &mut Endpoint,
     ) -> AdminRequestId {
         let topic = |(name, count): (&TopicName, &i32)| {
-            CreatePartitionsTopic::default().with_name(name.clone()).with_count(*count).with_assignments(None)
+            CreatePartitionsTopic::default()
+                .with_name(name.clone())
+                .with_count(*count)
+                .with_assignments(None)
         };
         let request = CreatePartitionsRequest::default()
             .with_topics(counts.iter().map(topic).collect())
             .with_timeout_ms(REQUEST_TIMEOUT_MS);
         self.request(now, CREATE_PARTITIONS_VERSION, request, net, |response| {
-            of_topics(AdminOutcome::PartitionsCreated, response.results.into_iter().map(|t| (t.name, t.error_code)))
+            of_topics(
+                AdminOutcome::PartitionsCreated,
+                response.results.into_iter().map(|t| (t.name, t.error_code)),
+            )
         })
     }
 
-    /// Sets properties of a topic, or else of all brokers (KIP-339). A property without a value returns to its default.
+    /// Sets properties of a topic, or else of all brokers (KIP-339). A property without a value
+    /// returns to its default.
     pub fn alter_configs(
         &mut self,
         now: Time,
@@ -350,20 +408,27 @@ impl Admin {
             .with_configs(configs.iter().map(config).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         self.request(now, ALTER_CONFIGS_VERSION, request, net, |response| {
-            let resources = response.responses.into_iter().map(|r| (TopicName(r.resource_name), r.error_code));
+            let resources =
+                response.responses.into_iter().map(|r| (TopicName(r.resource_name), r.error_code));
             of_topics(AdminOutcome::ConfigsAltered, resources)
         })
     }
 
     /// Asks for the properties of topics.
-    pub fn describe_configs(&mut self, now: Time, topics: &[TopicName], net: &mut Endpoint) -> AdminRequestId {
+    pub fn describe_configs(
+        &mut self,
+        now: Time,
+        topics: &[TopicName],
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
         let resource = |name: &TopicName| {
             DescribeConfigsResource::default()
                 .with_resource_type(TOPIC_RESOURCE)
                 .with_resource_name(name.0.clone())
                 .with_configuration_keys(None)
         };
-        let request = DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
+        let request =
+            DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
         self.request(now, DESCRIBE_CONFIGS_VERSION, request, net, |response| {
             Some(CallProgress::End(AdminOutcome::ConfigsDescribed(response)))
         })
@@ -377,9 +442,13 @@ impl Admin {
         replicas: Option<&[BrokerId]>,
         net: &mut Endpoint,
     ) -> AdminRequestId {
-        let replicas: Option<Vec<_>> = replicas.map(|replicas| replicas.iter().map(|id| id.0.into()).collect());
-        let partition =
-            |index| ReassignablePartition::default().with_partition_index(index).with_replicas(replicas.clone());
+        let replicas: Option<Vec<_>> =
+            replicas.map(|replicas| replicas.iter().map(|id| id.0.into()).collect());
+        let partition = |index| {
+            ReassignablePartition::default()
+                .with_partition_index(index)
+                .with_replicas(replicas.clone())
+        };
         let topic = |topic: TopicPartitions| {
             let partitions = topic.partitions.into_iter().map(partition).collect();
             ReassignableTopic::default().with_name(topic.topic).with_partitions(partitions)
@@ -388,10 +457,9 @@ impl Admin {
             .with_topics(by_topic(partitions).into_iter().map(topic).collect())
             .with_timeout_ms(REQUEST_TIMEOUT_MS);
         self.request(now, REASSIGN_VERSION, request, net, |response| {
-            let partitions = response
-                .responses
-                .iter()
-                .flat_map(|t| t.partitions.iter().map(|p| of_partition(&t.name, p.partition_index, p.error_code)));
+            let partitions = response.responses.iter().flat_map(|t| {
+                t.partitions.iter().map(|p| of_partition(&t.name, p.partition_index, p.error_code))
+            });
             unless_failed(response.error_code, AdminOutcome::Reassigned(partitions.collect()))
         })
     }
@@ -407,16 +475,18 @@ impl Admin {
             .with_topic_partitions(partitions.map(by_topic))
             .with_timeout_ms(REQUEST_TIMEOUT_MS);
         self.request(now, ELECT_LEADERS_VERSION, request, net, |response| {
-            let partitions = response
-                .replica_election_results
-                .iter()
-                .flat_map(|t| t.partition_result.iter().map(|p| of_partition(&t.topic, p.partition_id, p.error_code)));
+            let partitions = response.replica_election_results.iter().flat_map(|t| {
+                t.partition_result
+                    .iter()
+                    .map(|p| of_partition(&t.topic, p.partition_id, p.error_code))
+            });
             unless_failed(response.error_code, AdminOutcome::LeadersElected(partitions.collect()))
         })
     }
 
-    /// Deletes the records before an offset, which may be [`crate::HIGH_WATERMARK`] (`DeleteRecordsHandler`). The call
-    /// looks up the leaders and asks them in turn. A leader responds when all live replicas have followed.
+    /// Deletes the records before an offset, which may be [`crate::HIGH_WATERMARK`]
+    /// (`DeleteRecordsHandler`). The call looks up the leaders and asks them in turn. A leader
+    /// responds when all live replicas have followed.
     pub fn delete_records(
         &mut self,
         now: Time,
@@ -426,7 +496,8 @@ impl Admin {
         self.call(now, RecordsToDelete::new(offsets), net)
     }
 
-    /// Sets the offsets of a group without members. An offset outside a log becomes the nearer end of that log.
+    /// Sets the offsets of a group without members. An offset outside a log becomes the nearer end
+    /// of that log.
     pub fn reset_offsets(
         &mut self,
         now: Time,
@@ -438,7 +509,8 @@ impl Admin {
         self.call(now, OffsetsToReset::new(group, partitions, to), net)
     }
 
-    /// Sets the offsets of a group without members, whatever the logs hold (`alterConsumerGroupOffsets`).
+    /// Sets the offsets of a group without members, whatever the logs hold
+    /// (`alterConsumerGroupOffsets`).
     pub fn alter_offsets(
         &mut self,
         now: Time,
@@ -450,26 +522,47 @@ impl Admin {
     }
 
     /// Asks for all committed offsets of a group.
-    pub fn list_offsets_of(&mut self, now: Time, group: &str, net: &mut Endpoint) -> AdminRequestId {
+    pub fn list_offsets_of(
+        &mut self,
+        now: Time,
+        group: &str,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
         self.call(now, OffsetsToList::new(group), net)
     }
 
     /// Asks one broker for the groups that it coordinates.
-    pub fn list_groups(&mut self, now: Time, broker: HostPort, net: &mut Endpoint) -> AdminRequestId {
+    pub fn list_groups(
+        &mut self,
+        now: Time,
+        broker: HostPort,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
         let read: Read<ListGroupsRequest> = |response| {
             let groups = response.groups.iter().map(|group| group.group_id.0.to_string());
             unless_failed(response.error_code, AdminOutcome::GroupsListed(groups.collect()))
         };
         self.call(
             now,
-            SingleRequest { broker: Some(broker), version: 5, request: ListGroupsRequest::default(), read },
+            SingleRequest {
+                broker: Some(broker),
+                version: 5,
+                request: ListGroupsRequest::default(),
+                read,
+            },
             net,
         )
     }
 
     /// Describes the cluster and `topics` (all if none is given), without creating any.
-    pub fn describe(&mut self, now: Time, topics: Option<&[TopicName]>, net: &mut Endpoint) -> AdminRequestId {
-        let topic = |name: &TopicName| MetadataRequestTopic::default().with_name(Some(name.clone()));
+    pub fn describe(
+        &mut self,
+        now: Time,
+        topics: Option<&[TopicName]>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        let topic =
+            |name: &TopicName| MetadataRequestTopic::default().with_name(Some(name.clone()));
         let request = MetadataRequest::default()
             .with_topics(topics.map(|names| names.iter().map(topic).collect()))
             .with_allow_auto_topic_creation(false);
@@ -478,7 +571,8 @@ impl Admin {
         })
     }
 
-    /// Makes the controller at `endpoint` a voter once it is an observer. Without an endpoint it removes the voter.
+    /// Makes the controller at `endpoint` a voter once it is an observer. Without an endpoint it
+    /// removes the voter.
     pub fn change_voter(
         &mut self,
         now: Time,
@@ -506,13 +600,23 @@ impl Admin {
                 .with_max_version_level(*level)
                 .with_upgrade_type(if is_downgrade { SAFE_DOWNGRADE } else { UPGRADE })
         };
-        let request = UpdateFeaturesRequest::default().with_feature_updates(levels.iter().map(update).collect());
-        self.request(now, 2, request, net, |response| done(response.error_code, response.error_message))
+        let request = UpdateFeaturesRequest::default()
+            .with_feature_updates(levels.iter().map(update).collect());
+        self.request(now, 2, request, net, |response| {
+            done(response.error_code, response.error_message)
+        })
     }
 
-    pub fn unregister_broker(&mut self, now: Time, id: BrokerId, net: &mut Endpoint) -> AdminRequestId {
+    pub fn unregister_broker(
+        &mut self,
+        now: Time,
+        id: BrokerId,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
         let request = UnregisterBrokerRequest::default().with_broker_id(id.0.into());
-        self.request(now, 0, request, net, |response| done(response.error_code, response.error_message))
+        self.request(now, 0, request, net, |response| {
+            done(response.error_code, response.error_message)
+        })
     }
 
     /// Moves a broker's replicas to another of its log directories (KIP-113).
@@ -524,15 +628,18 @@ impl Admin {
         partitions: &[TopicPartition],
         net: &mut Endpoint,
     ) -> AdminRequestId {
-        let topic =
-            |of: TopicPartitions| AlterReplicaLogDirTopic::default().with_name(of.topic).with_partitions(of.partitions);
+        let topic = |of: TopicPartitions| {
+            AlterReplicaLogDirTopic::default().with_name(of.topic).with_partitions(of.partitions)
+        };
         let dir = AlterReplicaLogDir::default()
             .with_path(StrBytes::from_string(log_dir))
             .with_topics(by_topic(partitions).into_iter().map(topic).collect());
         let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]);
         let read: Read<AlterReplicaLogDirsRequest> = |response| {
             let partitions = response.results.iter().flat_map(|t| {
-                t.partitions.iter().map(|p| of_partition(&t.topic_name, p.partition_index, p.error_code))
+                t.partitions
+                    .iter()
+                    .map(|p| of_partition(&t.topic_name, p.partition_index, p.error_code))
             });
             Some(CallProgress::End(AdminOutcome::Reassigned(partitions.collect())))
         };
@@ -589,7 +696,14 @@ impl Admin {
         let id = AdminRequestId(self.next_id);
         self.next_id += 1;
         let (call, deadline) = (Box::new(call), now + API_TIMEOUT);
-        self.pending.push(Pending { id, call, deadline, retry_at: now, attempts: 0, is_in_flight: false });
+        self.pending.push(Pending {
+            id,
+            call,
+            deadline,
+            retry_at: now,
+            attempts: 0,
+            is_in_flight: false,
+        });
         self.run_once(now, net);
         id
     }
@@ -620,14 +734,15 @@ impl Admin {
         let pending = &mut self.pending[index];
         let broker = pending.call.broker().map(|address| self.rpc.peer(address));
         let nodes = broker.as_ref().map_or(&self.bootstrap[..], std::slice::from_ref);
-        let peer = match choose_node(now, nodes, start, &self.rpc).or_connect(now, &mut self.rpc, net) {
-            Ok(peer) => peer,
-            Err(None) => return None,
-            Err(retry_at) => {
-                pending.call.forget_broker();
-                return retry_at;
-            }
-        };
+        let peer =
+            match choose_node(now, nodes, start, &self.rpc).or_connect(now, &mut self.rpc, net) {
+                Ok(peer) => peer,
+                Err(None) => return None,
+                Err(retry_at) => {
+                    pending.call.forget_broker();
+                    return retry_at;
+                }
+            };
         pending.is_in_flight = true;
         pending.call.send(Recipient { now, rpc: &mut self.rpc, peer, id: pending.id, net });
         None
@@ -639,7 +754,9 @@ impl Admin {
             let pending = &mut self.pending[index];
             pending.is_in_flight = false;
             let progress = match result {
-                Err(RpcError::UnsupportedVersion) => Some(CallProgress::Failed(ErrorCode::UnsupportedVersion)),
+                Err(RpcError::UnsupportedVersion) => {
+                    Some(CallProgress::Failed(ErrorCode::UnsupportedVersion))
+                }
                 result => pending.call.take_response(result.ok()),
             };
             let outcome = match progress {
@@ -647,7 +764,8 @@ impl Admin {
                 Some(CallProgress::End(outcome)) => Ok(outcome),
                 Some(CallProgress::Failed(error)) => Err(ClientError::Broker(error)),
                 None => {
-                    pending.retry_at = now + self.retry_backoff.after(pending.attempts, &mut self.rng);
+                    pending.retry_at =
+                        now + self.retry_backoff.after(pending.attempts, &mut self.rng);
                     pending.attempts += 1;
                     continue;
                 }
@@ -669,7 +787,9 @@ pub(super) fn done(error: i16, message: Option<StrBytes>) -> Option<CallProgress
 
 /// Ends a call with `outcome`, unless the whole request has failed. Returns `None` for a retry.
 pub(super) fn unless_failed(error: i16, outcome: AdminOutcome) -> Option<CallProgress> {
-    let Some(error) = ErrorCode::try_from_code(error) else { return Some(CallProgress::End(outcome)) };
+    let Some(error) = ErrorCode::try_from_code(error) else {
+        return Some(CallProgress::End(outcome));
+    };
     (!error.is_retriable()).then_some(CallProgress::Failed(error))
 }
 

@@ -1,8 +1,10 @@
-//! Estimates a topic's compression ratio from its batches so far (KIP-126, `CompressionRatioEstimator`).
+//! Estimates a topic's compression ratio from its batches so far (KIP-126,
+//! `CompressionRatioEstimator`).
 
 use faultline_log::compression::Compression;
 
-/// The ratio of compressed to uncompressed size. It rises quickly, to avoid oversized batches, and falls slowly.
+/// The ratio of compressed to uncompressed size. It rises quickly, to avoid oversized batches, and
+/// falls slowly.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct CompressionRatio {
     /// The ratio, or `None` without compression.
@@ -29,7 +31,8 @@ impl CompressionRatio {
         }
     }
 
-    /// Resets the ratio to 1, or to the observed one if that is worse, after an oversized batch (`setEstimation`).
+    /// Resets the ratio to 1, or to the observed one if that is worse, after an oversized batch
+    /// (`setEstimation`).
     pub fn reset(&mut self, uncompressed: usize, compressed: usize) {
         let Some(ratio) = &mut self.thousandths else { return };
         *ratio = seen(uncompressed, compressed).max(1_000);

@@ -1,19 +1,25 @@
-//! Kafka's consumer (`KafkaConsumer`, `AbstractFetch`, `FetchCollector`, `OffsetFetcher`). It prefetches from leaders
-//! or their preferred replicas (KIP-392), validates positions after a leader change (KIP-320), and resets them by
-//! policy. The application or the [`group`](super::group) assigns its partitions. It uses no fetch sessions.
+//! Kafka's consumer (`KafkaConsumer`, `AbstractFetch`, `FetchCollector`, `OffsetFetcher`). It
+//! prefetches from leaders or their preferred replicas (KIP-392), validates positions after a
+//! leader change (KIP-320), and resets them by policy. The application or the
+//! [`group`](super::group) assigns its partitions. It uses no fetch sessions.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 use std::vec;
 
 use bytes::Bytes;
-use faultline_config::{Commits, ConsumerConfig, Isolation, OffsetReset, OutOfRange, Stores, Trait};
+use faultline_config::{
+    Commits, ConsumerConfig, Isolation, OffsetReset, OutOfRange, Stores, Trait,
+};
 use faultline_protocol::defect::Defect;
 use faultline_protocol::detail::PositionStep;
 use faultline_protocol::reasons::Awaited;
-use faultline_protocol::rpc::{Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError, idle_limit};
+use faultline_protocol::rpc::{
+    Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError, idle_limit,
+};
 use faultline_protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Offset, Placement, ResetReason, TopicAndIndex, TopicPartition, millis_of,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Placement, ResetReason, TopicAndIndex,
+    TopicPartition, millis_of,
 };
 use faultline_world::{Endpoint, Event, HostPort, Time, World};
 use indexmap::IndexMap;
@@ -21,10 +27,12 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
-use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use kafka_protocol::messages::{
-    FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse, TopicName,
+    FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use rustc_hash::FxBuildHasher;
@@ -34,10 +42,14 @@ use super::backoff::ExponentialBackoff;
 use super::by_topic::topic_entry;
 use super::delivery::RecordHeader;
 use super::error::ClientError;
-use super::group::{Action, CommitId, CommitResult, Group, GroupError, GroupNotice, RebalanceEvent, Step};
+use super::group::{
+    Action, CommitId, CommitResult, Group, GroupError, GroupNotice, RebalanceEvent, Step,
+};
 use super::metadata::{LeaderAndEpoch, Metadata, MetadataConfig};
 use super::records::{Aborted, FetchedRecords};
-use super::subscription::{AssignedPartition, ConsumerError, FetchPosition, FetchState, PositionReset, Validated};
+use super::subscription::{
+    AssignedPartition, ConsumerError, FetchPosition, FetchState, PositionReset, Validated,
+};
 use super::transactions::ConsumerGroupMetadata;
 use super::wait::Wait;
 
@@ -51,7 +63,8 @@ const EARLIEST_TIMESTAMP: i64 = -2;
 const LATEST_TIMESTAMP: i64 = -1;
 /// An offset lookup may take this long (`default.api.timeout.ms`).
 const API_TIMEOUT: Duration = Duration::from_secs(60);
-/// A client that waits for the log to reach its position asks this often (kafka-go's `ReadBackoffMax`).
+/// A client that waits for the log to reach its position asks this often (kafka-go's
+/// `ReadBackoffMax`).
 const WAIT_FOR_LOG: Duration = Duration::from_secs(1);
 /// The replica id of a consumer (`CONSUMER_REPLICA_ID`).
 const CONSUMER_REPLICA_ID: i32 = -1;
@@ -141,9 +154,11 @@ pub struct Consumer {
     /// Only a consumer with a `group.id` has this.
     group: Option<Box<Group>>,
     partitions: Vec<AssignedPartition>,
-    /// The index of each partition in `partitions`. A search would be too slow for thousands of them.
+    /// The index of each partition in `partitions`. A search would be too slow for thousands of
+    /// them.
     indexes: IndexMap<TopicPartition, usize, FxBuildHasher>,
-    /// Every `assign` raises this number, so that responses for an earlier assignment can be ignored.
+    /// Every `assign` raises this number, so that responses for an earlier assignment can be
+    /// ignored.
     assignment: u64,
     /// The highest rank in the fetch order so far.
     last_turn: u64,
@@ -213,7 +228,8 @@ impl Consumer {
         }
     }
 
-    /// Replaces the assignment. Kept partitions keep their position, and new ones follow a seek or `auto.offset.reset`.
+    /// Replaces the assignment. Kept partitions keep their position, and new ones follow a seek or
+    /// `auto.offset.reset`.
     pub fn assign(&mut self, partitions: Vec<TopicPartition>, net: &mut Endpoint) {
         self.assignment += 1;
         self.completed_fetches.clear();
@@ -221,7 +237,8 @@ impl Consumer {
         self.indexes.clear();
         for partition in partitions {
             self.metadata.add_topic(&partition.topic);
-            let kept = old.iter().position(|p| p.partition == partition).map(|i| old.swap_remove(i));
+            let kept =
+                old.iter().position(|p| p.partition == partition).map(|i| old.swap_remove(i));
             let mut assigned = kept.unwrap_or_else(|| AssignedPartition::new(partition));
             assigned.is_buffered = false;
             assigned.retry_at = Time::ZERO;
@@ -241,8 +258,9 @@ impl Consumer {
         self.group.as_mut().expect("subscribing needs group.id").subscribe(topics);
     }
 
-    /// Commits `offsets`, or else all positions. [`Consumer::take_commits`] returns the result. A synchronous commit is
-    /// retried, and an application would not poll meanwhile. Returns `None` without offsets or without a group.
+    /// Commits `offsets`, or else all positions. [`Consumer::take_commits`] returns the result. A
+    /// synchronous commit is retried, and an application would not poll meanwhile. Returns `None`
+    /// without offsets or without a group.
     pub fn commit(
         &mut self,
         now: Time,
@@ -253,19 +271,25 @@ impl Consumer {
         self.with_group(now, net, |group, step| group.commit(step, offsets, is_sync)).flatten()
     }
 
-    /// Notes that the application has finished the record before `next`. Some clients commit only such records.
+    /// Notes that the application has finished the record before `next`. Some clients commit only
+    /// such records.
     pub fn store(&mut self, partition: &TopicPartition, next: Offset, epoch: LeaderEpoch) {
-        let Some(index) = self.indexes.get(partition).filter(|_| self.config.stores() == Stores::Processed) else {
+        let Some(index) =
+            self.indexes.get(partition).filter(|_| self.config.stores() == Stores::Processed)
+        else {
             return;
         };
         // The position is lower after a seek or a truncation, and the record no longer counts then.
         let assigned = &mut self.partitions[*index];
-        if assigned.position() >= Some(next) && assigned.stored.is_none_or(|(stored, _)| stored < next) {
+        if assigned.position() >= Some(next)
+            && assigned.stored.is_none_or(|(stored, _)| stored < next)
+        {
             assigned.stored = Some((next, known_epoch(&self.config, epoch)));
         }
     }
 
-    /// Commits if auto-commit is on, and leaves the group. Keep driving the consumer until [`Consumer::is_closed`].
+    /// Commits if auto-commit is on, and leaves the group. Keep driving the consumer until
+    /// [`Consumer::is_closed`].
     pub fn close(&mut self, now: Time, net: &mut Endpoint) {
         self.with_group(now, net, Group::close);
     }
@@ -282,7 +306,9 @@ impl Consumer {
             let TopicAndIndex { topic, partition, .. } = &*assigned.partition;
             let leader = self.metadata.leader(topic, *partition).leader;
             let source = leader.and(assigned.preferred_replica()).or(leader);
-            let link = source.and_then(|broker| self.metadata.peer(broker)).map(|peer| self.rpc.link_state(peer));
+            let link = source
+                .and_then(|broker| self.metadata.peer(broker))
+                .map(|peer| self.rpc.link_state(peer));
             let (awaited, broker) = match (assigned.state, link) {
                 _ if assigned.is_paused => (Awaited::Resume, None),
                 _ if assigned.is_buffered => (Awaited::Poll, None),
@@ -290,7 +316,9 @@ impl Consumer {
                 (FetchState::Stopped { .. }, _) => (Awaited::Seek, None),
                 (_, None) => (Awaited::Leader, None),
                 (_, Some(LinkState::Ready)) => (Awaited::Fetch, source),
-                (_, Some(LinkState::Connecting | LinkState::Down { .. })) => (Awaited::Connection, source),
+                (_, Some(LinkState::Connecting | LinkState::Down { .. })) => {
+                    (Awaited::Connection, source)
+                }
             };
             waits.push(Wait::in_partition(*partition, awaited, broker));
         }
@@ -301,27 +329,33 @@ impl Consumer {
         self.group.as_ref().and_then(|group| group.coordinator_id())
     }
 
-    /// Returns the joined generation, even before its assignment arrives, or the member epoch. It is -1 without either.
+    /// Returns the joined generation, even before its assignment arrives, or the member epoch. It
+    /// is -1 without either.
     pub fn joined_generation(&self) -> i32 {
         self.group.as_ref().map_or(-1, |group| group.membership().member().generation)
     }
 
-    /// Counts successful JoinGroups. Generation ids can repeat after a coordinator failover; this counter cannot.
+    /// Counts successful JoinGroups. Generation ids can repeat after a coordinator failover; this
+    /// counter cannot.
     pub fn joins(&self) -> u64 {
         self.group.as_ref().map_or(0, |group| group.membership().joins())
     }
 
     /// Returns the send time of the request whose response carried [`Consumer::joined_generation`].
     pub fn joined_asked_at(&self) -> Time {
-        self.group.as_ref().map_or(Time::ZERO, |group| group.membership().member().generation_requested_at)
+        self.group
+            .as_ref()
+            .map_or(Time::ZERO, |group| group.membership().member().generation_requested_at)
     }
 
-    /// Returns the generation whose assignment has arrived, or the member epoch. It is -1 without either.
+    /// Returns the generation whose assignment has arrived, or the member epoch. It is -1 without
+    /// either.
     pub fn generation(&self) -> i32 {
         self.group.as_ref().map_or(-1, |group| group.membership().synced_generation())
     }
 
-    /// Returns the last membership, even if it has ended, for a transactional commit (`KafkaConsumer.groupMetadata`).
+    /// Returns the last membership, even if it has ended, for a transactional commit
+    /// (`KafkaConsumer.groupMetadata`).
     pub fn group_metadata(&self) -> Option<&ConsumerGroupMetadata> {
         self.group.as_ref().map(|group| &group.membership().member().metadata)
     }
@@ -342,7 +376,10 @@ impl Consumer {
     }
 
     pub fn take_notices(&mut self) -> Vec<GroupNotice> {
-        self.group.as_mut().map(|group| std::mem::take(&mut group.application().notices)).unwrap_or_default()
+        self.group
+            .as_mut()
+            .map(|group| std::mem::take(&mut group.application().notices))
+            .unwrap_or_default()
     }
 
     pub fn take_group_errors(&mut self) -> Vec<GroupError> {
@@ -361,7 +398,10 @@ impl Consumer {
         act: impl FnOnce(&mut Group, &mut Step<'_>) -> T,
     ) -> Option<T> {
         let group = self.group.as_mut()?;
-        Some(act(group, &mut Step { now, net, partitions: &self.partitions, metadata: &mut self.metadata }))
+        Some(act(
+            group,
+            &mut Step { now, net, partitions: &self.partitions, metadata: &mut self.metadata },
+        ))
     }
 
     fn apply_group_actions(&mut self, net: &mut Endpoint) {
@@ -371,28 +411,38 @@ impl Consumer {
                 Action::Assign(partitions) => self.assign(partitions, net),
                 Action::SeekCommitted(partition, offset, epoch) => {
                     let epoch = known_epoch(&self.config, epoch);
-                    self.metadata.update_last_seen_epoch(&partition.topic, partition.partition, epoch);
+                    self.metadata.update_last_seen_epoch(
+                        &partition.topic,
+                        partition.partition,
+                        epoch,
+                    );
                     let leader = self.metadata.leader(&partition.topic, partition.partition);
                     let assigned = self.partitions.iter_mut().find(|p| p.partition == partition);
                     if let Some(assigned) = assigned.filter(|p| p.is_initializing()) {
                         assigned.seek_committed(offset, epoch, leader);
-                        assigned
-                            .report(PositionStep::Placed { epoch, offset, by: Placement::Committed }, &mut self.steps);
+                        assigned.report(
+                            PositionStep::Placed { epoch, offset, by: Placement::Committed },
+                            &mut self.steps,
+                        );
                     }
                 }
             }
         }
     }
 
-    /// Sets the position for the next poll or event. Returns false if the partition is not assigned.
+    /// Sets the position for the next poll or event. Returns false if the partition is not
+    /// assigned.
     pub fn seek(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
         let leader = self.metadata.leader(&partition.topic, partition.partition);
-        let Some(assigned) = self.indexes.get(partition).map(|index| &mut self.partitions[*index]) else {
+        let Some(assigned) = self.indexes.get(partition).map(|index| &mut self.partitions[*index])
+        else {
             return false;
         };
         assigned.seek(offset, leader);
-        assigned
-            .report(PositionStep::Placed { epoch: LeaderEpoch::NONE, offset, by: Placement::Sought }, &mut self.steps);
+        assigned.report(
+            PositionStep::Placed { epoch: LeaderEpoch::NONE, offset, by: Placement::Sought },
+            &mut self.steps,
+        );
         true
     }
 
@@ -415,7 +465,8 @@ impl Consumer {
         }
     }
 
-    /// Returns the offset of the next record to poll, or `None` if it is unknown or the partition is not assigned.
+    /// Returns the offset of the next record to poll, or `None` if it is unknown or the partition
+    /// is not assigned.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
         self.partitions[*self.indexes.get(partition)?].position()
     }
@@ -449,7 +500,10 @@ impl Consumer {
             if let FetchState::Fetching(FetchPosition { leader, .. }) = assigned.state
                 && before < fetch.records.next_offset
             {
-                let step = PositionStep::Read { epoch: fetch.records.last_epoch, leader_epoch: leader.epoch };
+                let step = PositionStep::Read {
+                    epoch: fetch.records.last_epoch,
+                    leader_epoch: leader.epoch,
+                };
                 assigned.report(step, &mut self.steps);
             }
             if let Collected::Error(error) = collected {
@@ -481,8 +535,8 @@ impl Consumer {
         }
     }
 
-    /// Returns whether the next [`Consumer::poll`] has fetched data. If `max.poll.records` cut a poll short, the caller
-    /// must poll again, because no event announces the rest.
+    /// Returns whether the next [`Consumer::poll`] has fetched data. If `max.poll.records` cut a
+    /// poll short, the caller must poll again, because no event announces the rest.
     pub fn has_fetched(&self) -> bool {
         self.may_return_records() && self.next_fetched().is_some()
     }
@@ -497,8 +551,8 @@ impl Consumer {
         self.completed_fetches.iter().position(|fetch| !self.partitions[fetch.index].is_paused)
     }
 
-    /// Stops fetching and returning records of these partitions until they are resumed. Unassigned partitions are
-    /// ignored, and a revoked partition loses its pause.
+    /// Stops fetching and returning records of these partitions until they are resumed. Unassigned
+    /// partitions are ignored, and a revoked partition loses its pause.
     pub fn pause(&mut self, partitions: &[TopicPartition]) {
         self.set_paused(partitions, true);
     }
@@ -509,7 +563,9 @@ impl Consumer {
     }
 
     fn set_paused(&mut self, partitions: &[TopicPartition], is_paused: bool) {
-        for assigned in self.partitions.iter_mut().filter(|assigned| partitions.contains(&assigned.partition)) {
+        for assigned in
+            self.partitions.iter_mut().filter(|assigned| partitions.contains(&assigned.partition))
+        {
             assigned.is_paused = is_paused;
         }
     }
@@ -520,12 +576,22 @@ impl Consumer {
     }
 
     /// Looks up the ends of partitions (their high watermarks), assigned or not.
-    pub fn end_offsets(&mut self, now: Time, partitions: &[TopicPartition], net: &mut Endpoint) -> LookupId {
+    pub fn end_offsets(
+        &mut self,
+        now: Time,
+        partitions: &[TopicPartition],
+        net: &mut Endpoint,
+    ) -> LookupId {
         self.look_up(now, partitions, LATEST_TIMESTAMP, net)
     }
 
     /// Looks up the log starts of partitions, assigned or not.
-    pub fn beginning_offsets(&mut self, now: Time, partitions: &[TopicPartition], net: &mut Endpoint) -> LookupId {
+    pub fn beginning_offsets(
+        &mut self,
+        now: Time,
+        partitions: &[TopicPartition],
+        net: &mut Endpoint,
+    ) -> LookupId {
         self.look_up(now, partitions, EARLIEST_TIMESTAMP, net)
     }
 
@@ -538,7 +604,8 @@ impl Consumer {
         self.errors.drain(..)
     }
 
-    /// Positions moved since the last call by truncation or `auto.offset.reset` (Kafka only logs them).
+    /// Positions moved since the last call by truncation or `auto.offset.reset` (Kafka only logs
+    /// them).
     pub fn take_resets(&mut self) -> vec::Drain<'_, PositionReset> {
         self.resets.drain(..)
     }
@@ -583,7 +650,8 @@ impl Consumer {
         Time::earliest([self.metadata.deadline(), self.wake_at, group, self.rpc.deadline()])
     }
 
-    /// Looks up the first offset of each partition whose timestamp is at least `timestamp`. It is -1 if there is none.
+    /// Looks up the first offset of each partition whose timestamp is at least `timestamp`. It is
+    /// -1 if there is none.
     pub fn look_up(
         &mut self,
         now: Time,
@@ -593,7 +661,11 @@ impl Consumer {
     ) -> LookupId {
         let id = LookupId(self.next_lookup);
         self.next_lookup += 1;
-        let unknown = |p: &TopicPartition| LookupPartition { partition: *p, offset: None, retry_at: Time::ZERO };
+        let unknown = |p: &TopicPartition| LookupPartition {
+            partition: *p,
+            offset: None,
+            retry_at: Time::ZERO,
+        };
         for p in partitions {
             self.metadata.add_topic(&p.topic);
         }
@@ -632,15 +704,22 @@ impl Consumer {
     fn initialize_positions(&mut self) {
         let group = self.group.as_ref();
         // A committed offset takes precedence over the reset policy.
-        let is_ours = |partition: &TopicPartition| group.is_none_or(|group| group.offsets().is_fetched(partition));
-        let initializing = self.partitions.iter_mut().filter(|p| p.state == FetchState::Initializing);
+        let is_ours = |partition: &TopicPartition| {
+            group.is_none_or(|group| group.offsets().is_fetched(partition))
+        };
+        let initializing =
+            self.partitions.iter_mut().filter(|p| p.state == FetchState::Initializing);
         for assigned in initializing.filter(|p| is_ours(&p.partition)) {
             match self.config.auto_offset_reset {
                 OffsetReset::None => {
                     assigned.stop(Offset::ZERO);
-                    self.errors.push(ConsumerError::NoOffsetForPartition { partition: assigned.partition });
+                    self.errors.push(ConsumerError::NoOffsetForPartition {
+                        partition: assigned.partition,
+                    });
                 }
-                policy @ (OffsetReset::Earliest | OffsetReset::Latest) => assigned.reset(policy, None),
+                policy @ (OffsetReset::Earliest | OffsetReset::Latest) => {
+                    assigned.reset(policy, None)
+                }
             }
         }
     }
@@ -661,8 +740,14 @@ impl Consumer {
         }
     }
 
-    /// Returns the preferred replica while metadata lists it as online, or else the leader (`selectReadReplica`).
-    fn read_replica(&mut self, now: Time, index: usize, leader: LeaderAndEpoch) -> Option<(BrokerId, PeerId)> {
+    /// Returns the preferred replica while metadata lists it as online, or else the leader
+    /// (`selectReadReplica`).
+    fn read_replica(
+        &mut self,
+        now: Time,
+        index: usize,
+        leader: LeaderAndEpoch,
+    ) -> Option<(BrokerId, PeerId)> {
         let assigned = &mut self.partitions[index];
         let mut replica = leader.leader;
         if replica.is_some()
@@ -707,7 +792,12 @@ impl Consumer {
         }
     }
 
-    fn send_fetch(&mut self, now: Time, of_node: &[(BrokerId, PeerId, usize, FetchPosition)], net: &mut Endpoint) {
+    fn send_fetch(
+        &mut self,
+        now: Time,
+        of_node: &[(BrokerId, PeerId, usize, FetchPosition)],
+        net: &mut Endpoint,
+    ) {
         let (node, peer, ..) = of_node[0];
         let mut topics: Vec<FetchTopic> = Vec::with_capacity(1);
         let mut fetched = Vec::with_capacity(of_node.len());
@@ -719,14 +809,19 @@ impl Consumer {
             let topic_id = self.metadata.topic_id(topic);
             has_topic_ids &= !topic_id.is_nil();
             let is_from_follower = position.leader.leader != Some(node);
-            fetched.push(FetchedPartition { index, is_from_follower, topic_id, offset: position.offset });
+            fetched.push(FetchedPartition {
+                index,
+                is_from_follower,
+                topic_id,
+                offset: position.offset,
+            });
             let entry = FetchPartition::default()
                 .with_partition(*partition)
                 .with_current_leader_epoch(position.leader.epoch.0)
                 .with_fetch_offset(position.offset.0)
                 .with_partition_max_bytes(self.config.max_partition_fetch_bytes);
-            // The order matters, because the first partition with data may exceed the size limit (KIP-74). A topic may
-            // therefore appear several times (`FetchRequest.Builder.build`).
+            // The order matters, because the first partition with data may exceed the size limit
+            // (KIP-74). A topic may therefore appear several times (`FetchRequest.Builder.build`).
             match topics.last_mut().filter(|t| t.topic == *topic) {
                 Some(of_topic) => of_topic.partitions.push(entry),
                 None => topics.push(
@@ -752,7 +847,8 @@ impl Consumer {
         self.rpc.send(now, peer, version, &request, self.config.request_timeout, tag, net);
     }
 
-    /// Asks for the offsets that resets and lookups wait for (`OffsetFetcher.groupListOffsetRequests`).
+    /// Asks for the offsets that resets and lookups wait for
+    /// (`OffsetFetcher.groupListOffsetRequests`).
     fn send_list_offsets(&mut self, now: Time, net: &mut Endpoint) {
         let mut wanted: Vec<(BrokerId, PeerId, LeaderEpoch, OffsetQuery)> = Vec::new();
         for (asked, retry_at) in self.wanted_offsets() {
@@ -778,13 +874,19 @@ impl Consumer {
             if let FetchState::AwaitReset { policy, .. } = assigned.state {
                 let timestamp = timestamp_of(policy);
                 let partition = assigned.partition;
-                wanted.push((OffsetQuery { partition, timestamp, purpose: Purpose::Reset(index) }, assigned.retry_at));
+                wanted.push((
+                    OffsetQuery { partition, timestamp, purpose: Purpose::Reset(index) },
+                    assigned.retry_at,
+                ));
             }
         }
         for lookup in &self.lookups {
             for p in lookup.partitions.iter().filter(|p| p.offset.is_none()) {
                 let (partition, timestamp) = (p.partition, lookup.timestamp);
-                wanted.push((OffsetQuery { partition, timestamp, purpose: Purpose::Lookup(lookup.id) }, p.retry_at));
+                wanted.push((
+                    OffsetQuery { partition, timestamp, purpose: Purpose::Lookup(lookup.id) },
+                    p.retry_at,
+                ));
             }
         }
         wanted
@@ -806,7 +908,8 @@ impl Consumer {
             let name = &entry.partition.topic;
             let new = || ListOffsetsTopic::default().with_name(name.clone());
             let partitions = &mut topic_entry(&mut topics, |t| t.name == *name, new).partitions;
-            // A broker rejects a repeated partition, so the second entry waits for the next request.
+            // A broker rejects a repeated partition, so the second entry waits for the next
+            // request.
             if partitions.iter().any(|p| p.partition_index == partition.partition_index) {
                 continue;
             }
@@ -819,15 +922,27 @@ impl Consumer {
             .with_isolation_level(self.config.isolation_level.level())
             .with_topics(topics);
         let tag = Tag::ListOffsets { assignment: self.assignment, asked };
-        self.rpc.send(now, of_node[0].1, LIST_OFFSETS_VERSION, &request, self.config.request_timeout, tag, net);
+        self.rpc.send(
+            now,
+            of_node[0].1,
+            LIST_OFFSETS_VERSION,
+            &request,
+            self.config.request_timeout,
+            tag,
+            net,
+        );
     }
 
-    /// Sets the earliest time to request an offset again. For a request in flight, that is its timeout.
+    /// Sets the earliest time to request an offset again. For a request in flight, that is its
+    /// timeout.
     fn set_offset_retry(&mut self, asked: &OffsetQuery, at: Time) {
         match asked.purpose {
             Purpose::Reset(index) => {
-                let assigned = self.partitions.get_mut(index).filter(|p| p.partition == asked.partition);
-                if let Some(assigned) = assigned.filter(|p| matches!(p.state, FetchState::AwaitReset { .. })) {
+                let assigned =
+                    self.partitions.get_mut(index).filter(|p| p.partition == asked.partition);
+                if let Some(assigned) =
+                    assigned.filter(|p| matches!(p.state, FetchState::AwaitReset { .. }))
+                {
                     assigned.retry_at = at;
                 }
             }
@@ -839,7 +954,11 @@ impl Consumer {
         }
     }
 
-    fn lookup_entry(&mut self, id: LookupId, partition: &TopicPartition) -> Option<&mut LookupPartition> {
+    fn lookup_entry(
+        &mut self,
+        id: LookupId,
+        partition: &TopicPartition,
+    ) -> Option<&mut LookupPartition> {
         let lookup = self.lookups.iter_mut().find(|l| l.id == id)?;
         lookup.partitions.iter_mut().find(|p| p.partition == *partition)
     }
@@ -848,7 +967,8 @@ impl Consumer {
     fn end_lookups(&mut self, now: Time) {
         let found = &mut self.found;
         self.lookups.retain(|lookup| {
-            let offsets: Option<Vec<_>> = lookup.partitions.iter().map(|p| Some((p.partition, p.offset?))).collect();
+            let offsets: Option<Vec<_>> =
+                lookup.partitions.iter().map(|p| Some((p.partition, p.offset?))).collect();
             let result = match offsets {
                 Some(offsets) => Ok(offsets),
                 None if lookup.deadline <= now => Err(ClientError::Timeout),
@@ -862,11 +982,14 @@ impl Consumer {
         }
     }
 
-    /// Asks new leaders where the epochs of our positions end in their logs (`validatePositionsAsync`).
+    /// Asks new leaders where the epochs of our positions end in their logs
+    /// (`validatePositionsAsync`).
     fn send_validations(&mut self, now: Time, net: &mut Endpoint) {
         let mut due: Vec<(BrokerId, PeerId, usize, FetchPosition)> = Vec::new();
         for index in 0..self.partitions.len() {
-            let FetchState::AwaitValidation(position) = self.partitions[index].state else { continue };
+            let FetchState::AwaitValidation(position) = self.partitions[index].state else {
+                continue;
+            };
             let retry_at = self.partitions[index].retry_at;
             if retry_at > now {
                 self.wake_by(retry_at);
@@ -888,8 +1011,9 @@ impl Consumer {
                 let new = || OffsetForLeaderTopic::default().with_topic(topic.clone());
                 topic_entry(&mut topics, |t| t.topic == *topic, new).partitions.push(entry);
             }
-            let request =
-                OffsetForLeaderEpochRequest::default().with_replica_id(CONSUMER_REPLICA_ID.into()).with_topics(topics);
+            let request = OffsetForLeaderEpochRequest::default()
+                .with_replica_id(CONSUMER_REPLICA_ID.into())
+                .with_topics(topics);
             let asked = of_node.iter().map(|&(_, _, index, position)| (index, position)).collect();
             let tag = Tag::Validate { assignment: self.assignment, asked };
             let timeout = self.config.request_timeout;
@@ -904,8 +1028,13 @@ impl Consumer {
                 Tag::Metadata => {
                     let has_response = result.is_ok();
                     self.metadata.on_response(now, result, &mut self.rpc);
-                    if let Some((topic, error)) = self.metadata.thrown_error().filter(|_| has_response) {
-                        self.errors.push(ConsumerError::Broker { partition: TopicPartition::new(topic, 0), error });
+                    if let Some((topic, error)) =
+                        self.metadata.thrown_error().filter(|_| has_response)
+                    {
+                        self.errors.push(ConsumerError::Broker {
+                            partition: TopicPartition::new(topic, 0),
+                            error,
+                        });
                     }
                 }
                 Tag::Fetch { node, assignment, partitions } => {
@@ -914,7 +1043,9 @@ impl Consumer {
                         self.on_fetch(now, &partitions, result);
                     }
                 }
-                Tag::ListOffsets { assignment, asked } => self.on_list_offsets(now, assignment, &asked, result),
+                Tag::ListOffsets { assignment, asked } => {
+                    self.on_list_offsets(now, assignment, &asked, result)
+                }
                 Tag::Validate { assignment, asked } if assignment == self.assignment => {
                     self.on_validate(now, &asked, result);
                 }
@@ -923,7 +1054,12 @@ impl Consumer {
         }
     }
 
-    fn on_fetch(&mut self, now: Time, fetched: &[FetchedPartition], result: Result<Reply, RpcError>) {
+    fn on_fetch(
+        &mut self,
+        now: Time,
+        fetched: &[FetchedPartition],
+        result: Result<Reply, RpcError>,
+    ) {
         if result.is_err() {
             // `AbstractFetch.handleFetchFailure`
             for f in fetched {
@@ -966,7 +1102,10 @@ impl Consumer {
         all: &FetchResponse,
     ) {
         let assigned = &mut self.partitions[fetched.index];
-        let is_current = matches!(assigned.state, FetchState::Fetching(position) if position.offset == fetched.offset);
+        let is_current = matches!(
+            assigned.state,
+            FetchState::Fetching(position) if position.offset == fetched.offset
+        );
         if !is_current {
             return;
         }
@@ -978,7 +1117,8 @@ impl Consumer {
             if let Some(records) = data.records.as_ref().filter(|r| !r.is_empty()) {
                 assigned.is_buffered = true;
                 let aborted = data.aborted_transactions.iter().flatten();
-                let aborted = aborted.map(|of| (of.producer_id.0, Offset(of.first_offset))).collect();
+                let aborted =
+                    aborted.map(|of| (of.producer_id.0, Offset(of.first_offset))).collect();
                 let is_committed = self.config.isolation_level == Isolation::ReadCommitted
                     && !self.config.client.is(Trait::ReturnsAborted);
                 let aborted = is_committed.then(|| Aborted::new(aborted));
@@ -994,14 +1134,21 @@ impl Consumer {
         let is_kept = assigned.valid_position().is_some();
         match error {
             ErrorCode::OffsetOutOfRange => {
-                assigned.report(PositionStep::OutOfRange { is_from_preferred_replica, is_kept }, &mut self.steps);
+                assigned.report(
+                    PositionStep::OutOfRange { is_from_preferred_replica, is_kept },
+                    &mut self.steps,
+                );
             }
-            _ => assert!(!matches!(assigned.state, FetchState::AwaitReset { .. }), "no other error resets a position"),
+            _ => assert!(
+                !matches!(assigned.state, FetchState::AwaitReset { .. }),
+                "no other error resets a position"
+            ),
         }
     }
 
-    /// `FetchCollector.handleInitializeErrors`. Kafka asks the same broker again at once, until metadata says
-    /// otherwise; here the partition backs off for `retry.backoff.ms` unless the response named the new leader.
+    /// `FetchCollector.handleInitializeErrors`. Kafka asks the same broker again at once, until
+    /// metadata says otherwise; here the partition backs off for `retry.backoff.ms` unless the
+    /// response named the new leader.
     fn on_fetch_error(
         &mut self,
         now: Time,
@@ -1014,19 +1161,26 @@ impl Consumer {
         let resets_after_follower = || self.config.defects.has(Defect::FollowerOutOfRangeResets);
         let policy = match self.config.client.out_of_range {
             OutOfRange::Reset => self.config.auto_offset_reset,
-            OutOfRange::LogStart if self.config.auto_offset_reset == OffsetReset::None => OffsetReset::None,
+            OutOfRange::LogStart if self.config.auto_offset_reset == OffsetReset::None => {
+                OffsetReset::None
+            }
             OutOfRange::LogStart | OutOfRange::LogStartOrWait => OffsetReset::Earliest,
         };
         let assigned = &mut self.partitions[fetched.index];
         match error {
-            // Replicas have different log starts and ends, and only the leader's are authoritative (KIP-392). If the
-            // lease has expired, though, a follower's response counts as the leader's.
-            ErrorCode::OffsetOutOfRange if assigned.return_to_leader() && !resets_after_follower() => {}
+            // Replicas have different log starts and ends, and only the leader's are authoritative
+            // (KIP-392). If the lease has expired, though, a follower's response counts as the
+            // leader's.
+            ErrorCode::OffsetOutOfRange
+                if assigned.return_to_leader() && !resets_after_follower() => {}
             ErrorCode::OffsetOutOfRange => match policy {
                 OffsetReset::None => {
                     assigned.stop(fetched.offset);
                     let partition = assigned.partition;
-                    self.errors.push(ConsumerError::OffsetOutOfRange { partition, position: fetched.offset });
+                    self.errors.push(ConsumerError::OffsetOutOfRange {
+                        partition,
+                        position: fetched.offset,
+                    });
                 }
                 policy @ (OffsetReset::Earliest | OffsetReset::Latest) => {
                     let reason = match fetched.is_from_follower && !resets_after_follower() {
@@ -1052,18 +1206,22 @@ impl Consumer {
                         assigned.return_to_leader();
                         self.metadata.request_update();
                     }
-                    _ => self.errors.push(ConsumerError::Broker { partition: assigned.partition, error }),
+                    _ => self
+                        .errors
+                        .push(ConsumerError::Broker { partition: assigned.partition, error }),
                 }
                 self.learn_leader(fetched.index, data, all);
             }
         }
     }
 
-    /// Adopts the current leader that an error names (KIP-951). The position is then validated against it.
+    /// Adopts the current leader that an error names (KIP-951). The position is then validated
+    /// against it.
     fn learn_leader(&mut self, index: usize, data: &PartitionData, all: &FetchResponse) {
         let leader = data.current_leader.leader_id;
         let endpoint = all.node_endpoints.iter().find(|e| e.node_id == leader);
-        let address = endpoint.and_then(|e| Some(HostPort::new(e.host.as_str(), u16::try_from(e.port).ok()?)));
+        let address = endpoint
+            .and_then(|e| Some(HostPort::new(e.host.as_str(), u16::try_from(e.port).ok()?)));
         let TopicAndIndex { topic, partition, .. } = &*self.partitions[index].partition;
         let epoch = LeaderEpoch(data.current_leader.leader_epoch);
         let (metadata, rpc) = (&mut self.metadata, &mut self.rpc);
@@ -1072,7 +1230,13 @@ impl Consumer {
         }
     }
 
-    fn on_list_offsets(&mut self, now: Time, assignment: u64, asked: &[OffsetQuery], result: Result<Reply, RpcError>) {
+    fn on_list_offsets(
+        &mut self,
+        now: Time,
+        assignment: u64,
+        asked: &[OffsetQuery],
+        result: Result<Reply, RpcError>,
+    ) {
         let response = result.ok().and_then(|reply| reply.decode::<ListOffsetsRequest>().ok());
         let retry_at = now + self.config.retry_backoff;
         for asked in asked {
@@ -1082,7 +1246,9 @@ impl Consumer {
             let found = response.as_ref().and_then(|r| offset_response(r, &asked.partition));
             match found.map(|a| (ErrorCode::try_from_code(a.error_code), a)) {
                 // Only a search by time can find nothing.
-                Some((None, found)) if found.offset >= 0 || asked.timestamp >= 0 => self.on_offset(now, asked, found),
+                Some((None, found)) if found.offset >= 0 || asked.timestamp >= 0 => {
+                    self.on_offset(now, asked, found)
+                }
                 Some((Some(ErrorCode::TopicAuthorizationFailed), _)) => {
                     self.set_offset_retry(asked, retry_at);
                     self.on_offset_rejected(asked);
@@ -1095,15 +1261,27 @@ impl Consumer {
         }
     }
 
-    fn on_offset(&mut self, now: Time, asked: &OffsetQuery, response: &ListOffsetsPartitionResponse) {
+    fn on_offset(
+        &mut self,
+        now: Time,
+        asked: &OffsetQuery,
+        response: &ListOffsetsPartitionResponse,
+    ) {
         let TopicAndIndex { topic, partition, .. } = &*asked.partition;
         let offset = Offset(response.offset);
         match asked.purpose {
             Purpose::Reset(index) => {
-                self.metadata.update_last_seen_epoch(topic, *partition, LeaderEpoch(response.leader_epoch));
+                self.metadata.update_last_seen_epoch(
+                    topic,
+                    *partition,
+                    LeaderEpoch(response.leader_epoch),
+                );
                 let leader = self.metadata.leader(topic, *partition);
-                let policy =
-                    if asked.timestamp == EARLIEST_TIMESTAMP { OffsetReset::Earliest } else { OffsetReset::Latest };
+                let policy = if asked.timestamp == EARLIEST_TIMESTAMP {
+                    OffsetReset::Earliest
+                } else {
+                    OffsetReset::Latest
+                };
                 let assigned = &mut self.partitions[index];
                 let before = assigned.state;
                 if let FetchState::AwaitReset { from: Some((position, _)), .. } = before
@@ -1116,14 +1294,20 @@ impl Consumer {
                 }
                 self.resets.extend(assigned.complete_reset(policy, offset, leader));
                 if assigned.state != before {
-                    assert!(matches!(before, FetchState::AwaitReset { .. }), "a late response moves no position");
+                    assert!(
+                        matches!(before, FetchState::AwaitReset { .. }),
+                        "a late response moves no position"
+                    );
                     let by = match before {
                         FetchState::AwaitReset { from: Some(_), .. } => Placement::Reset,
                         _ if assigned.has_sought => Placement::Sought,
                         _ if policy == OffsetReset::Earliest => Placement::Earliest,
                         _ => Placement::Latest,
                     };
-                    assigned.report(PositionStep::Placed { epoch: LeaderEpoch::NONE, offset, by }, &mut self.steps);
+                    assigned.report(
+                        PositionStep::Placed { epoch: LeaderEpoch::NONE, offset, by },
+                        &mut self.steps,
+                    );
                 }
             }
             Purpose::Lookup(id) => {
@@ -1137,7 +1321,9 @@ impl Consumer {
     fn on_offset_rejected(&mut self, asked: &OffsetQuery) {
         let error = ErrorCode::TopicAuthorizationFailed;
         match asked.purpose {
-            Purpose::Reset(_) => self.errors.push(ConsumerError::Broker { partition: asked.partition, error }),
+            Purpose::Reset(_) => {
+                self.errors.push(ConsumerError::Broker { partition: asked.partition, error })
+            }
             Purpose::Lookup(id) => {
                 self.lookups.retain(|l| l.id != id);
                 self.found.push(OffsetLookup { id, result: Err(ClientError::Broker(error)) });
@@ -1145,8 +1331,14 @@ impl Consumer {
         }
     }
 
-    fn on_validate(&mut self, now: Time, asked: &[(usize, FetchPosition)], result: Result<Reply, RpcError>) {
-        let response = result.ok().and_then(|reply| reply.decode::<OffsetForLeaderEpochRequest>().ok());
+    fn on_validate(
+        &mut self,
+        now: Time,
+        asked: &[(usize, FetchPosition)],
+        result: Result<Reply, RpcError>,
+    ) {
+        let response =
+            result.ok().and_then(|reply| reply.decode::<OffsetForLeaderEpochRequest>().ok());
         for &(index, position) in asked {
             let assigned = &mut self.partitions[index];
             if assigned.state != FetchState::AwaitValidation(position) {
@@ -1161,14 +1353,21 @@ impl Consumer {
                 self.metadata.request_update();
                 continue;
             };
-            match assigned.complete_validation(position, end_offset, epoch, self.config.auto_offset_reset) {
+            match assigned.complete_validation(
+                position,
+                end_offset,
+                epoch,
+                self.config.auto_offset_reset,
+            ) {
                 Validated::Valid | Validated::Obsolete => {}
                 Validated::Moved(reset) => self.resets.push(reset),
                 Validated::Truncated(error) => self.errors.push(error),
             }
-            let (end, next) = ((epoch, end_offset), assigned.valid_position().map(|(offset, _)| offset));
+            let (end, next) =
+                ((epoch, end_offset), assigned.valid_position().map(|(offset, _)| offset));
             let FetchPosition { offset: position, offset_epoch: epoch, leader } = position;
-            let step = PositionStep::Validated { epoch, leader_epoch: leader.epoch, end, position, next };
+            let step =
+                PositionStep::Validated { epoch, leader_epoch: leader.epoch, end, position, next };
             assigned.report(step, &mut self.steps);
         }
     }
@@ -1181,7 +1380,8 @@ enum Collected {
     Error(Box<ConsumerError>),
 }
 
-/// Moves up to `limit` records from a fetch to `polled` and advances the position (`FetchCollector.fetchRecords`).
+/// Moves up to `limit` records from a fetch to `polled` and advances the position
+/// (`FetchCollector.fetchRecords`).
 fn collect(
     assigned: &mut AssignedPartition,
     CompletedFetch { topic_id, records, .. }: &mut CompletedFetch,
@@ -1233,7 +1433,8 @@ fn collect(
     collected
 }
 
-/// A client that does not detect truncation keeps no epoch with its position, so it never validates that position.
+/// A client that does not detect truncation keeps no epoch with its position, so it never validates
+/// that position.
 fn known_epoch(config: &ConsumerConfig, epoch: LeaderEpoch) -> LeaderEpoch {
     if config.client.is(Trait::DetectsTruncation) { epoch } else { LeaderEpoch::NONE }
 }
@@ -1242,7 +1443,9 @@ fn timestamp_of(policy: OffsetReset) -> i64 {
     match policy {
         OffsetReset::Earliest => EARLIEST_TIMESTAMP,
         OffsetReset::Latest => LATEST_TIMESTAMP,
-        OffsetReset::None => unreachable!("without a policy an error is reported instead of a reset"),
+        OffsetReset::None => {
+            unreachable!("without a policy an error is reported instead of a reset")
+        }
     }
 }
 

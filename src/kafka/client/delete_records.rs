@@ -1,11 +1,14 @@
-//! The progress of one `Admin::delete_records` call (`DeleteRecordsHandler`, `PartitionLeaderStrategy`).
+//! The progress of one `Admin::delete_records` call (`DeleteRecordsHandler`,
+//! `PartitionLeaderStrategy`).
 
 use std::collections::BTreeMap;
 
 use faultline_protocol::rpc::Reply;
 use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use faultline_world::HostPort;
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{DeleteRecordsRequest, MetadataRequest, MetadataResponse};
 
@@ -39,12 +42,16 @@ impl Call for RecordsToDelete {
 
     fn take_response(&mut self, reply: Option<Reply>) -> Option<CallProgress> {
         let is_understood = reply.is_some_and(|reply| match self.leaders.is_empty() {
-            true => reply.decode::<MetadataRequest>().map(|found| self.note_leaders(&found)).is_ok(),
+            true => {
+                reply.decode::<MetadataRequest>().map(|found| self.note_leaders(&found)).is_ok()
+            }
             false => self.note_deleted(&reply),
         });
         if self.outstanding().next().is_none() {
             let results = std::mem::take(&mut self.results);
-            return Some(CallProgress::End(AdminOutcome::RecordsDeleted(results.into_iter().collect())));
+            return Some(CallProgress::End(AdminOutcome::RecordsDeleted(
+                results.into_iter().collect(),
+            )));
         }
         if !is_understood {
             // The leadership may have moved.
@@ -91,10 +98,12 @@ impl RecordsToDelete {
             for partition in &topic.partitions {
                 let Some(name) = topic.name.clone() else { continue };
                 let key = TopicPartition::new(&name, partition.partition_index);
-                let leader = found.brokers.iter().find(|broker| broker.node_id == partition.leader_id);
+                let leader =
+                    found.brokers.iter().find(|broker| broker.node_id == partition.leader_id);
                 let is_asked = self.offsets.contains_key(&key) && !self.results.contains_key(&key);
                 if let Some(leader) = leader.filter(|_| is_asked) {
-                    self.leaders.insert(key, HostPort::new(leader.host.to_string(), leader.port as u16));
+                    self.leaders
+                        .insert(key, HostPort::new(leader.host.to_string(), leader.port as u16));
                 }
             }
         }

@@ -39,9 +39,11 @@ pub type RecordIds = SmallVec<[RecordId; 2]>;
 /// The outcome of a send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// The record was acknowledged. Under acks=0 that means handed to the network, and there is no offset.
+    /// The record was acknowledged. Under acks=0 that means handed to the network, and there is no
+    /// offset.
     Ok { offset: Option<Offset> },
-    /// The record is not in the log, because it was never sent or every attempt was rejected before the append.
+    /// The record is not in the log, because it was never sent or every attempt was rejected before
+    /// the append.
     Failed { error: ClientError },
     /// The send failed, but some attempt may be in the log.
     Unknown { error: ClientError },
@@ -56,8 +58,8 @@ pub struct DeliveryReport {
     pub outcome: Outcome,
 }
 
-/// An attempt to send a batch has started, or has failed and will be retried. The outcome of the last attempt is in the
-/// reports of the batch's records.
+/// An attempt to send a batch has started, or has failed and will be retried. The outcome of the
+/// last attempt is in the reports of the batch's records.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Attempt {
     Sent {
@@ -72,7 +74,8 @@ pub enum Attempt {
         broker: BrokerId,
         /// An earlier attempt may be in the log.
         maybe_appended: bool,
-        /// The batch's epoch or sequence has changed since the last attempt, so the same records have other bytes.
+        /// The batch's epoch or sequence has changed since the last attempt, so the same records
+        /// have other bytes.
         restated: bool,
     },
     Failed {
@@ -84,17 +87,19 @@ pub enum Attempt {
 }
 
 impl Outcome {
-    /// Returns the outcome of a failed send. `maybe_appended` says whether any attempt may be in the log.
+    /// Returns the outcome of a failed send. `maybe_appended` says whether any attempt may be in
+    /// the log.
     pub(super) fn failed(error: ClientError, maybe_appended: bool) -> Outcome {
         if maybe_appended { Outcome::Unknown { error } } else { Outcome::Failed { error } }
     }
 }
 
-/// Returns whether a broker that responds to a produce request with `error` may have appended the batch.
+/// Returns whether a broker that responds to a produce request with `error` may have appended the
+/// batch.
 ///
-/// Only errors that Kafka never raises after the append are a guarantee. With acks=all the request waits for replicas
-/// after the append. A leader change during that wait produces the same codes as a rejection before the append
-/// (`DelayedProduce.tryComplete`, cases A and B).
+/// Only errors that Kafka never raises after the append are a guarantee. With acks=all the request
+/// waits for replicas after the append. A leader change during that wait produces the same codes as
+/// a rejection before the append (`DelayedProduce.tryComplete`, cases A and B).
 pub fn may_have_appended(error: ErrorCode, acks: Acks) -> bool {
     match error {
         ErrorCode::NotEnoughReplicas
@@ -123,7 +128,8 @@ pub fn may_have_appended(error: ErrorCode, acks: Acks) -> bool {
         | ErrorCode::LeaderNotAvailable
         | ErrorCode::FencedLeaderEpoch
         | ErrorCode::UnknownLeaderEpoch => acks == Acks::All,
-        // The error arises after the append, comes from a disk that may have kept the batch, or is unexpected.
+        // The error arises after the append, comes from a disk that may have kept the batch, or is
+        // unexpected.
         _ => true,
     }
 }

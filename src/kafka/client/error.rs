@@ -2,11 +2,12 @@
 
 use faultline_protocol::{ErrorCode, ErrorName};
 
-/// The reason why a client's operation failed. It prints as the name of Kafka's error code or exception.
+/// The reason why a client's operation failed. It prints as the name of Kafka's error code or
+/// exception.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The broker returned this error. NETWORK_EXCEPTION and REQUEST_TIMED_OUT also stand for a lost connection and an
-    /// overdue response (`Sender.handleProduceResponse`).
+    /// The broker returned this error. NETWORK_EXCEPTION and REQUEST_TIMED_OUT also stand for a
+    /// lost connection and an overdue response (`Sender.handleProduceResponse`).
     #[error("{}", ErrorName(*.0))]
     Broker(ErrorCode),
     /// `delivery.timeout.ms`, `max.block.ms` or `default.api.timeout.ms` passed.
@@ -26,7 +27,8 @@ pub enum ClientError {
     Closed,
 }
 
-/// Returns whether the error means that cached metadata is stale (the subclasses of `InvalidMetadataException`).
+/// Returns whether the error means that cached metadata is stale (the subclasses of
+/// `InvalidMetadataException`).
 pub(super) fn is_invalid_metadata(code: ErrorCode) -> bool {
     matches!(
         code,

@@ -34,10 +34,13 @@ impl Call for OffsetsToList {
 
     fn send(&self, to: Recipient<'_>) {
         if self.coordinator.is_none() {
-            let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![self.group.clone()]);
+            let request =
+                FindCoordinatorRequest::default().with_coordinator_keys(vec![self.group.clone()]);
             return to.send(FIND_COORDINATOR_VERSION, &request);
         }
-        let group = OffsetFetchRequestGroup::default().with_group_id(GroupId(self.group.clone())).with_topics(None);
+        let group = OffsetFetchRequestGroup::default()
+            .with_group_id(GroupId(self.group.clone()))
+            .with_topics(None);
         to.send(OFFSET_FETCH_VERSION, &OffsetFetchRequest::default().with_groups(vec![group]));
     }
 
@@ -53,8 +56,11 @@ impl Call for OffsetsToList {
         }
         let group = reply?.decode::<OffsetFetchRequest>().ok()?.groups.pop()?;
         let offsets = group.topics.iter().flat_map(|topic| {
-            let known = topic.partitions.iter().filter(|of| of.error_code == 0 && of.committed_offset >= 0);
-            known.map(|of| (TopicPartition::new(&topic.name, of.partition_index), Offset(of.committed_offset)))
+            let known =
+                topic.partitions.iter().filter(|of| of.error_code == 0 && of.committed_offset >= 0);
+            known.map(|of| {
+                (TopicPartition::new(&topic.name, of.partition_index), Offset(of.committed_offset))
+            })
         });
         unless_failed(group.error_code, AdminOutcome::OffsetsListed(offsets.collect()))
     }

@@ -1,6 +1,7 @@
-//! Kafka's producer, consumer and admin client as synchronous state machines. A [`Process`](faultline_world::Process)
-//! embeds them. It offers them every event (`on_event` returns false for a foreign one), calls `on_timer` at their
-//! `deadline`, and drains their results. No client blocks, keeps a history or knows its driver.
+//! Kafka's producer, consumer and admin client as synchronous state machines. A
+//! [`Process`](faultline_world::Process) embeds them. It offers them every event (`on_event`
+//! returns false for a foreign one), calls `on_timer` at their `deadline`, and drains their
+//! results. No client blocks, keeps a history or knows its driver.
 //!
 //! Fetch sessions and adaptive partitioning are not modelled.
 
@@ -29,7 +30,9 @@ mod wait;
 pub use admin::{Admin, AdminOutcome, AdminRequestId, AdminResult, NewTopic};
 pub use consumer::{Consumer, ConsumerRecord, LookupId, OffsetLookup};
 pub use delete_records::HIGH_WATERMARK;
-pub use delivery::{Attempt, DeliveryReport, Outcome, ProducerRecord, RecordHeader, RecordId, may_have_appended};
+pub use delivery::{
+    Attempt, DeliveryReport, Outcome, ProducerRecord, RecordHeader, RecordId, may_have_appended,
+};
 pub use error::ClientError;
 pub use group::{CommitError, CommitId, CommitResult, GroupError, GroupNotice, RebalanceEvent};
 pub use producer::Producer;

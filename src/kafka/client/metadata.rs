@@ -1,5 +1,6 @@
 //! A client's cache of partition leaders, and its refresh schedule (`Metadata`,
-//! `NetworkClient.DefaultMetadataUpdater`). It holds only the topics that the client uses, and refreshes them together.
+//! `NetworkClient.DefaultMetadataUpdater`). It holds only the topics that the client uses, and
+//! refreshes them together.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,9 @@ use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch};
 use faultline_world::{Endpoint, HostPort, Rng, Time};
 use indexmap::IndexMap;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponsePartition, MetadataResponseTopic,
+};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse, TopicName};
 use rand::RngExt;
 use rustc_hash::FxBuildHasher;
@@ -43,8 +46,11 @@ pub(super) struct PartitionMetadata {
 }
 
 impl PartitionMetadata {
-    const UNKNOWN: PartitionMetadata =
-        PartitionMetadata { leader: None, leader_epoch: LeaderEpoch::NONE, online_replicas: Vec::new() };
+    const UNKNOWN: PartitionMetadata = PartitionMetadata {
+        leader: None,
+        leader_epoch: LeaderEpoch::NONE,
+        online_replicas: Vec::new(),
+    };
 }
 
 #[derive(Clone, Debug, Default)]
@@ -54,21 +60,27 @@ pub(super) struct TopicMetadata {
     pub error: Option<ErrorCode>,
     /// The list is empty while the topic is unknown.
     pub partitions: Vec<PartitionMetadata>,
-    /// The highest leader epoch seen per partition. It outlives the partition's metadata (`lastSeenLeaderEpochs`).
+    /// The highest leader epoch seen per partition. It outlives the partition's metadata
+    /// (`lastSeenLeaderEpochs`).
     seen_epochs: Vec<LeaderEpoch>,
 }
 
 impl TopicMetadata {
-    /// The topic's error, if the client passes it to the application (`Metadata.maybeSetMetadataError`).
+    /// The topic's error, if the client passes it to the application
+    /// (`Metadata.maybeSetMetadataError`).
     pub fn thrown_error(&self) -> Option<ErrorCode> {
-        self.error.filter(|it| matches!(it, ErrorCode::InvalidTopicException | ErrorCode::TopicAuthorizationFailed))
+        self.error.filter(|it| {
+            matches!(it, ErrorCode::InvalidTopicException | ErrorCode::TopicAuthorizationFailed)
+        })
     }
 
     pub fn leader(&self, partition: i32) -> LeaderAndEpoch {
         let index = partition as usize;
         let seen = self.seen_epochs.get(index).copied().unwrap_or(LeaderEpoch::NONE);
         match self.partitions.get(index) {
-            Some(p) if p.leader_epoch == seen => LeaderAndEpoch { leader: p.leader, epoch: p.leader_epoch },
+            Some(p) if p.leader_epoch == seen => {
+                LeaderAndEpoch { leader: p.leader, epoch: p.leader_epoch }
+            }
             Some(_) | None => LeaderAndEpoch { leader: None, epoch: seen },
         }
     }
@@ -77,7 +89,10 @@ impl TopicMetadata {
         if self.seen_epochs.len() <= index {
             self.seen_epochs.resize(index + 1, LeaderEpoch::NONE);
         }
-        assert!(starts_over || self.seen_epochs[index] <= epoch, "a client does not return to an older leader");
+        assert!(
+            starts_over || self.seen_epochs[index] <= epoch,
+            "a client does not return to an older leader"
+        );
         self.seen_epochs[index] = epoch;
     }
 }
@@ -178,10 +193,13 @@ impl Metadata {
         self.topics.get(topic).map_or(LeaderAndEpoch::UNKNOWN, |t| t.leader(partition))
     }
 
-    /// Whether `broker` is known, and a replica of the partition that is not offline (`Cluster.nodeIfOnline`).
+    /// Whether `broker` is known, and a replica of the partition that is not offline
+    /// (`Cluster.nodeIfOnline`).
     pub fn is_online_replica(&self, topic: &TopicName, partition: i32, broker: BrokerId) -> bool {
-        let metadata = self.topics.get(topic).and_then(|t| t.partitions.get(usize::try_from(partition).ok()?));
-        self.brokers.contains_key(&broker) && metadata.is_some_and(|p| p.online_replicas.contains(&broker))
+        let metadata =
+            self.topics.get(topic).and_then(|t| t.partitions.get(usize::try_from(partition).ok()?));
+        self.brokers.contains_key(&broker)
+            && metadata.is_some_and(|p| p.online_replicas.contains(&broker))
     }
 
     /// Tracks the topic from now on, and requests a new one at once (`requestUpdateForNewTopics`).
@@ -199,18 +217,28 @@ impl Metadata {
         self.need_update = true;
     }
 
-    /// Notes a leader epoch from another response. A newer epoch invalidates the cached leader until the next refresh
-    /// (`updateLastSeenEpochIfNewer`).
-    pub fn update_last_seen_epoch(&mut self, topic: &TopicName, partition: i32, epoch: LeaderEpoch) {
+    /// Notes a leader epoch from another response. A newer epoch invalidates the cached leader
+    /// until the next refresh (`updateLastSeenEpochIfNewer`).
+    pub fn update_last_seen_epoch(
+        &mut self,
+        topic: &TopicName,
+        partition: i32,
+        epoch: LeaderEpoch,
+    ) {
         let Some(topic) = self.topics.get_mut(topic) else { return };
         let index = partition as usize;
-        if topic.seen_epochs.get(index).is_some_and(|&seen| seen != LeaderEpoch::NONE && seen < epoch) {
+        if topic
+            .seen_epochs
+            .get(index)
+            .is_some_and(|&seen| seen != LeaderEpoch::NONE && seen < epoch)
+        {
             topic.seen_epochs[index] = epoch;
             self.need_update = true;
         }
     }
 
-    /// Applies a leader hint if its epoch is newer and its address is known (KIP-951, `updatePartitionLeadership`).
+    /// Applies a leader hint if its epoch is newer and its address is known (KIP-951,
+    /// `updatePartitionLeadership`).
     pub fn update_leadership<T>(
         &mut self,
         topic: &TopicName,
@@ -240,7 +268,8 @@ impl Metadata {
         true
     }
 
-    /// Requests a refresh after a lost connection. A refresh that was due counts as failed (`handleServerDisconnect`).
+    /// Requests a refresh after a lost connection. A refresh that was due counts as failed
+    /// (`handleServerDisconnect`).
     pub fn note_disconnects<T>(&mut self, now: Time, rpc: &RpcClient<T>) {
         if self.disconnects_seen == rpc.disconnects() {
             return;
@@ -252,9 +281,15 @@ impl Metadata {
         self.need_update = true;
     }
 
-    /// Sends a request if one is due and a node can take it; starts a connection if none can. Callers end every
-    /// step with it, so that [`Metadata::deadline`] holds.
-    pub fn maybe_update<T>(&mut self, now: Time, rpc: &mut RpcClient<T>, tag: T, net: &mut Endpoint) {
+    /// Sends a request if one is due and a node can take it; starts a connection if none can.
+    /// Callers end every step with it, so that [`Metadata::deadline`] holds.
+    pub fn maybe_update<T>(
+        &mut self,
+        now: Time,
+        rpc: &mut RpcClient<T>,
+        tag: T,
+        net: &mut Endpoint,
+    ) {
         self.wake_at = self.update_at().filter(|_| !self.in_progress);
         if self.wake_at.is_some_and(|at| at <= now) {
             self.update_from_any(now, rpc, tag, net);
@@ -262,17 +297,33 @@ impl Metadata {
     }
 
     #[inline(never)]
-    fn update_from_any<T>(&mut self, now: Time, rpc: &mut RpcClient<T>, tag: T, net: &mut Endpoint) {
+    fn update_from_any<T>(
+        &mut self,
+        now: Time,
+        rpc: &mut RpcClient<T>,
+        tag: T,
+        net: &mut Endpoint,
+    ) {
         self.attempts_since.get_or_insert(now);
         let start = self.rng.random_range(0..=u32::MAX) as usize;
         let mut choice = self.choose_node(now, start, rpc);
-        if matches!(choice, NodeChoice::Blocked { .. }) && self.config.recovery == MetadataRecovery::Rebootstrap {
+        if matches!(choice, NodeChoice::Blocked { .. })
+            && self.config.recovery == MetadataRecovery::Rebootstrap
+        {
             self.rebootstrap(now);
             choice = self.choose_node(now, start, rpc);
         }
         self.wake_at = match choice.or_connect(now, rpc, net) {
             Ok(peer) => {
-                rpc.send(now, peer, METADATA_VERSION, &self.request(), self.config.request_timeout, tag, net);
+                rpc.send(
+                    now,
+                    peer,
+                    METADATA_VERSION,
+                    &self.request(),
+                    self.config.request_timeout,
+                    tag,
+                    net,
+                );
                 self.in_progress = true;
                 None
             }
@@ -286,7 +337,9 @@ impl Metadata {
 
     /// Returns the time at which the client stops waiting for the known brokers (KIP-1102).
     fn rebootstrap_at(&self) -> Option<Time> {
-        let since = self.attempts_since.filter(|_| self.config.recovery == MetadataRecovery::Rebootstrap)?;
+        let since = self
+            .attempts_since
+            .filter(|_| self.config.recovery == MetadataRecovery::Rebootstrap)?;
         Some(since + self.config.rebootstrap_trigger + Duration::from_millis(1))
     }
 
@@ -307,8 +360,9 @@ impl Metadata {
         }
     }
 
-    /// Forgets the brokers, and asks the `bootstrap.servers` again (`Metadata.rebootstrap`). Topic ids are
-    /// forgotten too, so the next response replaces the known leader epochs even if it is stale.
+    /// Forgets the brokers, and asks the `bootstrap.servers` again (`Metadata.rebootstrap`). Topic
+    /// ids are forgotten too, so the next response replaces the known leader epochs even if it is
+    /// stale.
     fn rebootstrap(&mut self, now: Time) {
         self.version += 1;
         self.need_update = true;
@@ -320,12 +374,19 @@ impl Metadata {
         }
     }
 
-    pub fn on_response<T>(&mut self, now: Time, result: Result<Reply, RpcError>, rpc: &mut RpcClient<T>) {
+    pub fn on_response<T>(
+        &mut self,
+        now: Time,
+        result: Result<Reply, RpcError>,
+        rpc: &mut RpcClient<T>,
+    ) {
         self.in_progress = false;
         let response = result.ok().and_then(|reply| reply.decode::<MetadataRequest>().ok());
         match response {
             // A response without brokers is no usable metadata (`handleSuccessfulResponse`).
-            Some(response) if !response.brokers.is_empty() => self.update(now, &response, |a| rpc.peer(&a)),
+            Some(response) if !response.brokers.is_empty() => {
+                self.update(now, &response, |a| rpc.peer(&a))
+            }
             Some(_) | None => {
                 self.on_failure(now);
                 self.need_update = true;
@@ -334,7 +395,8 @@ impl Metadata {
     }
 
     fn request(&self) -> MetadataRequest {
-        let topic = |name: &TopicName| MetadataRequestTopic::default().with_name(Some(name.clone()));
+        let topic =
+            |name: &TopicName| MetadataRequestTopic::default().with_name(Some(name.clone()));
         MetadataRequest::default()
             .with_topics(Some(self.topics.keys().map(topic).collect()))
             .with_allow_auto_topic_creation(true)
@@ -360,14 +422,20 @@ impl Metadata {
     /// Sets both backoffs after a response or a failure (`timeToAllowUpdate`).
     fn refreshed(&mut self, now: Time) {
         let backoff = self.config.retry_backoff;
-        self.attempts_allow_at = now + backoff.after(self.failed_attempts.saturating_sub(1), &mut self.rng);
+        self.attempts_allow_at =
+            now + backoff.after(self.failed_attempts.saturating_sub(1), &mut self.rng);
         self.equivalent_allow_at = match self.equivalent_responses {
             0 => now,
             n => now + backoff.after(n - 1, &mut self.rng),
         };
     }
 
-    fn update(&mut self, now: Time, response: &MetadataResponse, mut peer: impl FnMut(HostPort) -> PeerId) {
+    fn update(
+        &mut self,
+        now: Time,
+        response: &MetadataResponse,
+        mut peer: impl FnMut(HostPort) -> PeerId,
+    ) {
         self.version += 1;
         self.need_update = false;
         self.last_success = Some(now);
@@ -376,7 +444,8 @@ impl Metadata {
         self.equivalent_responses += 1;
         self.brokers.clear();
         for broker in &response.brokers {
-            let address = HostPort::new(broker.host.as_str(), u16::try_from(broker.port).unwrap_or(0));
+            let address =
+                HostPort::new(broker.host.as_str(), u16::try_from(broker.port).unwrap_or(0));
             let node = Node { peer: peer(address.clone()), address };
             self.brokers.insert(BrokerId(*broker.node_id), node);
         }
@@ -387,11 +456,14 @@ impl Metadata {
     }
 
     fn update_topic(&mut self, new: &MetadataResponseTopic) {
-        let Some(topic) = new.name.as_ref().and_then(|name| self.topics.get_mut(name)) else { return };
+        let Some(topic) = new.name.as_ref().and_then(|name| self.topics.get_mut(name)) else {
+            return;
+        };
         topic.error = ErrorCode::try_from_code(new.error_code);
         if let Some(error) = topic.error {
             topic.partitions.clear();
-            // The next topic id then counts as new, so any epoch is accepted (`Metadata.updateLatestMetadata`).
+            // The next topic id then counts as new, so any epoch is accepted
+            // (`Metadata.updateLatestMetadata`).
             topic.id = new.topic_id;
             self.need_update |= is_invalid_metadata(error);
             return;
@@ -405,12 +477,14 @@ impl Metadata {
         topic.partitions = vec![PartitionMetadata::UNKNOWN; usize::try_from(count).unwrap_or(0)];
         for partition in &new.partitions {
             let Ok(index) = usize::try_from(partition.partition_index) else { continue };
-            let (metadata, has_changed) = latest(topic, index, old.get(index), partition, is_recreated);
+            let (metadata, has_changed) =
+                latest(topic, index, old.get(index), partition, is_recreated);
             topic.partitions[index] = metadata;
             if has_changed {
                 self.equivalent_responses = 0;
             }
-            self.need_update |= ErrorCode::try_from_code(partition.error_code).is_some_and(is_invalid_metadata);
+            self.need_update |=
+                ErrorCode::try_from_code(partition.error_code).is_some_and(is_invalid_metadata);
         }
     }
 
@@ -441,14 +515,20 @@ fn latest(
     let seen = topic.seen_epochs.get(index).copied().unwrap_or(LeaderEpoch::NONE);
     if epoch < LeaderEpoch(0) {
         topic.see_epoch(index, LeaderEpoch::NONE, true);
-        return (PartitionMetadata { leader, leader_epoch: LeaderEpoch::NONE, online_replicas }, true);
+        return (
+            PartitionMetadata { leader, leader_epoch: LeaderEpoch::NONE, online_replicas },
+            true,
+        );
     }
     if epoch < seen && !is_recreated {
         // The response comes from a stale broker, so the cached leader stays.
         return (old.cloned().unwrap_or(PartitionMetadata::UNKNOWN), false);
     }
     topic.see_epoch(index, epoch, is_recreated);
-    (PartitionMetadata { leader, leader_epoch: epoch, online_replicas }, epoch != seen || is_recreated)
+    (
+        PartitionMetadata { leader, leader_epoch: epoch, online_replicas },
+        epoch != seen || is_recreated,
+    )
 }
 
 pub(super) enum NodeChoice {
@@ -462,9 +542,14 @@ pub(super) enum NodeChoice {
 }
 
 impl NodeChoice {
-    /// Returns the peer if it is ready, and starts to connect if that is needed. The error is the time to try again, or
-    /// `None` if an event will report the outcome of a connection attempt.
-    pub fn or_connect<T>(self, now: Time, rpc: &mut RpcClient<T>, net: &mut Endpoint) -> Result<PeerId, Option<Time>> {
+    /// Returns the peer if it is ready, and starts to connect if that is needed. The error is the
+    /// time to try again, or `None` if an event will report the outcome of a connection attempt.
+    pub fn or_connect<T>(
+        self,
+        now: Time,
+        rpc: &mut RpcClient<T>,
+        net: &mut Endpoint,
+    ) -> Result<PeerId, Option<Time>> {
         match self {
             NodeChoice::Ready(peer) => Ok(peer),
             NodeChoice::Connecting => Err(None),
@@ -477,9 +562,14 @@ impl NodeChoice {
     }
 }
 
-/// Prefers the ready connection with the fewest requests in flight, then one that is being opened, then a new one
-/// (`NetworkClient.leastLoadedNode`). The search begins at `start`.
-pub(super) fn choose_node<T>(now: Time, nodes: &[PeerId], start: usize, rpc: &RpcClient<T>) -> NodeChoice {
+/// Prefers the ready connection with the fewest requests in flight, then one that is being opened,
+/// then a new one (`NetworkClient.leastLoadedNode`). The search begins at `start`.
+pub(super) fn choose_node<T>(
+    now: Time,
+    nodes: &[PeerId],
+    start: usize,
+    rpc: &RpcClient<T>,
+) -> NodeChoice {
     let mut ready: Option<PeerId> = None;
     let mut is_connecting = false;
     let mut connectable: Option<(Time, PeerId)> = None;
@@ -539,7 +629,8 @@ pub(super) mod tests {
         RpcClient::new(config, Rng::seed_from_u64(1))
     }
 
-    /// The response of brokers 1 to 3 about topic `t`, which has this id and partitions (leader, leader epoch).
+    /// The response of brokers 1 to 3 about topic `t`, which has this id and partitions (leader,
+    /// leader epoch).
     fn response(id: u128, partitions: &[(i32, i32)]) -> MetadataResponse {
         let broker = |id: i32| {
             MetadataResponseBroker::default()
@@ -557,7 +648,9 @@ pub(super) mod tests {
             .with_name(Some(topic_name()))
             .with_topic_id(Uuid::from_u128(id))
             .with_partitions(partitions.iter().enumerate().map(partition).collect());
-        MetadataResponse::default().with_brokers((1..=3).map(broker).collect()).with_topics(vec![topic])
+        MetadataResponse::default()
+            .with_brokers((1..=3).map(broker).collect())
+            .with_topics(vec![topic])
     }
 
     /// Metadata that knows topic `t` with these partitions (leader, leader epoch).
@@ -565,7 +658,10 @@ pub(super) mod tests {
         let mut rpc = rpc();
         let bootstrap = vec![rpc.peer(&HostPort::new("broker-1", 9092))];
         let config = MetadataConfig {
-            retry_backoff: ExponentialBackoff::new(Duration::from_millis(100), Duration::from_millis(1_000)),
+            retry_backoff: ExponentialBackoff::new(
+                Duration::from_millis(100),
+                Duration::from_millis(1_000),
+            ),
             max_age: Duration::from_secs(300),
             request_timeout: Duration::from_secs(30),
             recovery: MetadataRecovery::Rebootstrap,
@@ -626,13 +722,17 @@ pub(super) mod tests {
 
     #[test]
     fn a_leader_hint_counts_only_if_it_is_newer_and_its_node_is_known() {
-        for (hinted, epoch, expected) in
-            [(3, 6, (Some(3), 6)), (3, 5, (Some(2), 5)), (9, 6, (Some(2), 5)), (-1, 6, (Some(2), 5))]
-        {
+        for (hinted, epoch, expected) in [
+            (3, 6, (Some(3), 6)),
+            (3, 5, (Some(2), 5)),
+            (9, 6, (Some(2), 5)),
+            (-1, 6, (Some(2), 5)),
+        ] {
             let mut metadata = known(&[(2, 5)]);
             let version = metadata.version();
             let (id, epoch) = (BrokerId(hinted), LeaderEpoch(epoch));
-            let is_taken = metadata.update_leadership(&topic_name(), 0, id, epoch, None, &mut rpc());
+            let is_taken =
+                metadata.update_leadership(&topic_name(), 0, id, epoch, None, &mut rpc());
             assert_eq!((leader(&metadata), is_taken), (expected, metadata.version() > version));
         }
     }
@@ -654,7 +754,10 @@ pub(super) mod tests {
         }
         learn(&mut metadata, now, 1, &[(3, 6)]);
         metadata.request_update();
-        assert!(metadata.update_at().expect("wanted") - now <= Duration::from_millis(120), "news resets the backoff");
+        assert!(
+            metadata.update_at().expect("wanted") - now <= Duration::from_millis(120),
+            "news resets the backoff"
+        );
     }
 
     #[test]
@@ -681,7 +784,10 @@ pub(super) mod tests {
         let mut metadata = known(&[(2, 5)]);
         metadata.rebootstrap(Time::ZERO);
         assert_eq!((leader(&metadata), metadata.addresses().count()), ((None, 5), 0));
-        assert_eq!(metadata.update_at(), Some(metadata.attempts_allow_at.max(metadata.equivalent_allow_at)));
+        assert_eq!(
+            metadata.update_at(),
+            Some(metadata.attempts_allow_at.max(metadata.equivalent_allow_at))
+        );
         learn(&mut metadata, Time::ZERO, 1, &[(1, 4)]);
         // The topic counts as new, because the brokers may belong to a restored cluster.
         assert_eq!(leader(&metadata), (Some(1), 4));

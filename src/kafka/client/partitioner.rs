@@ -1,5 +1,6 @@
-//! Chooses a record's partition (`BuiltInPartitioner`, KIP-480, KIP-794; `RoundRobinPartitioner`). The sticky choice is
-//! uniform, because `partitioner.adaptive.partitioning.enable` is not modelled.
+//! Chooses a record's partition (`BuiltInPartitioner`, KIP-480, KIP-794; `RoundRobinPartitioner`).
+//! The sticky choice is uniform, because `partitioner.adaptive.partitioning.enable` is not
+//! modelled.
 
 use faultline_config::Partitioner;
 use faultline_world::Rng;
@@ -29,9 +30,13 @@ pub(super) fn murmur2(data: &[u8]) -> i32 {
     (h ^ (h >> 15)) as i32
 }
 
-/// Returns the partition of a keyed record, or `None` if the partitioner ignores keys. `partitions` counts unavailable
-/// ones too, and must be positive.
-pub(super) fn partition_for_key(partitioner: Partitioner, key: &[u8], partitions: usize) -> Option<i32> {
+/// Returns the partition of a keyed record, or `None` if the partitioner ignores keys. `partitions`
+/// counts unavailable ones too, and must be positive.
+pub(super) fn partition_for_key(
+    partitioner: Partitioner,
+    key: &[u8],
+    partitions: usize,
+) -> Option<i32> {
     let hash = match partitioner {
         Partitioner::RoundRobin => return None,
         Partitioner::Default => (murmur2(key) & i32::MAX).unsigned_abs(),
@@ -71,8 +76,8 @@ impl TopicPartitioner {
         self.sticky.get_or_insert_with(|| Sticky::choose(topic, rng)).partition
     }
 
-    /// Counts a keyless record's bytes. The partition switches at a batch boundary (`can_switch`) after `batch_size`
-    /// bytes, and always after twice as many (`updatePartitionInfo`).
+    /// Counts a keyless record's bytes. The partition switches at a batch boundary (`can_switch`)
+    /// after `batch_size` bytes, and always after twice as many (`updatePartitionInfo`).
     pub fn on_appended(
         &mut self,
         bytes: usize,
@@ -83,7 +88,9 @@ impl TopicPartitioner {
     ) {
         let Some(sticky) = &mut self.sticky else { return };
         sticky.produced_bytes += bytes;
-        if sticky.produced_bytes >= batch_size && can_switch || sticky.produced_bytes >= batch_size * 2 {
+        if sticky.produced_bytes >= batch_size && can_switch
+            || sticky.produced_bytes >= batch_size * 2
+        {
             *sticky = Sticky::choose(topic, rng);
         }
     }
@@ -103,7 +110,8 @@ fn nth_partition(topic: &TopicMetadata, turn: usize) -> i32 {
         return (turn % topic.partitions.len()) as i32;
     }
     let mut with_leader = topic.partitions.iter().enumerate().filter(|(_, p)| p.leader.is_some());
-    let (partition, _) = with_leader.nth(turn % available).expect("turn is taken modulo their number");
+    let (partition, _) =
+        with_leader.nth(turn % available).expect("turn is taken modulo their number");
     partition as i32
 }
 
@@ -149,7 +157,8 @@ mod tests {
             (Partitioner::Crc32, [0, 2, 0, 2, 1]),
             (Partitioner::Fnv1a, [3, 4, 5, 0, 5]),
         ] {
-            let chosen = [0, 1, 2, 3, 4].map(|n| partition_for_key(partitioner, format!("key-{n}").as_bytes(), 6));
+            let chosen = [0, 1, 2, 3, 4]
+                .map(|n| partition_for_key(partitioner, format!("key-{n}").as_bytes(), 6));
             assert_eq!(chosen, partitions.map(Some), "{partitioner:?}");
         }
     }
@@ -177,12 +186,20 @@ mod tests {
         partitioner.on_appended(99, 100, true, &topic, &mut rng);
         assert_eq!(partitioner.sticky(&topic, &mut rng), first, "below batch.size");
         partitioner.on_appended(50, 100, false, &topic, &mut rng);
-        assert_eq!(partitioner.sticky(&topic, &mut rng), first, "an open batch holds the switch back");
+        assert_eq!(
+            partitioner.sticky(&topic, &mut rng),
+            first,
+            "an open batch holds the switch back"
+        );
         partitioner.on_appended(0, 100, true, &topic, &mut rng);
         let second = partitioner.sticky(&topic, &mut rng);
         assert_ne!(second, first, "batch.size reached at a batch boundary");
         partitioner.on_appended(200, 100, false, &topic, &mut rng);
-        assert_ne!(partitioner.sticky(&topic, &mut rng), second, "twice batch.size switches anyway");
+        assert_ne!(
+            partitioner.sticky(&topic, &mut rng),
+            second,
+            "twice batch.size switches anyway"
+        );
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Kafka's producer, idempotent or not (`KafkaProducer`, `Sender`): batches records, sends them to the partitions'
-//! leaders, retries, and reports each record's outcome exactly once.
+//! Kafka's producer, idempotent or not (`KafkaProducer`, `Sender`): batches records, sends them to
+//! the partitions' leaders, retries, and reports each record's outcome exactly once.
 //!
-//! `send` never blocks. Where Kafka's would block, for metadata or `buffer.memory`, the record waits in a queue for at
-//! most `max.block.ms`, as if one application thread sent everything.
+//! `send` never blocks. Where Kafka's would block, for metadata or `buffer.memory`, the record
+//! waits in a queue for at most `max.block.ms`, as if one application thread sent everything.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,26 +14,37 @@ use faultline_protocol::produce::{
     PartitionData, PartitionResponse, ProduceRequest, ProduceResponse, TopicData, TopicResponse,
 };
 use faultline_protocol::reasons::Awaited;
-use faultline_protocol::rpc::{Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError, idle_limit};
-use faultline_protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, millis_of};
+use faultline_protocol::rpc::{
+    Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError, idle_limit,
+};
+use faultline_protocol::{
+    BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, millis_of,
+};
 use faultline_world::{Endpoint, Event, HostPort, Time, World};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::accumulator::{BatchAttributes, Candidate, Placement, ProducerBatch, RecordAccumulator, batch_bytes_max};
+use super::accumulator::{
+    BatchAttributes, Candidate, Placement, ProducerBatch, RecordAccumulator, batch_bytes_max,
+};
 use super::backoff::ExponentialBackoff;
-use super::delivery::{Attempt, DeliveryReport, Outcome, ProducerRecord, RecordId, may_have_appended};
+use super::delivery::{
+    Attempt, DeliveryReport, Outcome, ProducerRecord, RecordId, may_have_appended,
+};
 use super::error::{ClientError, is_invalid_metadata};
 use super::metadata::{Metadata, MetadataConfig};
 use super::partitioner::partition_for_key;
-use super::transaction_manager::{ProducerIdAndEpoch, ProducerState, Reassigned, TransactionManager};
+use super::transaction_manager::{
+    ProducerIdAndEpoch, ProducerState, Reassigned, TransactionManager,
+};
 use super::transactions::{Call, ConsumerGroupMetadata, TransactionState, Transactions};
 use super::wait::Wait;
 
 /// Produce v13 identifies topics by id (KIP-516).
 const PRODUCE_VERSION: i16 = 13;
-/// Later versions let the leader add the partition to the transaction, which needs `transaction.version` 2 (KIP-890).
+/// Later versions let the leader add the partition to the transaction, which needs
+/// `transaction.version` 2 (KIP-890).
 const PRODUCE_VERSION_OF_TRANSACTION_VERSION_1: i16 = 11;
 
 enum Tag {
@@ -70,11 +81,14 @@ struct InFlightBatch {
     batch: Sent,
 }
 
-#[allow(clippy::large_enum_variant, reason = "nearly every batch is pending, and a box would cost an allocation")]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly every batch is pending, and a box would cost an allocation"
+)]
 enum Sent {
     Pending(ProducerBatch),
-    /// The batch has expired and was reported. An idempotent producer keeps its state and record count for the
-    /// response.
+    /// The batch has expired and was reported. An idempotent producer keeps its state and record
+    /// count for the response.
     Expired(Option<(ProducerState, usize)>),
 }
 
@@ -93,7 +107,8 @@ pub struct Producer {
     in_flight: VecDeque<(u64, Few<InFlightBatch>)>,
     /// The connection of the last request to each broker.
     used_peers: BTreeMap<BrokerId, PeerId>,
-    /// The last write to each broker, if the client would not notice that the broker closes the connection.
+    /// The last write to each broker, if the client would not notice that the broker closes the
+    /// connection.
     unwatched: BTreeMap<BrokerId, Time>,
     next_request: u64,
     next_record: u64,
@@ -108,7 +123,8 @@ pub struct Producer {
     was_unknown: bool,
     /// The first waiting record needs more of `buffer.memory`.
     waits_for_memory: bool,
-    /// The first partition of the next request to a broker, if the last request reached `max.request.size`.
+    /// The first partition of the next request to a broker, if the last request reached
+    /// `max.request.size`.
     drain_from: BTreeMap<BrokerId, (usize, i32)>,
     next_check_at: Option<Time>,
     /// No batch expires before this time.
@@ -140,7 +156,8 @@ impl Producer {
             recovery: config.metadata_recovery_strategy,
             rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
         };
-        // A library with a queue counts only its records, so it can send although a full batch would not fit.
+        // A library with a queue counts only its records, so it can send although a full batch
+        // would not fit.
         let batch_size = if config.client.is(Trait::Queues) {
             config.batch_size.min(config.buffer_memory)
         } else {
@@ -160,7 +177,13 @@ impl Producer {
             ),
             idempotence: config.enable_idempotence.then(|| {
                 let (backoff, timeout) = (config.retry_backoff, config.request_timeout);
-                TransactionManager::new(is_transactional, backoff, timeout, world.rng("producer-id"), config.defects)
+                TransactionManager::new(
+                    is_transactional,
+                    backoff,
+                    timeout,
+                    world.rng("producer-id"),
+                    config.defects,
+                )
             }),
             transactions: is_transactional
                 .then(|| Box::new(Transactions::new(&config, world.rng("producer-transactions")))),
@@ -199,7 +222,8 @@ impl Producer {
         self.run_once(now, net);
     }
 
-    /// Returns whether the last transaction may have been committed even though it ended with an error.
+    /// Returns whether the last transaction may have been committed even though it ended with an
+    /// error.
     pub fn may_have_committed(&self) -> bool {
         self.transactions.as_ref().is_some_and(|transactions| transactions.may_have_committed())
     }
@@ -222,15 +246,16 @@ impl Producer {
         self.run_once(now, net);
     }
 
-    /// Starts to commit or abort the transaction. [`Producer::transaction`] shows when that has ended.
+    /// Starts to commit or abort the transaction. [`Producer::transaction`] shows when that has
+    /// ended.
     pub fn end_transaction(&mut self, now: Time, is_commit: bool, net: &mut Endpoint) {
         let version = self.rpc.transaction_version();
         self.transactions.as_mut().expect("it has a transactional.id").end(is_commit, version);
         self.run_once(now, net);
     }
 
-    /// Accepts a record, whose report follows later. [`Producer::take_assigned`] has its partition at once, unless the
-    /// record must wait for metadata or memory.
+    /// Accepts a record, whose report follows later. [`Producer::take_assigned`] has its partition
+    /// at once, unless the record must wait for metadata or memory.
     pub fn send(&mut self, now: Time, record: ProducerRecord, net: &mut Endpoint) -> RecordId {
         let id = RecordId(self.next_record);
         self.next_record += 1;
@@ -241,7 +266,12 @@ impl Producer {
             return id;
         }
         let (_, timeout) = self.config.placement_timeout();
-        let mut waiting = Waiting { id, record, deadline: now + timeout, metadata_version: self.metadata.version() };
+        let mut waiting = Waiting {
+            id,
+            record,
+            deadline: now + timeout,
+            metadata_version: self.metadata.version(),
+        };
         if let Some(last) = self.waiting.back() {
             assert!(last.deadline <= waiting.deadline, "only the first one's deadline is watched");
             self.waiting.push_back(waiting);
@@ -289,7 +319,13 @@ impl Producer {
         let waiting = self.waiting.front().map(|w| w.deadline);
         let producer_id = self.idempotence.as_ref().and_then(TransactionManager::deadline);
         let request = self.transactions.as_ref().and_then(|of| of.deadline(self.pending == 0));
-        let own = Time::earliest([self.next_check_at, self.next_expiry_at, waiting, producer_id, request]);
+        let own = Time::earliest([
+            self.next_check_at,
+            self.next_expiry_at,
+            waiting,
+            producer_id,
+            request,
+        ]);
         Time::earliest([own, self.metadata.deadline(), self.rpc.deadline()])
     }
 
@@ -298,7 +334,8 @@ impl Producer {
         self.reports.drain(..)
     }
 
-    /// The partitions chosen since the last call, in the order of `send`. A record that fails before that has none.
+    /// The partitions chosen since the last call, in the order of `send`. A record that fails
+    /// before that has none.
     pub fn take_assigned(&mut self) -> vec::Drain<'_, (RecordId, TopicPartition)> {
         self.assigned.drain(..)
     }
@@ -308,27 +345,42 @@ impl Producer {
         self.attempts.drain(..)
     }
 
-    /// The attempts that precede the first one in a new epoch. That one may follow from a failure which is not reported
-    /// yet.
+    /// The attempts that precede the first one in a new epoch. That one may follow from a failure
+    /// which is not reported yet.
     pub fn take_attempts_before_new_epoch(&mut self) -> vec::Drain<'_, Attempt> {
-        let restated = self.attempts.iter().position(|attempt| matches!(attempt, Attempt::Sent { restated: true, .. }));
+        let restated = self
+            .attempts
+            .iter()
+            .position(|attempt| matches!(attempt, Attempt::Sent { restated: true, .. }));
         self.attempts.drain(..restated.unwrap_or(self.attempts.len()))
     }
 
-    /// Appends what the producer waits for now. Of several entries for one partition, the first is the oldest batch's.
+    /// Appends what the producer waits for now. Of several entries for one partition, the first is
+    /// the oldest batch's.
     pub fn waits(&self, now: Time, waits: &mut Vec<Wait>) {
         use TransactionState::{Ending, Initializing, SendingOffsets};
-        let is_coordinating =
-            self.pending == 0 && matches!(self.transaction(), Some(Initializing | SendingOffsets | Ending));
+        let is_coordinating = self.pending == 0
+            && matches!(self.transaction(), Some(Initializing | SendingOffsets | Ending));
         if !self.waiting.is_empty() {
-            waits.push(Wait::of(if self.waits_for_memory { Awaited::Memory } else { Awaited::Metadata }));
+            waits.push(Wait::of(if self.waits_for_memory {
+                Awaited::Memory
+            } else {
+                Awaited::Metadata
+            }));
         } else if is_coordinating {
             waits.push(Wait::of(Awaited::Transaction));
         }
         let in_flight = self.in_flight.iter().flat_map(|(_, batches)| batches);
-        waits.extend(in_flight.map(|it| Wait::in_partition(it.partition, Awaited::Response, Some(it.leader))));
+        waits.extend(
+            in_flight
+                .map(|it| Wait::in_partition(it.partition, Awaited::Response, Some(it.leader))),
+        );
         let queued = self.accumulator.first_batches();
-        waits.extend(queued.filter_map(|(topic, batch, is_crowded)| self.wait_of(now, topic, batch, is_crowded)));
+        waits.extend(
+            queued.filter_map(|(topic, batch, is_crowded)| {
+                self.wait_of(now, topic, batch, is_crowded)
+            }),
+        );
     }
 
     /// Whether no batch lingers now.
@@ -337,7 +389,13 @@ impl Producer {
     }
 
     /// The reason why a queued batch is not sent.
-    fn wait_of(&self, now: Time, topic: &TopicName, batch: &ProducerBatch, is_crowded: bool) -> Option<Wait> {
+    fn wait_of(
+        &self,
+        now: Time,
+        topic: &TopicName,
+        batch: &ProducerBatch,
+        is_crowded: bool,
+    ) -> Option<Wait> {
         let wait = |awaited, broker| Wait::in_partition(batch.partition, awaited, broker);
         let leader = self.metadata.leader(topic, batch.partition).leader;
         let Some(peer) = leader.and_then(|leader| self.metadata.peer(leader)) else {
@@ -346,17 +404,28 @@ impl Producer {
         // During a transactional request no timer runs, because nothing could be sent.
         if batch.attempts == 0
             && !self.has_transactional_request()
-            && batch.lingers_until(now, self.config.linger, is_crowded || self.sends_all()).is_some()
+            && batch
+                .lingers_until(now, self.config.linger, is_crowded || self.sends_all())
+                .is_some()
         {
             return Some(wait(Awaited::Linger, None));
         }
-        let is_held =
-            |of: &Transactions| of.is_in_flight() || !of.may_send_to(&TopicPartition::new(topic, batch.partition));
+        let is_held = |of: &Transactions| {
+            of.is_in_flight() || !of.may_send_to(&TopicPartition::new(topic, batch.partition))
+        };
         Some(match batch.backs_off_until(now).and(batch.last_failure) {
-            Some((broker, error)) => Wait { error: Some(error), ..wait(Awaited::Backoff, Some(broker)) },
-            None if self.transactions.as_deref().is_some_and(is_held) => wait(Awaited::Transaction, None),
-            None if self.rpc.link_state(peer) != LinkState::Ready => wait(Awaited::Connection, leader),
-            None if self.idempotence.is_some() && self.id_and_epoch().0 < 0 => wait(Awaited::ProducerId, None),
+            Some((broker, error)) => {
+                Wait { error: Some(error), ..wait(Awaited::Backoff, Some(broker)) }
+            }
+            None if self.transactions.as_deref().is_some_and(is_held) => {
+                wait(Awaited::Transaction, None)
+            }
+            None if self.rpc.link_state(peer) != LinkState::Ready => {
+                wait(Awaited::Connection, leader)
+            }
+            None if self.idempotence.is_some() && self.id_and_epoch().0 < 0 => {
+                wait(Awaited::ProducerId, None)
+            }
             None if self.rpc.in_flight(peer) > 0 => wait(Awaited::Response, leader),
             None => return None,
         })
@@ -373,14 +442,16 @@ impl Producer {
         self.run_once(now, net);
     }
 
-    /// Takes no more records and stops lingering (`Sender.initiateClose`). Done when nothing is pending.
+    /// Takes no more records and stops lingering (`Sender.initiateClose`). Done when nothing is
+    /// pending.
     pub fn close(&mut self, net: &mut Endpoint) {
         self.is_closed = true;
         self.fail_waiting(ClientError::Closed);
         self.run_once(self.world.now(), net);
     }
 
-    /// Fails all records at once, like `close` with a zero timeout. In-flight records get an unknown outcome.
+    /// Fails all records at once, like `close` with a zero timeout. In-flight records get an
+    /// unknown outcome.
     pub fn abort(&mut self) {
         self.is_closed = true;
         self.fail_all(ClientError::Closed);
@@ -388,7 +459,9 @@ impl Producer {
 
     /// Fails every batch (`RecordAccumulator.abortBatches`) and every waiting record.
     fn fail_all(&mut self, error: ClientError) {
-        for in_flight in std::mem::take(&mut self.in_flight).into_iter().flat_map(|(_, batches)| batches) {
+        for in_flight in
+            std::mem::take(&mut self.in_flight).into_iter().flat_map(|(_, batches)| batches)
+        {
             if let Sent::Pending(mut batch) = in_flight.batch {
                 batch.maybe_appended = true;
                 self.fail_batch(batch, error);
@@ -408,7 +481,10 @@ impl Producer {
 
     /// Returns the producer id and epoch, which are -1 without idempotence.
     pub fn id_and_epoch(&self) -> (i64, i16) {
-        let producer = self.idempotence.as_ref().map_or(ProducerIdAndEpoch::NONE, TransactionManager::producer);
+        let producer = self
+            .idempotence
+            .as_ref()
+            .map_or(ProducerIdAndEpoch::NONE, TransactionManager::producer);
         (producer.producer_id, producer.epoch)
     }
 
@@ -425,7 +501,8 @@ impl Producer {
         self.coordinate(now, net);
         loop {
             if self.admit_waiting(now) {
-                // Their partitions may be new to the transaction, or its commit may have waited for them.
+                // Their partitions may be new to the transaction, or its commit may have waited for
+                // them.
                 self.coordinate(now, net);
             }
             if self.has_transactional_request() {
@@ -440,8 +517,8 @@ impl Producer {
         self.metadata.maybe_update(now, &mut self.rpc, Tag::Metadata, net);
     }
 
-    /// Requests a producer id, bumps the epoch, or fails everything after a fatal error. Batches still expire while the
-    /// id is requested, whereas Kafka's sender blocks.
+    /// Requests a producer id, bumps the epoch, or fails everything after a fatal error. Batches
+    /// still expire while the id is requested, whereas Kafka's sender blocks.
     fn keep_sequences(&mut self, now: Time, net: &mut Endpoint) {
         if self.idempotence.as_ref().is_some_and(|idempotence| !idempotence.is_settled()) {
             self.settle_sequences(now, net);
@@ -472,7 +549,11 @@ impl Producer {
 
     /// Sends the next transactional request (`maybeSendAndPollTransactionalRequest`).
     fn coordinate(&mut self, now: Time, net: &mut Endpoint) {
-        let (Some(transactions), Some(idempotence)) = (&mut self.transactions, &mut self.idempotence) else { return };
+        let (Some(transactions), Some(idempotence)) =
+            (&mut self.transactions, &mut self.idempotence)
+        else {
+            return;
+        };
         if idempotence.fatal_error().is_some() {
             return;
         }
@@ -485,33 +566,55 @@ impl Producer {
             }
             self.fail_waiting(error);
         }
-        let (Some(transactions), Some(idempotence)) = (&mut self.transactions, &self.idempotence) else { return };
+        let (Some(transactions), Some(idempotence)) = (&mut self.transactions, &self.idempotence)
+        else {
+            return;
+        };
         let is_idle = self.pending == 0;
         // `commitTransaction` does not linger.
         self.is_flushing |= !is_idle && transactions.state() == TransactionState::Ending;
-        transactions.drive(now, is_idle, idempotence, &self.metadata, &mut self.rpc, Tag::Transaction, net);
+        transactions.drive(
+            now,
+            is_idle,
+            idempotence,
+            &self.metadata,
+            &mut self.rpc,
+            Tag::Transaction,
+            net,
+        );
     }
 
     fn on_transaction_response(&mut self, now: Time, call: Call, result: Result<Reply, RpcError>) {
-        let (Some(transactions), Some(idempotence)) = (&mut self.transactions, &mut self.idempotence) else { return };
-        if let Some(error) = transactions.on_response(now, call, result, idempotence, &mut self.rpc) {
+        let (Some(transactions), Some(idempotence)) =
+            (&mut self.transactions, &mut self.idempotence)
+        else {
+            return;
+        };
+        if let Some(error) = transactions.on_response(now, call, result, idempotence, &mut self.rpc)
+        {
             idempotence.end(error);
             self.fail_all(error);
         }
     }
 
-    /// Fails the transaction after a record or a batch has failed permanently (`maybeTransitionToErrorState`).
+    /// Fails the transaction after a record or a batch has failed permanently
+    /// (`maybeTransitionToErrorState`).
     fn fail_transaction(&mut self, error: ClientError) {
         if let Some(transactions) = &mut self.transactions {
             transactions.fail(error, true);
         }
     }
 
-    /// Rewrites the producer state of a partition's batches that are in flight or waiting for a retry.
+    /// Rewrites the producer state of a partition's batches that are in flight or waiting for a
+    /// retry.
     fn reassign(&mut self, topic: usize, partition: i32, reassigned: &[Reassigned]) {
         let in_flight = self.in_flight.iter_mut().flat_map(|(_, batches)| batches);
         let sent = in_flight.filter_map(|in_flight| match &mut in_flight.batch {
-            Sent::Pending(batch) if (in_flight.topic, in_flight.partition) == (topic, partition) => Some(batch),
+            Sent::Pending(batch)
+                if (in_flight.topic, in_flight.partition) == (topic, partition) =>
+            {
+                Some(batch)
+            }
             Sent::Pending(_) | Sent::Expired(_) => None,
         });
         for batch in sent.chain(self.accumulator.queued_mut(topic, partition)) {
@@ -522,8 +625,8 @@ impl Producer {
         }
     }
 
-    /// Appends waiting records in order, as far as metadata and memory allow. Returns whether any was appended or
-    /// failed.
+    /// Appends waiting records in order, as far as metadata and memory allow. Returns whether any
+    /// was appended or failed.
     fn admit_waiting(&mut self, now: Time) -> bool {
         self.waits_for_memory = false;
         let before = self.waiting.len();
@@ -544,8 +647,8 @@ impl Producer {
         self.waiting.len() < before
     }
 
-    /// Chooses a record's partition and appends it to the accumulator, or fails the record (`KafkaProducer.doSend`).
-    /// Returns whether the sender must run.
+    /// Chooses a record's partition and appends it to the accumulator, or fails the record
+    /// (`KafkaProducer.doSend`). Returns whether the sender must run.
     fn place(&mut self, now: Time, waiting: &mut Waiting) -> Result<bool, Blocked> {
         let Waiting { id, record, metadata_version, .. } = waiting;
         let Some(metadata) = self.metadata.topic(&record.topic) else {
@@ -553,10 +656,13 @@ impl Producer {
             return Err(Blocked::NoMetadata);
         };
         // A send fails only for a response that came after it (`KafkaProducer.waitOnMetadata`).
-        let fatal =
-            metadata.thrown_error().filter(|_| *metadata_version < self.metadata.version()).map(ClientError::Broker);
+        let fatal = metadata
+            .thrown_error()
+            .filter(|_| *metadata_version < self.metadata.version())
+            .map(ClientError::Broker);
         let bytes_max = batch_bytes_max(record);
-        let is_too_large = bytes_max > self.config.max_request_size || bytes_max > self.config.buffer_memory;
+        let is_too_large =
+            bytes_max > self.config.max_request_size || bytes_max > self.config.buffer_memory;
         if let Some(error) = fatal.or(is_too_large.then_some(ClientError::RecordTooLarge)) {
             let id = *id;
             self.fail_transaction(error);
@@ -570,17 +676,24 @@ impl Producer {
         }
         let topic = self.accumulator.topic_index(&record.topic);
         if self.config.client.is(Trait::ExpiresEachRecord) {
-            // librdkafka looks for expired records once a second, so a batch for each second has the same effect.
+            // librdkafka looks for expired records once a second, so a batch for each second has
+            // the same effect.
             let age = self.config.linger.max(Duration::from_secs(1));
-            self.accumulator.close_older(topic, Time::ZERO + now.since(Time::ZERO).saturating_sub(age));
+            self.accumulator
+                .close_older(topic, Time::ZERO + now.since(Time::ZERO).saturating_sub(age));
         }
         let partitioner = self.config.partitioner;
         let by_key = || partition_for_key(partitioner, record.key.as_ref()?, count);
         let placement = match record.partition.or_else(by_key) {
             Some(partition) => Placement::Partition(partition),
-            None if partitioner != Partitioner::RoundRobin && self.config.client.is(Trait::Sticky) => Placement::Sticky,
+            None if partitioner != Partitioner::RoundRobin
+                && self.config.client.is(Trait::Sticky) =>
+            {
+                Placement::Sticky
+            }
             None => {
-                // The choice is stored, so that a record that waits for memory does not advance the counter again.
+                // The choice is stored, so that a record that waits for memory does not advance the
+                // counter again.
                 let partition = self.accumulator.round_robin(topic, metadata);
                 record.partition = Some(partition);
                 Placement::Partition(partition)
@@ -602,7 +715,8 @@ impl Producer {
         Ok(appended.wakes_sender)
     }
 
-    /// Sends one request to each ready broker, and returns whether it sent any (`Sender.sendProducerData`).
+    /// Sends one request to each ready broker, and returns whether it sent any
+    /// (`Sender.sendProducerData`).
     fn send_ready(&mut self, now: Time, net: &mut Endpoint) -> bool {
         if self.accumulator.is_empty() {
             self.next_check_at = None;
@@ -622,7 +736,10 @@ impl Producer {
             }
         }
         self.candidates = candidates;
-        if !has_sent && self.config.client.retry_counts == RetryCounts::EveryFailure && self.fail_unreachable(now) {
+        if !has_sent
+            && self.config.client.retry_counts == RetryCounts::EveryFailure
+            && self.fail_unreachable(now)
+        {
             // The failure may need a new epoch, or let a transaction end.
             self.keep_sequences(now, net);
             self.coordinate(now, net);
@@ -631,15 +748,19 @@ impl Producer {
         has_sent
     }
 
-    /// Uses up a retry of each due batch that has no leader, or no connection to it. Returns whether one has failed.
+    /// Uses up a retry of each due batch that has no leader, or no connection to it. Returns
+    /// whether one has failed.
     fn fail_unreachable(&mut self, now: Time) -> bool {
-        let error = |topic: &TopicName, partition| match self.metadata.leader(topic, partition).leader {
-            None => Some(ErrorCode::LeaderNotAvailable),
-            Some(leader) => match self.rpc.link_state(self.metadata.peer(leader)?) {
-                LinkState::Down { retry_at } if retry_at > now => Some(ErrorCode::NetworkException),
-                LinkState::Down { .. } | LinkState::Connecting | LinkState::Ready => None,
-            },
-        };
+        let error =
+            |topic: &TopicName, partition| match self.metadata.leader(topic, partition).leader {
+                None => Some(ErrorCode::LeaderNotAvailable),
+                Some(leader) => match self.rpc.link_state(self.metadata.peer(leader)?) {
+                    LinkState::Down { retry_at } if retry_at > now => {
+                        Some(ErrorCode::NetworkException)
+                    }
+                    LinkState::Down { .. } | LinkState::Connecting | LinkState::Ready => None,
+                },
+            };
         let (failed, next) = self.accumulator.count_unreachable(now, self.config.retries, error);
         self.next_check_at = Time::earliest([self.next_check_at, next]);
         let has_failed = !failed.is_empty();
@@ -656,12 +777,14 @@ impl Producer {
             return false;
         };
         if self.config.acks == Acks::Zero && self.config.client.is(Trait::MissesClose) {
-            let idle_max = Duration::from_millis(self.config.connections_max_idle_ms.cast_unsigned());
+            let idle_max =
+                Duration::from_millis(self.config.connections_max_idle_ms.cast_unsigned());
             let written = self.unwatched.remove(&leader).filter(|at| now.since(*at) < idle_max);
             if self.rpc.link_state(peer) == LinkState::Ready {
                 self.unwatched.insert(leader, now);
             } else if written.is_some() {
-                // The client never reads from this connection. Its write succeeds, and only the next one fails.
+                // The client never reads from this connection. Its write succeeds, and only the
+                // next one fails.
                 let (_, batches) = self.drain(candidates);
                 for batch in batches {
                     self.complete_batch(batch, None);
@@ -677,11 +800,13 @@ impl Producer {
                 return false;
             }
             LinkState::Down { retry_at } => {
-                self.next_check_at = Some(self.next_check_at.map_or(retry_at, |at| at.min(retry_at)));
+                self.next_check_at =
+                    Some(self.next_check_at.map_or(retry_at, |at| at.min(retry_at)));
                 return false;
             }
         }
-        // Kafka's client has one connection per broker, so requests to a new address must not overtake older ones.
+        // Kafka's client has one connection per broker, so requests to a new address must not
+        // overtake older ones.
         let used = self.used_peers.entry(leader).or_insert(peer);
         if *used != peer && self.rpc.in_flight(*used) > 0 {
             return false;
@@ -699,8 +824,10 @@ impl Producer {
         self.next_request += 1;
         self.in_flight.push_back((tag, batches));
         let timeout = self.config.request_timeout;
-        let is_version_1 = self.transactions.as_ref().is_some_and(|transactions| !transactions.is_version_2());
-        let version = if is_version_1 { PRODUCE_VERSION_OF_TRANSACTION_VERSION_1 } else { PRODUCE_VERSION };
+        let is_version_1 =
+            self.transactions.as_ref().is_some_and(|transactions| !transactions.is_version_2());
+        let version =
+            if is_version_1 { PRODUCE_VERSION_OF_TRANSACTION_VERSION_1 } else { PRODUCE_VERSION };
         // Kafka 4.0 knows topics by name only.
         let version = self.rpc.usable_version::<ProduceRequest>(peer, version);
         match self.config.acks {
@@ -717,58 +844,83 @@ impl Producer {
             Acks::Zero => {
                 let mut completed = Vec::new();
                 let tag = Tag::Produce(tag);
-                self.rpc.send_oneway(now, peer, version, &request, timeout, tag, net, &mut completed);
+                self.rpc.send_oneway(
+                    now,
+                    peer,
+                    version,
+                    &request,
+                    timeout,
+                    tag,
+                    net,
+                    &mut completed,
+                );
                 self.complete(now, &mut completed);
             }
         }
         true
     }
 
-    /// Asserts the limits on which the order of records depends, for a request that is about to be sent.
+    /// Asserts the limits on which the order of records depends, for a request that is about to be
+    /// sent.
     fn assert_order(&self, leader: BrokerId, batches: &[InFlightBatch]) {
         let limit = self.config.max_in_flight_requests_per_connection;
         let earlier = || self.in_flight.iter().map(|(_, batches)| batches);
-        let awaited = earlier().filter(|batches| batches[0].leader == leader && self.config.acks != Acks::Zero);
+        let awaited = earlier()
+            .filter(|batches| batches[0].leader == leader && self.config.acks != Acks::Zero);
         assert!(awaited.count() < limit, "a broker has at most max.in.flight requests");
         for new in batches {
             let Sent::Pending(batch) = &new.batch else { continue };
             if limit > 1 && (batch.attempts == 0 || batch.producer.is_none()) {
                 continue;
             }
-            for other in earlier().flatten().filter(|of| (of.topic, of.partition) == (new.topic, new.partition)) {
-                assert!(limit > 1, "with max.in.flight=1 a partition has one batch in flight, whoever leads it");
+            for other in earlier()
+                .flatten()
+                .filter(|of| (of.topic, of.partition) == (new.topic, new.partition))
+            {
+                assert!(
+                    limit > 1,
+                    "with max.in.flight=1 a partition has one batch in flight, whoever leads it"
+                );
                 // The producer may forget its batches after UNKNOWN_PRODUCER_ID.
                 if let Sent::Pending(other) = &other.batch
                     && !self.was_unknown
                 {
-                    assert!(other.producer > batch.producer, "a retry waits for the batches before it");
+                    assert!(
+                        other.producer > batch.producer,
+                        "a retry waits for the batches before it"
+                    );
                 }
             }
         }
     }
 
-    /// Takes one batch per partition, up to `max.request.size` but at least one (`drainBatchesForOneNode`).
+    /// Takes one batch per partition, up to `max.request.size` but at least one
+    /// (`drainBatchesForOneNode`).
     fn drain(&mut self, candidates: &[Candidate]) -> (ProduceRequest, Few<InFlightBatch>) {
         let leader = candidates[0].leader;
-        let first = self
-            .drain_from
-            .remove(&leader)
-            .map_or(0, |from| candidates.iter().position(|c| (c.topic, c.partition) >= from).unwrap_or(0));
-        let keeps_order =
-            self.config.max_in_flight_requests_per_connection == 1 || self.config.client.is(Trait::OneBatchInFlight);
+        let first = self.drain_from.remove(&leader).map_or(0, |from| {
+            candidates.iter().position(|c| (c.topic, c.partition) >= from).unwrap_or(0)
+        });
+        let keeps_order = self.config.max_in_flight_requests_per_connection == 1
+            || self.config.client.is(Trait::OneBatchInFlight);
         let mut topics: Few<TopicData> = Few::new();
         let mut batches = Few::with_capacity(candidates.len());
         let mut bytes = 0;
         for &candidate in candidates[first..].iter().chain(&candidates[..first]) {
             let key = (candidate.topic, candidate.partition);
             if let Some(transactions) = &self.transactions {
-                let partition = self.accumulator.topic_partition(candidate.topic, candidate.partition);
+                let partition =
+                    self.accumulator.topic_partition(candidate.topic, candidate.partition);
                 if !transactions.may_send_to(&partition) {
                     continue;
                 }
             }
             let first = self.accumulator.first_batch(candidate);
-            if self.idempotence.as_ref().is_some_and(|idempotence| !idempotence.may_drain(key, first.producer)) {
+            if self
+                .idempotence
+                .as_ref()
+                .is_some_and(|idempotence| !idempotence.may_drain(key, first.producer))
+            {
                 continue;
             }
             bytes += first.bytes();
@@ -781,7 +933,8 @@ impl Producer {
             let idempotence = self.idempotence.as_mut().filter(|_| is_first_time);
             let producer = idempotence.map(|idempotence| idempotence.assign(key, count));
             let (mut batch, records) = self.accumulator.drain(candidate, keeps_order, producer);
-            let restated = std::mem::take(&mut batch.was_reassigned) && (batch.attempts > 0 || batch.is_split);
+            let restated =
+                std::mem::take(&mut batch.was_reassigned) && (batch.attempts > 0 || batch.is_split);
             let data = PartitionData { index: batch.partition, records: Some(records) };
             let id = self.metadata.topic_id(self.accumulator.topic_name(batch.topic));
             self.attempts.push(Attempt::Sent {
@@ -803,11 +956,21 @@ impl Producer {
                 }
             }
             let (topic, partition, crc) = (batch.topic, batch.partition, batch.crc());
-            batches.push(InFlightBatch { leader, topic, topic_id: id, partition, crc, batch: Sent::Pending(batch) });
+            batches.push(InFlightBatch {
+                leader,
+                topic,
+                topic_id: id,
+                partition,
+                crc,
+                batch: Sent::Pending(batch),
+            });
         }
         let timeout_ms = millis_of(self.config.request_timeout);
         let transactional_id = self.transactions.as_ref().map(|transactions| transactions.id());
-        (ProduceRequest { transactional_id, acks: self.config.acks.code(), timeout_ms, topics }, batches)
+        (
+            ProduceRequest { transactional_id, acks: self.config.acks.code(), timeout_ms, topics },
+            batches,
+        )
     }
 
     fn complete(&mut self, now: Time, completions: &mut Vec<Completion<Tag>>) {
@@ -817,7 +980,9 @@ impl Producer {
                 Tag::Metadata => self.metadata.on_response(now, completion.result, &mut self.rpc),
                 Tag::Produce(request) => self.on_produce_response(now, request, completion.result),
                 Tag::InitProducerId => self.on_init_response(now, completion.result),
-                Tag::Transaction(call) => self.on_transaction_response(now, call, completion.result),
+                Tag::Transaction(call) => {
+                    self.on_transaction_response(now, call, completion.result)
+                }
             }
         }
     }
@@ -854,7 +1019,8 @@ impl Producer {
                     RpcError::Disconnected { .. } => ErrorCode::NetworkException,
                     RpcError::UnsupportedVersion => ErrorCode::UnsupportedVersion,
                 };
-                let rejection = Rejection { code, maybe_appended: error.maybe_processed(), log_start: -1 };
+                let rejection =
+                    Rejection { code, maybe_appended: error.maybe_processed(), log_start: -1 };
                 for batch in batches {
                     self.on_batch_error(now, batch, rejection);
                 }
@@ -865,35 +1031,57 @@ impl Producer {
     fn on_produced(&mut self, now: Time, batches: Few<InFlightBatch>, response: &ProduceResponse) {
         for in_flight in batches {
             let topic = in_flight.topic;
-            let of_partition = response_for(response, self.accumulator.topic_name(topic), &in_flight);
+            let of_partition =
+                response_for(response, self.accumulator.topic_name(topic), &in_flight);
             match of_partition.map(|a| (a.error, a)) {
-                Some((None, of_partition)) => self.complete_batch(in_flight, Some(of_partition.base_offset)),
+                Some((None, of_partition)) => {
+                    self.complete_batch(in_flight, Some(of_partition.base_offset))
+                }
                 Some((Some(code), of_partition)) => {
                     self.learn_leader(topic, of_partition, response);
                     let maybe_appended = may_have_appended(code, self.config.acks);
-                    let rejection = Rejection { code, maybe_appended, log_start: of_partition.log_start.0 };
+                    let rejection =
+                        Rejection { code, maybe_appended, log_start: of_partition.log_start.0 };
                     self.on_batch_error(now, in_flight, rejection);
                 }
                 // The response omits the partition, so the outcome is unknown.
                 None => {
                     let code = ErrorCode::UnknownServerError;
-                    self.on_batch_error(now, in_flight, Rejection { code, maybe_appended: true, log_start: -1 });
+                    self.on_batch_error(
+                        now,
+                        in_flight,
+                        Rejection { code, maybe_appended: true, log_start: -1 },
+                    );
                 }
             }
         }
     }
 
     /// Adopts the current leader that an error response names (KIP-951).
-    fn learn_leader(&mut self, topic: usize, of_partition: &PartitionResponse, response: &ProduceResponse) {
-        let (leader, epoch) = of_partition.current_leader.unwrap_or((BrokerId::NONE, LeaderEpoch::NONE));
+    fn learn_leader(
+        &mut self,
+        topic: usize,
+        of_partition: &PartitionResponse,
+        response: &ProduceResponse,
+    ) {
+        let (leader, epoch) =
+            of_partition.current_leader.unwrap_or((BrokerId::NONE, LeaderEpoch::NONE));
         let endpoint = response.node_endpoints.iter().find(|e| e.node_id.0 == leader.0);
-        let address = endpoint.and_then(|e| Some(HostPort::new(e.host.as_str(), u16::try_from(e.port).ok()?)));
+        let address = endpoint
+            .and_then(|e| Some(HostPort::new(e.host.as_str(), u16::try_from(e.port).ok()?)));
         let topic = self.accumulator.topic_name(topic);
-        self.metadata.update_leadership(topic, of_partition.index, leader, epoch, address, &mut self.rpc);
+        self.metadata.update_leadership(
+            topic,
+            of_partition.index,
+            leader,
+            epoch,
+            address,
+            &mut self.rpc,
+        );
     }
 
-    /// Reports the records of an acknowledged batch. `base_offset` is `None` under acks=0, and for a duplicate that the
-    /// broker recognized only by its sequence.
+    /// Reports the records of an acknowledged batch. `base_offset` is `None` under acks=0, and for
+    /// a duplicate that the broker recognized only by its sequence.
     fn complete_batch(&mut self, in_flight: InFlightBatch, base_offset: Option<Offset>) {
         let InFlightBatch { leader: _, topic, topic_id: _, partition, crc: _, batch } = in_flight;
         self.accumulator.unmute(topic, partition);
@@ -927,15 +1115,17 @@ impl Producer {
         let Sent::Pending(mut batch) = batch else { return };
         batch.maybe_appended |= maybe_appended;
         // The defect forgets that an earlier attempt may be in the log.
-        if batch.maybe_appended != maybe_appended && self.config.defects.has(Defect::RetryForgetsAttempts) {
+        if batch.maybe_appended != maybe_appended
+            && self.config.defects.has(Defect::RetryForgetsAttempts)
+        {
             batch.maybe_appended = maybe_appended;
         }
         if code == ErrorCode::MessageTooLarge && batch.ids.len() > 1 {
             self.note_failed_attempt(&batch, crc, code);
             return self.split(&batch);
         }
-        let has_moved =
-            is_invalid_metadata(code) && !matches!(code, ErrorCode::NetworkException | ErrorCode::KafkaStorageError);
+        let has_moved = is_invalid_metadata(code)
+            && !matches!(code, ErrorCode::NetworkException | ErrorCode::KafkaStorageError);
         let is_counted = !has_moved || self.config.client.retry_counts != RetryCounts::MaybeWritten;
         let has_attempts = batch.retries_used < self.config.retries || !is_counted;
         batch.retries_used += u32::from(is_counted);
@@ -956,7 +1146,10 @@ impl Producer {
         if code == ErrorCode::DuplicateSequenceNumber {
             // The batch is in the log, but the broker no longer knows its offset.
             let batch = Sent::Pending(batch);
-            return self.complete_batch(InFlightBatch { leader, topic, topic_id, partition, crc, batch }, None);
+            return self.complete_batch(
+                InFlightBatch { leader, topic, topic_id, partition, crc, batch },
+                None,
+            );
         }
         if let (Some(idempotence), Some(producer)) = (&mut self.idempotence, batch.producer) {
             idempotence.fail_batch(key, producer, Some(code), has_attempts);
@@ -977,7 +1170,8 @@ impl Producer {
         });
     }
 
-    /// Splits an oversized batch, regardless of its attempts so far (KIP-126, `Sender.completeBatch`).
+    /// Splits an oversized batch, regardless of its attempts so far (KIP-126,
+    /// `Sender.completeBatch`).
     fn split(&mut self, batch: &ProducerBatch) {
         let parts = self.accumulator.split(batch);
         if let (Some(idempotence), Some(producer)) = (&mut self.idempotence, batch.producer) {
@@ -986,7 +1180,8 @@ impl Producer {
         self.accumulator.deallocate(batch);
     }
 
-    /// Fails the batches older than `delivery.timeout.ms`. An in-flight batch may still be appended.
+    /// Fails the batches older than `delivery.timeout.ms`. An in-flight batch may still be
+    /// appended.
     fn expire(&mut self, now: Time) {
         if self.next_expiry_at.is_none_or(|at| at > now) {
             return;
@@ -1002,7 +1197,9 @@ impl Producer {
                 continue;
             }
             let sequences = batch.producer.map(|producer| (producer, batch.ids.len()));
-            if let Sent::Pending(mut batch) = std::mem::replace(&mut in_flight.batch, Sent::Expired(sequences)) {
+            if let Sent::Pending(mut batch) =
+                std::mem::replace(&mut in_flight.batch, Sent::Expired(sequences))
+            {
                 batch.maybe_appended = true;
                 expired.push(batch);
             }
@@ -1038,7 +1235,10 @@ impl Producer {
     /// A batch is about to fail, although another attempt might succeed (KIP-91).
     fn assert_exhausted(&self, batch: &ProducerBatch, retries: u32) {
         let is_late = batch.created + self.config.delivery_timeout <= self.world.now();
-        assert!(is_late || retries >= self.config.retries, "a producer retries until delivery.timeout.ms is over");
+        assert!(
+            is_late || retries >= self.config.retries,
+            "a producer retries until delivery.timeout.ms is over"
+        );
     }
 
     fn report_batch(&mut self, batch: &ProducerBatch, mut outcome: impl FnMut() -> Outcome) {
@@ -1053,7 +1253,11 @@ impl Producer {
     fn fail_record(&mut self, id: RecordId, error: ClientError) {
         assert!(self.pending > 0, "each record is reported once");
         self.pending -= 1;
-        self.reports.push(DeliveryReport { id, partition: None, outcome: Outcome::Failed { error } });
+        self.reports.push(DeliveryReport {
+            id,
+            partition: None,
+            outcome: Outcome::Failed { error },
+        });
     }
 }
 

@@ -41,7 +41,8 @@ pub struct FetchedRecords {
     aborted: Option<Aborted>,
 }
 
-/// The aborted transactions that a `read_committed` consumer skips (`CompletedFetch.isBatchAborted`).
+/// The aborted transactions that a `read_committed` consumer skips
+/// (`CompletedFetch.isBatchAborted`).
 pub struct Aborted {
     /// The producer id and first offset of the transactions not yet reached, in descending order.
     ahead: Vec<(i64, Offset)>,
@@ -58,7 +59,9 @@ impl Aborted {
 
     /// Returns whether the batch is skipped. Batches must arrive in offset order.
     fn skips(&mut self, header: &Header, bytes: &Bytes) -> bool {
-        while let Some((producer, _)) = self.ahead.pop_if(|(_, first)| *first <= header.last_offset()) {
+        while let Some((producer, _)) =
+            self.ahead.pop_if(|(_, first)| *first <= header.last_offset())
+        {
             self.producers.insert(producer);
         }
         if header.is_control() {
@@ -77,12 +80,20 @@ struct OpenBatch {
 }
 
 impl FetchedRecords {
-    /// The first batch may begin below `fetch_offset`. Only a `read_committed` consumer passes `aborted`.
+    /// The first batch may begin below `fetch_offset`. Only a `read_committed` consumer passes
+    /// `aborted`.
     pub fn new(bytes: Bytes, fetch_offset: Offset, aborted: Option<Aborted>) -> FetchedRecords {
-        FetchedRecords { bytes, batch: None, next_offset: fetch_offset, last_epoch: LeaderEpoch::NONE, aborted }
+        FetchedRecords {
+            bytes,
+            batch: None,
+            next_offset: fetch_offset,
+            last_epoch: LeaderEpoch::NONE,
+            aborted,
+        }
     }
 
-    /// Returns the next record for the application. It skips control records and an incomplete last batch.
+    /// Returns the next record for the application. It skips control records and an incomplete last
+    /// batch.
     pub fn next(&mut self, check_crcs: bool) -> Result<Option<FetchedRecord>, CorruptBatch> {
         loop {
             let Some(batch) = &mut self.batch else {
@@ -93,7 +104,8 @@ impl FetchedRecords {
                 continue;
             };
             let Some(record) = batch.records.next() else {
-                // Compaction may have removed the last records of a batch, but the header still has its last offset.
+                // Compaction may have removed the last records of a batch, but the header still has
+                // its last offset.
                 self.next_offset = self.next_offset.max(batch.header.last_offset() + 1);
                 self.batch = None;
                 continue;
@@ -108,15 +120,22 @@ impl FetchedRecords {
             if batch.header.is_control() {
                 continue;
             }
-            let headers = batch.records.headers(&record).map_err(|reason| CorruptBatch { base_offset, reason })?;
-            let field = |place: Option<Range<usize>>| place.map(|place| batch.records.bytes().slice(place));
+            let headers = batch
+                .records
+                .headers(&record)
+                .map_err(|reason| CorruptBatch { base_offset, reason })?;
+            let field =
+                |place: Option<Range<usize>>| place.map(|place| batch.records.bytes().slice(place));
             return Ok(Some(FetchedRecord {
                 offset,
                 leader_epoch: self.last_epoch,
                 timestamp_ms: batch.header.timestamp_of(&record),
                 key: field(record.key),
                 value: field(record.value),
-                headers: headers.into_iter().map(|(key, value)| RecordHeader { key, value }).collect(),
+                headers: headers
+                    .into_iter()
+                    .map(|(key, value)| RecordHeader { key, value })
+                    .collect(),
             }));
         }
     }
@@ -125,7 +144,9 @@ impl FetchedRecords {
         if !batch::is_whole(&self.bytes) {
             return Ok(None);
         }
-        let base_offset = Offset(i64::from_be_bytes(*self.bytes.first_chunk().expect("a whole batch has an offset")));
+        let base_offset = Offset(i64::from_be_bytes(
+            *self.bytes.first_chunk().expect("a whole batch has an offset"),
+        ));
         let corrupt = |reason| CorruptBatch { base_offset, reason };
         let header = batch::checked(&self.bytes, check_crcs).map_err(corrupt)?;
         let bytes = self.bytes.split_to(header.size_bytes);
@@ -143,7 +164,9 @@ impl FetchedRecords {
 pub(super) mod tests {
     use bytes::BytesMut;
     use indexmap::IndexMap;
-    use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
+    use kafka_protocol::records::{
+        Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
+    };
 
     use super::*;
 
@@ -222,9 +245,20 @@ pub(super) mod tests {
         let in_the_value = bytes.len() - 2;
         bytes[in_the_value] ^= 1;
         let bytes = bytes.freeze();
-        let error = FetchedRecords::new(bytes.clone(), Offset(5), None).next(true).expect_err("the CRC does not match");
-        assert!(matches!(error, CorruptBatch { base_offset: Offset(5), reason: BatchError::Crc { .. } }), "{error}");
-        let record = FetchedRecords::new(bytes, Offset(5), None).next(false).expect("unchecked").expect("one record");
+        let error = FetchedRecords::new(bytes.clone(), Offset(5), None)
+            .next(true)
+            .expect_err("the CRC does not match");
+        assert!(
+            matches!(
+                error,
+                CorruptBatch { base_offset: Offset(5), reason: BatchError::Crc { .. } }
+            ),
+            "{error}"
+        );
+        let record = FetchedRecords::new(bytes, Offset(5), None)
+            .next(false)
+            .expect("unchecked")
+            .expect("one record");
         assert_ne!(record.value, Some(Bytes::from_static(b"v5")));
     }
 

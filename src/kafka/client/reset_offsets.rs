@@ -1,14 +1,17 @@
-//! Resets the offsets of a group, as `kafka-consumer-groups --reset-offsets --to-offset` does (`ConsumerGroupCommand`).
+//! Resets the offsets of a group, as `kafka-consumer-groups --reset-offsets --to-offset` does
+//! (`ConsumerGroupCommand`).
 //!
-//! The call looks up the range of each log, moves the offset into that range, and commits without a member id. The
-//! coordinator accepts such a commit only for a group without members.
+//! The call looks up the range of each log, moves the offset into that range, and commits without a
+//! member id. The coordinator accepts such a commit only for a group without members.
 
 use faultline_protocol::rpc::Reply;
 use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use faultline_world::HostPort;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::{
     FindCoordinatorRequest, GroupId, ListOffsetsRequest, MetadataRequest, OffsetCommitRequest,
 };
@@ -28,9 +31,11 @@ const LATEST: i64 = -1;
 pub(super) struct OffsetsToReset {
     group: StrBytes,
     offsets: Vec<(TopicPartition, Offset)>,
-    /// The lookups that are left, the next one last. Each has an index into `offsets` and a timestamp.
+    /// The lookups that are left, the next one last. Each has an index into `offsets` and a
+    /// timestamp.
     lookups: Vec<(usize, i64)>,
-    /// The leader for the next lookup, or else the coordinator. It is `None` until it has been found.
+    /// The leader for the next lookup, or else the coordinator. It is `None` until it has been
+    /// found.
     broker: Option<HostPort>,
 }
 
@@ -39,7 +44,9 @@ impl OffsetsToReset {
         OffsetsToReset {
             group: StrBytes::from_string(group.to_owned()),
             offsets: partitions.iter().map(|partition| (*partition, to)).collect(),
-            lookups: (0..partitions.len()).flat_map(|index| [(index, EARLIEST), (index, LATEST)]).collect(),
+            lookups: (0..partitions.len())
+                .flat_map(|index| [(index, EARLIEST), (index, LATEST)])
+                .collect(),
             broker: None,
         }
     }
@@ -53,22 +60,30 @@ impl OffsetsToReset {
         let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
         for (of, offset) in &self.offsets {
             let new = || OffsetCommitRequestTopic::default().with_name(of.topic.clone());
-            let partition = OffsetCommitRequestPartition::default().with_partition_index(of.partition);
+            let partition =
+                OffsetCommitRequestPartition::default().with_partition_index(of.partition);
             topic_entry(&mut topics, |topic| topic.name == of.topic, new)
                 .partitions
                 .push(partition.with_committed_offset(offset.0));
         }
-        OffsetCommitRequest::default().with_group_id(GroupId(self.group.clone())).with_topics(topics)
+        OffsetCommitRequest::default()
+            .with_group_id(GroupId(self.group.clone()))
+            .with_topics(topics)
     }
 
     fn take_commit(&self, reply: &Reply) -> Option<CallProgress> {
         let topics = reply.decode::<OffsetCommitRequest>().ok()?.topics;
-        let mut errors = topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+        let mut errors =
+            topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
         match errors.find(|error| *error != 0) {
             None => Some(CallProgress::End(AdminOutcome::OffsetsReset(self.offsets.clone()))),
             Some(error) => {
                 let is_active = error == ErrorCode::UnknownMemberId.code();
-                done(error, is_active.then(|| "offsets can only be reset while the group has no members".into()))
+                done(
+                    error,
+                    is_active
+                        .then(|| "offsets can only be reset while the group has no members".into()),
+                )
             }
         }
     }
@@ -84,7 +99,8 @@ impl Call for OffsetsToReset {
     }
 
     fn send(&self, to: Recipient<'_>) {
-        let lookup = self.lookups.last().map(|(index, timestamp)| (self.offsets[*index].0, *timestamp));
+        let lookup =
+            self.lookups.last().map(|(index, timestamp)| (self.offsets[*index].0, *timestamp));
         match (lookup, &self.broker) {
             (Some((of, _)), None) => {
                 let topic = MetadataRequestTopic::default().with_name(Some(of.topic.clone()));
@@ -92,14 +108,18 @@ impl Call for OffsetsToReset {
                 to.send(METADATA_VERSION, &request.with_allow_auto_topic_creation(false));
             }
             (Some((of, timestamp)), Some(_)) => {
-                let partition =
-                    ListOffsetsPartition::default().with_partition_index(of.partition).with_timestamp(timestamp);
-                let topic = ListOffsetsTopic::default().with_name(of.topic.clone()).with_partitions(vec![partition]);
+                let partition = ListOffsetsPartition::default()
+                    .with_partition_index(of.partition)
+                    .with_timestamp(timestamp);
+                let topic = ListOffsetsTopic::default()
+                    .with_name(of.topic.clone())
+                    .with_partitions(vec![partition]);
                 let request = ListOffsetsRequest::default().with_replica_id((-1).into());
                 to.send(LIST_OFFSETS_VERSION, &request.with_topics(vec![topic]));
             }
             (None, None) => {
-                let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![self.group.clone()]);
+                let request = FindCoordinatorRequest::default()
+                    .with_coordinator_keys(vec![self.group.clone()]);
                 to.send(FIND_COORDINATOR_VERSION, &request);
             }
             (None, Some(_)) => to.send(OFFSET_COMMIT_VERSION, &self.commit()),
@@ -111,18 +131,30 @@ impl Call for OffsetsToReset {
         let (asked, reply) = (self.broker.take(), reply?);
         match (self.lookups.last().copied(), asked) {
             (Some((index, _)), None) => {
-                let (found, wanted) = (reply.decode::<MetadataRequest>().ok()?, self.offsets[index].0.partition);
-                let partition = found.topics.first()?.partitions.iter().find(|of| of.partition_index == wanted)?;
-                let leader = found.brokers.iter().find(|broker| broker.node_id == partition.leader_id)?;
+                let (found, wanted) =
+                    (reply.decode::<MetadataRequest>().ok()?, self.offsets[index].0.partition);
+                let partition = found
+                    .topics
+                    .first()?
+                    .partitions
+                    .iter()
+                    .find(|of| of.partition_index == wanted)?;
+                let leader =
+                    found.brokers.iter().find(|broker| broker.node_id == partition.leader_id)?;
                 self.broker = Some(HostPort::new(leader.host.to_string(), leader.port as u16));
             }
             (Some((index, timestamp)), Some(_)) => {
-                let found = reply.decode::<ListOffsetsRequest>().ok()?.topics.pop()?.partitions.pop()?;
+                let found =
+                    reply.decode::<ListOffsetsRequest>().ok()?.topics.pop()?.partitions.pop()?;
                 if found.error_code != 0 {
                     return done(found.error_code, None);
                 }
                 let (_, Offset(offset)) = &mut self.offsets[index];
-                *offset = if timestamp == EARLIEST { found.offset.max(*offset) } else { found.offset.min(*offset) };
+                *offset = if timestamp == EARLIEST {
+                    found.offset.max(*offset)
+                } else {
+                    found.offset.min(*offset)
+                };
                 self.lookups.pop();
             }
             (None, None) => {

@@ -1,14 +1,17 @@
-//! A consumer's position in each partition (`SubscriptionState`, KIP-320). It decides whether a position may be fetched
-//! from, must be validated against a new leader, or must be reset.
+//! A consumer's position in each partition (`SubscriptionState`, KIP-320). It decides whether a
+//! position may be fetched from, must be validated against a new leader, or must be reset.
 
 use faultline_config::OffsetReset;
 use faultline_protocol::detail::PositionStep;
-use faultline_protocol::{BrokerId, ErrorCode, ErrorName, LeaderEpoch, Offset, ResetReason, TopicPartition};
+use faultline_protocol::{
+    BrokerId, ErrorCode, ErrorName, LeaderEpoch, Offset, ResetReason, TopicPartition,
+};
 use faultline_world::Time;
 
 use super::metadata::LeaderAndEpoch;
 
-/// An error that only the application can resolve. Except for `Broker`, it stops the partition until the next seek.
+/// An error that only the application can resolve. Except for `Broker`, it stops the partition
+/// until the next seek.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ConsumerError {
     /// OFFSET_OUT_OF_RANGE with `auto.offset.reset=none` (`OffsetOutOfRangeException`).
@@ -17,18 +20,21 @@ pub enum ConsumerError {
     /// No position and `auto.offset.reset=none` (`NoOffsetForPartitionException`).
     #[error("{partition} has no position")]
     NoOffsetForPartition { partition: TopicPartition },
-    /// The log was truncated below the position, with `auto.offset.reset=none` (`LogTruncationException`).
+    /// The log was truncated below the position, with `auto.offset.reset=none`
+    /// (`LogTruncationException`).
     #[error("the log of {partition} was truncated below position {position}")]
     LogTruncation {
         partition: TopicPartition,
         position: Offset,
-        /// The offset at which the logs diverge, and the last common epoch. `None` if the leader has no epoch that old.
+        /// The offset at which the logs diverge, and the last common epoch. `None` if the leader
+        /// has no epoch that old.
         divergent: Option<(Offset, LeaderEpoch)>,
     },
     /// A batch is unreadable, or has a wrong CRC while `check.crcs` is on.
     #[error("corrupt records in {partition} at position {position}: {reason}")]
     CorruptRecords { partition: TopicPartition, position: Offset, reason: String },
-    /// The broker returned an error that Kafka's `poll` throws. The request is repeated if the application continues.
+    /// The broker returned an error that Kafka's `poll` throws. The request is repeated if the
+    /// application continues.
     #[error("{partition}: {}", ErrorName(*.error))]
     Broker { partition: TopicPartition, error: ErrorCode },
 }
@@ -146,7 +152,8 @@ impl AssignedPartition {
         self.preferred.map(|preferred| preferred.id)
     }
 
-    /// Forgets the preferred replica, and returns whether there was one (`clearPreferredReadReplica`).
+    /// Forgets the preferred replica, and returns whether there was one
+    /// (`clearPreferredReadReplica`).
     pub fn return_to_leader(&mut self) -> bool {
         self.preferred.take().is_some()
     }
@@ -154,7 +161,9 @@ impl AssignedPartition {
     /// Returns the position, validated or not, or `None` while it is being looked up.
     pub fn position(&self) -> Option<Offset> {
         match self.state {
-            FetchState::Fetching(position) | FetchState::AwaitValidation(position) => Some(position.offset),
+            FetchState::Fetching(position) | FetchState::AwaitValidation(position) => {
+                Some(position.offset)
+            }
             FetchState::Stopped { offset } => Some(offset),
             FetchState::Initializing | FetchState::AwaitReset { .. } => None,
         }
@@ -165,7 +174,9 @@ impl AssignedPartition {
         let last = match step {
             PositionStep::Read { .. } => self.reported_read.replace(step),
             PositionStep::Fetches { .. } => self.reported_fetch.replace(step),
-            PositionStep::Placed { .. } | PositionStep::Validated { .. } | PositionStep::OutOfRange { .. } => {
+            PositionStep::Placed { .. }
+            | PositionStep::Validated { .. }
+            | PositionStep::OutOfRange { .. } => {
                 (self.reported_read, self.reported_fetch) = (None, None);
                 None
             }
@@ -182,10 +193,15 @@ impl AssignedPartition {
 
     pub fn seek(&mut self, offset: Offset, leader: LeaderAndEpoch) {
         (self.stored, self.has_read) = (None, false);
-        self.enter(FetchState::Fetching(FetchPosition { offset, offset_epoch: LeaderEpoch::NONE, leader }));
+        self.enter(FetchState::Fetching(FetchPosition {
+            offset,
+            offset_epoch: LeaderEpoch::NONE,
+            leader,
+        }));
     }
 
-    /// Starts at a committed offset. `epoch` belongs to the record before it and reveals truncation (KIP-320).
+    /// Starts at a committed offset. `epoch` belongs to the record before it and reveals truncation
+    /// (KIP-320).
     pub fn seek_committed(&mut self, offset: Offset, epoch: LeaderEpoch, leader: LeaderAndEpoch) {
         let position = FetchPosition { offset, offset_epoch: epoch, leader };
         let can_validate = epoch != LeaderEpoch::NONE && leader.epoch != LeaderEpoch::NONE;
@@ -199,13 +215,15 @@ impl AssignedPartition {
         self.state == FetchState::Initializing
     }
 
-    /// The position and the epoch of the record before it, if it may be fetched from (`hasValidPosition`).
+    /// The position and the epoch of the record before it, if it may be fetched from
+    /// (`hasValidPosition`).
     pub fn valid_position(&self) -> Option<(Offset, LeaderEpoch)> {
         let FetchState::Fetching(position) = self.state else { return None };
         Some((position.offset, position.offset_epoch))
     }
 
-    /// Stores the position for the next automatic commit, unless it is only the place where the consumer began.
+    /// Stores the position for the next automatic commit, unless it is only the place where the
+    /// consumer began.
     pub fn store_read(&mut self) {
         self.stored = self.valid_position().filter(|_| self.has_read).or(self.stored);
     }
@@ -218,26 +236,30 @@ impl AssignedPartition {
         self.enter(FetchState::Stopped { offset });
     }
 
-    /// Notes the current leader. A new leader may lack the records that were read, so the position is validated if both
-    /// epochs are known (`maybeValidatePosition`).
+    /// Notes the current leader. A new leader may lack the records that were read, so the position
+    /// is validated if both epochs are known (`maybeValidatePosition`).
     pub fn on_leader(&mut self, leader: LeaderAndEpoch) {
         let position = match self.state {
             FetchState::Fetching(position) | FetchState::AwaitValidation(position) => position,
-            FetchState::Initializing | FetchState::AwaitReset { .. } | FetchState::Stopped { .. } => return,
+            FetchState::Initializing
+            | FetchState::AwaitReset { .. }
+            | FetchState::Stopped { .. } => return,
         };
         if leader.leader.is_none() || leader == position.leader {
             return;
         }
         self.preferred = None;
         let position = FetchPosition { leader, ..position };
-        let can_validate = position.offset_epoch != LeaderEpoch::NONE && leader.epoch != LeaderEpoch::NONE;
+        let can_validate =
+            position.offset_epoch != LeaderEpoch::NONE && leader.epoch != LeaderEpoch::NONE;
         self.enter(match can_validate {
             true => FetchState::AwaitValidation(position),
             false => FetchState::Fetching(position),
         });
     }
 
-    /// Completes a reset under `policy` at `offset`. It does nothing if a seek has happened meanwhile.
+    /// Completes a reset under `policy` at `offset`. It does nothing if a seek has happened
+    /// meanwhile.
     pub fn complete_reset(
         &mut self,
         policy: OffsetReset,
@@ -249,11 +271,17 @@ impl AssignedPartition {
             return None;
         }
         self.seek(offset, leader);
-        from.map(|(from, reason)| PositionReset { partition: self.partition, from, to: offset, reason })
+        from.map(|(from, reason)| PositionReset {
+            partition: self.partition,
+            from,
+            to: offset,
+            reason,
+        })
     }
 
-    /// Applies the leader's `OffsetsForLeaderEpoch` response for `asked` (`maybeCompleteValidation`). `end_offset` is
-    /// the end of the position's epoch in the leader's log, or -1 if the leader has no epoch that old.
+    /// Applies the leader's `OffsetsForLeaderEpoch` response for `asked`
+    /// (`maybeCompleteValidation`). `end_offset` is the end of the position's epoch in the leader's
+    /// log, or -1 if the leader has no epoch that old.
     pub fn complete_validation(
         &mut self,
         asked: FetchPosition,
@@ -273,16 +301,27 @@ impl AssignedPartition {
         if policy == OffsetReset::None {
             self.stop(asked.offset);
             let divergent = is_defined.then_some((end_offset, epoch));
-            return Validated::Truncated(ConsumerError::LogTruncation { partition, position: asked.offset, divergent });
+            return Validated::Truncated(ConsumerError::LogTruncation {
+                partition,
+                position: asked.offset,
+                divergent,
+            });
         }
-        let reason =
-            if asked.leader.epoch < asked.offset_epoch { ResetReason::StaleLeader } else { ResetReason::Truncation };
+        let reason = if asked.leader.epoch < asked.offset_epoch {
+            ResetReason::StaleLeader
+        } else {
+            ResetReason::Truncation
+        };
         if !is_defined {
             self.reset(policy, Some((asked.offset, reason)));
             return Validated::Valid;
         }
         (self.stored, self.has_read) = (None, false);
-        self.enter(FetchState::Fetching(FetchPosition { offset: end_offset, offset_epoch: epoch, ..asked }));
+        self.enter(FetchState::Fetching(FetchPosition {
+            offset: end_offset,
+            offset_epoch: epoch,
+            ..asked
+        }));
         Validated::Moved(PositionReset { partition, from: asked.offset, to: end_offset, reason })
     }
 }
@@ -318,7 +357,12 @@ mod tests {
             ("same leader", at(9, 3, OLD), OLD, FetchState::Fetching(at(9, 3, OLD))),
             ("new leader", at(9, 3, OLD), NEW, FetchState::AwaitValidation(at(9, 3, NEW))),
             ("nothing read yet", at(9, -1, OLD), NEW, FetchState::Fetching(at(9, -1, NEW))),
-            ("no leader known", at(9, 3, OLD), LeaderAndEpoch::UNKNOWN, FetchState::Fetching(at(9, 3, OLD))),
+            (
+                "no leader known",
+                at(9, 3, OLD),
+                LeaderAndEpoch::UNKNOWN,
+                FetchState::Fetching(at(9, 3, OLD)),
+            ),
         ];
         for (case, position, leader, expected) in cases {
             let mut partition = partition(FetchState::Fetching(position));
@@ -351,15 +395,30 @@ mod tests {
         let cases = [
             (100, 3, OffsetReset::Earliest, Validated::Valid, FetchState::Fetching(asked)),
             (150, 3, OffsetReset::None, Validated::Valid, FetchState::Fetching(asked)),
-            (50, 2, OffsetReset::Earliest, Validated::Moved(moved), FetchState::Fetching(at(50, 2, NEW))),
+            (
+                50,
+                2,
+                OffsetReset::Earliest,
+                Validated::Moved(moved),
+                FetchState::Fetching(at(50, 2, NEW)),
+            ),
             (-1, -1, OffsetReset::Earliest, Validated::Valid, awaits_reset),
             (50, 2, OffsetReset::None, truncated(Some((Offset(50), LeaderEpoch(2)))), resting),
             (-1, -1, OffsetReset::None, truncated(None), resting),
         ];
         for (end_offset, epoch, policy, validated, state) in cases {
             let mut partition = partition(FetchState::AwaitValidation(asked));
-            let got = partition.complete_validation(asked, Offset(end_offset), LeaderEpoch(epoch), policy);
-            assert_eq!((got, partition.state), (validated, state), "end offset {end_offset}, {policy:?}");
+            let got = partition.complete_validation(
+                asked,
+                Offset(end_offset),
+                LeaderEpoch(epoch),
+                policy,
+            );
+            assert_eq!(
+                (got, partition.state),
+                (validated, state),
+                "end offset {end_offset}, {policy:?}"
+            );
         }
     }
 
@@ -367,7 +426,12 @@ mod tests {
     fn a_response_about_an_older_position_is_ignored() {
         let mut partition = partition(FetchState::AwaitValidation(at(100, 3, NEW)));
         partition.seek(Offset(7), NEW);
-        let got = partition.complete_validation(at(100, 3, NEW), Offset(1), LeaderEpoch(1), OffsetReset::Earliest);
+        let got = partition.complete_validation(
+            at(100, 3, NEW),
+            Offset(1),
+            LeaderEpoch(1),
+            OffsetReset::Earliest,
+        );
         assert_eq!((got, partition.position()), (Validated::Obsolete, Some(Offset(7))));
     }
 

@@ -1,7 +1,9 @@
-//! The idempotent producer's id, epoch and sequences, and its recovery from sequence errors (KIP-98, KIP-360;
-//! `TransactionManager`, `TxnPartitionEntry`). The requests to coordinators are in `transactions`.
+//! The idempotent producer's id, epoch and sequences, and its recovery from sequence errors
+//! (KIP-98, KIP-360; `TransactionManager`, `TxnPartitionEntry`). The requests to coordinators are
+//! in `transactions`.
 //!
-//! This module knows batches only by their [`ProducerState`], and returns changes for the producer to apply.
+//! This module knows batches only by their [`ProducerState`], and returns changes for the producer
+//! to apply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,7 +32,8 @@ pub(super) struct ProducerIdAndEpoch {
 }
 
 impl ProducerIdAndEpoch {
-    pub const NONE: ProducerIdAndEpoch = ProducerIdAndEpoch { producer_id: NO_PRODUCER_ID, epoch: NO_PRODUCER_EPOCH };
+    pub const NONE: ProducerIdAndEpoch =
+        ProducerIdAndEpoch { producer_id: NO_PRODUCER_ID, epoch: NO_PRODUCER_EPOCH };
 }
 
 /// The producer fields of a batch header. They sort as Kafka sorts a partition's in-flight batches.
@@ -75,10 +78,14 @@ impl PartitionEntry {
         sequence.wrapping_sub(self.last_acked_sequence) == 1
     }
 
-    /// Shifts the later batches into the sequences of a failed one (`adjustSequencesDueToFailedBatch`).
+    /// Shifts the later batches into the sequences of a failed one
+    /// (`adjustSequencesDueToFailedBatch`).
     fn move_up(&mut self, failed: Tracked) -> Vec<Reassigned> {
         self.next_sequence -= failed.records;
-        let behind = self.in_flight.iter_mut().filter(|batch| batch.state.base_sequence > failed.state.base_sequence);
+        let behind = self
+            .in_flight
+            .iter_mut()
+            .filter(|batch| batch.state.base_sequence > failed.state.base_sequence);
         let move_up = |batch: &mut Tracked| {
             let from = batch.state;
             batch.state.base_sequence -= failed.records;
@@ -88,7 +95,11 @@ impl PartitionEntry {
     }
 
     /// Renumbers the batches from 0 and returns the changes (`startSequencesAtBeginning`).
-    fn start_at_beginning(&mut self, producer: ProducerIdAndEpoch, defects: Defects) -> Vec<Reassigned> {
+    fn start_at_beginning(
+        &mut self,
+        producer: ProducerIdAndEpoch,
+        defects: Defects,
+    ) -> Vec<Reassigned> {
         let mut batches = std::mem::take(&mut self.in_flight);
         if batches.len() > 2 && defects.has(Defect::SequencesReassignedUnordered) {
             // The defect iterates a heap, which yields these two batches in the wrong order.
@@ -139,14 +150,15 @@ pub(super) struct TransactionManager {
     epoch_bump_required: bool,
     /// The id and epoch come from a coordinator, and a failed batch fails the transaction.
     is_transactional: bool,
-    /// A transactional producer does not know whether a batch is in the log: its transaction must be aborted.
+    /// A transactional producer does not know whether a batch is in the log: its transaction must
+    /// be aborted.
     is_in_doubt: bool,
     /// Batches that were shifted into the sequences of a failed one.
     moved_up: Vec<(PartitionKey, Vec<Reassigned>)>,
     /// The entries, indexed by topic and partition because every batch needs a lookup.
     partitions: Vec<Vec<PartitionEntry>>,
-    /// Partitions with an expired batch that may be in the log, and the sequence after that batch. They accept no new
-    /// batch until the others have ended.
+    /// Partitions with an expired batch that may be in the log, and the sequence after that batch.
+    /// They accept no new batch until the others have ended.
     unresolved: BTreeMap<PartitionKey, i32>,
     /// Partitions whose in-flight batches restart at sequence 0 in the next epoch.
     to_rewrite: BTreeSet<PartitionKey>,
@@ -185,7 +197,8 @@ impl TransactionManager {
         self.producer
     }
 
-    /// Sets a transactional producer's id and epoch, and restarts all sequences at 0 (`resetSequenceNumbers`).
+    /// Sets a transactional producer's id and epoch, and restarts all sequences at 0
+    /// (`resetSequenceNumbers`).
     pub fn begin_epoch(&mut self, producer_id: i64, epoch: i16) {
         self.producer = ProducerIdAndEpoch { producer_id, epoch };
         self.state = ManagerState::Ready;
@@ -198,7 +211,8 @@ impl TransactionManager {
         self.state = ManagerState::FatalError(error);
     }
 
-    /// Returns whether the transaction must be aborted because a batch may or may not be in the log.
+    /// Returns whether the transaction must be aborted because a batch may or may not be in the
+    /// log.
     pub fn take_doubt(&mut self) -> bool {
         std::mem::take(&mut self.is_in_doubt)
     }
@@ -206,7 +220,9 @@ impl TransactionManager {
     pub fn fatal_error(&self) -> Option<ClientError> {
         match self.state {
             ManagerState::FatalError(error) => Some(error),
-            ManagerState::Uninitialized { .. } | ManagerState::Initializing | ManagerState::Ready => None,
+            ManagerState::Uninitialized { .. }
+            | ManagerState::Initializing
+            | ManagerState::Ready => None,
         }
     }
 
@@ -224,7 +240,8 @@ impl TransactionManager {
         (retry_at > Time::ZERO).then_some(retry_at)
     }
 
-    /// Asks any broker for an id if there is none (`bumpIdempotentEpochAndResetIdIfNeeded`, `InitProducerIdHandler`).
+    /// Asks any broker for an id if there is none (`bumpIdempotentEpochAndResetIdIfNeeded`,
+    /// `InitProducerIdHandler`).
     pub fn maybe_init<T>(
         &mut self,
         now: Time,
@@ -233,7 +250,8 @@ impl TransactionManager {
         tag: T,
         net: &mut Endpoint,
     ) {
-        let is_due = matches!(self.state, ManagerState::Uninitialized { retry_at } if retry_at <= now);
+        let is_due =
+            matches!(self.state, ManagerState::Uninitialized { retry_at } if retry_at <= now);
         if self.is_transactional || !is_due {
             return;
         }
@@ -245,15 +263,30 @@ impl TransactionManager {
                     .with_transaction_timeout_ms(i32::MAX)
                     .with_producer_id(NO_PRODUCER_ID.into())
                     .with_producer_epoch(NO_PRODUCER_EPOCH);
-                rpc.send(now, peer, INIT_PRODUCER_ID_VERSION, &request, self.request_timeout, tag, net);
+                rpc.send(
+                    now,
+                    peer,
+                    INIT_PRODUCER_ID_VERSION,
+                    &request,
+                    self.request_timeout,
+                    tag,
+                    net,
+                );
                 self.state = ManagerState::Initializing;
             }
-            Err(at) => self.state = ManagerState::Uninitialized { retry_at: at.unwrap_or(Time::ZERO) },
+            Err(at) => {
+                self.state = ManagerState::Uninitialized { retry_at: at.unwrap_or(Time::ZERO) }
+            }
         }
     }
 
-    /// Handles the response to [`TransactionManager::maybe_init`]. A returned error fails all pending records.
-    pub fn on_init_response(&mut self, now: Time, result: Result<Reply, RpcError>) -> Option<ClientError> {
+    /// Handles the response to [`TransactionManager::maybe_init`]. A returned error fails all
+    /// pending records.
+    pub fn on_init_response(
+        &mut self,
+        now: Time,
+        result: Result<Reply, RpcError>,
+    ) -> Option<ClientError> {
         if self.state != ManagerState::Initializing {
             return None;
         }
@@ -278,7 +311,9 @@ impl TransactionManager {
             (Some(_), Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced)) => {
                 self.fail(ClientError::Broker(ErrorCode::ProducerFenced))
             }
-            (Some(_), Some(error)) if !error.is_retriable() => self.fail(ClientError::Broker(error)),
+            (Some(_), Some(error)) if !error.is_retriable() => {
+                self.fail(ClientError::Broker(error))
+            }
             (Some(_) | None, _) => {
                 self.state = ManagerState::Uninitialized { retry_at: now + self.retry_backoff };
                 None
@@ -310,8 +345,9 @@ impl TransactionManager {
         self.partitions[topic].resize_with(partition as usize + 1, PartitionEntry::default);
     }
 
-    /// Returns whether a partition's first batch may be sent (`shouldStopDrainBatchesForPartition`). `first` is its
-    /// state if it was sent before. Retries go out one at a time, in the order of their sequences.
+    /// Returns whether a partition's first batch may be sent
+    /// (`shouldStopDrainBatchesForPartition`). `first` is its state if it was sent before. Retries
+    /// go out one at a time, in the order of their sequences.
     pub fn may_drain(&self, key: PartitionKey, first: Option<ProducerState>) -> bool {
         if self.producer == ProducerIdAndEpoch::NONE || self.fatal_error().is_some() {
             return false;
@@ -337,16 +373,26 @@ impl TransactionManager {
             *entry = PartitionEntry { producer, ..PartitionEntry::default() };
         }
         assert!(entry.producer == producer, "sequences of two epochs are not in flight together");
-        let records = i32::try_from(records).expect("a batch holds fewer records than a sequence counts");
+        let records =
+            i32::try_from(records).expect("a batch holds fewer records than a sequence counts");
         let state = ProducerState { producer, base_sequence: entry.next_sequence };
         entry.next_sequence = increment(entry.next_sequence, records);
         entry.in_flight.push(Tracked { state, records });
         state
     }
 
-    /// Replaces an oversized batch with its parts. Each part is given by its state and record count.
-    pub fn split(&mut self, key: PartitionKey, state: ProducerState, parts: &[(Option<ProducerState>, usize)]) {
-        assert!(parts.first().is_some_and(|(first, _)| *first == Some(state)), "the parts go on with its sequences");
+    /// Replaces an oversized batch with its parts. Each part is given by its state and record
+    /// count.
+    pub fn split(
+        &mut self,
+        key: PartitionKey,
+        state: ProducerState,
+        parts: &[(Option<ProducerState>, usize)],
+    ) {
+        assert!(
+            parts.first().is_some_and(|(first, _)| *first == Some(state)),
+            "the parts go on with its sequences"
+        );
         let in_flight = &mut self.entry_mut(key).in_flight;
         let Some(at) = in_flight.iter().position(|batch| batch.state == state) else { return };
         let tracked = |(state, records): &(Option<ProducerState>, usize)| {
@@ -363,8 +409,9 @@ impl TransactionManager {
         entry.in_flight.retain(|batch| batch.state != state);
     }
 
-    /// Returns whether a rejected batch may be retried, possibly in the next epoch (`canRetry`). `was_reassigned` says
-    /// that its sequence changed after it was sent, and `knows_log_start` that the response has a log start offset.
+    /// Returns whether a rejected batch may be retried, possibly in the next epoch (`canRetry`).
+    /// `was_reassigned` says that its sequence changed after it was sent, and `knows_log_start`
+    /// that the response has a log start offset.
     pub fn can_retry(
         &mut self,
         key: PartitionKey,
@@ -374,9 +421,12 @@ impl TransactionManager {
         knows_log_start: bool,
     ) -> bool {
         match error {
-            ErrorCode::UnknownProducerId if self.is_transactional => !knows_log_start || was_reassigned,
+            ErrorCode::UnknownProducerId if self.is_transactional => {
+                !knows_log_start || was_reassigned
+            }
             ErrorCode::OutOfOrderSequenceNumber if self.is_transactional => {
-                let is_next = self.entry(key).is_none_or(|entry| entry.is_next(state.base_sequence));
+                let is_next =
+                    self.entry(key).is_none_or(|entry| entry.is_next(state.base_sequence));
                 !self.unresolved.contains_key(&key) && (was_reassigned || !is_next)
             }
             ErrorCode::UnknownProducerId => {
@@ -386,8 +436,10 @@ impl TransactionManager {
                 true
             }
             ErrorCode::OutOfOrderSequenceNumber => {
-                let is_next = self.entry(key).is_none_or(|entry| entry.is_next(state.base_sequence));
-                // The gap is certain if the batch directly follows an acknowledged or an expired one.
+                let is_next =
+                    self.entry(key).is_none_or(|entry| entry.is_next(state.base_sequence));
+                // The gap is certain if the batch directly follows an acknowledged or an expired
+                // one.
                 let is_gap = match self.unresolved.get(&key) {
                     None => !was_reassigned && is_next,
                     Some(next) => *next == state.base_sequence,
@@ -397,18 +449,26 @@ impl TransactionManager {
                 }
                 true
             }
-            // The previous transaction is still ending. The protocol library predates Kafka 4.0, which made this
-            // retriable.
+            // The previous transaction is still ending. The protocol library predates Kafka 4.0,
+            // which made this retriable.
             ErrorCode::ConcurrentTransactions => true,
             _ => error.is_retriable(),
         }
     }
 
-    /// Notes that a batch has failed permanently (`handleFailedBatch`). `error` is `None` if it expired. `adjusts` says
-    /// that it was rejected with retries left, so its sequences are free and later batches must not wait for them.
-    pub fn fail_batch(&mut self, key: PartitionKey, state: ProducerState, error: Option<ErrorCode>, adjusts: bool) {
-        let tracked =
-            self.entry(key).and_then(|entry| entry.in_flight.iter().find(|batch| batch.state == state).copied());
+    /// Notes that a batch has failed permanently (`handleFailedBatch`). `error` is `None` if it
+    /// expired. `adjusts` says that it was rejected with retries left, so its sequences are free
+    /// and later batches must not wait for them.
+    pub fn fail_batch(
+        &mut self,
+        key: PartitionKey,
+        state: ProducerState,
+        error: Option<ErrorCode>,
+        adjusts: bool,
+    ) {
+        let tracked = self
+            .entry(key)
+            .and_then(|entry| entry.in_flight.iter().find(|batch| batch.state == state).copied());
         self.entry_mut(key).in_flight.retain(|batch| batch.state != state);
         match error {
             Some(
@@ -420,7 +480,9 @@ impl TransactionManager {
             ) => {
                 self.state = ManagerState::FatalError(ClientError::Broker(error));
             }
-            Some(ErrorCode::OutOfOrderSequenceNumber) if !self.is_transactional => self.request_epoch_bump(key),
+            Some(ErrorCode::OutOfOrderSequenceNumber) if !self.is_transactional => {
+                self.request_epoch_bump(key)
+            }
             Some(ErrorCode::UnknownProducerId) => {
                 *self.entry_mut(key) = PartitionEntry::default();
                 self.unresolved.remove(&key);
@@ -448,10 +510,12 @@ impl TransactionManager {
         self.to_rewrite.insert(key);
     }
 
-    /// Resolves the partitions that have nothing in flight any more (`maybeResolveSequences`). Unless the last batch
-    /// was acknowledged, the broker may expect another sequence than the producer.
+    /// Resolves the partitions that have nothing in flight any more (`maybeResolveSequences`).
+    /// Unless the last batch was acknowledged, the broker may expect another sequence than the
+    /// producer.
     pub fn resolve_sequences(&mut self) {
-        let drained = |key: &PartitionKey| self.entry(*key).is_none_or(|entry| entry.in_flight.is_empty());
+        let drained =
+            |key: &PartitionKey| self.entry(*key).is_none_or(|entry| entry.in_flight.is_empty());
         let resolved: Vec<PartitionKey> = self.unresolved.keys().copied().filter(drained).collect();
         for key in resolved {
             self.unresolved.remove(&key);
@@ -464,7 +528,8 @@ impl TransactionManager {
         }
     }
 
-    /// Bumps the epoch if required, and returns the batches whose state changes (`bumpIdempotentProducerEpoch`).
+    /// Bumps the epoch if required, and returns the batches whose state changes
+    /// (`bumpIdempotentProducerEpoch`).
     pub fn maybe_bump_epoch(&mut self) -> Vec<(PartitionKey, Vec<Reassigned>)> {
         if !std::mem::take(&mut self.epoch_bump_required) {
             return std::mem::take(&mut self.moved_up);
@@ -497,7 +562,8 @@ mod tests {
 
     fn manager(defects: Defects) -> TransactionManager {
         let second = Duration::from_secs(1);
-        let mut manager = TransactionManager::new(false, second, second, Rng::seed_from_u64(1), defects);
+        let mut manager =
+            TransactionManager::new(false, second, second, Rng::seed_from_u64(1), defects);
         manager.producer = ProducerIdAndEpoch { producer_id: 7, epoch: 0 };
         manager.state = ManagerState::Ready;
         manager
@@ -505,13 +571,17 @@ mod tests {
 
     fn sequences(manager: &TransactionManager) -> Vec<(i16, i32)> {
         let in_flight = manager.entry(P).map_or(&[][..], |entry| &entry.in_flight[..]);
-        in_flight.iter().map(|batch| (batch.state.producer.epoch, batch.state.base_sequence)).collect()
+        in_flight
+            .iter()
+            .map(|batch| (batch.state.producer.epoch, batch.state.base_sequence))
+            .collect()
     }
 
     #[test]
     fn sequences_count_records_per_partition() {
         let mut manager = manager(Defects::NONE);
-        let states: Vec<_> = [3, 2, 4].map(|records| manager.assign(P, records).base_sequence).into();
+        let states: Vec<_> =
+            [3, 2, 4].map(|records| manager.assign(P, records).base_sequence).into();
         assert_eq!(states, [0, 3, 5]);
         assert_eq!(manager.assign((0, 1), 1).base_sequence, 0);
         assert_eq!(manager.assign((2, 0), 1).base_sequence, 0);
@@ -542,13 +612,17 @@ mod tests {
         manager.complete(P, states[0], 3);
         assert!(manager.can_retry(P, states[1], false, ErrorCode::OutOfOrderSequenceNumber, true));
         let bumped = manager.maybe_bump_epoch();
-        let to: Vec<_> = bumped[0].1.iter().map(|r| (r.to.producer.epoch, r.to.base_sequence)).collect();
+        let to: Vec<_> =
+            bumped[0].1.iter().map(|r| (r.to.producer.epoch, r.to.base_sequence)).collect();
         assert_eq!(bumped[0].1.iter().map(|r| r.from).collect::<Vec<_>>(), states[1..]);
         assert_eq!(to, [(1, 0), (1, 2)]);
         assert_eq!(sequences(&manager), to);
         let reassigned = bumped[0].1[1].to;
         assert!(manager.can_retry(P, reassigned, true, ErrorCode::OutOfOrderSequenceNumber, true));
-        assert!(manager.maybe_bump_epoch().is_empty(), "that response was about its former sequence");
+        assert!(
+            manager.maybe_bump_epoch().is_empty(),
+            "that response was about its former sequence"
+        );
     }
 
     #[test]
@@ -600,15 +674,20 @@ mod tests {
     fn the_defects_keep_the_epoch_and_mix_up_the_order() {
         let in_same_epoch = Defects::NONE.with(Defect::SequencesRestartInTheSameEpoch);
         let unordered = Defects::NONE.with(Defect::SequencesReassignedUnordered);
-        for (defects, epoch, order) in
-            [(Defects::NONE, 1, [0, 1, 2]), (in_same_epoch, 0, [0, 1, 2]), (unordered, 1, [0, 2, 1])]
-        {
+        for (defects, epoch, order) in [
+            (Defects::NONE, 1, [0, 1, 2]),
+            (in_same_epoch, 0, [0, 1, 2]),
+            (unordered, 1, [0, 2, 1]),
+        ] {
             let mut manager = manager(defects);
             let states = [1, 1, 1].map(|records| manager.assign(P, records));
             manager.can_retry(P, states[0], false, ErrorCode::OutOfOrderSequenceNumber, true);
             let bumped = manager.maybe_bump_epoch();
-            let mut to: Vec<_> =
-                bumped[0].1.iter().map(|r| (r.from, r.to.producer.epoch, r.to.base_sequence)).collect();
+            let mut to: Vec<_> = bumped[0]
+                .1
+                .iter()
+                .map(|r| (r.from, r.to.producer.epoch, r.to.base_sequence))
+                .collect();
             to.sort();
             assert_eq!(
                 to.iter().map(|(_, epoch, sequence)| (*epoch, *sequence)).collect::<Vec<_>>(),

@@ -1,5 +1,6 @@
-//! A producer's transactional requests and their order (KIP-98, KIP-360, KIP-447, KIP-890). This is the part of Kafka's
-//! `TransactionManager` that does not track sequences; [`TransactionManager`] has the rest.
+//! A producer's transactional requests and their order (KIP-98, KIP-360, KIP-447, KIP-890). This is
+//! the part of Kafka's `TransactionManager` that does not track sequences; [`TransactionManager`]
+//! has the rest.
 //!
 //! One request is in flight at a time. An error is retriable, abortable or fatal (KIP-1050).
 
@@ -8,15 +9,17 @@ use std::time::Duration;
 
 use faultline_config::ProducerConfig;
 use faultline_protocol::rpc::{PeerId, Reply, RpcClient, RpcError};
-use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition, millis_of};
+use faultline_protocol::{
+    ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition, millis_of,
+};
 use faultline_world::{Endpoint, HostPort, Rng, Time};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest, GroupId,
-    InitProducerIdRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest,
+    GroupId, InitProducerIdRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use rand::RngExt;
@@ -37,7 +40,8 @@ const END_TXN_VERSIONS: (i16, i16) = (4, 5);
 /// `FindCoordinatorRequest.CoordinatorType`
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
-/// `ADD_PARTITIONS_RETRY_BACKOFF_MS`. It is short because the previous transaction ends within milliseconds.
+/// `ADD_PARTITIONS_RETRY_BACKOFF_MS`. It is short because the previous transaction ends within
+/// milliseconds.
 const ADD_PARTITIONS_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The transactional state of a producer, as the application sees it.
@@ -59,8 +63,8 @@ pub enum TransactionState {
     FatalError(ClientError),
 }
 
-/// The group member whose offsets a transaction commits. The coordinator uses the id and the generation to reject a
-/// member that is no longer in the group (KIP-447).
+/// The group member whose offsets a transaction commits. The coordinator uses the id and the
+/// generation to reject a member that is no longer in the group (KIP-447).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsumerGroupMetadata {
     pub group_id: String,
@@ -75,7 +79,8 @@ enum TransactionPhase {
     Ready,
     InTransaction,
     Committing,
-    /// `commitTransaction` will throw this error, but only when no batch is left in flight (`nextRequest`).
+    /// `commitTransaction` will throw this error, but only when no batch is left in flight
+    /// (`nextRequest`).
     CommitFailing(ClientError),
     Aborting,
     AbortableError(ClientError),
@@ -106,7 +111,8 @@ pub(super) struct Transactions {
     request_timeout: Duration,
     retry_backoff: Duration,
     state: TransactionPhase,
-    /// Under `transaction.version` 2, brokers add partitions and every transaction has its own epoch.
+    /// Under `transaction.version` 2, brokers add partitions and every transaction has its own
+    /// epoch.
     is_version_2: bool,
     /// The same for the next transaction, or `None` until the first one ends.
     is_next_version_2: Option<bool>,
@@ -162,7 +168,8 @@ impl Transactions {
         self.is_version_2
     }
 
-    /// While a request is in flight Kafka's sender sends no records (`maybeSendAndPollTransactionalRequest`).
+    /// While a request is in flight Kafka's sender sends no records
+    /// (`maybeSendAndPollTransactionalRequest`).
     pub fn is_in_flight(&self) -> bool {
         self.is_in_flight
     }
@@ -171,11 +178,13 @@ impl Transactions {
         match self.state {
             TransactionPhase::Initializing => TransactionState::Initializing,
             TransactionPhase::Ready => TransactionState::Ready,
-            TransactionPhase::InTransaction if self.offsets.is_some() => TransactionState::SendingOffsets,
-            TransactionPhase::InTransaction => TransactionState::Open,
-            TransactionPhase::Committing | TransactionPhase::CommitFailing(_) | TransactionPhase::Aborting => {
-                TransactionState::Ending
+            TransactionPhase::InTransaction if self.offsets.is_some() => {
+                TransactionState::SendingOffsets
             }
+            TransactionPhase::InTransaction => TransactionState::Open,
+            TransactionPhase::Committing
+            | TransactionPhase::CommitFailing(_)
+            | TransactionPhase::Aborting => TransactionState::Ending,
             TransactionPhase::AbortableError(error) => TransactionState::AbortableError(error),
         }
     }
@@ -186,19 +195,25 @@ impl Transactions {
 
     /// `beginTransaction`. `version` is the cluster's `transaction.version`.
     pub fn begin(&mut self, version: i16) {
-        assert!(self.state == TransactionPhase::Ready, "a transaction begins when the last one has ended");
+        assert!(
+            self.state == TransactionPhase::Ready,
+            "a transaction begins when the last one has ended"
+        );
         self.state = TransactionPhase::InTransaction;
         self.is_version_2 = self.is_next_version_2.unwrap_or(version >= 2);
         self.has_sent_commit = false;
     }
 
-    /// Starts a commit or an abort. If the cluster has been upgraded to `version` 2, the next transaction uses that
-    /// version, with a new epoch that fences late requests (`maybeUpdateTransactionV2Enabled`).
+    /// Starts a commit or an abort. If the cluster has been upgraded to `version` 2, the next
+    /// transaction uses that version, with a new epoch that fences late requests
+    /// (`maybeUpdateTransactionV2Enabled`).
     pub fn end(&mut self, is_commit: bool, version: i16) {
         self.needs_epoch |= !self.is_version_2 && version >= 2;
         self.is_next_version_2 = Some(self.is_version_2 || version >= 2);
         match self.state {
-            TransactionPhase::InTransaction if is_commit => self.state = TransactionPhase::Committing,
+            TransactionPhase::InTransaction if is_commit => {
+                self.state = TransactionPhase::Committing
+            }
             TransactionPhase::InTransaction | TransactionPhase::AbortableError(_) if !is_commit => {
                 self.state = TransactionPhase::Aborting;
                 self.new_partitions.clear();
@@ -209,8 +224,15 @@ impl Transactions {
     }
 
     /// `sendOffsetsToTransaction`
-    pub fn send_offsets(&mut self, group: ConsumerGroupMetadata, offsets: Vec<(TopicPartition, Offset, LeaderEpoch)>) {
-        assert!(self.state == TransactionPhase::InTransaction, "offsets are sent within a transaction");
+    pub fn send_offsets(
+        &mut self,
+        group: ConsumerGroupMetadata,
+        offsets: Vec<(TopicPartition, Offset, LeaderEpoch)>,
+    ) {
+        assert!(
+            self.state == TransactionPhase::InTransaction,
+            "offsets are sent within a transaction"
+        );
         self.is_started |= self.is_version_2;
         self.offsets = Some(Offsets { group, pending: offsets, is_added: self.is_version_2 });
     }
@@ -236,7 +258,9 @@ impl Transactions {
     /// Returns the error with which unsent batches must be dropped.
     pub fn error_of_unsent(&self) -> Option<ClientError> {
         match self.state {
-            TransactionPhase::CommitFailing(error) | TransactionPhase::AbortableError(error) => Some(error),
+            TransactionPhase::CommitFailing(error) | TransactionPhase::AbortableError(error) => {
+                Some(error)
+            }
             TransactionPhase::Aborting => Some(ClientError::TransactionAborted),
             _ => None,
         }
@@ -263,18 +287,24 @@ impl Transactions {
 
     /// Returns the time of the next retry, or `None` while a request is in flight.
     pub fn deadline(&self, is_idle: bool) -> Option<Time> {
-        let waits = !self.is_in_flight && self.retry_at > Time::ZERO && self.next(is_idle).is_some();
+        let waits =
+            !self.is_in_flight && self.retry_at > Time::ZERO && self.next(is_idle).is_some();
         waits.then_some(self.retry_at)
     }
 
-    /// Returns the next request by Kafka's `Priority` (`nextRequest`). `is_idle` says that no record is pending.
+    /// Returns the next request by Kafka's `Priority` (`nextRequest`). `is_idle` says that no
+    /// record is pending.
     fn next(&self, is_idle: bool) -> Option<Call> {
         match self.state {
             TransactionPhase::Initializing => return Some(Call::InitProducerId),
-            TransactionPhase::Ready | TransactionPhase::CommitFailing(_) | TransactionPhase::AbortableError(_) => {
+            TransactionPhase::Ready
+            | TransactionPhase::CommitFailing(_)
+            | TransactionPhase::AbortableError(_) => {
                 return None;
             }
-            TransactionPhase::InTransaction | TransactionPhase::Committing | TransactionPhase::Aborting => {}
+            TransactionPhase::InTransaction
+            | TransactionPhase::Committing
+            | TransactionPhase::Aborting => {}
         }
         if !self.new_partitions.is_empty() {
             return Some(Call::AddPartitions);
@@ -311,7 +341,8 @@ impl Transactions {
         self.retry_at = Time::ZERO;
         let Some(call) = self.next(is_idle) else { return };
         if matches!(call, Call::End { .. }) && !self.is_started {
-            // Nothing was added, so the coordinator needs no EndTxn. The producer may still need a new epoch.
+            // Nothing was added, so the coordinator needs no EndTxn. The producer may still need a
+            // new epoch.
             self.complete();
             return self.drive(now, is_idle, manager, metadata, rpc, tag, net);
         }
@@ -338,13 +369,29 @@ impl Transactions {
         let start = self.rng.random_range(0..=u32::MAX) as usize;
         match metadata.choose_node(now, start, rpc).or_connect(now, rpc, net) {
             Ok(peer) => {
-                let group = self.offsets.as_ref().map(|offsets| offsets.group.group_id.clone()).unwrap_or_default();
-                let (key_type, key) =
-                    if is_for_group { (GROUP, StrBytes::from_string(group)) } else { (TRANSACTION, self.id.clone()) };
-                let request =
-                    FindCoordinatorRequest::default().with_key_type(key_type).with_coordinator_keys(vec![key]);
+                let group = self
+                    .offsets
+                    .as_ref()
+                    .map(|offsets| offsets.group.group_id.clone())
+                    .unwrap_or_default();
+                let (key_type, key) = if is_for_group {
+                    (GROUP, StrBytes::from_string(group))
+                } else {
+                    (TRANSACTION, self.id.clone())
+                };
+                let request = FindCoordinatorRequest::default()
+                    .with_key_type(key_type)
+                    .with_coordinator_keys(vec![key]);
                 let tag = tag(Call::FindCoordinator { key_type });
-                rpc.send(now, peer, FIND_COORDINATOR_VERSION, &request, self.request_timeout, tag, net);
+                rpc.send(
+                    now,
+                    peer,
+                    FIND_COORDINATOR_VERSION,
+                    &request,
+                    self.request_timeout,
+                    tag,
+                    net,
+                );
                 self.is_in_flight = true;
             }
             Err(retry_at) => self.retry_at = retry_at.unwrap_or(Time::ZERO),
@@ -381,7 +428,9 @@ impl Transactions {
                 let partitions: Vec<_> = self.pending_partitions.iter().cloned().collect();
                 let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|of_topic| {
                     let indexes = of_topic.iter().map(|(_, index)| *index).collect();
-                    AddPartitionsToTxnTopic::default().with_name(of_topic[0].0.clone().into()).with_partitions(indexes)
+                    AddPartitionsToTxnTopic::default()
+                        .with_name(of_topic[0].0.clone().into())
+                        .with_partitions(indexes)
                 });
                 let request = AddPartitionsToTxnRequest::default()
                     .with_v3_and_below_transactional_id(id)
@@ -400,7 +449,8 @@ impl Transactions {
                 rpc.send(now, peer, ADD_OFFSETS_VERSION, &request, timeout, tag, net);
             }
             Call::CommitOffsets => {
-                let Offsets { group, pending, .. } = self.offsets.as_ref().expect("there are offsets to commit");
+                let Offsets { group, pending, .. } =
+                    self.offsets.as_ref().expect("there are offsets to commit");
                 let mut topics: Vec<TxnOffsetCommitRequestTopic> = Vec::new();
                 for (of, offset, leader_epoch) in pending {
                     let TopicAndIndex { topic, partition, .. } = &**of;
@@ -419,9 +469,19 @@ impl Transactions {
                     .with_producer_epoch(epoch)
                     .with_generation_id(group.generation_id)
                     .with_member_id(StrBytes::from_string(group.member_id.clone()))
-                    .with_group_instance_id(group.group_instance_id.clone().map(StrBytes::from_string))
+                    .with_group_instance_id(
+                        group.group_instance_id.clone().map(StrBytes::from_string),
+                    )
                     .with_topics(topics);
-                rpc.send(now, peer, in_version(TXN_OFFSET_COMMIT_VERSIONS), &request, timeout, tag, net);
+                rpc.send(
+                    now,
+                    peer,
+                    in_version(TXN_OFFSET_COMMIT_VERSIONS),
+                    &request,
+                    timeout,
+                    tag,
+                    net,
+                );
             }
             Call::End { is_commit } => {
                 self.has_sent_commit |= is_commit;
@@ -449,8 +509,12 @@ impl Transactions {
         let pending = std::mem::take(&mut self.pending_partitions);
         self.retry_at = Time::ZERO;
         let outcome = match result {
-            Err(RpcError::UnsupportedVersion) => return Some(ClientError::Broker(ErrorCode::UnsupportedVersion)),
-            Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => Err(ErrorCode::NetworkException),
+            Err(RpcError::UnsupportedVersion) => {
+                return Some(ClientError::Broker(ErrorCode::UnsupportedVersion));
+            }
+            Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => {
+                Err(ErrorCode::NetworkException)
+            }
             Ok(reply) => match call {
                 Call::FindCoordinator { key_type } => self.on_coordinator(key_type, &reply, rpc),
                 Call::InitProducerId => self.on_producer_id(&reply, manager),
@@ -458,7 +522,9 @@ impl Transactions {
                 Call::AddOffsets => self.on_offsets_added(&reply),
                 Call::CommitOffsets => self.on_offsets_committed(&reply),
                 // A confirmed abort shows that a rejected commit had no effect.
-                Call::End { is_commit } => self.on_ended(&reply, manager).map(|()| self.has_sent_commit &= is_commit),
+                Call::End { is_commit } => {
+                    self.on_ended(&reply, manager).map(|()| self.has_sent_commit &= is_commit)
+                }
             },
         };
         let error = outcome.err()?;
@@ -468,17 +534,27 @@ impl Transactions {
         self.on_error(now, call, error)
     }
 
-    fn on_coordinator<T>(&mut self, key_type: i8, reply: &Reply, rpc: &mut RpcClient<T>) -> Result<(), ErrorCode> {
+    fn on_coordinator<T>(
+        &mut self,
+        key_type: i8,
+        reply: &Reply,
+        rpc: &mut RpcClient<T>,
+    ) -> Result<(), ErrorCode> {
         let response = decode::<FindCoordinatorRequest>(reply)?;
         let found = response.coordinators.first().ok_or(ErrorCode::NetworkException)?;
         check(found.error_code)?;
         let address = HostPort::new(found.host.as_str(), u16::try_from(found.port).unwrap_or(0));
-        let coordinator = if key_type == GROUP { &mut self.group_coordinator } else { &mut self.coordinator };
+        let coordinator =
+            if key_type == GROUP { &mut self.group_coordinator } else { &mut self.coordinator };
         *coordinator = Some(rpc.peer(&address));
         Ok(())
     }
 
-    fn on_producer_id(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Result<(), ErrorCode> {
+    fn on_producer_id(
+        &mut self,
+        reply: &Reply,
+        manager: &mut TransactionManager,
+    ) -> Result<(), ErrorCode> {
         let response = decode::<InitProducerIdRequest>(reply)?;
         check(response.error_code)?;
         manager.begin_epoch(response.producer_id.0, response.producer_epoch);
@@ -487,12 +563,19 @@ impl Transactions {
         Ok(())
     }
 
-    fn on_partitions_added(&mut self, reply: &Reply, pending: &BTreeSet<(StrBytes, i32)>) -> Result<(), ErrorCode> {
+    fn on_partitions_added(
+        &mut self,
+        reply: &Reply,
+        pending: &BTreeSet<(StrBytes, i32)>,
+    ) -> Result<(), ErrorCode> {
         let topics = decode::<AddPartitionsToTxnRequest>(reply)?.results_by_topic_v3_and_below;
         let partitions = topics.iter().flat_map(|topic| &topic.results_by_partition);
-        let errors = partitions.filter_map(|partition| ErrorCode::try_from_code(partition.partition_error_code));
+        let errors = partitions
+            .filter_map(|partition| ErrorCode::try_from_code(partition.partition_error_code));
         // If one partition is rejected, the others report OPERATION_NOT_ATTEMPTED.
-        errors.max_by_key(|error| *error != ErrorCode::OperationNotAttempted).map_or(Ok(()), Err)?;
+        errors
+            .max_by_key(|error| *error != ErrorCode::OperationNotAttempted)
+            .map_or(Ok(()), Err)?;
         self.partitions.extend(pending.iter().cloned());
         self.is_started = true;
         Ok(())
@@ -512,7 +595,11 @@ impl Transactions {
         let Some(offsets) = &mut self.offsets else { return Ok(()) };
         let error_for = |partition: &TopicPartition| {
             let topic = response.topics.iter().find(|topic| topic.name == partition.topic)?;
-            topic.partitions.iter().find(|of| of.partition_index == partition.partition).map(|of| of.error_code)
+            topic
+                .partitions
+                .iter()
+                .find(|of| of.partition_index == partition.partition)
+                .map(|of| of.error_code)
         };
         offsets.pending.retain(|(partition, ..)| error_for(partition) != Some(0));
         if let Some((failed, ..)) = offsets.pending.first() {
@@ -522,7 +609,11 @@ impl Transactions {
         Ok(())
     }
 
-    fn on_ended(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Result<(), ErrorCode> {
+    fn on_ended(
+        &mut self,
+        reply: &Reply,
+        manager: &mut TransactionManager,
+    ) -> Result<(), ErrorCode> {
         let response = decode::<EndTxnRequest>(reply)?;
         check(response.error_code)?;
         if response.producer_id.0 >= 0 {
@@ -534,7 +625,8 @@ impl Transactions {
 
     /// `completeTransaction`
     fn complete(&mut self) {
-        self.state = if self.needs_epoch { TransactionPhase::Initializing } else { TransactionPhase::Ready };
+        self.state =
+            if self.needs_epoch { TransactionPhase::Initializing } else { TransactionPhase::Ready };
         self.is_started = false;
         self.new_partitions.clear();
         self.partitions.clear();
@@ -546,10 +638,14 @@ impl Transactions {
         let fatal = |error| Some(ClientError::Broker(error));
         let is_lost = matches!(
             error,
-            ErrorCode::NetworkException | ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable
+            ErrorCode::NetworkException
+                | ErrorCode::NotCoordinator
+                | ErrorCode::CoordinatorNotAvailable
         );
         match error {
-            _ if is_lost || (error == ErrorCode::RequestTimedOut && call == Call::CommitOffsets) => {
+            _ if is_lost
+                || (error == ErrorCode::RequestTimedOut && call == Call::CommitOffsets) =>
+            {
                 match call {
                     Call::FindCoordinator { .. } => {}
                     Call::CommitOffsets => self.group_coordinator = None,
@@ -557,16 +653,22 @@ impl Transactions {
                 }
                 self.retry_at = now + self.retry_backoff;
             }
-            ErrorCode::ConcurrentTransactions if call == Call::AddPartitions && self.partitions.is_empty() => {
+            ErrorCode::ConcurrentTransactions
+                if call == Call::AddPartitions && self.partitions.is_empty() =>
+            {
                 self.retry_at = now + self.retry_backoff.min(ADD_PARTITIONS_BACKOFF);
             }
             _ if error.is_retriable() || error == ErrorCode::ConcurrentTransactions => {
                 self.retry_at = now + self.retry_backoff;
             }
-            ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced => return fatal(ErrorCode::ProducerFenced),
-            // The coordinator has forgotten the transactional id, or has given it another producer id
-            // (`EndTxnHandler`).
-            ErrorCode::InvalidProducerIdMapping | ErrorCode::TransactionalIdAuthorizationFailed => return fatal(error),
+            ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced => {
+                return fatal(ErrorCode::ProducerFenced);
+            }
+            // The coordinator has forgotten the transactional id, or has given it another producer
+            // id (`EndTxnHandler`).
+            ErrorCode::InvalidProducerIdMapping | ErrorCode::TransactionalIdAuthorizationFailed => {
+                return fatal(error);
+            }
             // `initTransactions` throws, and there is no transaction to abort.
             _ if self.state == TransactionPhase::Initializing => return fatal(error),
             ErrorCode::UnknownProducerId => {
@@ -578,7 +680,9 @@ impl Transactions {
                 }
             }
             ErrorCode::TransactionAbortable => self.fail(ClientError::Broker(error), false),
-            ErrorCode::FencedInstanceId | ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration
+            ErrorCode::FencedInstanceId
+            | ErrorCode::UnknownMemberId
+            | ErrorCode::IllegalGeneration
                 if call == Call::CommitOffsets =>
             {
                 self.fail(ClientError::Broker(error), false)

@@ -1,12 +1,14 @@
-//! Adds a controller to the voters, or removes it (KIP-853). An operator reads the directory id from
-//! `kafka-metadata-quorum describe` first, and so does this call.
+//! Adds a controller to the voters, or removes it (KIP-853). An operator reads the directory id
+//! from `kafka-metadata-quorum describe` first, and so does this call.
 
 use faultline_protocol::rpc::Reply;
 use faultline_protocol::{BrokerId, ErrorCode, Voter};
 use faultline_world::HostPort;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
@@ -21,8 +23,10 @@ pub(super) struct VoterToChange {
 }
 
 pub fn describe_quorum_request() -> DescribeQuorumRequest {
-    let topic = TopicData::default().with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")));
-    DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![PartitionData::default()])])
+    let topic = TopicData::default()
+        .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")));
+    DescribeQuorumRequest::default()
+        .with_topics(vec![topic.with_partitions(vec![PartitionData::default()])])
 }
 
 impl Call for VoterToChange {
@@ -61,7 +65,9 @@ impl Call for VoterToChange {
         };
         match ErrorCode::try_from_code(error) {
             // DescribeQuorum showed the opposite, so an earlier attempt has succeeded.
-            Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => Some(CallProgress::End(AdminOutcome::Done)),
+            Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => {
+                Some(CallProgress::End(AdminOutcome::Done))
+            }
             _ => done(error, None),
         }
     }
@@ -70,26 +76,36 @@ impl Call for VoterToChange {
 impl VoterToChange {
     fn find_directory(&mut self, reply: &Reply) -> Option<CallProgress> {
         let response = reply.decode::<DescribeQuorumRequest>().ok()?;
-        let quorum = response.topics.first()?.partitions.first().filter(|quorum| quorum.error_code == 0)?;
+        let quorum =
+            response.topics.first()?.partitions.first().filter(|quorum| quorum.error_code == 0)?;
         let voters = &quorum.current_voters;
-        let rejected = |error, why: &str| Some(CallProgress::End(AdminOutcome::Rejected(error, why.to_owned())));
-        if voters.iter().any(|voter| voter.replica_directory_id.is_nil()) {
-            return rejected(ErrorCode::UnsupportedVersion, "The voters cannot change, because kraft.version is 0.");
-        }
-        let replica = match (voters.iter().find(|voter| voter.replica_id.0 == self.id.0), &self.endpoint) {
-            (Some(_), Some(_)) => return rejected(ErrorCode::DuplicateVoter, "A voter has this id already."),
-            (None, None) => return rejected(ErrorCode::VoterNotFound, "No voter has this id."),
-            (Some(_), None) if voters.len() == 1 => {
-                return rejected(ErrorCode::VoterNotFound, "The last voter cannot be removed.");
-            }
-            (Some(voter), None) => voter,
-            // The leader remembers a replaced disk for some minutes.
-            (None, Some(_)) => {
-                let own =
-                    quorum.observers.iter().filter(|o| o.replica_id.0 == self.id.0 && !o.replica_directory_id.is_nil());
-                own.max_by_key(|observer| observer.last_fetch_timestamp)?
-            }
+        let rejected = |error, why: &str| {
+            Some(CallProgress::End(AdminOutcome::Rejected(error, why.to_owned())))
         };
+        if voters.iter().any(|voter| voter.replica_directory_id.is_nil()) {
+            return rejected(
+                ErrorCode::UnsupportedVersion,
+                "The voters cannot change, because kraft.version is 0.",
+            );
+        }
+        let replica =
+            match (voters.iter().find(|voter| voter.replica_id.0 == self.id.0), &self.endpoint) {
+                (Some(_), Some(_)) => {
+                    return rejected(ErrorCode::DuplicateVoter, "A voter has this id already.");
+                }
+                (None, None) => return rejected(ErrorCode::VoterNotFound, "No voter has this id."),
+                (Some(_), None) if voters.len() == 1 => {
+                    return rejected(ErrorCode::VoterNotFound, "The last voter cannot be removed.");
+                }
+                (Some(voter), None) => voter,
+                // The leader remembers a replaced disk for some minutes.
+                (None, Some(_)) => {
+                    let own = quorum.observers.iter().filter(|o| {
+                        o.replica_id.0 == self.id.0 && !o.replica_directory_id.is_nil()
+                    });
+                    own.max_by_key(|observer| observer.last_fetch_timestamp)?
+                }
+            };
         self.directory = Some(replica.replica_directory_id);
         Some(CallProgress::Next)
     }

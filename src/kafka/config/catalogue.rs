@@ -1,8 +1,10 @@
-//! Every configuration key that Faultline models, with Kafka's type, bounds and default, and its field in the typed
-//! structs. `known` and `reference` list Kafka's other keys. A key that is in none of them is an error.
+//! Every configuration key that Faultline models, with Kafka's type, bounds and default, and its
+//! field in the typed structs. `known` and `reference` list Kafka's other keys. A key that is in
+//! none of them is an error.
 //!
-//! Bounds are those of Kafka's `ConfigDef`s, with two stricter rules. A duration is never negative. A period that paces
-//! a loop is at least one millisecond, because simulated time would stand still with zero.
+//! Bounds are those of Kafka's `ConfigDef`s, with two stricter rules. A duration is never negative.
+//! A period that paces a loop is at least one millisecond, because simulated time would stand still
+//! with zero.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,9 +15,10 @@ use faultline_log::{CleanupPolicy, Ratio, StoredCompression, TimestampType};
 
 use super::reference::Subject;
 use super::{
-    Acks, AssignmentStrategy, Assignor, BrokerConfig, ConsumerConfig, GroupProtocol, Isolation, MetadataRecovery,
-    MetadataVersion, MigrationPolicy, OffsetReset, Partitioner, ProducerConfig, RemoteAssignor, ReplicaSelector,
-    ServerAssignor, ServerAssignors, ThrottledReplicas, TopicConfig, known, profile, reference,
+    Acks, AssignmentStrategy, Assignor, BrokerConfig, ConsumerConfig, GroupProtocol, Isolation,
+    MetadataRecovery, MetadataVersion, MigrationPolicy, OffsetReset, Partitioner, ProducerConfig,
+    RemoteAssignor, ReplicaSelector, ServerAssignor, ServerAssignors, ThrottledReplicas,
+    TopicConfig, known, profile, reference,
 };
 
 /// The kind of configuration that a key belongs to.
@@ -56,8 +59,8 @@ impl fmt::Display for Scope {
 /// The reason why a configuration is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Kafka has no such key here. `suggestion`: the nearest key that Faultline models; `belongs_to`: other scopes
-    /// that do have it.
+    /// Kafka has no such key here. `suggestion`: the nearest key that Faultline models;
+    /// `belongs_to`: other scopes that do have it.
     #[error("unknown {scope} configuration `{key}`")]
     Unknown { scope: Scope, key: String, suggestion: Option<&'static str>, belongs_to: Vec<Scope> },
     #[error("Kafka has the {scope} configuration `{key}`, Faultline does not model it yet")]
@@ -73,7 +76,9 @@ impl ConfigError {
     /// Returns advice on how to fix the error, if there is any.
     pub fn help(&self) -> Option<String> {
         match self {
-            ConfigError::Unknown { suggestion: Some(near), .. } => Some(format!("did you mean `{near}`?")),
+            ConfigError::Unknown { suggestion: Some(near), .. } => {
+                Some(format!("did you mean `{near}`?"))
+            }
             ConfigError::Unknown { key, belongs_to, .. } => {
                 let first = belongs_to.first()?;
                 let place = match first {
@@ -85,15 +90,22 @@ impl ConfigError {
                 Some(format!("`{key}` is a {first} configuration: set it in {place}"))
             }
             ConfigError::NotModelled { key, .. } => match key.as_str() {
-                "client.id" => Some("clients are named by their order in the file: producer-1, consumer-1, …".into()),
+                "client.id" => Some(
+                    "clients are named by their order in the file: producer-1, consumer-1, …"
+                        .into(),
+                ),
                 "group.id" => Some("write `group = \"NAME\"` in the [[workload]]".into()),
-                "log.retention.hours" | "log.retention.minutes" => Some("set `log.retention.ms`".into()),
+                "log.retention.hours" | "log.retention.minutes" => {
+                    Some("set `log.retention.ms`".into())
+                }
                 "log.roll.hours" => Some("set `log.roll.ms`".into()),
                 "broker.rack" => Some("brokers have the `racks` of [cluster]".into()),
                 "broker.id" | "node.id" => Some("brokers have the node ids 1, 2, …".into()),
-                "eligible.leader.replicas.enable" => {
-                    Some("eligible leader replicas (KIP-966) are not modelled: the last in-sync replica stays".into())
-                }
+                "eligible.leader.replicas.enable" => Some(
+                    "eligible leader replicas (KIP-966) are not modelled: the last in-sync \
+                         replica stays"
+                        .into(),
+                ),
                 _ => None,
             },
             ConfigError::Invalid { .. } | ConfigError::Conflict { .. } => None,
@@ -127,23 +139,30 @@ pub enum Kind {
     Replicas,
 }
 
-/// The largest accepted duration, about 68 years. Kafka accepts any `long`, but no simulation lasts that long.
+/// The largest accepted duration, about 68 years. Kafka accepts any `long`, but no simulation lasts
+/// that long.
 const DURATION_MAX_MS: i64 = i32::MAX as i64 * 1_000;
 
 impl Kind {
     fn parse(self, text: &str) -> Option<Setting> {
-        let whole = |min: i64, max: i64| text.parse::<i64>().ok().filter(|n| (min..=max).contains(n));
+        let whole =
+            |min: i64, max: i64| text.parse::<i64>().ok().filter(|n| (min..=max).contains(n));
         match self {
             Kind::Int { min, max } => whole(min, max).map(Setting::Int),
             Kind::Bool => text.parse().ok().map(Setting::Bool),
-            Kind::Millis { min } => whole(min, DURATION_MAX_MS).map(|n| Setting::Span(Duration::from_millis(n as u64))),
-            Kind::Seconds { min } => {
-                whole(min, DURATION_MAX_MS / 1_000).map(|n| Setting::Span(Duration::from_secs(n as u64)))
+            Kind::Millis { min } => {
+                whole(min, DURATION_MAX_MS).map(|n| Setting::Span(Duration::from_millis(n as u64)))
             }
+            Kind::Seconds { min } => whole(min, DURATION_MAX_MS / 1_000)
+                .map(|n| Setting::Span(Duration::from_secs(n as u64))),
             Kind::Ratio => Ratio::parse(text).map(Setting::Ratio),
-            Kind::Choice(words) => words.iter().find(|word| **word == text).map(|word| Setting::Word(word)),
+            Kind::Choice(words) => {
+                words.iter().find(|word| **word == text).map(|word| Setting::Word(word))
+            }
             Kind::Text => Some(Setting::Text(text.to_owned())),
-            Kind::Replicas => ThrottledReplicas::parse(text).map(|replicas| Setting::Text(replicas.to_string())),
+            Kind::Replicas => {
+                ThrottledReplicas::parse(text).map(|replicas| Setting::Text(replicas.to_string()))
+            }
         }
     }
 
@@ -199,8 +218,8 @@ trait Field: Clone {
     fn to_setting(&self) -> Option<Setting>;
 }
 
-/// Implements [`Field`] for types that one variant of [`Setting`] holds. The first closure converts to the field, and
-/// the second from it.
+/// Implements [`Field`] for types that one variant of [`Setting`] holds. The first closure converts
+/// to the field, and the second from it.
 macro_rules! fields {
     ($($($type:ty),+: $variant:ident, $from:expr, $to:expr;)+) => {$($(
         impl Field for $type {
@@ -225,7 +244,8 @@ fields! {
     Duration: Span, Some, Some;
     Ratio: Ratio, Some, Some;
     String: Text, Some, Some;
-    ThrottledReplicas: Text, |text: String| Self::parse(&text), |replicas: Self| Some(replicas.to_string());
+    ThrottledReplicas: Text, |text: String| Self::parse(&text),
+        |replicas: Self| Some(replicas.to_string());
     MetadataVersion: Word, Self::parse, Self::name;
 }
 
@@ -244,20 +264,23 @@ const ROUND_ROBIN_ASSIGNOR: &str = "org.apache.kafka.clients.consumer.RoundRobin
 const STICKY: &str = "org.apache.kafka.clients.consumer.StickyAssignor";
 const COOPERATIVE_STICKY: &str = "org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
 /// Kafka's default list.
-const RANGE_COOPERATIVE: &str =
-    "org.apache.kafka.clients.consumer.RangeAssignor,org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
+const RANGE_COOPERATIVE: &str = "org.apache.kafka.clients.consumer.RangeAssignor,\
+     org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
 const ROUND_ROBIN: &str = "org.apache.kafka.clients.producer.RoundRobinPartitioner";
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// Declares the [`Kind::Choice`] of an enum and implements [`Field`] for it. A value prints as the first of its words.
+/// Declares the [`Kind::Choice`] of an enum and implements [`Field`] for it. A value prints as the
+/// first of its words.
 macro_rules! choices {
     ($($kind:ident: $type:ty { $($word:expr => $value:expr),+ $(,)? })+) => {$(
         const $kind: Kind = Kind::Choice(&[$($word),+]);
 
         fields! {
             $type: Word,
-                |word| [$(($word, $value)),+].into_iter().find(|row| row.0 == word).map(|row| row.1),
-                |value| [$(($word, $value)),+].into_iter().find(|row| row.1 == value).map(|row| row.0);
+                |word| [$(($word, $value)),+].into_iter().find(|row| row.0 == word)
+                    .map(|row| row.1),
+                |value| [$(($word, $value)),+].into_iter().find(|row| row.1 == value)
+                    .map(|row| row.0);
         }
     )+};
 }
@@ -265,8 +288,10 @@ macro_rules! choices {
 choices! {
     ACKS: Acks { "0" => Self::Zero, "1" => Self::One, "all" => Self::All, "-1" => Self::All }
     RECOVERIES: MetadataRecovery { "none" => Self::None, "rebootstrap" => Self::Rebootstrap }
-    OFFSET_RESETS: OffsetReset { "earliest" => Self::Earliest, "latest" => Self::Latest, "none" => Self::None }
-    ISOLATION_LEVELS: Isolation { "read_uncommitted" => Self::ReadUncommitted, "read_committed" => Self::ReadCommitted }
+    OFFSET_RESETS: OffsetReset { "earliest" => Self::Earliest, "latest" => Self::Latest, "none"
+        => Self::None }
+    ISOLATION_LEVELS: Isolation { "read_uncommitted" => Self::ReadUncommitted, "read_committed"
+        => Self::ReadCommitted }
     ASSIGNMENT_STRATEGIES: AssignmentStrategy {
         RANGE_COOPERATIVE => Self::RangeThenCooperativeSticky,
         RANGE => Self::One(Assignor::Range),
@@ -297,7 +322,8 @@ choices! {
         "disabled" => Self::Disabled,
     }
     REPLICA_SELECTORS: ReplicaSelector { "null" => Self::Leader, RACK_AWARE => Self::RackAware }
-    TIMESTAMP_TYPES: TimestampType { "CreateTime" => Self::CreateTime, "LogAppendTime" => Self::LogAppendTime }
+    TIMESTAMP_TYPES: TimestampType { "CreateTime" => Self::CreateTime, "LogAppendTime"
+        => Self::LogAppendTime }
     PARTITIONERS: Partitioner {
         "null" => Self::Default,
         ROUND_ROBIN => Self::RoundRobin,
@@ -375,7 +401,8 @@ const fn millis(min: i64) -> Kind {
 
 const REPLICATION_FACTOR: Kind = Kind::Int { min: 1, max: i16::MAX as i64 };
 
-/// Kafka's smallest segment before 4.0: the overhead of one record of format 0 (`LegacyRecord.RECORD_OVERHEAD_V0`).
+/// Kafka's smallest segment before 4.0: the overhead of one record of format 0
+/// (`LegacyRecord.RECORD_OVERHEAD_V0`).
 const SEGMENT_BYTES_MIN: i64 = 14;
 
 /// A segment of the metadata log has room for the largest batch
@@ -385,7 +412,12 @@ const METADATA_BATCH_BYTES_MAX: i64 = 8 << 20;
 const BROKER: &[Key<BrokerConfig>] = &[
     key!("min.insync.replicas", "1", int(1), min_insync_replicas),
     key!("unclean.leader.election.enable", "false", Kind::Bool, unclean_leader_election_enable),
-    key!("eligible.leader.replicas.version", "1", Kind::Int { min: 0, max: 1 }, eligible_leader_replicas_version),
+    key!(
+        "eligible.leader.replicas.version",
+        "1",
+        Kind::Int { min: 0, max: 1 },
+        eligible_leader_replicas_version
+    ),
     key!("metadata.version", "4.0-IV1", Kind::Choice(&MetadataVersion::NAMES), metadata_version),
     key!("kraft.version", "0", Kind::Int { min: 0, max: 1 }, kraft_version),
     key!("replica.lag.time.max.ms", "30000", millis(1), replica_lag_time_max),
@@ -395,8 +427,18 @@ const BROKER: &[Key<BrokerConfig>] = &[
     key!("replica.fetch.response.max.bytes", "10485760", int(0), replica_fetch_response_max_bytes),
     key!("replica.fetch.backoff.ms", "1000", millis(0), replica_fetch_backoff),
     key!("replica.socket.timeout.ms", "30000", millis(1), replica_socket_timeout),
-    key!("leader.replication.throttled.rate", "9223372036854775807", long(0), leader_replication_throttled_rate),
-    key!("follower.replication.throttled.rate", "9223372036854775807", long(0), follower_replication_throttled_rate),
+    key!(
+        "leader.replication.throttled.rate",
+        "9223372036854775807",
+        long(0),
+        leader_replication_throttled_rate
+    ),
+    key!(
+        "follower.replication.throttled.rate",
+        "9223372036854775807",
+        long(0),
+        follower_replication_throttled_rate
+    ),
     key!(
         "replica.alter.log.dirs.io.max.bytes.per.second",
         "9223372036854775807",
@@ -410,72 +452,187 @@ const BROKER: &[Key<BrokerConfig>] = &[
         millis(1),
         replica_high_watermark_checkpoint_interval
     ),
-    key!("log.flush.offset.checkpoint.interval.ms", "60000", millis(1), log_flush_offset_checkpoint_interval),
+    key!(
+        "log.flush.offset.checkpoint.interval.ms",
+        "60000",
+        millis(1),
+        log_flush_offset_checkpoint_interval
+    ),
     key!(
         "log.flush.start.offset.checkpoint.interval.ms",
         "60000",
         millis(1),
         log_flush_start_offset_checkpoint_interval
     ),
-    key!("log.flush.scheduler.interval.ms", "9223372036854775807", long(1), log_flush_scheduler_interval_ms),
+    key!(
+        "log.flush.scheduler.interval.ms",
+        "9223372036854775807",
+        long(1),
+        log_flush_scheduler_interval_ms
+    ),
     key!("log.retention.check.interval.ms", "300000", millis(1), log_retention_check_interval),
     key!("log.initial.task.delay.ms", "30000", millis(0), log_initial_task_delay),
     key!("log.dir.failure.timeout.ms", "30000", millis(1), log_dir_failure_timeout),
     key!("producer.id.expiration.ms", "86400000", millis(1), producer_id_expiration),
     key!("producer.id.block.size", "1000", int(1), producer_id_block_size),
-    key!("producer.id.expiration.check.interval.ms", "600000", millis(1), producer_id_expiration_check_interval),
+    key!(
+        "producer.id.expiration.check.interval.ms",
+        "600000",
+        millis(1),
+        producer_id_expiration_check_interval
+    ),
     key!("broker.session.timeout.ms", "9000", millis(1), broker_session_timeout),
     key!("broker.heartbeat.interval.ms", "2000", millis(1), broker_heartbeat_interval),
     key!("controller.socket.timeout.ms", "30000", millis(1), controller_socket_timeout),
     key!("controller.quorum.election.timeout.ms", "1000", millis(1), quorum.election_timeout),
     key!("controller.quorum.fetch.timeout.ms", "2000", millis(1), quorum.fetch_timeout),
-    key!("controller.quorum.election.backoff.max.ms", "1000", millis(0), quorum.election_backoff_max),
+    key!(
+        "controller.quorum.election.backoff.max.ms",
+        "1000",
+        millis(0),
+        quorum.election_backoff_max
+    ),
     key!("controller.quorum.request.timeout.ms", "2000", millis(1), quorum.request_timeout),
     key!("controller.quorum.retry.backoff.ms", "20", millis(1), quorum.retry_backoff),
-    key!("metadata.log.max.record.bytes.between.snapshots", "20971520", long(1), metadata_log.bytes_between_snapshots),
-    key!("metadata.log.max.snapshot.interval.ms", "3600000", millis(0), metadata_log.snapshot_interval),
+    key!(
+        "metadata.log.max.record.bytes.between.snapshots",
+        "20971520",
+        long(1),
+        metadata_log.bytes_between_snapshots
+    ),
+    key!(
+        "metadata.log.max.snapshot.interval.ms",
+        "3600000",
+        millis(0),
+        metadata_log.snapshot_interval
+    ),
     key!("metadata.max.retention.bytes", "104857600", long(-1), metadata_log.retention_bytes),
     key!("metadata.max.retention.ms", "604800000", long(-1), metadata_log.retention_ms),
-    key!("metadata.log.segment.bytes", "1073741824", int(METADATA_BATCH_BYTES_MAX), metadata_log.segment_bytes),
+    key!(
+        "metadata.log.segment.bytes",
+        "1073741824",
+        int(METADATA_BATCH_BYTES_MAX),
+        metadata_log.segment_bytes
+    ),
     key!("metadata.log.segment.ms", "604800000", long(1), metadata_log.segment_ms),
     key!("controlled.shutdown.enable", "true", Kind::Bool, controlled_shutdown_enable),
     key!("auto.leader.rebalance.enable", "true", Kind::Bool, auto_leader_rebalance_enable),
-    key!("leader.imbalance.check.interval.seconds", "300", Kind::Seconds { min: 1 }, leader_imbalance_check_interval),
-    key!("leader.imbalance.per.broker.percentage", "10", int(0), leader_imbalance_per_broker_percentage),
-    key!("unclean.leader.election.interval.ms", "300000", millis(1), unclean_leader_election_interval),
+    key!(
+        "leader.imbalance.check.interval.seconds",
+        "300",
+        Kind::Seconds { min: 1 },
+        leader_imbalance_check_interval
+    ),
+    key!(
+        "leader.imbalance.per.broker.percentage",
+        "10",
+        int(0),
+        leader_imbalance_per_broker_percentage
+    ),
+    key!(
+        "unclean.leader.election.interval.ms",
+        "300000",
+        millis(1),
+        unclean_leader_election_interval
+    ),
     key!("auto.create.topics.enable", "true", Kind::Bool, auto_create_topics_enable),
     key!("num.partitions", "1", int(1), num_partitions),
     key!("default.replication.factor", "1", REPLICATION_FACTOR, default_replication_factor),
     key!("fetch.max.bytes", "57671680", int(1024), fetch_max_bytes),
     // This is also the limit of a response, so a consumer could not fetch a longer batch.
-    key!("socket.request.max.bytes", "104857600", Kind::Int { min: 1, max: 100 << 20 }, socket_request_max_bytes),
+    key!(
+        "socket.request.max.bytes",
+        "104857600",
+        Kind::Int { min: 1, max: 100 << 20 },
+        socket_request_max_bytes
+    ),
     key!("queued.max.request.bytes", "138412032", long(-1), queued_max_request_bytes),
     key!("socket.connection.setup.timeout.ms", "10000", millis(1), socket_connection_setup_timeout),
-    key!("socket.connection.setup.timeout.max.ms", "30000", millis(1), socket_connection_setup_timeout_max),
+    key!(
+        "socket.connection.setup.timeout.max.ms",
+        "30000",
+        millis(1),
+        socket_connection_setup_timeout_max
+    ),
     key!("connections.max.idle.ms", "600000", long(-1), connections_max_idle_ms),
     key!("group.min.session.timeout.ms", "6000", millis(0), groups.min_session_timeout),
     key!("group.max.session.timeout.ms", "1800000", millis(0), groups.max_session_timeout),
     key!("group.initial.rebalance.delay.ms", "3000", millis(0), groups.initial_rebalance_delay),
     key!("group.max.size", "2147483647", int(1), groups.max_size),
     key!("group.consumer.session.timeout.ms", "45000", millis(1), groups.consumer_session_timeout),
-    key!("group.consumer.min.session.timeout.ms", "45000", millis(1), groups.consumer_min_session_timeout),
-    key!("group.consumer.max.session.timeout.ms", "60000", millis(1), groups.consumer_max_session_timeout),
-    key!("group.consumer.heartbeat.interval.ms", "5000", millis(1), groups.consumer_heartbeat_interval),
-    key!("group.consumer.min.heartbeat.interval.ms", "5000", millis(1), groups.consumer_min_heartbeat_interval),
-    key!("group.consumer.max.heartbeat.interval.ms", "15000", millis(1), groups.consumer_max_heartbeat_interval),
-    key!("group.consumer.assignment.interval.ms", "1000", millis(0), groups.consumer_assignment_interval),
+    key!(
+        "group.consumer.min.session.timeout.ms",
+        "45000",
+        millis(1),
+        groups.consumer_min_session_timeout
+    ),
+    key!(
+        "group.consumer.max.session.timeout.ms",
+        "60000",
+        millis(1),
+        groups.consumer_max_session_timeout
+    ),
+    key!(
+        "group.consumer.heartbeat.interval.ms",
+        "5000",
+        millis(1),
+        groups.consumer_heartbeat_interval
+    ),
+    key!(
+        "group.consumer.min.heartbeat.interval.ms",
+        "5000",
+        millis(1),
+        groups.consumer_min_heartbeat_interval
+    ),
+    key!(
+        "group.consumer.max.heartbeat.interval.ms",
+        "15000",
+        millis(1),
+        groups.consumer_max_heartbeat_interval
+    ),
+    key!(
+        "group.consumer.assignment.interval.ms",
+        "1000",
+        millis(0),
+        groups.consumer_assignment_interval
+    ),
     key!("group.consumer.max.size", "2147483647", int(1), groups.consumer_max_size),
     key!("group.consumer.assignors", "uniform,range", SERVER_ASSIGNORS, groups.consumer_assignors),
-    key!("group.consumer.migration.policy", "bidirectional", MIGRATION_POLICIES, groups.consumer_migration_policy),
+    key!(
+        "group.consumer.migration.policy",
+        "bidirectional",
+        MIGRATION_POLICIES,
+        groups.consumer_migration_policy
+    ),
     key!("offset.metadata.max.bytes", "4096", int(0), groups.offset_metadata_max_bytes),
     key!("offsets.load.buffer.size", "5242880", int(1), groups.offsets_load_buffer_size),
     key!("offsets.commit.timeout.ms", "5000", millis(1), groups.offsets_commit_timeout),
     key!("offsets.retention.minutes", "10080", int(1), groups.offsets_retention_minutes),
-    key!("offsets.retention.check.interval.ms", "600000", millis(1), groups.offsets_retention_check_interval),
+    key!(
+        "offsets.retention.check.interval.ms",
+        "600000",
+        millis(1),
+        groups.offsets_retention_check_interval
+    ),
     key!("offsets.topic.num.partitions", "50", int(1), groups.offsets_topic_num_partitions),
-    key!("offsets.topic.replication.factor", "3", REPLICATION_FACTOR, groups.offsets_topic_replication_factor),
-    key!("offsets.topic.segment.bytes", "104857600", int(SEGMENT_BYTES_MIN), groups.offsets_topic_segment_bytes),
-    key!("transaction.version", "2", Kind::Int { min: 0, max: 2 }, transactions.transaction_version),
+    key!(
+        "offsets.topic.replication.factor",
+        "3",
+        REPLICATION_FACTOR,
+        groups.offsets_topic_replication_factor
+    ),
+    key!(
+        "offsets.topic.segment.bytes",
+        "104857600",
+        int(SEGMENT_BYTES_MIN),
+        groups.offsets_topic_segment_bytes
+    ),
+    key!(
+        "transaction.version",
+        "2",
+        Kind::Int { min: 0, max: 2 },
+        transactions.transaction_version
+    ),
     key!("transaction.max.timeout.ms", "900000", millis(1), transactions.timeout_max),
     key!("transactional.id.expiration.ms", "604800000", millis(1), transactions.id_expiration),
     key!(
@@ -490,24 +647,59 @@ const BROKER: &[Key<BrokerConfig>] = &[
         millis(1),
         transactions.expiration_interval
     ),
-    key!("transaction.state.log.load.buffer.size", "5242880", int(1), transactions.load_buffer_size),
+    key!(
+        "transaction.state.log.load.buffer.size",
+        "5242880",
+        int(1),
+        transactions.load_buffer_size
+    ),
     key!("transaction.state.log.num.partitions", "50", int(1), transactions.topic_num_partitions),
-    key!("transaction.state.log.replication.factor", "3", REPLICATION_FACTOR, transactions.topic_replication_factor),
+    key!(
+        "transaction.state.log.replication.factor",
+        "3",
+        REPLICATION_FACTOR,
+        transactions.topic_replication_factor
+    ),
     key!("transaction.state.log.min.isr", "2", int(1), transactions.topic_min_isr),
-    key!("transaction.state.log.segment.bytes", "104857600", int(SEGMENT_BYTES_MIN), transactions.topic_segment_bytes),
-    key!("transaction.partition.verification.enable", "true", Kind::Bool, log.transaction_verification),
-    key!("add.partitions.to.txn.retry.backoff.ms", "20", millis(1), transactions.add_partitions_retry_backoff),
-    key!("add.partitions.to.txn.retry.backoff.max.ms", "100", millis(0), transactions.add_partitions_retry_backoff_max),
-    key!("log.segment.bytes" or "segment.bytes", "1073741824", int(SEGMENT_BYTES_MIN), log.segment_bytes),
-    key!("log.flush.interval.messages" or "flush.messages", "9223372036854775807", long(1), log.flush_messages),
+    key!(
+        "transaction.state.log.segment.bytes",
+        "104857600",
+        int(SEGMENT_BYTES_MIN),
+        transactions.topic_segment_bytes
+    ),
+    key!(
+        "transaction.partition.verification.enable",
+        "true",
+        Kind::Bool,
+        log.transaction_verification
+    ),
+    key!(
+        "add.partitions.to.txn.retry.backoff.ms",
+        "20",
+        millis(1),
+        transactions.add_partitions_retry_backoff
+    ),
+    key!(
+        "add.partitions.to.txn.retry.backoff.max.ms",
+        "100",
+        millis(0),
+        transactions.add_partitions_retry_backoff_max
+    ),
+    key!("log.segment.bytes" or "segment.bytes", "1073741824", int(SEGMENT_BYTES_MIN),
+        log.segment_bytes),
+    key!("log.flush.interval.messages" or "flush.messages", "9223372036854775807", long(1),
+        log.flush_messages),
     key!("message.max.bytes" or "max.message.bytes", "1048588", int(0), log.max_message_bytes),
     key!("log.roll.ms" or "segment.ms", "604800000", long(1), log.segment_ms),
-    key!("log.index.size.max.bytes" or "segment.index.bytes", "10485760", int(4), log.segment_index_bytes),
-    key!("log.index.interval.bytes" or "index.interval.bytes", "4096", int(0), log.index_interval_bytes),
+    key!("log.index.size.max.bytes" or "segment.index.bytes", "10485760", int(4),
+        log.segment_index_bytes),
+    key!("log.index.interval.bytes" or "index.interval.bytes", "4096", int(0),
+        log.index_interval_bytes),
     key!("log.flush.interval.ms" or "flush.ms", "9223372036854775807", long(0), log.flush_ms),
     key!("log.retention.ms" or "retention.ms", "604800000", long(-1), log.retention_ms),
     key!("log.retention.bytes" or "retention.bytes", "-1", long(-1), log.retention_bytes),
-    key!("log.segment.delete.delay.ms" or "file.delete.delay.ms", "60000", long(0), log.file_delete_delay_ms),
+    key!("log.segment.delete.delay.ms" or "file.delete.delay.ms", "60000", long(0),
+        log.file_delete_delay_ms),
     key!(
         "log.message.timestamp.type" or "message.timestamp.type",
         "CreateTime",
@@ -570,7 +762,12 @@ const TOPIC: &[Key<TopicConfig>] = &[
     key!("retention.bytes", "-1", long(-1), retention_bytes),
     key!("file.delete.delay.ms", "60000", long(0), file_delete_delay_ms),
     key!("message.timestamp.type", "CreateTime", TIMESTAMP_TYPES, message_timestamp_type),
-    key!("message.timestamp.before.max.ms", "9223372036854775807", long(0), message_timestamp_before_max_ms),
+    key!(
+        "message.timestamp.before.max.ms",
+        "9223372036854775807",
+        long(0),
+        message_timestamp_before_max_ms
+    ),
     key!("message.timestamp.after.max.ms", "3600000", long(0), message_timestamp_after_max_ms),
     key!("compression.type", "producer", STORED_COMPRESSIONS, compression),
     key!("cleanup.policy", "delete", CLEANUP_POLICIES, cleanup_policy),
@@ -588,7 +785,12 @@ const PRODUCER: &[Key<ProducerConfig>] = &[
     key!("compression.type", "none", COMPRESSIONS, compression),
     key!("linger.ms", "5", millis(0), linger),
     key!("batch.size", "16384", int(0), batch_size),
-    key!("max.in.flight.requests.per.connection", "5", int(1), max_in_flight_requests_per_connection),
+    key!(
+        "max.in.flight.requests.per.connection",
+        "5",
+        int(1),
+        max_in_flight_requests_per_connection
+    ),
     key!("retries", "2147483647", int(0), retries),
     key!("retry.backoff.ms", "100", millis(0), retry_backoff),
     key!("retry.backoff.max.ms", "1000", millis(0), retry_backoff_max),
@@ -597,13 +799,23 @@ const PRODUCER: &[Key<ProducerConfig>] = &[
     key!("max.block.ms", "60000", millis(0), max_block),
     key!("metadata.max.age.ms", "300000", millis(0), metadata_max_age),
     key!("metadata.recovery.strategy", "rebootstrap", RECOVERIES, metadata_recovery_strategy),
-    key!("metadata.recovery.rebootstrap.trigger.ms", "300000", millis(0), metadata_recovery_rebootstrap_trigger),
+    key!(
+        "metadata.recovery.rebootstrap.trigger.ms",
+        "300000",
+        millis(0),
+        metadata_recovery_rebootstrap_trigger
+    ),
     key!("max.request.size", "1048576", int(0), max_request_size),
     key!("buffer.memory", "33554432", long(0), buffer_memory),
     key!("reconnect.backoff.ms", "50", millis(0), reconnect_backoff),
     key!("reconnect.backoff.max.ms", "1000", millis(0), reconnect_backoff_max),
     key!("socket.connection.setup.timeout.ms", "10000", millis(0), socket_connection_setup_timeout),
-    key!("socket.connection.setup.timeout.max.ms", "30000", millis(0), socket_connection_setup_timeout_max),
+    key!(
+        "socket.connection.setup.timeout.max.ms",
+        "30000",
+        millis(0),
+        socket_connection_setup_timeout_max
+    ),
     key!("connections.max.idle.ms", "540000", long(-1), connections_max_idle_ms),
     key!("transactional.id", "", Kind::Text, transactional_id),
     key!("transaction.timeout.ms", "60000", millis(0), transaction_timeout),
@@ -619,7 +831,12 @@ const CONSUMER: &[Key<ConsumerConfig>] = &[
     key!("enable.auto.commit", "true", Kind::Bool, enable_auto_commit),
     key!("enable.auto.offset.store", "true", Kind::Bool, enable_auto_offset_store),
     key!("auto.commit.interval.ms", "5000", millis(0), auto_commit_interval),
-    key!("partition.assignment.strategy", RANGE_COOPERATIVE, ASSIGNMENT_STRATEGIES, partition_assignment_strategy),
+    key!(
+        "partition.assignment.strategy",
+        RANGE_COOPERATIVE,
+        ASSIGNMENT_STRATEGIES,
+        partition_assignment_strategy
+    ),
     key!("client.rack", "", Kind::Text, client_rack),
     key!("auto.offset.reset", "latest", OFFSET_RESETS, auto_offset_reset),
     key!("isolation.level", "read_uncommitted", ISOLATION_LEVELS, isolation_level),
@@ -634,11 +851,21 @@ const CONSUMER: &[Key<ConsumerConfig>] = &[
     key!("retry.backoff.max.ms", "1000", millis(0), retry_backoff_max),
     key!("metadata.max.age.ms", "300000", millis(0), metadata_max_age),
     key!("metadata.recovery.strategy", "rebootstrap", RECOVERIES, metadata_recovery_strategy),
-    key!("metadata.recovery.rebootstrap.trigger.ms", "300000", millis(0), metadata_recovery_rebootstrap_trigger),
+    key!(
+        "metadata.recovery.rebootstrap.trigger.ms",
+        "300000",
+        millis(0),
+        metadata_recovery_rebootstrap_trigger
+    ),
     key!("reconnect.backoff.ms", "50", millis(0), reconnect_backoff),
     key!("reconnect.backoff.max.ms", "1000", millis(0), reconnect_backoff_max),
     key!("socket.connection.setup.timeout.ms", "10000", millis(0), socket_connection_setup_timeout),
-    key!("socket.connection.setup.timeout.max.ms", "30000", millis(0), socket_connection_setup_timeout_max),
+    key!(
+        "socket.connection.setup.timeout.max.ms",
+        "30000",
+        millis(0),
+        socket_connection_setup_timeout_max
+    ),
     key!("connections.max.idle.ms", "540000", long(-1), connections_max_idle_ms),
 ];
 
@@ -658,16 +885,25 @@ impl ModelledKey {
     }
 }
 
-/// Returns the description of a modelled key from `descriptions.tsv`, as Markdown. It is empty for other keys.
+/// Returns the description of a modelled key from `descriptions.tsv`, as Markdown. It is empty for
+/// other keys.
 pub fn description(scope: Scope, name: &str) -> &'static str {
     let start = format!("{scope}\t{name}\t");
-    include_str!("descriptions.tsv").lines().find_map(|line| line.strip_prefix(&start)).unwrap_or_default()
+    include_str!("descriptions.tsv")
+        .lines()
+        .find_map(|line| line.strip_prefix(&start))
+        .unwrap_or_default()
 }
 
 /// The keys of a scope that Faultline models.
 pub fn modelled(scope: Scope) -> Vec<ModelledKey> {
     fn list<C>(keys: &[Key<C>]) -> Vec<ModelledKey> {
-        let one = |key: &Key<C>| ModelledKey { name: key.name, alias: key.alias, default: key.default, kind: key.kind };
+        let one = |key: &Key<C>| ModelledKey {
+            name: key.name,
+            alias: key.alias,
+            default: key.default,
+            kind: key.kind,
+        };
         keys.iter().map(one).collect()
     }
     match scope {
@@ -678,18 +914,25 @@ pub fn modelled(scope: Scope) -> Vec<ModelledKey> {
     }
 }
 
-/// The scopes in which Faultline models `key`. A name that only another client library has counts if Kafka has none.
+/// The scopes in which Faultline models `key`. A name that only another client library has counts
+/// if Kafka has none.
 pub fn scopes_of(key: &str) -> Vec<Scope> {
-    let holds = |scope: &Scope, key: &str| modelled(*scope).iter().any(|k| k.name == key || k.alias == Some(key));
+    let holds = |scope: &Scope, key: &str| {
+        modelled(*scope).iter().any(|k| k.name == key || k.alias == Some(key))
+    };
     let scopes: Vec<Scope> = Scope::ALL.into_iter().filter(|scope| holds(scope, key)).collect();
     match profile::java_key(key).filter(|_| scopes.is_empty()) {
-        Some(java) => [Scope::Producer, Scope::Consumer].into_iter().filter(|scope| holds(scope, java)).collect(),
+        Some(java) => [Scope::Producer, Scope::Consumer]
+            .into_iter()
+            .filter(|scope| holds(scope, java))
+            .collect(),
         None => scopes,
     }
 }
 
-/// Returns the main name of a key that has another one, and any other key unchanged. For a broker, `flush.messages`
-/// becomes `log.flush.interval.messages`. For a producer, `Producer.RequiredAcks` becomes `acks`.
+/// Returns the main name of a key that has another one, and any other key unchanged. For a broker,
+/// `flush.messages` becomes `log.flush.interval.messages`. For a producer, `Producer.RequiredAcks`
+/// becomes `acks`.
 pub fn canonical_name(scope: Scope, key: &str) -> &str {
     match scope {
         Scope::Broker | Scope::Topic => {
@@ -725,13 +968,16 @@ pub fn check(scope: Scope, key: &str, value: &str) -> Result<(), ConfigError> {
     }
 }
 
-/// Returns the error for a key that is not modelled in `scope`: Kafka has it, or it is mistyped, or of another scope.
+/// Returns the error for a key that is not modelled in `scope`: Kafka has it, or it is mistyped, or
+/// of another scope.
 pub fn unknown_key(scope: Scope, key: &str) -> ConfigError {
     if scope.leaves_out(key) {
         return ConfigError::NotModelled { scope, key: key.to_owned() };
     }
-    let belongs_to: Vec<Scope> =
-        Scope::ALL.into_iter().filter(|other| scopes_of(key).contains(other) || other.leaves_out(key)).collect();
+    let belongs_to: Vec<Scope> = Scope::ALL
+        .into_iter()
+        .filter(|other| scopes_of(key).contains(other) || other.leaves_out(key))
+        .collect();
     let suggestion = if belongs_to.is_empty() {
         nearest(key, modelled(scope).into_iter().flat_map(ModelledKey::names))
     } else {
@@ -742,8 +988,9 @@ pub fn unknown_key(scope: Scope, key: &str) -> ConfigError {
 
 /// Returns the candidate most like `word`, if one is similar enough.
 ///
-/// The bound is a Jaro-Winkler similarity of 0.8. It was tried on typical typing errors: a missing or doubled letter,
-/// two swapped letters, `_` or `-` for `.`, and a missing word. Below it, suggestions read as guesses.
+/// The bound is a Jaro-Winkler similarity of 0.8. It was tried on typical typing errors: a missing
+/// or doubled letter, two swapped letters, `_` or `-` for `.`, and a missing word. Below it,
+/// suggestions read as guesses.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     const SIMILARITY_MIN: f64 = 0.8;
     let folded = word.to_lowercase();
@@ -755,10 +1002,19 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         .map(|(_, candidate)| candidate)
 }
 
-fn set<C>(keys: &[Key<C>], scope: Scope, config: &mut C, name: &str, value: &str) -> Result<(), ConfigError> {
+fn set<C>(
+    keys: &[Key<C>],
+    scope: Scope,
+    config: &mut C,
+    name: &str,
+    value: &str,
+) -> Result<(), ConfigError> {
     let is_client = matches!(scope, Scope::Producer | Scope::Consumer);
     let java = if is_client { canonical_name(scope, name) } else { name };
-    let key = keys.iter().find(|k| k.name == java || k.alias == Some(name)).ok_or_else(|| unknown_key(scope, name))?;
+    let key = keys
+        .iter()
+        .find(|k| k.name == java || k.alias == Some(name))
+        .ok_or_else(|| unknown_key(scope, name))?;
     let translated = if is_client { profile::java_value(name, value.trim()) } else { None };
     let parsed = key.kind.parse(translated.as_deref().unwrap_or(value.trim()));
     let is_set = parsed.is_some_and(|setting| (key.set)(config, setting));
@@ -773,14 +1029,16 @@ fn set<C>(keys: &[Key<C>], scope: Scope, config: &mut C, name: &str, value: &str
 }
 
 fn entries<C>(keys: &[Key<C>], config: &C) -> BTreeMap<&'static str, String> {
-    keys.iter().filter_map(|key| (key.get)(config).map(|setting| (key.name, key.kind.print(setting)))).collect()
+    keys.iter()
+        .filter_map(|key| (key.get)(config).map(|setting| (key.name, key.kind.print(setting))))
+        .collect()
 }
 
 macro_rules! configurable {
     ($type:ty, $keys:ident, $scope:expr) => {
         impl $type {
-            /// Sets one key from its text, as in a properties file. A client also takes the spellings of other
-            /// libraries.
+            /// Sets one key from its text, as in a properties file. A client also takes the
+            /// spellings of other libraries.
             pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
                 set($keys, $scope, self, key, value)
             }
@@ -810,7 +1068,12 @@ mod tests {
         let default = C::default();
         for key in modelled(scope) {
             if scope != Scope::Topic {
-                assert_eq!(entries(&default).get(key.name).map(String::as_str), Some(key.default), "{}", key.name);
+                assert_eq!(
+                    entries(&default).get(key.name).map(String::as_str),
+                    Some(key.default),
+                    "{}",
+                    key.name
+                );
             }
             let mut again = default.clone();
             set(&mut again, key.name, key.default).unwrap_or_else(|e| panic!("{}: {e}", key.name));
@@ -846,7 +1109,11 @@ mod tests {
             .flat_map(|scope| modelled(scope).into_iter().map(move |key| (scope, key.name)))
             .collect();
         for (scope, name) in &keys {
-            assert_ne!(description(*scope, name), "", "descriptions.tsv lacks the {scope}'s `{name}`");
+            assert_ne!(
+                description(*scope, name),
+                "",
+                "descriptions.tsv lacks the {scope}'s `{name}`"
+            );
         }
         assert_eq!(include_str!("descriptions.tsv").lines().count(), keys.len());
     }
@@ -876,16 +1143,24 @@ mod tests {
             config.entries().into_values().filter(|v| v.parse::<i64>().is_ok()).collect();
         let numeric = modelled(Scope::Broker)
             .iter()
-            .filter(|k| matches!(k.kind, Kind::Int { .. } | Kind::Millis { .. } | Kind::Seconds { .. }))
+            .filter(|k| {
+                matches!(k.kind, Kind::Int { .. } | Kind::Millis { .. } | Kind::Seconds { .. })
+            })
             .count();
         assert_eq!(distinct.len(), numeric, "two keys share a field");
     }
 
     #[test]
     fn no_key_of_a_client_is_both_modelled_and_not() {
-        for (scope, known) in [(Scope::Producer, known::PRODUCER), (Scope::Consumer, known::CONSUMER)] {
+        for (scope, known) in
+            [(Scope::Producer, known::PRODUCER), (Scope::Consumer, known::CONSUMER)]
+        {
             for key in modelled(scope) {
-                assert!(!known::CLIENT.contains(&key.name) && !known.contains(&key.name), "{}", key.name);
+                assert!(
+                    !known::CLIENT.contains(&key.name) && !known.contains(&key.name),
+                    "{}",
+                    key.name
+                );
             }
         }
     }
@@ -901,7 +1176,9 @@ mod tests {
             ("unclean.leader.election.enabled", "unclean.leader.election.enable"),
         ] {
             match unknown_key(Scope::Broker, typed) {
-                ConfigError::Unknown { suggestion, .. } => assert_eq!(suggestion, Some(meant), "{typed}"),
+                ConfigError::Unknown { suggestion, .. } => {
+                    assert_eq!(suggestion, Some(meant), "{typed}")
+                }
                 other => panic!("{typed}: {other:?}"),
             }
         }
@@ -917,8 +1194,8 @@ mod tests {
         assert_eq!(
             error.help().as_deref(),
             Some(
-                "`linger.ms` is a producer configuration: set it in the `config` of a [[workload]] with kind = \
-                 \"produce\""
+                "`linger.ms` is a producer configuration: set it in the `config` of a [[workload]] \
+                 with kind = \"produce\""
             )
         );
     }
@@ -927,7 +1204,10 @@ mod tests {
     fn a_key_that_kafka_has_and_faultline_has_not_says_so() {
         assert_eq!(
             unknown_key(Scope::Producer, "compression.gzip.level"),
-            ConfigError::NotModelled { scope: Scope::Producer, key: "compression.gzip.level".into() }
+            ConfigError::NotModelled {
+                scope: Scope::Producer,
+                key: "compression.gzip.level".into()
+            }
         );
     }
 
@@ -947,7 +1227,10 @@ mod tests {
             (Scope::Consumer, "auto.offset.reset", "oldest"),
             (Scope::Broker, "replica.selector.class", "RackAwareReplicaSelector"),
         ] {
-            assert!(matches!(check(scope, key, value), Err(ConfigError::Invalid { .. })), "{key}={value}");
+            assert!(
+                matches!(check(scope, key, value), Err(ConfigError::Invalid { .. })),
+                "{key}={value}"
+            );
         }
         for (scope, key, value) in [
             (Scope::Broker, "min.insync.replicas", "1"),

@@ -1,4 +1,5 @@
-//! The features of a cluster and their levels (KIP-584), and the rules that depend on `metadata.version`.
+//! The features of a cluster and their levels (KIP-584), and the rules that depend on
+//! `metadata.version`.
 
 use super::BrokerConfig;
 
@@ -18,8 +19,10 @@ pub const FEATURES: [(&str, i16, i16); 5] = [
     (TRANSACTION_VERSION, 0, 2),
 ];
 
-/// Kafka's features for share groups and streams groups. Their levels are stored for Kafka, and have no effect.
-pub const STORED_FEATURES: [(&str, i16, i16); 2] = [("share.version", 0, 2), ("streams.version", 0, 1)];
+/// Kafka's features for share groups and streams groups. Their levels are stored for Kafka, and
+/// have no effect.
+pub const STORED_FEATURES: [(&str, i16, i16); 2] =
+    [("share.version", 0, 2), ("streams.version", 0, 1)];
 
 /// A level of `metadata.version` (`MetadataVersion`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -27,21 +30,24 @@ pub struct MetadataVersion(pub i16);
 
 impl MetadataVersion {
     pub const OLDEST: MetadataVersion = MetadataVersion(7);
-    /// 3.5-IV1: followers send their broker epoch, so a restarted one cannot join the ISR by an old fetch (KIP-903).
+    /// 3.5-IV1: followers send their broker epoch, so a restarted one cannot join the ISR by an old
+    /// fetch (KIP-903).
     pub const REPLICA_EPOCHS: MetadataVersion = MetadataVersion(10);
     /// 3.6-IV0: an ISR shrinks without a new leader epoch (KAFKA-15021).
     pub const SHRINK_KEEPS_EPOCH: MetadataVersion = MetadataVersion(12);
     /// 3.7-IV2: the controller knows the log directory of each replica (KIP-858).
     pub const DIRECTORIES: MetadataVersion = MetadataVersion(17);
-    /// 4.0-IV1: eligible leader replicas can be switched on (KIP-966). No later version changes a rule of replication.
+    /// 4.0-IV1: eligible leader replicas can be switched on (KIP-966). No later version changes a
+    /// rule of replication.
     pub const ELR: MetadataVersion = MetadataVersion(23);
     pub const NEWEST: MetadataVersion = MetadataVersion(33);
 
     /// The versions that Kafka 4.4 supports, from the oldest to the newest.
     pub const NAMES: [&str; 27] = [
-        "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0", "3.7-IV1",
-        "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0",
-        "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0", "4.4-IV1", "4.4-IV2",
+        "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2",
+        "3.7-IV0", "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0",
+        "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0",
+        "4.4-IV0", "4.4-IV1", "4.4-IV2",
     ];
     /// The levels that brought new records or fields (`didMetadataChange`).
     const NEW_RECORDS: [i16; 10] = [8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
@@ -49,7 +55,10 @@ impl MetadataVersion {
     /// Reads `3.5-IV1`. A release such as `3.5` stands for its last version.
     pub fn parse(text: &str) -> Option<MetadataVersion> {
         let is_meant = |name: &&str| *name == text || name.split('-').next() == Some(text);
-        Self::NAMES.iter().rposition(is_meant).map(|index| MetadataVersion(Self::OLDEST.0 + index as i16))
+        Self::NAMES
+            .iter()
+            .rposition(is_meant)
+            .map(|index| MetadataVersion(Self::OLDEST.0 + index as i16))
     }
 
     pub fn name(self) -> Option<&'static str> {
@@ -77,6 +86,10 @@ pub fn level_name(feature: &str, level: i16) -> String {
 impl BrokerConfig {
     /// The `eligible.leader.replicas.version` that a new cluster has.
     pub fn initial_elr_version(&self) -> i16 {
-        if self.metadata_version >= MetadataVersion::ELR { self.eligible_leader_replicas_version } else { 0 }
+        if self.metadata_version >= MetadataVersion::ELR {
+            self.eligible_leader_replicas_version
+        } else {
+            0
+        }
     }
 }

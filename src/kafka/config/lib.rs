@@ -1,5 +1,6 @@
-//! Kafka's configuration: property names, defaults and bounds as in Kafka. Typed structs of what Faultline
-//! models; the catalogue of the rest, so that an unmodelled key is distinguished from a mistyped one.
+//! Kafka's configuration: property names, defaults and bounds as in Kafka. Typed structs of what
+//! Faultline models; the catalogue of the rest, so that an unmodelled key is distinguished from a
+//! mistyped one.
 
 use std::time::Duration;
 
@@ -18,11 +19,13 @@ mod release;
 mod topic;
 
 pub use catalogue::{
-    ConfigError, Kind, ModelledKey, Scope, canonical_name, check, description, modelled, nearest, scopes_of,
-    unknown_key,
+    ConfigError, Kind, ModelledKey, Scope, canonical_name, check, description, modelled, nearest,
+    scopes_of, unknown_key,
 };
 pub use features::MetadataVersion;
-pub use profile::{ClientProfile, Commits, Heartbeats, OutOfRange, RetryCounts, Stores, Trait, to_java};
+pub use profile::{
+    ClientProfile, Commits, Heartbeats, OutOfRange, RetryCounts, Stores, Trait, to_java,
+};
 pub use topic::{EffectiveTopicConfig, THROTTLED_REPLICAS, ThrottledReplicas, TopicConfig};
 
 const fn ms(millis: u64) -> Duration {
@@ -35,26 +38,28 @@ with_defaults! {
     pub struct BrokerConfig {
         /// `min.insync.replicas` (1)
         pub min_insync_replicas: i32 = 1,
-        /// `min.insync.replicas` counts only up to the number of replicas. It has no key, and is false before Kafka 3.7
-        /// (KAFKA-15583, `Partition.effectiveMinIsr`).
+        /// `min.insync.replicas` counts only up to the number of replicas. It has no key, and is
+        /// false before Kafka 3.7 (KAFKA-15583, `Partition.effectiveMinIsr`).
         pub caps_min_isr: bool = true,
-        /// The group coordinator appends with acks=1, and then awaits the high watermark. It has no key, and is false
-        /// before Kafka 4.0, where `GroupMetadataManager` appends with acks=all (`offsets.commit.required.acks`).
+        /// The group coordinator appends with acks=1, and then awaits the high watermark. It has no
+        /// key, and is false before Kafka 4.0, where `GroupMetadataManager` appends with acks=all
+        /// (`offsets.commit.required.acks`).
         pub has_new_group_coordinator: bool = true,
         /// `unclean.leader.election.enable` (false)
         pub unclean_leader_election_enable: bool = false,
-        /// `eligible.leader.replicas.version` (1): a feature of the cluster, chosen when it is formatted (KIP-966).
+        /// `eligible.leader.replicas.version` (1): a feature of the cluster, chosen when it is
+        /// formatted (KIP-966).
         pub eligible_leader_replicas_version: i16 = 1,
         /// `metadata.version` (4.0-IV1), which a new cluster is formatted with.
         pub metadata_version: MetadataVersion = MetadataVersion::ELR,
-        /// `kraft.version` (0), which a new cluster is formatted with. With 1, voters can be added and removed
-        /// (KIP-853).
+        /// `kraft.version` (0), which a new cluster is formatted with. With 1, voters can be added
+        /// and removed (KIP-853).
         pub kraft_version: i16 = 0,
-        /// `group.version` (1), as long as the metadata has no level. With 0, all groups use the classic protocol
-        /// (KIP-848).
+        /// `group.version` (1), as long as the metadata has no level. With 0, all groups use the
+        /// classic protocol (KIP-848).
         pub group_version: i16 = 1,
-        /// The metadata log may have a `segment.bytes` below Kafka's minimum. A simulation needs that to fill segments
-        /// quickly, but Kafka does not start with such a log.
+        /// The metadata log may have a `segment.bytes` below Kafka's minimum. A simulation needs
+        /// that to fill segments quickly, but Kafka does not start with such a log.
         pub allows_small_segments: bool = true,
         /// `replica.lag.time.max.ms` (30000)
         pub replica_lag_time_max: Duration = ms(30_000),
@@ -72,12 +77,13 @@ with_defaults! {
         pub replica_socket_timeout: Duration = ms(30_000),
         /// `replica.high.watermark.checkpoint.interval.ms` (5000)
         pub replica_high_watermark_checkpoint_interval: Duration = ms(5_000),
-        /// `leader.replication.throttled.rate` and `follower.replication.throttled.rate` (9223372036854775807): bytes a
-        /// second of the replicas that [`THROTTLED_REPLICAS`] name. Kafka takes them at run time only.
+        /// `leader.replication.throttled.rate` and `follower.replication.throttled.rate`
+        /// (9223372036854775807): bytes a second of the replicas that [`THROTTLED_REPLICAS`] name.
+        /// Kafka takes them at run time only.
         pub leader_replication_throttled_rate: u64 = u64::MAX,
         pub follower_replication_throttled_rate: u64 = u64::MAX,
-        /// `replica.alter.log.dirs.io.max.bytes.per.second` (9223372036854775807): the rate of moves between
-        /// directories.
+        /// `replica.alter.log.dirs.io.max.bytes.per.second` (9223372036854775807): the rate of
+        /// moves between directories.
         pub replica_alter_log_dirs_io_max_bytes_per_second: u64 = u64::MAX,
         /// `replica.selector.class` (null): which replica consumers are to fetch from (KIP-392).
         pub replica_selector: ReplicaSelector = ReplicaSelector::Leader,
@@ -85,8 +91,8 @@ with_defaults! {
         pub log_flush_offset_checkpoint_interval: Duration = ms(60_000),
         /// `log.flush.start.offset.checkpoint.interval.ms` (60000)
         pub log_flush_start_offset_checkpoint_interval: Duration = ms(60_000),
-        /// `log.flush.scheduler.interval.ms` (9223372036854775807, never): how often `flush.ms` is looked at. Also the
-        /// value of `flush.ms` where that is not set.
+        /// `log.flush.scheduler.interval.ms` (9223372036854775807, never): how often `flush.ms` is
+        /// looked at. Also the value of `flush.ms` where that is not set.
         pub log_flush_scheduler_interval_ms: u64 = u64::MAX,
         /// `log.retention.check.interval.ms` (300000)
         pub log_retention_check_interval: Duration = ms(300_000),
@@ -94,9 +100,11 @@ with_defaults! {
         pub log_initial_task_delay: Duration = ms(30_000),
         /// `log.dir.failure.timeout.ms` (30000)
         pub log_dir_failure_timeout: Duration = ms(30_000),
-        /// `producer.id.expiration.ms` (86400000): how long a leader remembers a producer that is silent (KIP-854).
+        /// `producer.id.expiration.ms` (86400000): how long a leader remembers a producer that is
+        /// silent (KIP-854).
         pub producer_id_expiration: Duration = ms(86_400_000),
-        /// `producer.id.block.size` (1000): a constant in Kafka (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
+        /// `producer.id.block.size` (1000): a constant in Kafka
+        /// (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
         pub producer_id_block_size: i32 = 1_000,
         /// `producer.id.expiration.check.interval.ms` (600000)
         pub producer_id_expiration_check_interval: Duration = ms(600_000),
@@ -124,9 +132,11 @@ with_defaults! {
         pub default_replication_factor: i16 = 1,
         /// `fetch.max.bytes` of the broker (57671680)
         pub fetch_max_bytes: i32 = 57_671_680,
-        /// `socket.request.max.bytes` (104857600). Only real sockets have this limit, and the next one.
+        /// `socket.request.max.bytes` (104857600). Only real sockets have this limit, and the next
+        /// one.
         pub socket_request_max_bytes: usize = 104_857_600,
-        /// `queued.max.request.bytes` (138412032); no limit unless it is positive. Kafka's default is -1.
+        /// `queued.max.request.bytes` (138412032); no limit unless it is positive. Kafka's default
+        /// is -1.
         pub queued_max_request_bytes: i64 = 138_412_032,
         /// `socket.connection.setup.timeout.ms` (10000)
         pub socket_connection_setup_timeout: Duration = ms(10_000),
@@ -138,14 +148,15 @@ with_defaults! {
         pub log_cleaner_enable: bool = true,
         /// `log.cleaner.backoff.ms` (15000)
         pub log_cleaner_backoff: Duration = ms(15_000),
-        /// The defaults that a topic's log inherits, such as `log.segment.bytes`. `[cluster.config]` also accepts the
-        /// topic's names for them, such as `segment.bytes`.
+        /// The defaults that a topic's log inherits, such as `log.segment.bytes`.
+        /// `[cluster.config]` also accepts the topic's names for them, such as `segment.bytes`.
         pub log: LogConfig = LogConfig::default(),
         pub quorum: QuorumConfig = QuorumConfig::default(),
         pub metadata_log: MetadataLogConfig = MetadataLogConfig::default(),
         pub groups: GroupCoordinatorConfig = GroupCoordinatorConfig::default(),
         pub transactions: TransactionCoordinatorConfig = TransactionCoordinatorConfig::default(),
-        /// Known defects that are on; set with [`BrokerConfig::with_defects`], so that the logs have them too.
+        /// Known defects that are on; set with [`BrokerConfig::with_defects`], so that the logs
+        /// have them too.
         pub defects: Defects = Defects::NONE,
     }
 }
@@ -180,8 +191,12 @@ pub enum ServerAssignors {
 impl ServerAssignors {
     pub fn assignors(self) -> Vec<ServerAssignor> {
         match self {
-            ServerAssignors::UniformThenRange => vec![ServerAssignor::Uniform, ServerAssignor::Range],
-            ServerAssignors::RangeThenUniform => vec![ServerAssignor::Range, ServerAssignor::Uniform],
+            ServerAssignors::UniformThenRange => {
+                vec![ServerAssignor::Uniform, ServerAssignor::Range]
+            }
+            ServerAssignors::RangeThenUniform => {
+                vec![ServerAssignor::Range, ServerAssignor::Uniform]
+            }
             ServerAssignors::One(assignor) => vec![assignor],
         }
     }
@@ -201,8 +216,8 @@ with_defaults! {
     pub struct QuorumConfig {
         /// `controller.quorum.election.timeout.ms` (1000): how long an election may take, at least.
         pub election_timeout: Duration = ms(1_000),
-        /// `controller.quorum.fetch.timeout.ms` (2000): how long a follower waits for its leader. A leader resigns
-        /// after one and a half times that without a majority.
+        /// `controller.quorum.fetch.timeout.ms` (2000): how long a follower waits for its leader. A
+        /// leader resigns after one and a half times that without a majority.
         pub fetch_timeout: Duration = ms(2_000),
         /// `controller.quorum.election.backoff.max.ms` (1000)
         pub election_backoff_max: Duration = ms(1_000),
@@ -223,7 +238,8 @@ with_defaults! {
         pub bytes_between_snapshots: u64 = 20 << 20,
         /// `metadata.log.max.snapshot.interval.ms` (3600000); 0: time does not count.
         pub snapshot_interval: Duration = Duration::from_secs(3_600),
-        /// `metadata.max.retention.bytes` (104857600) limits the log and its snapshots together. -1 means no limit.
+        /// `metadata.max.retention.bytes` (104857600) limits the log and its snapshots together. -1
+        /// means no limit.
         pub retention_bytes: i64 = 100 << 20,
         /// `metadata.max.retention.ms` (604800000); -1: no limit.
         pub retention_ms: i64 = 604_800_000,
@@ -234,8 +250,8 @@ with_defaults! {
     }
 }
 
-/// `group.consumer.migration.policy`: which groups with members change their protocol when their members do. Groups
-/// without members always do.
+/// `group.consumer.migration.policy`: which groups with members change their protocol when their
+/// members do. Groups without members always do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPolicy {
     Bidirectional,
@@ -262,22 +278,25 @@ with_defaults! {
         pub min_session_timeout: Duration = ms(6_000),
         /// `group.max.session.timeout.ms` (1800000)
         pub max_session_timeout: Duration = ms(1_800_000),
-        /// `group.initial.rebalance.delay.ms` (3000): how long an empty group waits for more members.
+        /// `group.initial.rebalance.delay.ms` (3000): how long an empty group waits for more
+        /// members.
         pub initial_rebalance_delay: Duration = ms(3_000),
         /// `group.max.size` (2147483647)
         pub max_size: usize = i32::MAX as usize,
-        /// `group.consumer.session.timeout.ms` (45000) applies to all members of consumer groups. It lies between
-        /// `group.consumer.min.session.timeout.ms` (45000) and `group.consumer.max.session.timeout.ms` (60000).
+        /// `group.consumer.session.timeout.ms` (45000) applies to all members of consumer groups.
+        /// It lies between `group.consumer.min.session.timeout.ms` (45000) and
+        /// `group.consumer.max.session.timeout.ms` (60000).
         pub consumer_session_timeout: Duration = ms(45_000),
         pub consumer_min_session_timeout: Duration = ms(45_000),
         pub consumer_max_session_timeout: Duration = ms(60_000),
-        /// `group.consumer.heartbeat.interval.ms` (5000) is sent to the members of consumer groups. It lies between
-        /// `group.consumer.min.heartbeat.interval.ms` (5000) and `group.consumer.max.heartbeat.interval.ms` (15000).
+        /// `group.consumer.heartbeat.interval.ms` (5000) is sent to the members of consumer groups.
+        /// It lies between `group.consumer.min.heartbeat.interval.ms` (5000) and
+        /// `group.consumer.max.heartbeat.interval.ms` (15000).
         pub consumer_heartbeat_interval: Duration = ms(5_000),
         pub consumer_min_heartbeat_interval: Duration = ms(5_000),
         pub consumer_max_heartbeat_interval: Duration = ms(15_000),
-        /// `group.consumer.assignment.interval.ms` (1000): how long after one target assignment the next may be made
-        /// (KIP-1263).
+        /// `group.consumer.assignment.interval.ms` (1000): how long after one target assignment the
+        /// next may be made (KIP-1263).
         pub consumer_assignment_interval: Duration = ms(1_000),
         /// `group.consumer.max.size` (2147483647)
         pub consumer_max_size: usize = i32::MAX as usize,
@@ -289,7 +308,8 @@ with_defaults! {
         pub offset_metadata_max_bytes: usize = 4_096,
         /// `offsets.load.buffer.size` (5242880)
         pub offsets_load_buffer_size: usize = 5 * 1024 * 1024,
-        /// `offsets.commit.timeout.ms` (5000): how long a response waits for its records to be committed.
+        /// `offsets.commit.timeout.ms` (5000): how long a response waits for its records to be
+        /// committed.
         pub offsets_commit_timeout: Duration = ms(5_000),
         /// `offsets.retention.minutes` (10080)
         pub offsets_retention_minutes: u32 = 7 * 24 * 60,
@@ -310,8 +330,8 @@ with_defaults! {
     /// Kafka's `TransactionLogConfig` and `TransactionStateManagerConfig`.
     #[derive(Clone, Debug, PartialEq)]
     pub struct TransactionCoordinatorConfig {
-        /// The feature `transaction.version` of the cluster (2): from 2 on a producer's epoch goes up with every
-        /// transaction, and partitions are added to it by writing to them (KIP-890).
+        /// The feature `transaction.version` of the cluster (2): from 2 on a producer's epoch goes
+        /// up with every transaction, and partitions are added to it by writing to them (KIP-890).
         pub transaction_version: i16 = 2,
         /// `transaction.max.timeout.ms` (900000)
         pub timeout_max: Duration = ms(900_000),
@@ -331,10 +351,11 @@ with_defaults! {
         pub topic_min_isr: i32 = 2,
         /// `transaction.state.log.segment.bytes` (104857600)
         pub topic_segment_bytes: u32 = 100 * 1024 * 1024,
-        /// `add.partitions.to.txn.retry.backoff.ms` (20): the wait before the broker retries adding a partition while
-        /// the previous transaction is still ending.
+        /// `add.partitions.to.txn.retry.backoff.ms` (20): the wait before the broker retries adding
+        /// a partition while the previous transaction is still ending.
         pub add_partitions_retry_backoff: Duration = ms(20),
-        /// `add.partitions.to.txn.retry.backoff.max.ms` (100): the time after which the broker stops retrying.
+        /// `add.partitions.to.txn.retry.backoff.max.ms` (100): the time after which the broker
+        /// stops retrying.
         pub add_partitions_retry_backoff_max: Duration = ms(100),
         /// `request.timeout.ms` (30000), of requests between brokers about transactions.
         pub request_timeout: Duration = ms(30_000),
@@ -372,7 +393,8 @@ impl Acks {
     }
 }
 
-/// `metadata.recovery.strategy`: what a client does when no broker that it knows can be reached (KIP-899).
+/// `metadata.recovery.strategy`: what a client does when no broker that it knows can be reached
+/// (KIP-899).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetadataRecovery {
     /// The client continues to try the brokers that it knows.
@@ -389,8 +411,8 @@ with_defaults! {
         pub client: &'static ClientProfile = ClientProfile::java(),
         /// `acks` (all)
         pub acks: Acks = Acks::All,
-        /// `enable.idempotence` (true). [`ProducerConfig::settle`] switches it off with acks=0 or 1, without retries,
-        /// or with more than five requests in flight.
+        /// `enable.idempotence` (true). [`ProducerConfig::settle`] switches it off with acks=0 or
+        /// 1, without retries, or with more than five requests in flight.
         pub enable_idempotence: bool = true,
         /// `compression.type` (none)
         pub compression: Compression = Compression::None,
@@ -416,8 +438,8 @@ with_defaults! {
         pub metadata_max_age: Duration = ms(300_000),
         /// `metadata.recovery.strategy` (rebootstrap)
         pub metadata_recovery_strategy: MetadataRecovery = MetadataRecovery::Rebootstrap,
-        /// `metadata.recovery.rebootstrap.trigger.ms` (300000): the time without metadata until a rebootstrap
-        /// (KIP-1102).
+        /// `metadata.recovery.rebootstrap.trigger.ms` (300000): the time without metadata until a
+        /// rebootstrap (KIP-1102).
         pub metadata_recovery_rebootstrap_trigger: Duration = ms(300_000),
         /// `max.request.size` (1048576)
         pub max_request_size: usize = 1_048_576,
@@ -434,9 +456,11 @@ with_defaults! {
         pub connections_max_idle_ms: i64 = 540_000,
         /// `transactional.id` (empty: none): the producer writes in transactions.
         pub transactional_id: String = String::new(),
-        /// `transaction.timeout.ms` (60000): the coordinator aborts a transaction that is open for longer.
+        /// `transaction.timeout.ms` (60000): the coordinator aborts a transaction that is open for
+        /// longer.
         pub transaction_timeout: Duration = ms(60_000),
-        /// `partitioner.class`: the default (murmur2 of the key; sticky without a key, KIP-480/794), or another choice.
+        /// `partitioner.class`: the default (murmur2 of the key; sticky without a key,
+        /// KIP-480/794), or another choice.
         pub partitioner: Partitioner = Partitioner::Default,
         pub client_id: String = "producer".to_owned(),
         /// Known defects that are on.
@@ -467,7 +491,8 @@ impl Partitioner {
     }
 }
 
-/// `replica.selector.class`: which of its replicas a partition's leader sends consumers to (KIP-392).
+/// `replica.selector.class`: which of its replicas a partition's leader sends consumers to
+/// (KIP-392).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaSelector {
     /// No selector is configured, so consumers fetch from the leader.
@@ -489,7 +514,8 @@ pub enum OffsetReset {
 pub enum Isolation {
     /// The consumer reads up to the high watermark.
     ReadUncommitted,
-    /// The consumer reads up to the last stable offset, and skips the records of aborted transactions.
+    /// The consumer reads up to the last stable offset, and skips the records of aborted
+    /// transactions.
     ReadCommitted,
 }
 
@@ -540,7 +566,9 @@ pub enum AssignmentStrategy {
 impl AssignmentStrategy {
     pub fn assignors(self) -> Vec<Assignor> {
         match self {
-            AssignmentStrategy::RangeThenCooperativeSticky => vec![Assignor::Range, Assignor::CooperativeSticky],
+            AssignmentStrategy::RangeThenCooperativeSticky => {
+                vec![Assignor::Range, Assignor::CooperativeSticky]
+            }
             AssignmentStrategy::One(assignor) => vec![assignor],
         }
     }
@@ -598,13 +626,14 @@ with_defaults! {
         pub max_poll_interval: Duration = ms(300_000),
         /// `enable.auto.commit` (true); without a group nothing is committed.
         pub enable_auto_commit: bool = true,
-        /// librdkafka's `enable.auto.offset.store` (true). Without it, the application stores each offset after its
-        /// work.
+        /// librdkafka's `enable.auto.offset.store` (true). Without it, the application stores each
+        /// offset after its work.
         pub enable_auto_offset_store: bool = true,
         /// `auto.commit.interval.ms` (5000)
         pub auto_commit_interval: Duration = ms(5_000),
         /// `partition.assignment.strategy`
-        pub partition_assignment_strategy: AssignmentStrategy = AssignmentStrategy::RangeThenCooperativeSticky,
+        pub partition_assignment_strategy: AssignmentStrategy =
+            AssignmentStrategy::RangeThenCooperativeSticky,
         /// `client.rack` (empty: none): the consumer's rack, for a [`ReplicaSelector`].
         pub client_rack: String = String::new(),
         /// `auto.offset.reset` (latest)
@@ -630,7 +659,8 @@ with_defaults! {
         pub retry_backoff_max: Duration = ms(1_000),
         /// `metadata.max.age.ms` (300000)
         pub metadata_max_age: Duration = ms(300_000),
-        /// `metadata.recovery.strategy` (rebootstrap), `metadata.recovery.rebootstrap.trigger.ms` (300000)
+        /// `metadata.recovery.strategy` (rebootstrap), `metadata.recovery.rebootstrap.trigger.ms`
+        /// (300000)
         pub metadata_recovery_strategy: MetadataRecovery = MetadataRecovery::Rebootstrap,
         pub metadata_recovery_rebootstrap_trigger: Duration = ms(300_000),
         /// `reconnect.backoff.ms` (50), `reconnect.backoff.max.ms` (1000)

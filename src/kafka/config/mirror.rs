@@ -1,5 +1,5 @@
-//! The properties of one flow of MirrorMaker 2 (`MirrorSourceConfig`, `MirrorCheckpointConfig`), and those of the
-//! Connect worker that runs it.
+//! The properties of one flow of MirrorMaker 2 (`MirrorSourceConfig`, `MirrorCheckpointConfig`),
+//! and those of the Connect worker that runs it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use regex::Regex;
 
 use crate::Isolation;
 
-/// The modelled properties with MirrorMaker's defaults. A client's property has no prefix for its cluster here.
+/// The modelled properties with MirrorMaker's defaults. A client's property has no prefix for its
+/// cluster here.
 pub const PROPERTIES: &[(&str, &str)] = &[
     ("topics", ".*"),
     ("topics.exclude", r"mm2.*\.internal, .*\.replica, __.*"),
@@ -17,8 +18,8 @@ pub const PROPERTIES: &[(&str, &str)] = &[
     (
         "config.properties.exclude",
         "follower.replication.throttled.replicas, leader.replication.throttled.replicas, \
-         message.timestamp.difference.max.ms, message.timestamp.type, unclean.leader.election.enable, \
-         min.insync.replicas",
+         message.timestamp.difference.max.ms, message.timestamp.type, \
+         unclean.leader.election.enable, min.insync.replicas",
     ),
     ("replication.policy.class", "org.apache.kafka.connect.mirror.DefaultReplicationPolicy"),
     ("replication.factor", "2"),
@@ -74,14 +75,19 @@ pub struct InvalidValue {
 
 impl MirrorConfig {
     /// The flow between two named clusters. `settings` override the defaults of [`PROPERTIES`].
-    pub fn new(source: &str, target: &str, settings: &BTreeMap<String, String>) -> Result<MirrorConfig, InvalidValue> {
+    pub fn new(
+        source: &str,
+        target: &str,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<MirrorConfig, InvalidValue> {
         const POLICIES: [&str; 2] = [
             "org.apache.kafka.connect.mirror.DefaultReplicationPolicy",
             "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
         ];
         let values = Values(settings);
         let replicas = |key| values.number(key, 1, i16::MAX.into()).map(|replicas| replicas as i16);
-        let support = values.choice("exactly.once.source.support", &["disabled", "preparing", "enabled"])?;
+        let support =
+            values.choice("exactly.once.source.support", &["disabled", "preparing", "enabled"])?;
         Ok(MirrorConfig {
             source: source.to_owned(),
             target: target.to_owned(),
@@ -94,24 +100,32 @@ impl MirrorConfig {
             syncs_replication_factor: replicas("offset-syncs.topic.replication.factor")?,
             positions_replication_factor: replicas("offset.storage.replication.factor")?,
             offset_lag_max: values.number("offset.lag.max", 0, i32::MAX)?.into(),
-            flush_interval: Duration::from_millis(values.number("offset.flush.interval.ms", 1, i32::MAX)? as u64),
+            flush_interval: Duration::from_millis(values.number(
+                "offset.flush.interval.ms",
+                1,
+                i32::MAX,
+            )? as u64),
             checkpoint_interval: values.interval("emit.checkpoints")?,
             group_sync_interval: values.interval("sync.group.offsets")?,
             topic_refresh_interval: values.interval("refresh.topics")?,
             group_refresh_interval: values.interval("refresh.groups")?,
             is_exactly_once: support == "enabled",
             max_request_size: values.number("producer.max.request.size", 0, i32::MAX)? as usize,
-            isolation: match values.choice("consumer.isolation.level", &["read_uncommitted", "read_committed"])? {
+            isolation: match values
+                .choice("consumer.isolation.level", &["read_uncommitted", "read_committed"])?
+            {
                 "read_committed" => Isolation::ReadCommitted,
                 _ => Isolation::ReadUncommitted,
             },
         })
     }
 
-    /// Internal topics, and those that came from the target, are never copied (`MirrorSourceConnector`).
+    /// Internal topics, and those that came from the target, are never copied
+    /// (`MirrorSourceConnector`).
     pub fn copies_topic(&self, topic: &str) -> bool {
         let is_internal = topic.starts_with("__") || topic == self.syncs_topic();
-        let is_cycle = !self.keeps_names && topic.rsplit('.').skip(1).any(|cluster| cluster == self.target);
+        let is_cycle =
+            !self.keeps_names && topic.rsplit('.').skip(1).any(|cluster| cluster == self.target);
         self.topics[0].matches(topic) && !self.topics[1].matches(topic) && !is_internal && !is_cycle
     }
 
@@ -157,18 +171,28 @@ impl Patterns {
 struct Values<'a>(&'a BTreeMap<String, String>);
 
 impl Values<'_> {
-    fn read<T>(&self, key: &str, expected: String, parse: impl Fn(&str) -> Option<T>) -> Result<T, InvalidValue> {
-        let (_, default) = PROPERTIES.iter().find(|(name, _)| *name == key).expect("every key has a default");
+    fn read<T>(
+        &self,
+        key: &str,
+        expected: String,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Result<T, InvalidValue> {
+        let (_, default) =
+            PROPERTIES.iter().find(|(name, _)| *name == key).expect("every key has a default");
         let value = self.0.get(key).map_or(*default, |value| value.trim());
         parse(value).ok_or_else(|| InvalidValue { key: key.to_owned(), expected })
     }
 
     fn number(&self, key: &str, min: i32, max: i32) -> Result<i32, InvalidValue> {
-        self.read(key, format!("from {min} to {max}"), |text| text.parse().ok().filter(|it| (min..=max).contains(it)))
+        self.read(key, format!("from {min} to {max}"), |text| {
+            text.parse().ok().filter(|it| (min..=max).contains(it))
+        })
     }
 
     fn choice(&self, key: &str, words: &[&'static str]) -> Result<&'static str, InvalidValue> {
-        self.read(key, words.join(" or "), |text| words.iter().copied().find(|word| word.eq_ignore_ascii_case(text)))
+        self.read(key, words.join(" or "), |text| {
+            words.iter().copied().find(|word| word.eq_ignore_ascii_case(text))
+        })
     }
 
     fn interval(&self, work: &str) -> Result<Option<Duration>, InvalidValue> {
@@ -179,9 +203,12 @@ impl Values<'_> {
 
     fn patterns(&self, key: &str) -> Result<Patterns, InvalidValue> {
         self.read(key, "a list of regular expressions".to_owned(), |text| {
-            Regex::new(&format!("^(?:{})$", Vec::from_iter(text.split(',').map(str::trim)).join("|")))
-                .ok()
-                .map(Patterns)
+            Regex::new(&format!(
+                "^(?:{})$",
+                Vec::from_iter(text.split(',').map(str::trim)).join("|")
+            ))
+            .ok()
+            .map(Patterns)
         })
     }
 }

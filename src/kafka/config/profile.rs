@@ -1,5 +1,6 @@
-//! The client libraries that a workload can stand for. There is one simulated client, and a [`ClientProfile`] gives it
-//! the defaults, the names of keys and a few behaviours of a library. The profiles are the rows of `clients.toml`.
+//! The client libraries that a workload can stand for. There is one simulated client, and a
+//! [`ClientProfile`] gives it the defaults, the names of keys and a few behaviours of a library.
+//! The profiles are the rows of `clients.toml`.
 
 use std::fmt;
 use std::sync::LazyLock;
@@ -8,9 +9,11 @@ use toml_edit::{DocumentMut, Item};
 
 use super::{ConfigError, ConsumerConfig, ProducerConfig, Scope, catalogue, check};
 
-/// Declares an enum whose variants `clients.toml` names by words. Each variant has a sentence for documents.
+/// Declares an enum whose variants `clients.toml` names by words. Each variant has a sentence for
+/// documents.
 macro_rules! behaviours {
-    ($($(#[doc = $doc:literal])+ $type:ident { $($variant:ident = $word:literal, $means:literal;)+ })+) => {$(
+    ($($(#[doc = $doc:literal])+ $type:ident {
+        $($variant:ident = $word:literal, $means:literal;)+ })+) => {$(
         $(#[doc = $doc])+
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum $type {
@@ -47,7 +50,8 @@ behaviours! {
         EarlierPolls = "earlier-polls", "the records of earlier polls";
         Processed = "processed", "the records that the application has finished";
     }
-    /// The moment of an automatic commit. A consumer also commits before it gives up partitions, and when it closes.
+    /// The moment of an automatic commit. A consumer also commits before it gives up partitions,
+    /// and when it closes.
     Commits {
         InPoll = "in-poll", "within a poll";
         Background = "background", "from a background thread";
@@ -64,7 +68,8 @@ behaviours! {
     OutOfRange {
         Reset = "reset", "follows auto.offset.reset";
         LogStart = "log-start", "moves to the log start";
-        LogStartOrWait = "log-start-or-wait", "moves up to the log start, and waits beyond the log end";
+        LogStartOrWait = "log-start-or-wait", "moves up to the log start, and waits beyond the log \
+            end";
     }
     /// A property that a library has or lacks.
     Trait {
@@ -72,12 +77,18 @@ behaviours! {
         Sticky = "sticky", "sends records without a key to one partition for a while";
         OneBatchInFlight = "one-batch-in-flight", "has one batch of a partition in flight";
         ExpiresWithRequest = "expires-with-request", "fails a record after request.timeout.ms";
-        Queues = "queues", "queues a record without metadata until its delivery timeout, where others block in send";
-        BlocksForRequest = "blocks-for-request", "blocks in send for request.timeout.ms if it has no metadata";
-        ChecksSettings = "checks-settings", "rejects a delivery.timeout.ms below request.timeout.ms";
-        MissesClose = "misses-close", "with acks=0, writes one batch into a connection that the broker has closed";
-        ExpiresEachRecord = "expires-each-record", "times each record out by its own age, not by that of its batch";
-        RejoinsInBackground = "rejoins-in-background", "takes part in a rebalance while its application works";
+        Queues = "queues", "queues a record without metadata until its delivery timeout, where \
+             others block in send";
+        BlocksForRequest = "blocks-for-request", "blocks in send for request.timeout.ms if it has \
+            no metadata";
+        ChecksSettings = "checks-settings", "rejects a delivery.timeout.ms below \
+            request.timeout.ms";
+        MissesClose = "misses-close", "with acks=0, writes one batch into a connection that the \
+            broker has closed";
+        ExpiresEachRecord = "expires-each-record", "times each record out by its own age, not by \
+            that of its batch";
+        RejoinsInBackground = "rejoins-in-background", "takes part in a rebalance while its \
+            application works";
         ReturnsAborted = "returns-aborted", "returns aborted records even with read_committed";
     }
 }
@@ -149,7 +160,8 @@ impl ClientProfile {
 
     /// Returns the first profile with its own name `key`, if Java has no such key.
     pub fn of_key(key: &str) -> Option<&'static ClientProfile> {
-        let is_javas = catalogue::client_keys().any(|java| java == key) && ClientProfile::java().has(key);
+        let is_javas =
+            catalogue::client_keys().any(|java| java == key) && ClientProfile::java().has(key);
         PROFILES.iter().find(|profile| !is_javas && profile.knows(key))
     }
 
@@ -177,11 +189,16 @@ impl ClientProfile {
         );
         (profile.name, profile.aliases) = (name, words(row, "also").collect());
         profile.version = text("read").expect("a row says which version was read");
-        profile.traits = words(row, "traits").map(|word| Trait::read(&toml_edit::value(word))).collect();
+        profile.traits =
+            words(row, "traits").map(|word| Trait::read(&toml_edit::value(word))).collect();
         profile.lacks.extend(words(row, "lacks"));
         for table in ["producer", "consumer", "idempotent"] {
-            let plain = |value: &Item| value.as_str().map_or_else(|| value.to_string().trim().into(), str::to_owned);
-            profile.defaults.extend(entries(row, table).map(|(key, value)| (table, key, plain(value))));
+            let plain = |value: &Item| {
+                value.as_str().map_or_else(|| value.to_string().trim().into(), str::to_owned)
+            };
+            profile
+                .defaults
+                .extend(entries(row, table).map(|(key, value)| (table, key, plain(value))));
         }
         profile.names.extend(entries(row, "names").map(|(key, own)| OwnName::read(key, own)));
         profile
@@ -220,7 +237,10 @@ impl ClientProfile {
 
     /// Returns the defaults in one table of its row. Of two for the same key, the later one counts.
     pub(super) fn defaults(&self, table: &str) -> impl Iterator<Item = (&'static str, &str)> {
-        self.defaults.iter().filter(move |row| row.0 == table).map(|(_, key, value)| (*key, value.as_str()))
+        self.defaults
+            .iter()
+            .filter(move |row| row.0 == table)
+            .map(|(_, key, value)| (*key, value.as_str()))
     }
 
     /// Returns whether the library has the setting that Java calls `key`.
@@ -231,7 +251,8 @@ impl ClientProfile {
     /// Returns whether the library can give this value to the setting that Java calls `key`.
     pub fn allows(&self, key: &str, value: &str) -> bool {
         let is_lacked = |lack: &&str| {
-            lack.split_once('=').is_some_and(|(of, other)| of == key && catalogue::is_same_value(key, other, value))
+            lack.split_once('=')
+                .is_some_and(|(of, other)| of == key && catalogue::is_same_value(key, other, value))
         };
         self.has(key) && !self.lacks.iter().any(is_lacked)
     }
@@ -265,9 +286,14 @@ impl ClientProfile {
     }
 
     fn java_key(&self, name: &str) -> Option<&'static str> {
-        let own = self.names.iter().find(|own| own.names.split(' ').any(|own| own == name)).map(|own| own.key);
+        let own = self
+            .names
+            .iter()
+            .find(|own| own.names.split(' ').any(|own| own == name))
+            .map(|own| own.key);
         own.or_else(|| {
-            catalogue::client_keys().find(|key| self.separator.is_some_and(|to| key.replace('.', to) == name))
+            catalogue::client_keys()
+                .find(|key| self.separator.is_some_and(|to| key.replace('.', to) == name))
         })
     }
 }
@@ -291,7 +317,8 @@ impl OwnName {
     }
 
     fn own_value(&self, value: &str) -> String {
-        let named = self.values.iter().find(|(java, _)| catalogue::is_same_value(self.key, java, value));
+        let named =
+            self.values.iter().find(|(java, _)| catalogue::is_same_value(self.key, java, value));
         match (named, self.unit, value.parse::<i64>()) {
             (Some((_, own)), ..) => first(own).to_owned(),
             (None, Some("duration"), Ok(ms)) if ms % 1000 == 0 => format!("{}s", ms / 1000),
@@ -303,10 +330,13 @@ impl OwnName {
     }
 
     fn java_value(&self, value: &str) -> Option<String> {
-        if let Some((java, _)) = self.values.iter().find(|(_, own)| own.split(' ').any(|own| own == value)) {
+        if let Some((java, _)) =
+            self.values.iter().find(|(_, own)| own.split(' ').any(|own| own == value))
+        {
             return Some((*java).to_owned());
         }
-        let (number, suffix) = value.split_at(value.find(|c: char| !c.is_ascii_digit()).unwrap_or(value.len()));
+        let (number, suffix) =
+            value.split_at(value.find(|c: char| !c.is_ascii_digit()).unwrap_or(value.len()));
         let (factor, more) = match (self.unit?, suffix) {
             ("duration", "" | "ms") => (1, 0),
             ("duration", "s") => (1_000, 0),
@@ -327,7 +357,8 @@ pub(super) fn java_key(name: &str) -> Option<&'static str> {
 /// Returns Java's value for what some library writes as `name=value`, if that is another text.
 pub(super) fn java_value(name: &str, value: &str) -> Option<String> {
     let all = PROFILES.iter().flat_map(|profile| &profile.names);
-    all.filter(|own| own.names.split(' ').any(|own| own == name)).find_map(|own| own.java_value(value))
+    all.filter(|own| own.names.split(' ').any(|own| own == name))
+        .find_map(|own| own.java_value(value))
 }
 
 /// Translates a setting of a client from the spelling of any library into Java's.
@@ -338,7 +369,10 @@ pub fn to_java(scope: Scope, key: &str, value: &str) -> Result<(String, String),
     check(scope, key, value)?;
     let is_client = matches!(scope, Scope::Producer | Scope::Consumer);
     let translated = java_value(key, value.trim()).filter(|_| is_client);
-    Ok((catalogue::canonical_name(scope, key).to_owned(), translated.unwrap_or_else(|| value.to_owned())))
+    Ok((
+        catalogue::canonical_name(scope, key).to_owned(),
+        translated.unwrap_or_else(|| value.to_owned()),
+    ))
 }
 
 impl PartialEq for ClientProfile {
@@ -359,7 +393,8 @@ impl ConsumerConfig {
         if self.enable_auto_offset_store { self.client.stores } else { Stores::Processed }
     }
 
-    /// Returns when automatic commits happen. With an interval, kafka-go commits from a background thread.
+    /// Returns when automatic commits happen. With an interval, kafka-go commits from a background
+    /// thread.
     pub fn commits(&self) -> Commits {
         match self.client.commits {
             Commits::BeforeReturn if !self.auto_commit_interval.is_zero() => Commits::Background,
@@ -388,16 +423,28 @@ mod tests {
 
     #[test]
     fn every_setting_that_a_library_spells_is_read_back_as_the_same() {
-        for (profile, scope) in PROFILES.iter().flat_map(|of| [(of, Scope::Producer), (of, Scope::Consumer)]) {
-            let all =
-                if scope == Scope::Producer { profile.producer().entries() } else { profile.consumer().entries() };
+        for (profile, scope) in
+            PROFILES.iter().flat_map(|of| [(of, Scope::Producer), (of, Scope::Consumer)])
+        {
+            let all = if scope == Scope::Producer {
+                profile.producer().entries()
+            } else {
+                profile.consumer().entries()
+            };
             for key in modelled(scope).into_iter().filter(|key| profile.has(key.name)) {
-                let named = profile.own(key.name).into_iter().flat_map(|own| own.values.iter().map(|(java, _)| *java));
+                let named = profile
+                    .own(key.name)
+                    .into_iter()
+                    .flat_map(|own| own.values.iter().map(|(java, _)| *java));
                 for value in named.chain([all[key.name].as_str()]) {
                     let spelled = profile.spell(key.name, value);
                     let (name, own) = spelled.split_once('=').expect("it has a value");
-                    let (java, read) = to_java(scope, name, own).unwrap_or_else(|error| panic!("{spelled}: {error}"));
-                    assert!(java == key.name && catalogue::is_same_value(&java, &read, value), "{spelled}: {read}");
+                    let (java, read) = to_java(scope, name, own)
+                        .unwrap_or_else(|error| panic!("{spelled}: {error}"));
+                    assert!(
+                        java == key.name && catalogue::is_same_value(&java, &read, value),
+                        "{spelled}: {read}"
+                    );
                     assert!(profile.knows(name), "{spelled}");
                 }
             }
@@ -416,7 +463,10 @@ mod tests {
         ] {
             assert_eq!(named(client).spell(key, value), spelled);
         }
-        assert!(!named("kafka-go").has("enable.idempotence") && !named("java").has("enable.auto.offset.store"));
+        assert!(
+            !named("kafka-go").has("enable.idempotence")
+                && !named("java").has("enable.auto.offset.store")
+        );
         assert_eq!(ClientProfile::of_key("request.required.acks"), Some(named("librdkafka")));
         assert_eq!(ClientProfile::of_key("acks"), None);
     }

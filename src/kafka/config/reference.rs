@@ -1,5 +1,6 @@
-//! Every configuration that a Kafka 4.4 server describes, modelled or not, with its type and default, and where a value
-//! comes from (`ConfigHelper`, `KafkaConfigSchema`). `tests/suites/kafka/compare/Reference.java` prints the table.
+//! Every configuration that a Kafka 4.4 server describes, modelled or not, with its type and
+//! default, and where a value comes from (`ConfigHelper`, `KafkaConfigSchema`).
+//! `tests/suites/kafka/compare/Reference.java` prints the table.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -60,7 +61,8 @@ impl ConfigKey {
         self.kind == PASSWORD
     }
 
-    /// Returns Kafka's error message if the value has the wrong type for this key (`ConfigDef.parseType`).
+    /// Returns Kafka's error message if the value has the wrong type for this key
+    /// (`ConfigDef.parseType`).
     pub fn wrong_type(&self, value: &str) -> Option<String> {
         let (kind, value) = (KINDS[self.kind as usize - 1], value.trim());
         let is_number = match kind {
@@ -76,7 +78,8 @@ impl ConfigKey {
         (!is_number).then(|| format!("Not a number of type {kind}"))
     }
 
-    /// Returns Kafka's error message for a value that it rejects although the catalogue does not (`ConfigDef.Range`).
+    /// Returns Kafka's error message for a value that it rejects although the catalogue does not
+    /// (`ConfigDef.Range`).
     pub fn rejects(&self, value: &str, allows_small_segments: bool) -> Option<String> {
         let Ok(number) = value.trim().parse::<i64>() else { return self.wrong_type(value) };
         let (min, max) = match self.broker_key.unwrap_or(self.name) {
@@ -88,7 +91,9 @@ impl ConfigKey {
             "compression.gzip.level" if number != -1 => (1, 9),
             "compression.lz4.level" => (1, 17),
             "compression.zstd.level" => (-131_072, 22),
-            "group.consumer.assignment.interval.ms" => (0, ASSIGNMENT_INTERVAL_MAX.as_millis() as i64),
+            "group.consumer.assignment.interval.ms" => {
+                (0, ASSIGNMENT_INTERVAL_MAX.as_millis() as i64)
+            }
             _ => (i64::MIN, i64::MAX),
         };
         self.wrong_type(value)
@@ -98,11 +103,15 @@ impl ConfigKey {
 
     /// Returns a link to the documentation, where Kafka would send the text itself.
     pub fn documentation(&self) -> String {
-        format!("Apache Kafka's documentation explains {}: https://kafka.apache.org/documentation/", self.name)
+        format!(
+            "Apache Kafka's documentation explains {}: https://kafka.apache.org/documentation/",
+            self.name
+        )
     }
 }
 
-const KINDS: [&str; 9] = ["BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST", "CLASS", "PASSWORD"];
+const KINDS: [&str; 9] =
+    ["BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST", "CLASS", "PASSWORD"];
 
 static KEYS: LazyLock<Vec<ConfigKey>> = LazyLock::new(|| {
     let lines = include_str!("reference.tsv").lines();
@@ -111,7 +120,8 @@ static KEYS: LazyLock<Vec<ConfigKey>> = LazyLock::new(|| {
         let &[subject, name, kind, default, flags, broker_key] = fields.as_slice() else {
             panic!("a line of reference.tsv has six fields: {line}")
         };
-        let kind = KINDS.iter().position(|known| *known == kind).expect("a type of Kafka's ConfigDef");
+        let kind =
+            KINDS.iter().position(|known| *known == kind).expect("a type of Kafka's ConfigDef");
         ConfigKey {
             subject: match subject {
                 "broker" => Subject::Broker,
@@ -139,7 +149,8 @@ pub fn find(subject: Subject, name: &str) -> Option<&'static ConfigKey> {
     keys(subject).find(|key| key.name == name)
 }
 
-/// The broker's key that `listener.name.NAME.KEY` sets for one listener (`ListenerName.configPrefix`).
+/// The broker's key that `listener.name.NAME.KEY` sets for one listener
+/// (`ListenerName.configPrefix`).
 pub fn of_listener(name: &str) -> Option<&'static ConfigKey> {
     find(Subject::Broker, name.strip_prefix("listener.name.")?.split_once('.')?.1)
 }
@@ -183,7 +194,8 @@ pub struct Settings<'a> {
     pub all_brokers: Option<&'a BTreeMap<String, String>>,
     /// The configuration that the broker was started with.
     pub file: &'a BrokerConfig,
-    /// The startup values of keys that are not in [`BrokerConfig`], such as the broker's id and addresses.
+    /// The startup values of keys that are not in [`BrokerConfig`], such as the broker's id and
+    /// addresses.
     pub identity: Vec<(&'static str, String)>,
 }
 
@@ -193,10 +205,16 @@ impl Settings<'_> {
         let file = self.file_values();
         let described = |key: &'static ConfigKey| {
             let synonyms = self.synonyms(&file, key.name);
-            Described { key, value: synonyms.first().map(|synonym| synonym.value.clone()), synonyms }
+            Described {
+                key,
+                value: synonyms.first().map(|synonym| synonym.value.clone()),
+                synonyms,
+            }
         };
         let described = keys(Subject::Broker).map(described);
-        described.filter(|config| !config.key.is_internal || config.source() != Source::Default).collect()
+        described
+            .filter(|config| !config.key.is_internal || config.source() != Source::Default)
+            .collect()
     }
 
     /// Describes the keys that are set for all brokers at run time.
@@ -219,7 +237,8 @@ impl Settings<'_> {
     pub fn of_group(&self, own: &BTreeMap<String, String>) -> Vec<Described> {
         let mut described = self.inherited(Subject::Group, own);
         for config in described.iter_mut().filter(|config| config.key.broker_key.is_none()) {
-            let (name, value) = (config.key.name, config.key.default.unwrap_or_default().to_owned());
+            let (name, value) =
+                (config.key.name, config.key.default.unwrap_or_default().to_owned());
             config.synonyms.push(Synonym { name, value, source: Source::Default });
         }
         described
@@ -228,28 +247,36 @@ impl Settings<'_> {
     fn inherited(&self, subject: Subject, own: &BTreeMap<String, String>) -> Vec<Described> {
         let file = self.file_values();
         let described = |key: &'static ConfigKey| {
-            let mut synonyms = key.broker_key.map_or_else(Vec::new, |name| self.synonyms(&file, name));
+            let mut synonyms =
+                key.broker_key.map_or_else(Vec::new, |name| self.synonyms(&file, name));
             let default = || key.default.map(str::to_owned);
             let value = match own.get(key.name) {
                 Some(value) => {
-                    let source = if subject == Subject::Group { Source::Group } else { Source::Topic };
+                    let source =
+                        if subject == Subject::Group { Source::Group } else { Source::Topic };
                     synonyms.insert(0, Synonym { name: key.name, value: value.clone(), source });
                     Some(value.clone())
                 }
-                // Kafka's default is under a key with another unit, so the value comes from the modelled key.
+                // Kafka's default is under a key with another unit, so the value comes from the
+                // modelled key.
                 None => match (synonyms.first(), key.broker_key) {
                     (Some(synonym), _) => Some(synonym.value.clone()),
-                    (None, Some(name)) => file.get(name).map(|(value, _)| value.clone()).or_else(default),
+                    (None, Some(name)) => {
+                        file.get(name).map(|(value, _)| value.clone()).or_else(default)
+                    }
                     (None, None) => default(),
                 },
             };
             Described { key, value, synonyms }
         };
         let described = keys(subject).map(described);
-        described.filter(|config| !config.key.is_internal || config.source() != Source::Default).collect()
+        described
+            .filter(|config| !config.key.is_internal || config.source() != Source::Default)
+            .collect()
     }
 
-    /// Returns every value that the broker was started with, and whether it differs from the default.
+    /// Returns every value that the broker was started with, and whether it differs from the
+    /// default.
     fn file_values(&self) -> BTreeMap<&'static str, (String, bool)> {
         let mut values = BTreeMap::new();
         let entries = self.file.entries();
@@ -263,28 +290,41 @@ impl Settings<'_> {
     }
 
     /// Returns the sources that have a value for a broker's key (`ConfigHelper.configSynonyms`).
-    fn synonyms(&self, file: &BTreeMap<&'static str, (String, bool)>, name: &'static str) -> Vec<Synonym> {
+    fn synonyms(
+        &self,
+        file: &BTreeMap<&'static str, (String, bool)>,
+        name: &'static str,
+    ) -> Vec<Synonym> {
         let family = SYNONYMS.iter().find(|family| family.contains(&name));
         let names: &[&'static str] = family.map_or(std::slice::from_ref(&name), |family| *family);
-        let at_run_time = |set: Option<&BTreeMap<String, String>>, name: &str| set?.get(name).cloned();
+        let at_run_time =
+            |set: Option<&BTreeMap<String, String>>, name: &str| set?.get(name).cloned();
         let value = |source: Source, name: &'static str| match source {
             Source::Broker => at_run_time(self.broker, name),
             Source::AllBrokers => at_run_time(self.all_brokers, name),
-            Source::File => file.get(name).filter(|(_, is_set)| *is_set).map(|(value, _)| value.clone()),
+            Source::File => {
+                file.get(name).filter(|(_, is_set)| *is_set).map(|(value, _)| value.clone())
+            }
             Source::Default => find(Subject::Broker, name)?.default.map(str::to_owned),
             Source::Topic | Source::Logger | Source::Group => None,
         };
         let sources = [Source::Broker, Source::AllBrokers, Source::File, Source::Default];
-        let all = sources.into_iter().flat_map(|source| names.iter().map(move |name| (source, *name)));
-        let found = all.filter_map(|(source, name)| Some(Synonym { name, value: value(source, name)?, source }));
+        let all =
+            sources.into_iter().flat_map(|source| names.iter().map(move |name| (source, *name)));
+        let found = all.filter_map(|(source, name)| {
+            Some(Synonym { name, value: value(source, name)?, source })
+        });
         found.skip_while(|synonym| synonym.name != name).collect()
     }
 }
 
 /// Every configuration of a subscription to clients' metrics (KIP-714), of which none is set.
 pub fn of_client_metrics() -> Vec<Described> {
-    let described =
-        |key: &'static ConfigKey| Described { key, value: key.default.map(str::to_owned), synonyms: Vec::new() };
+    let described = |key: &'static ConfigKey| Described {
+        key,
+        value: key.default.map(str::to_owned),
+        synonyms: Vec::new(),
+    };
     keys(Subject::ClientMetrics).map(described).collect()
 }
 
@@ -302,8 +342,8 @@ mod tests {
 
     #[test]
     fn every_modelled_key_is_in_the_table() {
-        // These are feature levels, which Kafka's storage tool sets, a constant, a key that Kafka 4.4 has removed, and
-        // keys that exist only at run time.
+        // These are feature levels, which Kafka's storage tool sets, a constant, a key that Kafka
+        // 4.4 has removed, and keys that exist only at run time.
         const OTHERS: [&str; 9] = [
             "producer.id.block.size",
             "metadata.version",
@@ -317,7 +357,11 @@ mod tests {
         ];
         for (scope, subject) in [(Scope::Broker, Subject::Broker), (Scope::Topic, Subject::Topic)] {
             for key in modelled(scope) {
-                assert!(OTHERS.contains(&key.name) || find(subject, key.name).is_some(), "{}", key.name);
+                assert!(
+                    OTHERS.contains(&key.name) || find(subject, key.name).is_some(),
+                    "{}",
+                    key.name
+                );
             }
         }
     }

@@ -4,7 +4,8 @@ use faultline_protocol::defect::Release;
 
 use super::{BrokerConfig, ConsumerConfig, ProducerConfig, Scope};
 
-/// Each row has the first release with the present default, the scope, the key, and the earlier default.
+/// Each row has the first release with the present default, the scope, the key, and the earlier
+/// default.
 const BEFORE: &[(Release, Scope, &str, &str)] = &[
     (Release(4, 3), Scope::Broker, "group.consumer.assignment.interval.ms", "0"),
     // The default applies only to new clusters. The feature can be switched on since 4.0.
@@ -28,7 +29,8 @@ macro_rules! of_release {
             /// Returns Kafka's defaults and rules in a release.
             pub fn of_release(release: Release) -> $config {
                 let mut config = $config::default();
-                let older = BEFORE.iter().filter(|(changed, scope, ..)| *scope == $scope && release < *changed);
+                let older = BEFORE.iter()
+                    .filter(|(changed, scope, ..)| *scope == $scope && release < *changed);
                 for (.., key, value) in older {
                     config.set(key, value).expect("Kafka's own default is legal");
                 }
@@ -39,7 +41,8 @@ macro_rules! of_release {
     )+};
 }
 of_release! {
-    BrokerConfig: Scope::Broker, caps_min_isr since Release(3, 7), has_new_group_coordinator since Release(4, 0);
+    BrokerConfig: Scope::Broker, caps_min_isr since Release(3, 7),
+        has_new_group_coordinator since Release(4, 0);
     ProducerConfig: Scope::Producer;
     ConsumerConfig: Scope::Consumer
 }

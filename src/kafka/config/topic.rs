@@ -1,13 +1,17 @@
-//! A topic's overrides of the broker's defaults (Kafka's `LogConfig`), and the rules that involve several keys.
+//! A topic's overrides of the broker's defaults (Kafka's `LogConfig`), and the rules that involve
+//! several keys.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use faultline_log::{CleanupPolicy, CompactionConfig, LogConfig, Ratio, StoredCompression, TimestampType};
+use faultline_log::{
+    CleanupPolicy, CompactionConfig, LogConfig, Ratio, StoredCompression, TimestampType,
+};
 
 use super::{
-    Acks, BrokerConfig, ConfigError, ConsumerConfig, GroupCoordinatorConfig, GroupProtocol, ProducerConfig, Trait,
+    Acks, BrokerConfig, ConfigError, ConsumerConfig, GroupCoordinatorConfig, GroupProtocol,
+    ProducerConfig, Trait,
 };
 
 /// Topic-level configuration: `None` inherits the broker's.
@@ -60,7 +64,8 @@ pub struct TopicConfig {
     pub throttled_followers: Option<ThrottledReplicas>,
 }
 
-/// Keys of a topic that name the replicas whose replication is throttled, at their leaders and at followers.
+/// Keys of a topic that name the replicas whose replication is throttled, at their leaders and at
+/// followers.
 pub const THROTTLED_REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
@@ -131,14 +136,21 @@ impl TopicConfig {
             unclean_leader_election_enable: self
                 .unclean_leader_election_enable
                 .unwrap_or(broker.unclean_leader_election_enable),
-            throttled_leaders: self.throttled_leaders.clone().unwrap_or(ThrottledReplicas::Named(Vec::new())),
-            throttled_followers: self.throttled_followers.clone().unwrap_or(ThrottledReplicas::Named(Vec::new())),
+            throttled_leaders: self
+                .throttled_leaders
+                .clone()
+                .unwrap_or(ThrottledReplicas::Named(Vec::new())),
+            throttled_followers: self
+                .throttled_followers
+                .clone()
+                .unwrap_or(ThrottledReplicas::Named(Vec::new())),
         }
     }
 
     fn log(&self, broker: &LogConfig, flush_scheduler_interval_ms: u64) -> LogConfig {
         // Kafka's `log.flush.interval.ms` is that of the scheduler where it is not set.
-        let flush_ms = if broker.flush_ms == u64::MAX { flush_scheduler_interval_ms } else { broker.flush_ms };
+        let flush_ms =
+            if broker.flush_ms == u64::MAX { flush_scheduler_interval_ms } else { broker.flush_ms };
         LogConfig {
             segment_bytes: self.segment_bytes.unwrap_or(broker.segment_bytes),
             segment_ms: self.segment_ms.unwrap_or(broker.segment_ms),
@@ -150,7 +162,9 @@ impl TopicConfig {
             retention_bytes: self.retention_bytes.unwrap_or(broker.retention_bytes),
             file_delete_delay_ms: self.file_delete_delay_ms.unwrap_or(broker.file_delete_delay_ms),
             max_message_bytes: self.max_message_bytes.unwrap_or(broker.max_message_bytes),
-            message_timestamp_type: self.message_timestamp_type.unwrap_or(broker.message_timestamp_type),
+            message_timestamp_type: self
+                .message_timestamp_type
+                .unwrap_or(broker.message_timestamp_type),
             message_timestamp_before_max_ms: self
                 .message_timestamp_before_max_ms
                 .unwrap_or(broker.message_timestamp_before_max_ms),
@@ -167,9 +181,13 @@ impl TopicConfig {
 
     fn compaction(&self, broker: &CompactionConfig) -> CompactionConfig {
         CompactionConfig {
-            min_cleanable_dirty_ratio: self.min_cleanable_dirty_ratio.unwrap_or(broker.min_cleanable_dirty_ratio),
+            min_cleanable_dirty_ratio: self
+                .min_cleanable_dirty_ratio
+                .unwrap_or(broker.min_cleanable_dirty_ratio),
             min_compaction_lag: self.min_compaction_lag.unwrap_or(broker.min_compaction_lag),
-            max_compaction_lag_ms: self.max_compaction_lag_ms.unwrap_or(broker.max_compaction_lag_ms),
+            max_compaction_lag_ms: self
+                .max_compaction_lag_ms
+                .unwrap_or(broker.max_compaction_lag_ms),
             delete_retention: self.delete_retention.unwrap_or(broker.delete_retention),
         }
     }
@@ -208,16 +226,24 @@ impl BrokerConfig {
 }
 
 impl GroupCoordinatorConfig {
-    /// Checks the rules between the keys of consumer groups (`GroupCoordinatorConfig`'s constructor).
+    /// Checks the rules between the keys of consumer groups (`GroupCoordinatorConfig`'s
+    /// constructor).
     fn validate(&self) -> Result<(), ConfigError> {
         const SESSION: &str = "group.consumer.session.timeout.ms";
         const HEARTBEAT: &str = "group.consumer.heartbeat.interval.ms";
-        let (session, heartbeat) = (self.consumer_session_timeout, self.consumer_heartbeat_interval);
+        let (session, heartbeat) =
+            (self.consumer_session_timeout, self.consumer_heartbeat_interval);
         let ms = Duration::from_millis(1);
         // Each row has a key and its lower bound.
         let bounds = [
-            ((SESSION, session), ("group.consumer.min.session.timeout.ms", self.consumer_min_session_timeout)),
-            (("group.consumer.max.session.timeout.ms", self.consumer_max_session_timeout), (SESSION, session)),
+            (
+                (SESSION, session),
+                ("group.consumer.min.session.timeout.ms", self.consumer_min_session_timeout),
+            ),
+            (
+                ("group.consumer.max.session.timeout.ms", self.consumer_max_session_timeout),
+                (SESSION, session),
+            ),
             (
                 (HEARTBEAT, heartbeat),
                 ("group.consumer.min.heartbeat.interval.ms", self.consumer_min_heartbeat_interval),
@@ -232,8 +258,12 @@ impl GroupCoordinatorConfig {
             if value < least {
                 let (value, least) = (value.as_millis(), least.as_millis());
                 let message = match bound == HEARTBEAT && key == SESSION {
-                    true => format!("`{key}` ({value}) must be greater than `{bound}` ({})", least - 1),
-                    false => format!("`{key}` ({value}) must be greater than or equal to `{bound}` ({least})"),
+                    true => {
+                        format!("`{key}` ({value}) must be greater than `{bound}` ({})", least - 1)
+                    }
+                    false => format!(
+                        "`{key}` ({value}) must be greater than or equal to `{bound}` ({least})"
+                    ),
                 };
                 return Err(ConfigError::Conflict { keys: vec![key, bound], message });
             }
@@ -243,25 +273,29 @@ impl GroupCoordinatorConfig {
 }
 
 impl ConsumerConfig {
-    /// Rejects keys that the chosen group protocol does not have (`ConsumerConfig.checkUnsupportedConfigs`), and a
-    /// session that ends before the next heartbeat (`Heartbeat`). `is_set` says whether the user set a key.
+    /// Rejects keys that the chosen group protocol does not have
+    /// (`ConsumerConfig.checkUnsupportedConfigs`), and a session that ends before the next
+    /// heartbeat (`Heartbeat`). `is_set` says whether the user set a key.
     pub fn validate(&self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
         let (protocol, unsupported): (&str, &[&'static str]) = match self.group_protocol {
             GroupProtocol::Classic => ("classic", &["group.remote.assignor"]),
-            GroupProtocol::Consumer => {
-                ("consumer", &["partition.assignment.strategy", "heartbeat.interval.ms", "session.timeout.ms"])
-            }
+            GroupProtocol::Consumer => (
+                "consumer",
+                &["partition.assignment.strategy", "heartbeat.interval.ms", "session.timeout.ms"],
+            ),
         };
         let is_member = self.group_id.is_some() && self.group_protocol == GroupProtocol::Classic;
         match unsupported.iter().find(|key| is_set(key)) {
-            None if is_member && self.heartbeat_interval >= self.session_timeout => Err(ConfigError::Conflict {
-                keys: vec!["session.timeout.ms", "heartbeat.interval.ms"],
-                message: format!(
-                    "`heartbeat.interval.ms` ({}) must be lower than `session.timeout.ms` ({})",
-                    self.heartbeat_interval.as_millis(),
-                    self.session_timeout.as_millis(),
-                ),
-            }),
+            None if is_member && self.heartbeat_interval >= self.session_timeout => {
+                Err(ConfigError::Conflict {
+                    keys: vec!["session.timeout.ms", "heartbeat.interval.ms"],
+                    message: format!(
+                        "`heartbeat.interval.ms` ({}) must be lower than `session.timeout.ms` ({})",
+                        self.heartbeat_interval.as_millis(),
+                        self.session_timeout.as_millis(),
+                    ),
+                })
+            }
             None => Ok(()),
             Some(key) => Err(ConfigError::Conflict {
                 keys: vec![key, "group.protocol"],
@@ -286,11 +320,12 @@ impl ProducerConfig {
         }
     }
 
-    /// Resolves conflicts between keys. `is_set` says whether the user set a key. A conflicting default is adjusted,
-    /// and a conflicting value that the user set is rejected.
+    /// Resolves conflicts between keys. `is_set` says whether the user set a key. A conflicting
+    /// default is adjusted, and a conflicting value that the user set is rejected.
     pub fn settle(&mut self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
         if !self.client.is_java() {
-            self.enable_idempotence |= !self.transactional_id.is_empty() && !is_set("enable.idempotence");
+            self.enable_idempotence |=
+                !self.transactional_id.is_empty() && !is_set("enable.idempotence");
             let client = self.client;
             for (key, value) in client.defaults("idempotent").filter(|(key, _)| !is_set(key)) {
                 if self.enable_idempotence {
@@ -310,7 +345,10 @@ impl ProducerConfig {
         let is_transactional = !self.transactional_id.is_empty();
         if !self.enable_idempotence {
             let message = "a producer with a `transactional.id` must be idempotent".to_owned();
-            let conflict = ConfigError::Conflict { keys: vec!["transactional.id", "enable.idempotence"], message };
+            let conflict = ConfigError::Conflict {
+                keys: vec!["transactional.id", "enable.idempotence"],
+                message,
+            };
             return if is_transactional { Err(conflict) } else { Ok(()) };
         }
         let in_flight = self.max_in_flight_requests_per_connection;
@@ -320,8 +358,10 @@ impl ProducerConfig {
             Some(("acks", "an idempotent producer needs `acks` = all".to_owned()))
         } else if in_flight > IDEMPOTENT_IN_FLIGHT_MAX {
             let key = "max.in.flight.requests.per.connection";
-            let message =
-                format!("an idempotent producer needs `{key}` of at most {IDEMPOTENT_IN_FLIGHT_MAX}, not {in_flight}");
+            let message = format!(
+                "an idempotent producer needs `{key}` of at most {IDEMPOTENT_IN_FLIGHT_MAX}, not \
+                 {in_flight}"
+            );
             Some((key, message))
         } else {
             None
@@ -336,7 +376,10 @@ impl ProducerConfig {
     }
 
     /// `KafkaProducer.configureDeliveryTimeout`.
-    fn settle_delivery_timeout(&mut self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
+    fn settle_delivery_timeout(
+        &mut self,
+        is_set: impl Fn(&str) -> bool,
+    ) -> Result<(), ConfigError> {
         let needed = self.linger + self.request_timeout;
         if self.delivery_timeout >= needed || !self.client.is(Trait::ChecksSettings) {
             return Ok(());
@@ -348,7 +391,8 @@ impl ProducerConfig {
         Err(ConfigError::Conflict {
             keys: vec!["delivery.timeout.ms", "linger.ms", "request.timeout.ms"],
             message: format!(
-                "`delivery.timeout.ms` ({}) must be at least `linger.ms` + `request.timeout.ms` ({} + {})",
+                "`delivery.timeout.ms` ({}) must be at least `linger.ms` + `request.timeout.ms` \
+                 ({} + {})",
                 self.delivery_timeout.as_millis(),
                 self.linger.as_millis(),
                 self.request_timeout.as_millis()
@@ -376,7 +420,10 @@ mod tests {
 
     #[test]
     fn a_delivery_timeout_that_was_set_too_short_is_refused() {
-        let mut config = ProducerConfig { delivery_timeout: Duration::from_secs(30), ..ProducerConfig::default() };
+        let mut config = ProducerConfig {
+            delivery_timeout: Duration::from_secs(30),
+            ..ProducerConfig::default()
+        };
         assert!(config.settle(|key| key == "delivery.timeout.ms").is_err());
         config.delivery_timeout = Duration::from_millis(30_005);
         assert_eq!(config.settle(|_| true), Ok(()));
@@ -384,26 +431,40 @@ mod tests {
 
     #[test]
     fn a_delivery_timeout_left_alone_follows_the_request_timeout() {
-        let mut config = ProducerConfig { request_timeout: Duration::from_secs(300), ..ProducerConfig::default() };
+        let mut config = ProducerConfig {
+            request_timeout: Duration::from_secs(300),
+            ..ProducerConfig::default()
+        };
         assert_eq!(config.settle(|_| false), Ok(()));
         assert_eq!(config.delivery_timeout, Duration::from_millis(300_005));
     }
 
     #[test]
     fn idempotence_gives_way_where_it_was_left_alone_and_is_a_conflict_where_it_was_set() {
-        let cases = [("acks", "1"), ("acks", "0"), ("retries", "0"), ("max.in.flight.requests.per.connection", "6")];
+        let cases = [
+            ("acks", "1"),
+            ("acks", "0"),
+            ("retries", "0"),
+            ("max.in.flight.requests.per.connection", "6"),
+        ];
         for (key, value) in cases {
             let mut config = ProducerConfig::default();
             config.set(key, value).unwrap();
             let refused = config.clone().settle(|set| set == "enable.idempotence").unwrap_err();
             assert!(
-                matches!(&refused, ConfigError::Conflict { keys, .. } if *keys == ["enable.idempotence", key]),
+                matches!(
+                    &refused,
+                    ConfigError::Conflict { keys, .. } if *keys == ["enable.idempotence", key]
+                ),
                 "{refused}"
             );
             config.settle(|_| false).unwrap();
             assert!(!config.enable_idempotence, "{key}");
         }
-        let mut config = ProducerConfig { max_in_flight_requests_per_connection: 5, ..ProducerConfig::default() };
+        let mut config = ProducerConfig {
+            max_in_flight_requests_per_connection: 5,
+            ..ProducerConfig::default()
+        };
         config.settle(|_| true).unwrap();
         assert!(config.enable_idempotence);
     }

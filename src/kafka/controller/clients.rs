@@ -1,5 +1,6 @@
-//! The responses that need no active controller. A controller describes itself and its quorum to tools that use
-//! `--bootstrap-controller` (KIP-919), and rejects requests that only the active controller serves.
+//! The responses that need no active controller. A controller describes itself and its quorum to
+//! tools that use `--bootstrap-controller` (KIP-919), and rejects requests that only the active
+//! controller serves.
 
 use bytes::Bytes;
 use faultline_protocol::wire::{RequestFrame, encode_response};
@@ -10,10 +11,11 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{
     AddRaftVoterRequest, AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, ApiKey, AssignReplicasToDirsRequest,
-    BrokerHeartbeatRequest, BrokerRegistrationRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest, ElectLeadersRequest,
-    EnvelopeResponse, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, RemoveRaftVoterRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    DescribeQuorumRequest, ElectLeadersRequest, EnvelopeResponse, IncrementalAlterConfigsRequest,
+    ListPartitionReassignmentsRequest, RemoveRaftVoterRequest, UnregisterBrokerRequest,
+    UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -36,7 +38,12 @@ impl Controller {
         };
         let controllers = self.config.controllers.iter().map(controller).collect();
         let leader = self.quorum.leader().unwrap_or(BrokerId::NONE);
-        let response = self.node().describe_cluster(&frame.body()?, EndpointType::Controller, controllers, leader);
+        let response = self.node().describe_cluster(
+            &frame.body()?,
+            EndpointType::Controller,
+            controllers,
+            leader,
+        );
         Served::with::<DescribeClusterRequest>(frame, &response)
     }
 
@@ -57,7 +64,8 @@ impl Controller {
 pub(super) fn not_controller(ActiveRequest { key, request, .. }: &ActiveRequest) -> Option<Bytes> {
     let reject = match key {
         ApiKey::Envelope => {
-            let response = EnvelopeResponse::default().with_error_code(ErrorCode::NotController.code());
+            let response =
+                EnvelopeResponse::default().with_error_code(ErrorCode::NotController.code());
             return Some(envelope(&response, request.correlation_id));
         }
         ApiKey::AddRaftVoter => rejected::<AddRaftVoterRequest>,
@@ -82,8 +90,12 @@ pub(super) fn not_controller(ActiveRequest { key, request, .. }: &ActiveRequest)
         _ => return None,
     };
     // In Kafka, the raft client responds to these and not the controller.
-    let is_of_quorum = matches!(key, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter | ApiKey::DescribeQuorum);
-    reject(request, if is_of_quorum { ErrorCode::NotLeaderOrFollower } else { ErrorCode::NotController })
+    let is_of_quorum =
+        matches!(key, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter | ApiKey::DescribeQuorum);
+    reject(
+        request,
+        if is_of_quorum { ErrorCode::NotLeaderOrFollower } else { ErrorCode::NotController },
+    )
 }
 
 fn rejected<R: Rejectable>(request: &RequestFrame, error: ErrorCode) -> Option<Bytes> {

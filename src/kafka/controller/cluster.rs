@@ -6,7 +6,8 @@ use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, Offset};
 use faultline_server::metadata::{BrokerRegistration, MetadataRecord, directory};
 use faultline_world::{HostPort, Time};
 use kafka_protocol::messages::{
-    BrokerRegistrationRequest, BrokerRegistrationResponse, UnregisterBrokerRequest, UnregisterBrokerResponse,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, UnregisterBrokerRequest,
+    UnregisterBrokerResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -23,9 +24,10 @@ pub fn check_broker_epoch(
     state.image.brokers.get(&broker).filter(|b| b.epoch == epoch).ok_or(ErrorCode::StaleBrokerEpoch)
 }
 
-/// Registers a broker. The same incarnation amends its registration and keeps its epoch and state. A new incarnation is
-/// rejected while its predecessor's session lasts. It then gets epoch `next_offset`, starts fenced and leaves every
-/// ISR. It stays eligible to lead only if its predecessor shut down cleanly.
+/// Registers a broker. The same incarnation amends its registration and keeps its epoch and state.
+/// A new incarnation is rejected while its predecessor's session lasts. It then gets epoch
+/// `next_offset`, starts fenced and leaves every ISR. It stays eligible to lead only if its
+/// predecessor shut down cleanly.
 ///
 /// Errors: DUPLICATE_BROKER_REGISTRATION, INVALID_REGISTRATION, UNSUPPORTED_VERSION.
 pub fn register_broker(
@@ -51,8 +53,12 @@ pub fn register_broker(
     let mut records = Vec::new();
     // A broker that was unregistered may still be the last member of an ISR.
     if amended.is_none() {
-        assert!(existing.is_none_or(|former| former.epoch < broker_epoch), "each incarnation has a higher epoch");
-        let was_orderly = existing.is_some_and(|former| former.epoch.0 == request.previous_broker_epoch);
+        assert!(
+            existing.is_none_or(|former| former.epoch < broker_epoch),
+            "each incarnation has a higher epoch"
+        );
+        let was_orderly =
+            existing.is_some_and(|former| former.epoch.0 == request.previous_broker_epoch);
         replication::handle_broker_shutdown(state, broker, was_orderly, &mut records);
     }
     let has_directories = state.image.metadata_version() >= MetadataVersion::DIRECTORIES;
@@ -67,11 +73,14 @@ pub fn register_broker(
         log_dirs: if has_directories { request.log_dirs.clone() } else { Vec::new() },
     };
     records.push(MetadataRecord::RegisterBroker { registration });
-    Ok(Decision { records, response: BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch.0) })
+    Ok(Decision {
+        records,
+        response: BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch.0),
+    })
 }
 
-/// Removes a broker permanently. It leaves every ISR and ELR, because the next broker with its id may be empty
-/// (`ReplicationControlManager.handleBrokerUnregistered`).
+/// Removes a broker permanently. It leaves every ISR and ELR, because the next broker with its id
+/// may be empty (`ReplicationControlManager.handleBrokerUnregistered`).
 pub fn unregister_broker(
     state: &ControllerState,
     request: &UnregisterBrokerRequest,
@@ -91,7 +100,10 @@ pub fn unregister_broker(
 }
 
 /// Validates a registration's log directories and metadata version. Returns the first listener.
-fn check_registration(state: &ControllerState, request: &BrokerRegistrationRequest) -> Result<HostPort, ErrorCode> {
+fn check_registration(
+    state: &ControllerState,
+    request: &BrokerRegistrationRequest,
+) -> Result<HostPort, ErrorCode> {
     let is_taken = |directory: &Uuid| {
         let others = state.image.brokers.values().filter(|b| b.id.0 != request.broker_id.0);
         others.into_iter().any(|b| b.log_dirs.contains(directory))
@@ -104,7 +116,8 @@ fn check_registration(state: &ControllerState, request: &BrokerRegistrationReque
     }
     let metadata_version = request.features.iter().find(|f| f.name.as_str() == METADATA_VERSION);
     if metadata_version.is_some_and(|f| {
-        !(f.min_supported_version..=f.max_supported_version).contains(&state.image.metadata_version().0)
+        !(f.min_supported_version..=f.max_supported_version)
+            .contains(&state.image.metadata_version().0)
     }) {
         return Err(ErrorCode::UnsupportedVersion);
     }

@@ -1,4 +1,5 @@
-//! Dynamic configuration of topics, groups and brokers (`ConfigurationControlManager`, `ConfigAdminManager`).
+//! Dynamic configuration of topics, groups and brokers (`ConfigurationControlManager`,
+//! `ConfigAdminManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,13 +10,15 @@ use faultline_protocol::wire::error_message;
 use faultline_protocol::{BrokerId, ErrorCode};
 use faultline_server::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, MetadataRecord, TOPIC_RESOURCE};
 use kafka_protocol::messages::{
-    AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-    alter_configs_response, incremental_alter_configs_response,
+    AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse, alter_configs_response, incremental_alter_configs_response,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::state::{ControllerState, Decision};
-use super::topics::{ApiError, MAX_RECORDS_PER_USER_OP, check_config, check_together, check_value, error, repeated};
+use super::topics::{
+    ApiError, MAX_RECORDS_PER_USER_OP, check_config, check_together, check_value, error, repeated,
+};
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
@@ -54,7 +57,8 @@ struct Resource<'a> {
     name: &'a str,
 }
 
-/// IncrementalAlterConfigs (KIP-339) keeps the keys that a request omits. Each resource changes atomically.
+/// IncrementalAlterConfigs (KIP-339) keeps the keys that a request omits. Each resource changes
+/// atomically.
 pub fn incremental_alter_configs(
     state: &ControllerState,
     request: &IncrementalAlterConfigsRequest,
@@ -65,7 +69,10 @@ pub fn incremental_alter_configs(
             operation: config.config_operation,
             value: config.value.as_deref(),
         });
-        (Resource { kind: resource.resource_type, name: resource.resource_name.as_str() }, changes.collect())
+        (
+            Resource { kind: resource.resource_type, name: resource.resource_name.as_str() },
+            changes.collect(),
+        )
     });
     let wanted: Vec<_> = wanted.collect();
     let (records, outcomes) = alter(state, &wanted, request.validate_only);
@@ -77,11 +84,17 @@ pub fn incremental_alter_configs(
             .with_error_code(code)
             .with_error_message(message)
     });
-    Decision { records, response: IncrementalAlterConfigsResponse::default().with_responses(responses.collect()) }
+    Decision {
+        records,
+        response: IncrementalAlterConfigsResponse::default().with_responses(responses.collect()),
+    }
 }
 
 /// AlterConfigs resets the keys that a request omits to their defaults (`legacyAlterConfigs`).
-pub fn alter_configs(state: &ControllerState, request: &AlterConfigsRequest) -> Decision<AlterConfigsResponse> {
+pub fn alter_configs(
+    state: &ControllerState,
+    request: &AlterConfigsRequest,
+) -> Decision<AlterConfigsResponse> {
     let wanted = request.resources.iter().map(|resource| {
         let resource_name = resource.resource_name.as_str();
         let named = Resource { kind: resource.resource_type, name: resource_name };
@@ -90,8 +103,10 @@ pub fn alter_configs(state: &ControllerState, request: &AlterConfigsRequest) -> 
             operation: 0,
             value: config.value.as_deref(),
         });
-        let is_named = |key: &str| resource.configs.iter().any(|config| config.name.as_str() == key);
-        let removed = current(state, named).into_iter().flat_map(BTreeMap::keys).filter(|key| !is_named(key));
+        let is_named =
+            |key: &str| resource.configs.iter().any(|config| config.name.as_str() == key);
+        let removed =
+            current(state, named).into_iter().flat_map(BTreeMap::keys).filter(|key| !is_named(key));
         let removed = removed.map(|key| Change { key, operation: 1, value: None });
         (named, set.chain(removed).collect())
     });
@@ -105,7 +120,10 @@ pub fn alter_configs(state: &ControllerState, request: &AlterConfigsRequest) -> 
             .with_error_code(code)
             .with_error_message(message)
     });
-    Decision { records, response: AlterConfigsResponse::default().with_responses(responses.collect()) }
+    Decision {
+        records,
+        response: AlterConfigsResponse::default().with_responses(responses.collect()),
+    }
 }
 
 pub(super) fn code_and_message(outcome: Result<(), ApiError>) -> (i16, Option<StrBytes>) {
@@ -116,7 +134,10 @@ pub(super) fn code_and_message(outcome: Result<(), ApiError>) -> (i16, Option<St
 }
 
 /// Returns the keys that are currently set for a resource.
-fn current<'a>(state: &'a ControllerState, resource: Resource<'_>) -> Option<&'a BTreeMap<String, String>> {
+fn current<'a>(
+    state: &'a ControllerState,
+    resource: Resource<'_>,
+) -> Option<&'a BTreeMap<String, String>> {
     match resource.kind {
         TOPIC_RESOURCE => state.image.topic(resource.name).map(|topic| &topic.config),
         GROUP_RESOURCE => state.image.group_configs.get(resource.name),
@@ -141,7 +162,10 @@ fn alter(
         };
         outcomes.push(altered.and_then(|new| {
             if records.len() + new.len() > MAX_RECORDS_PER_USER_OP {
-                return error(ErrorCode::PolicyViolation, "Excessively large number of configurations per request.");
+                return error(
+                    ErrorCode::PolicyViolation,
+                    "Excessively large number of configurations per request.",
+                );
             }
             records.extend(new);
             Ok(())
@@ -155,11 +179,18 @@ fn alter(
     (records, outcomes)
 }
 
-/// A change of `min.insync.replicas` clears the eligible leader replicas (KIP-966, `createClearElrRecordsAsNeeded`).
+/// A change of `min.insync.replicas` clears the eligible leader replicas (KIP-966,
+/// `createClearElrRecordsAsNeeded`).
 fn cleared_elr(records: &[MetadataRecord]) -> Vec<MetadataRecord> {
     let cleared = records.iter().filter_map(|record| match record {
-        MetadataRecord::Config { resource_type, resource_name, name, .. } if name == MIN_INSYNC_REPLICAS => {
-            let topic = if *resource_type == TOPIC_RESOURCE { resource_name.clone() } else { String::new() };
+        MetadataRecord::Config { resource_type, resource_name, name, .. }
+            if name == MIN_INSYNC_REPLICAS =>
+        {
+            let topic = if *resource_type == TOPIC_RESOURCE {
+                resource_name.clone()
+            } else {
+                String::new()
+            };
             Some(MetadataRecord::ClearElr { topic })
         }
         _ => None,
@@ -174,12 +205,17 @@ fn alter_resource(
     changes: &[Change<'_>],
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     check_resource(state, resource)?;
-    if (1..changes.len()).any(|index| changes[..index].iter().any(|change| change.key == changes[index].key)) {
+    if (1..changes.len())
+        .any(|index| changes[..index].iter().any(|change| change.key == changes[index].key))
+    {
         return error(ErrorCode::InvalidRequest, "Error due to duplicate config keys");
     }
     let operations = changes.iter().map(|change| Operation::of_id(change.operation));
     let operations = operations.collect::<Result<Vec<_>, ApiError>>()?;
-    let without_value = changes.iter().zip(&operations).filter(|(c, o)| c.value.is_none() && **o != Operation::Delete);
+    let without_value = changes
+        .iter()
+        .zip(&operations)
+        .filter(|(c, o)| c.value.is_none() && **o != Operation::Delete);
     let without_value: Vec<&str> = without_value.map(|(change, _)| change.key).collect();
     if !without_value.is_empty() {
         let message = format!("Null value not supported for : {}", without_value.join(", "));
@@ -210,11 +246,14 @@ fn alter_resource(
 
 fn check_resource(state: &ControllerState, resource: Resource<'_>) -> Result<(), ApiError> {
     match resource.kind {
-        TOPIC_RESOURCE if state.image.topic(resource.name).is_none() => {
-            error(ErrorCode::UnknownTopicOrPartition, format!("The topic '{}' does not exist.", resource.name))
-        }
+        TOPIC_RESOURCE if state.image.topic(resource.name).is_none() => error(
+            ErrorCode::UnknownTopicOrPartition,
+            format!("The topic '{}' does not exist.", resource.name),
+        ),
         BROKER_RESOURCE if !resource.name.is_empty() => match resource.name.parse::<i32>() {
-            Err(_) => error(ErrorCode::InvalidRequest, "Unable to parse broker name as a base 10 number."),
+            Err(_) => {
+                error(ErrorCode::InvalidRequest, "Unable to parse broker name as a base 10 number.")
+            }
             Ok(id) if !state.image.brokers.contains_key(&BrokerId(id)) => {
                 error(ErrorCode::BrokerIdNotRegistered, format!("No node with id {id} found."))
             }
@@ -243,7 +282,10 @@ fn new_value(
     }
     let scope = if resource.kind == TOPIC_RESOURCE { Scope::Topic } else { Scope::Broker };
     let default = || {
-        faultline_config::modelled(scope).into_iter().find(|key| key.name == change.key).map_or("", |key| key.default)
+        faultline_config::modelled(scope)
+            .into_iter()
+            .find(|key| key.name == change.key)
+            .map_or("", |key| key.default)
     };
     let list = before.map_or_else(default, String::as_str);
     let mut parts: Vec<&str> = list.split(',').filter(|part| !part.is_empty()).collect();
@@ -282,20 +324,27 @@ fn check_change(
     }
     if key == MIN_INSYNC_REPLICAS && state.image.has_elr() {
         if !resource.name.is_empty() {
-            let message = "Broker-level min.insync.replicas cannot be altered while ELR is enabled.";
+            let message =
+                "Broker-level min.insync.replicas cannot be altered while ELR is enabled.";
             return error(ErrorCode::InvalidConfig, message);
         }
         if value.is_none() {
-            let message = "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.";
+            let message =
+                "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.";
             return error(ErrorCode::InvalidConfig, message);
         }
     }
     let canonical = faultline_config::canonical_name(Scope::Broker, key);
     if !is_dynamic(canonical) {
-        return error(ErrorCode::InvalidRequest, format!("Cannot update these configs dynamically: [{key}]"));
+        return error(
+            ErrorCode::InvalidRequest,
+            format!("Cannot update these configs dynamically: [{key}]"),
+        );
     }
     let Some(value) = value else { return Ok(()) };
-    if let Some(known) = reference::find(Subject::Broker, canonical).or_else(|| reference::of_listener(key)) {
+    if let Some(known) =
+        reference::find(Subject::Broker, canonical).or_else(|| reference::of_listener(key))
+    {
         check_value(state, known, value, ErrorCode::InvalidRequest)?;
     }
     match faultline_config::check(Scope::Broker, key, value) {
@@ -315,11 +364,16 @@ fn check_of_group(state: &ControllerState, key: &str, value: &str) -> Result<(),
         return error(ErrorCode::InvalidConfig, format!("Unknown group config name: {key}"));
     };
     if let Some(reason) = known.wrong_type(value) {
-        return error(ErrorCode::InvalidConfig, format!("Invalid value {value} for configuration {key}: {reason}"));
+        return error(
+            ErrorCode::InvalidConfig,
+            format!("Invalid value {value} for configuration {key}: {reason}"),
+        );
     }
     let config = &state.config.groups;
     let bounds = match key {
-        "consumer.session.timeout.ms" => [config.consumer_min_session_timeout, config.consumer_max_session_timeout],
+        "consumer.session.timeout.ms" => {
+            [config.consumer_min_session_timeout, config.consumer_max_session_timeout]
+        }
         "consumer.heartbeat.interval.ms" => {
             [config.consumer_min_heartbeat_interval, config.consumer_max_heartbeat_interval]
         }
@@ -333,8 +387,8 @@ fn check_of_group(state: &ControllerState, key: &str, value: &str) -> Result<(),
     error(ErrorCode::InvalidConfig, format!("{key} must be in the range {min} to {max} inclusive."))
 }
 
-/// Whether a broker's key can change at run time (`DynamicBrokerConfig.validateConfigs`). Kafka accepts every key that
-/// it does not know, because a plugin may read it.
+/// Whether a broker's key can change at run time (`DynamicBrokerConfig.validateConfigs`). Kafka
+/// accepts every key that it does not know, because a plugin may read it.
 fn is_dynamic(key: &str) -> bool {
     /// In Kafka these keys exist only as dynamic configuration (`QuotaConfig`).
     const THROTTLES: [&str; 3] = [
@@ -346,7 +400,8 @@ fn is_dynamic(key: &str) -> bool {
         Some(known) => known.is_dynamic,
         // Our other keys are mostly features, and UpdateFeatures changes those.
         None => {
-            THROTTLES.contains(&key) || faultline_config::modelled(Scope::Broker).iter().all(|ours| ours.name != key)
+            THROTTLES.contains(&key)
+                || faultline_config::modelled(Scope::Broker).iter().all(|ours| ours.name != key)
         }
     }
 }

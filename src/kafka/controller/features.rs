@@ -28,17 +28,28 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// Returns the feature records of a new cluster.
 pub fn initial_levels(config: &BrokerConfig) -> Vec<MetadataRecord> {
-    let levels = [(METADATA_VERSION, config.metadata_version.0), (ELR_VERSION, config.initial_elr_version())];
-    levels.into_iter().filter(|(_, level)| *level > 0).map(|(name, level)| feature_level(name, level)).collect()
+    let levels = [
+        (METADATA_VERSION, config.metadata_version.0),
+        (ELR_VERSION, config.initial_elr_version()),
+    ];
+    levels
+        .into_iter()
+        .filter(|(_, level)| *level > 0)
+        .map(|(name, level)| feature_level(name, level))
+        .collect()
 }
 
 pub fn feature_level(name: &str, level: i16) -> MetadataRecord {
     MetadataRecord::FeatureLevel { name: name.to_owned(), level }
 }
 
-/// With eligible leader replicas, all brokers have the same `min.insync.replicas`. The value in this controller's file
-/// becomes the cluster's, unless that has one (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
-pub fn with_elr_safety(state: &ControllerState, mut records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
+/// With eligible leader replicas, all brokers have the same `min.insync.replicas`. The value in
+/// this controller's file becomes the cluster's, unless that has one
+/// (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
+pub fn with_elr_safety(
+    state: &ControllerState,
+    mut records: Vec<MetadataRecord>,
+) -> Vec<MetadataRecord> {
     if !records.contains(&feature_level(ELR_VERSION, 1)) {
         return records;
     }
@@ -59,8 +70,8 @@ pub fn with_elr_safety(state: &ControllerState, mut records: Vec<MetadataRecord>
     records
 }
 
-/// Applies all updates of an UpdateFeatures request, or none. The caller removes a record for `kraft.version`, because
-/// the quorum writes its own.
+/// Applies all updates of an UpdateFeatures request, or none. The caller removes a record for
+/// `kraft.version`, because the quorum writes its own.
 pub fn update_features(
     state: &ControllerState,
     request: &UpdateFeaturesRequest,
@@ -68,20 +79,26 @@ pub fn update_features(
 ) -> Decision<UpdateFeaturesResponse> {
     let mut names = BTreeSet::new();
     let mut records = Vec::new();
-    let proposed = request.feature_updates.iter().find(|update| update.feature.as_str() == METADATA_VERSION);
-    let metadata_version =
-        proposed.map_or(state.image.metadata_version(), |update| MetadataVersion(update.max_version_level));
+    let proposed =
+        request.feature_updates.iter().find(|update| update.feature.as_str() == METADATA_VERSION);
+    let metadata_version = proposed
+        .map_or(state.image.metadata_version(), |update| MetadataVersion(update.max_version_level));
     for update in &request.feature_updates {
         let updated = if names.insert(&update.feature) {
             update_feature(state, update, metadata_version, api_version)
         } else {
-            error(ErrorCode::InvalidRequest, format!("The feature {} appears more than once.", update.feature))
+            error(
+                ErrorCode::InvalidRequest,
+                format!("The feature {} appears more than once.", update.feature),
+            )
         };
         match updated {
             Ok(record) => records.extend(record),
             Err((code, why)) => {
-                let message =
-                    format!("The update failed for all features since the following feature had an error: {why}");
+                let message = format!(
+                    "The update failed for all features since the following feature had an error: \
+                     {why}"
+                );
                 return Decision::read_only(rejected((code, message)));
             }
         }
@@ -94,15 +111,19 @@ pub fn update_features(
             .with_feature(update.feature.clone())
             .with_error_message(Some(StrBytes::from_static_str("NONE")))
     };
-    let results = request.feature_updates.iter().filter(|_| api_version <= RESULTS_UP_TO).map(result);
-    let response = UpdateFeaturesResponse::default().with_error_message(None).with_results(results.collect());
+    let results =
+        request.feature_updates.iter().filter(|_| api_version <= RESULTS_UP_TO).map(result);
+    let response =
+        UpdateFeaturesResponse::default().with_error_message(None).with_results(results.collect());
     // `metadata.version` goes first, because the other features may depend on it.
     records.sort_by_key(|record| *record != feature_level(METADATA_VERSION, metadata_version.0));
     Decision { records: with_elr_safety(state, records), response }
 }
 
 pub fn rejected((code, message): ApiError) -> UpdateFeaturesResponse {
-    UpdateFeaturesResponse::default().with_error_code(code.code()).with_error_message(Some(error_message(message)))
+    UpdateFeaturesResponse::default()
+        .with_error_code(code.code())
+        .with_error_message(Some(error_message(message)))
 }
 
 fn update_feature(
@@ -116,15 +137,19 @@ fn update_feature(
         let message = format!("Invalid update version {wanted} for feature {name}. {reason}");
         error(ErrorCode::InvalidUpdateVersion, message)
     };
-    let may_downgrade =
-        if api_version == 0 { update.allow_downgrade } else { DOWNGRADES.contains(&update.upgrade_type) };
+    let may_downgrade = if api_version == 0 {
+        update.allow_downgrade
+    } else {
+        DOWNGRADES.contains(&update.upgrade_type)
+    };
     if api_version > 0 && !may_downgrade && update.upgrade_type != UPGRADE {
         return invalid("The controller does not support the given upgrade type.");
     }
     if wanted < 0 {
         return invalid("A feature version cannot be less than 0.");
     }
-    let Some(feature @ (_, min, max)) = FEATURES.iter().chain(&STORED_FEATURES).find(|(known, ..)| *known == name)
+    let Some(feature @ (_, min, max)) =
+        FEATURES.iter().chain(&STORED_FEATURES).find(|(known, ..)| *known == name)
     else {
         return invalid("Local controller does not support this feature.");
     };
@@ -138,8 +163,8 @@ fn update_feature(
     let current = state.image.level_of(name, &state.config);
     if wanted < current && !may_downgrade {
         return invalid(
-            "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe \
-             downgrade.",
+            "Can't downgrade the version of this feature without setting the upgrade type to \
+             either safe or unsafe downgrade.",
         );
     }
     if wanted > current && may_downgrade {
@@ -150,13 +175,18 @@ fn update_feature(
     }
     match name {
         METADATA_VERSION if MetadataVersion(current).has_records_unknown_to(metadata_version) => {
-            invalid("Refusing to perform the requested downgrade because it might delete metadata information.")
+            invalid(
+                "Refusing to perform the requested downgrade because it might delete metadata \
+                 information.",
+            )
         }
         ELR_VERSION if metadata_version < MetadataVersion::ELR => invalid(&format!(
             "{name} could not be set to {wanted} because it depends on metadata.version level {}",
             MetadataVersion::ELR.0
         )),
-        KRAFT_VERSION if wanted < current => invalid("Can't downgrade the version of this feature."),
+        KRAFT_VERSION if wanted < current => {
+            invalid("Can't downgrade the version of this feature.")
+        }
         _ => Ok(Some(feature_level(name, wanted))),
     }
 }

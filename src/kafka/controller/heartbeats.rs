@@ -1,5 +1,5 @@
-//! Broker sessions (`BrokerHeartbeatManager`). They are soft state and never enter the metadata log. A controller that
-//! becomes active starts a fresh session for every broker.
+//! Broker sessions (`BrokerHeartbeatManager`). They are soft state and never enter the metadata
+//! log. A controller that becomes active starts a fresh session for every broker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,13 +10,15 @@ use faultline_world::Time;
 /// One broker's session (`BrokerHeartbeatState`).
 #[derive(Clone, Debug, PartialEq)]
 struct Session {
-    /// The expiry time. A session starts with the first heartbeat of an epoch, even of a fenced broker
-    /// (`BrokerHeartbeatTracker`). This is `None` before that, and after the broker was fenced for expiry.
+    /// The expiry time. A session starts with the first heartbeat of an epoch, even of a fenced
+    /// broker (`BrokerHeartbeatTracker`). This is `None` before that, and after the broker was
+    /// fenced for expiry.
     until: Option<Time>,
     fenced: bool,
     /// The last metadata offset that the broker has reported as applied, or -1.
     metadata_offset: Offset,
-    /// During a controlled shutdown, the offset that all active brokers must apply before this one may stop.
+    /// During a controlled shutdown, the offset that all active brokers must apply before this one
+    /// may stop.
     controlled_shutdown_offset: Option<Offset>,
 }
 
@@ -88,8 +90,10 @@ impl BrokerHeartbeatManager {
     /// Records a broker's fencing state and applied metadata offset.
     pub fn touch(&mut self, broker: BrokerId, fenced: bool, metadata_offset: Offset) {
         let known = self.sessions.get(&broker);
-        // Fencing ends a controlled shutdown. The next heartbeat response lets the broker stop at once.
-        let controlled_shutdown_offset = known.filter(|_| !fenced).and_then(|s| s.controlled_shutdown_offset);
+        // Fencing ends a controlled shutdown. The next heartbeat response lets the broker stop at
+        // once.
+        let controlled_shutdown_offset =
+            known.filter(|_| !fenced).and_then(|s| s.controlled_shutdown_offset);
         let until = known.and_then(|session| session.until);
         let session = Session { until, fenced, metadata_offset, controlled_shutdown_offset };
         self.sessions.insert(broker, session);
@@ -107,10 +111,13 @@ impl BrokerHeartbeatManager {
         }
     }
 
-    // Kafka's session is still valid at the instant of its timeout. Here it is not, so that a check scheduled for that
-    // instant finds the expired session.
+    // Kafka's session is still valid at the instant of its timeout. Here it is not, so that a check
+    // scheduled for that instant finds the expired session.
     pub fn has_valid_session(&self, now: Time, broker: BrokerId) -> bool {
-        self.sessions.get(&broker).and_then(|session| session.until).is_some_and(|until| now < until)
+        self.sessions
+            .get(&broker)
+            .and_then(|session| session.until)
+            .is_some_and(|until| now < until)
     }
 
     /// Returns the earliest expiry of any session.
@@ -118,33 +125,37 @@ impl BrokerHeartbeatManager {
         self.sessions.values().filter_map(|session| session.until).min()
     }
 
-    /// Returns the broker whose session expired first. Brokers are fenced one by one, so that each decision sees the
-    /// effects of the previous one (`BrokerHeartbeatTracker.maybeRemoveExpired`).
+    /// Returns the broker whose session expired first. Brokers are fenced one by one, so that each
+    /// decision sees the effects of the previous one (`BrokerHeartbeatTracker.maybeRemoveExpired`).
     pub fn find_one_stale_broker(&self, now: Time) -> Option<BrokerId> {
         let sessions = self.sessions.iter().filter_map(|(id, session)| Some((session.until?, *id)));
         sessions.filter(|(until, _)| *until <= now).min().map(|(_, id)| id)
     }
 
-    /// Returns whether the broker, fenced or not, is outside of a controlled shutdown (`usableBrokers`).
+    /// Returns whether the broker, fenced or not, is outside of a controlled shutdown
+    /// (`usableBrokers`).
     pub fn is_usable(&self, broker: BrokerId) -> bool {
         self.sessions.get(&broker).is_some_and(|s| s.controlled_shutdown_offset.is_none())
     }
 
     /// Last metadata offset that every active broker has applied; `None` if no broker is active.
     fn lowest_active_offset(&self) -> Option<Offset> {
-        let active = self.sessions.values().filter(|s| !s.fenced && s.controlled_shutdown_offset.is_none());
+        let active =
+            self.sessions.values().filter(|s| !s.fenced && s.controlled_shutdown_offset.is_none());
         active.map(|s| s.metadata_offset).min()
     }
 
-    /// Begins a controlled shutdown that ends once every active broker has applied `offset`. No-op if it has begun.
+    /// Begins a controlled shutdown that ends once every active broker has applied `offset`. No-op
+    /// if it has begun.
     pub fn maybe_update_controlled_shutdown_offset(&mut self, broker: BrokerId, offset: Offset) {
         let session = self.sessions.get_mut(&broker).expect("only a registered broker shuts down");
         assert!(!session.fenced, "a fenced broker shuts down at once");
         session.controlled_shutdown_offset.get_or_insert(offset);
     }
 
-    /// Returns the current and the next state of a broker that has sent a heartbeat (`calculateNextBrokerState`).
-    /// `registration_offset` is the metadata offset of its registration. Panics if the broker is not registered.
+    /// Returns the current and the next state of a broker that has sent a heartbeat
+    /// (`calculateNextBrokerState`). `registration_offset` is the metadata offset of its
+    /// registration. Panics if the broker is not registered.
     pub fn calculate_next_state(
         &self,
         broker: BrokerId,
@@ -220,7 +231,9 @@ mod tests {
     fn an_unfenced_broker_shuts_down_at_once_only_without_leaderships() {
         let mut manager = manager();
         manager.register(B1, false);
-        let next = |heartbeat, leads| manager.calculate_next_state(B1, heartbeat, Offset(0), move || leads);
+        let next = |heartbeat, leads| {
+            manager.calculate_next_state(B1, heartbeat, Offset(0), move || leads)
+        };
         assert_eq!(next(heartbeat(false, false, 5), true), (Unfenced, Unfenced));
         assert_eq!(next(heartbeat(false, true, 5), false), (Unfenced, ShutdownNow));
         assert_eq!(next(heartbeat(false, true, 5), true), (Unfenced, ControlledShutdown));
@@ -256,7 +269,8 @@ mod tests {
         assert!(!manager.is_usable(B1));
         manager.register(B1, true);
         assert!(manager.is_usable(B1));
-        let states = manager.calculate_next_state(B1, heartbeat(false, true, 0), Offset(9), || true);
+        let states =
+            manager.calculate_next_state(B1, heartbeat(false, true, 0), Offset(9), || true);
         assert_eq!(states, (Fenced, ShutdownNow));
     }
 

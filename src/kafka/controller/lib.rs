@@ -1,15 +1,18 @@
-//! The controller owns the cluster's metadata (`QuorumController` with its managers, on top of `KafkaRaftClient`). It
-//! registers brokers, watches their sessions, elects leaders and manages topics.
+//! The controller owns the cluster's metadata (`QuorumController` with its managers, on top of
+//! `KafkaRaftClient`). It registers brokers, watches their sessions, elects leaders and manages
+//! topics.
 //!
-//! Every change takes the same steps: *decide* (plain functions on `ControllerState` that return records), *append* to
-//! the metadata log, *flush*, *commit* (the high watermark passes the records), *replay* them into the state,
-//! *respond*.
+//! Every change takes the same steps: *decide* (plain functions on `ControllerState` that return
+//! records), *append* to the metadata log, *flush*, *commit* (the high watermark passes the
+//! records), *replay* them into the state, *respond*.
 //!
-//! The leader of the [`quorum`] is the active controller, and `raft` carries the quorum's messages. The others replay
-//! committed records, and take over when they are elected. A decision waits until the previous one is committed. Kafka
-//! instead decides on uncommitted state, and reverts it when it loses the leadership.
+//! The leader of the [`quorum`] is the active controller, and `raft` carries the quorum's messages.
+//! The others replay committed records, and take over when they are elected. A decision waits until
+//! the previous one is committed. Kafka instead decides on uncommitted state, and reverts it when
+//! it loses the leadership.
 //!
-//! The controller knows nothing of producers, consumers or replicas' logs. Brokers read its log with Fetch.
+//! The controller knows nothing of producers, consumers or replicas' logs. Brokers read its log
+//! with Fetch.
 
 mod clients;
 mod cluster;
@@ -51,14 +54,18 @@ use faultline_protocol::observe::{BrokerEvent, Observation, Observer, QuorumEven
 use faultline_protocol::rpc::RpcClient;
 use faultline_protocol::wire::{RequestFrame, WireError, encode_response};
 use faultline_protocol::{BrokerId, ErrorCode, Offset, ReplicaKey, Voter};
-use faultline_server::metadata::{CLUSTER_ID, ImageChanges, MetadataImage, MetadataRecord, Snapshot};
+use faultline_server::metadata::{
+    CLUSTER_ID, ImageChanges, MetadataImage, MetadataRecord, Snapshot,
+};
 use faultline_server::{Connections, Rejectable, ReplyTo};
 use faultline_world::name::Name;
-use faultline_world::{BytesList, ConnId, Disk, Endpoint, Event, HostPort, IoWait, Process, Rng, Time, World};
+use faultline_world::{
+    BytesList, ConnId, Disk, Endpoint, Event, HostPort, IoWait, Process, Rng, Time, World,
+};
 use heartbeats::BrokerControlState;
 use kafka_protocol::messages::{
-    ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, DescribeQuorumRequest,
-    EnvelopeRequest, EnvelopeResponse,
+    ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest,
+    DescribeQuorumRequest, EnvelopeRequest, EnvelopeResponse,
 };
 use kafka_protocol::protocol::Request;
 pub use metadata_log::inspect;
@@ -121,9 +128,11 @@ pub struct ControllerConfig {
     pub listen: HostPort,
     /// The next start uses another address, so the address in the metadata log is not updated.
     pub is_address_temporary: bool,
-    /// All controllers, this one included. With `kraft.version` 0 they are the voters (`controller.quorum.voters`).
+    /// All controllers, this one included. With `kraft.version` 0 they are the voters
+    /// (`controller.quorum.voters`).
     pub controllers: Vec<(BrokerId, HostPort)>,
-    /// The cluster-wide settings. The controller uses those for sessions, elections and topic defaults.
+    /// The cluster-wide settings. The controller uses those for sessions, elections and topic
+    /// defaults.
     pub broker: BrokerConfig,
     /// Directory of the metadata log (`metadata.log.dir`).
     pub log_dir: String,
@@ -133,8 +142,16 @@ pub struct ControllerConfig {
 
 impl ControllerConfig {
     /// Configures one of `controllers`, with Faultline's own cluster id.
-    pub fn new(node_id: BrokerId, controllers: &[(BrokerId, HostPort)], broker: BrokerConfig, log_dir: &str) -> Self {
-        let (_, listen) = controllers.iter().find(|(id, _)| *id == node_id).expect("it is one of the controllers");
+    pub fn new(
+        node_id: BrokerId,
+        controllers: &[(BrokerId, HostPort)],
+        broker: BrokerConfig,
+        log_dir: &str,
+    ) -> Self {
+        let (_, listen) = controllers
+            .iter()
+            .find(|(id, _)| *id == node_id)
+            .expect("it is one of the controllers");
         ControllerConfig {
             cluster_id: CLUSTER_ID.to_owned(),
             node_id,
@@ -153,12 +170,20 @@ impl ControllerConfig {
         MetadataLog::open(&world.disk(), &self.log_dir, world.now(), new_id, metadata_log, *defects)
     }
 
-    /// Prepares a new cluster's directory, as `kafka-storage format` does. Only `kraft.version` 1 has `voters`.
+    /// Prepares a new cluster's directory, as `kafka-storage format` does. Only `kraft.version` 1
+    /// has `voters`.
     pub fn format(&self, world: &World, voters: Option<Vec<Voter>>) -> io::Result<()> {
-        let own = voters.iter().flatten().find(|voter| voter.id == self.node_id).map(|voter| voter.directory);
+        let own = voters
+            .iter()
+            .flatten()
+            .find(|voter| voter.id == self.node_id)
+            .map(|voter| voter.directory);
         let mut records = features::initial_levels(&self.broker);
         for feature in [GROUP_VERSION, TRANSACTION_VERSION] {
-            records.push(features::feature_level(feature, MetadataImage::default().level_of(feature, &self.broker)));
+            records.push(features::feature_level(
+                feature,
+                MetadataImage::default().level_of(feature, &self.broker),
+            ));
         }
         self.open_log(world, own)?.write_bootstrap(&Snapshot {
             last_timestamp_ms: world.wall_clock_ms(),
@@ -209,8 +234,13 @@ enum Served {
 }
 
 impl Served {
-    fn with<R: Request>(frame: &RequestFrame, response: &R::Response) -> Result<Served, ServeError> {
-        Ok(Served::Response(encode_response::<R>(response, frame.api_version, frame.correlation_id)?.into()))
+    fn with<R: Request>(
+        frame: &RequestFrame,
+        response: &R::Response,
+    ) -> Result<Served, ServeError> {
+        Ok(Served::Response(
+            encode_response::<R>(response, frame.api_version, frame.correlation_id)?.into(),
+        ))
     }
 }
 
@@ -261,7 +291,8 @@ pub struct Controller {
     active: BTreeMap<ConnId, ActiveRequest>,
     /// Requests that wait for a commit.
     waiting: Vec<(ConnId, Bytes)>,
-    /// The times of the next leader balancing and unclean election. `None` means no work, or switched off.
+    /// The times of the next leader balancing and unclean election. `None` means no work, or
+    /// switched off.
     balance_at: Option<Time>,
     elect_unclean_at: Option<Time>,
     /// Something changed that the two checks depend on.
@@ -270,23 +301,32 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Opens the metadata log and joins the quorum. A sole voter becomes active at once, in a new epoch. A new active
-    /// controller gives every broker a fresh session, so a dead broker is fenced only after a full session timeout.
-    pub fn open(world: World, config: ControllerConfig, observer: Observer) -> io::Result<Controller> {
+    /// Opens the metadata log and joins the quorum. A sole voter becomes active at once, in a new
+    /// epoch. A new active controller gives every broker a fresh session, so a dead broker is
+    /// fenced only after a full session timeout.
+    pub fn open(
+        world: World,
+        config: ControllerConfig,
+        observer: Observer,
+    ) -> io::Result<Controller> {
         let (now, log) = (world.now(), config.open_log(&world, None)?);
         let (settings, rng) = (config.broker.quorum.clone(), world.rng("quorum"));
         let mut state = ControllerState::new(config.broker.clone());
         if config.are_brokers_dead {
             state.dead_before = log.end_offset();
         }
-        let snapshot =
-            log.latest_snapshot().map(|end| log.load_snapshot(end).map(|snapshot| (end, snapshot))).transpose()?;
+        let snapshot = log
+            .latest_snapshot()
+            .map(|end| log.load_snapshot(end).map(|snapshot| (end, snapshot)))
+            .transpose()?;
         if let Some((end, snapshot)) = &snapshot {
             state.load(MetadataImage::of_snapshot(snapshot, end.offset, end.epoch));
         }
         let uncommitted = log.read_from(Offset(state.image.next_offset))?.into();
-        let initial_voters =
-            log.bootstrap()?.and_then(|formatted| formatted.voters).unwrap_or_else(|| voters::configured(&config));
+        let initial_voters = log
+            .bootstrap()?
+            .and_then(|formatted| formatted.voters)
+            .unwrap_or_else(|| voters::configured(&config));
         let identity = Identity {
             key: ReplicaKey { id: config.node_id, directory: log.directory_id },
             endpoint: (!config.is_address_temporary).then(|| config.listen.clone()),
@@ -305,8 +345,13 @@ impl Controller {
             state,
             is_elected: false,
             is_active: false,
-            // With several controllers, any of them may be the first to see a change. A sole one has reported them all.
-            observes_from: if config.controllers.len() == 1 { log.end_offset() } else { Offset::ZERO },
+            // With several controllers, any of them may be the first to see a change. A sole one
+            // has reported them all.
+            observes_from: if config.controllers.len() == 1 {
+                log.end_offset()
+            } else {
+                Offset::ZERO
+            },
             observed_standing: None,
             peers: raft::peers(&world, &config),
             initial_voters,
@@ -383,7 +428,8 @@ impl Controller {
         }
         let high_watermark = self.committed();
         self.log.commit(high_watermark);
-        while let Some((offset, epoch, record)) = self.uncommitted.pop_front_if(|(offset, ..)| *offset < high_watermark)
+        while let Some((offset, epoch, record)) =
+            self.uncommitted.pop_front_if(|(offset, ..)| *offset < high_watermark)
         {
             self.observe_commit(now, offset, epoch);
             let before = Before::of(&self.state.image, &record);
@@ -394,9 +440,10 @@ impl Controller {
                 before.state_change(&self.state.image, &record, &changes, observe);
             }
         }
-        // Kafka takes snapshots only of committed records (`SnapshotGenerator`). One at offset 0 would replace the
-        // bootstrap file.
-        let is_image_committed = high_watermark > Offset::ZERO && self.state.image.next_offset == high_watermark.0;
+        // Kafka takes snapshots only of committed records (`SnapshotGenerator`). One at offset 0
+        // would replace the bootstrap file.
+        let is_image_committed =
+            high_watermark > Offset::ZERO && self.state.image.next_offset == high_watermark.0;
         if is_image_committed && self.log.is_snapshot_due(now) {
             self.write_snapshot(now)?;
         }
@@ -405,7 +452,9 @@ impl Controller {
             self.state.activate(now);
             self.observe(
                 now,
-                Observation::Detail(Detail::Activated { are_brokers_dead: self.config.are_brokers_dead }),
+                Observation::Detail(Detail::Activated {
+                    are_brokers_dead: self.config.are_brokers_dead,
+                }),
             );
         }
         self.reschedule_checks = true;
@@ -418,7 +467,8 @@ impl Controller {
         let end = LogEnd::new(image.last_epoch, image.next_offset);
         let wall_clock_ms = self.world.wall_clock_ms();
         let voters = image.voters.clone();
-        let snapshot = Snapshot { last_timestamp_ms: wall_clock_ms, voters, records: image.records() };
+        let snapshot =
+            Snapshot { last_timestamp_ms: wall_clock_ms, voters, records: image.records() };
         self.log.write_snapshot(now, end, &snapshot, wall_clock_ms)?;
         self.observe_snapshot(now, end, snapshot);
         Ok(())
@@ -436,10 +486,14 @@ impl Controller {
         if self.is_alone() {
             return;
         }
-        // The timestamp is left out, because other controllers write the same snapshot at other times.
+        // The timestamp is left out, because other controllers write the same snapshot at other
+        // times.
         let content = Snapshot { last_timestamp_ms: 0, ..snapshot }.encode(end.epoch, 0);
         let LogEnd { offset, epoch: last_epoch } = end;
-        self.observe_quorum(now, QuorumEvent::Snapshot { offset, last_epoch, crc: crc32c(&content) });
+        self.observe_quorum(
+            now,
+            QuorumEvent::Snapshot { offset, last_epoch, crc: crc32c(&content) },
+        );
     }
 
     /// Returns the offset below which records are known to be committed.
@@ -449,7 +503,8 @@ impl Controller {
 
     fn has_to_commit(&self) -> bool {
         let committed = self.committed();
-        self.log.is_dirty() || self.uncommitted.front().is_some_and(|(offset, ..)| *offset < committed)
+        self.log.is_dirty()
+            || self.uncommitted.front().is_some_and(|(offset, ..)| *offset < committed)
     }
 
     fn observe(&self, now: Time, observation: Observation) {
@@ -483,7 +538,8 @@ impl Controller {
         self.is_finished = true;
     }
 
-    /// Sends the responses whose records are committed, and completes the fetches that now have data.
+    /// Sends the responses whose records are committed, and completes the fetches that now have
+    /// data.
     fn respond_to_committed(&mut self, net: &mut Endpoint) {
         let high_watermark = self.committed();
         while let Some(deferred) = self.deferred.pop_front_if(|d| d.offset < high_watermark) {
@@ -507,11 +563,16 @@ impl Controller {
         }
     }
 
-    /// Sends a response once the disk has finished the writes for it and for all responses before it. A request in an
-    /// envelope gets its response in an envelope.
+    /// Sends a response once the disk has finished the writes for it and for all responses before
+    /// it. A request in an envelope gets its response in an envelope.
     fn respond(&mut self, conn: ConnId, response: impl Into<BytesList>, net: &mut Endpoint) {
-        let Some(ActiveRequest { key, to, decided_to, .. }) = self.active.remove(&conn) else { return };
-        assert!(decided_to.0 <= self.state.image.next_offset, "a response waits until its records are committed");
+        let Some(ActiveRequest { key, to, decided_to, .. }) = self.active.remove(&conn) else {
+            return;
+        };
+        assert!(
+            decided_to.0 <= self.state.image.next_offset,
+            "a response waits until its records are committed"
+        );
         let mut response = response.into();
         if key == ApiKey::Envelope {
             let data = EnvelopeResponse::default().with_response_data(Some(response.into_bytes()));
@@ -529,10 +590,11 @@ impl Controller {
         self.connections.respond_with(active.to, response.into(), net);
     }
 
-    /// Returns the disk work that the next message must wait for, including that of earlier messages. Kafka's raft
-    /// client appends, flushes and responds in one thread.
+    /// Returns the disk work that the next message must wait for, including that of earlier
+    /// messages. Kafka's raft client appends, flushes and responds in one thread.
     fn take_backlog(&self) -> Option<IoWait> {
-        let earlier = IoWait::both(self.connections.last_wait(), self.held.back().map(|(_, wait)| *wait));
+        let earlier =
+            IoWait::both(self.connections.last_wait(), self.held.back().map(|(_, wait)| *wait));
         IoWait::both(earlier, self.disk.take_wait())
     }
 
@@ -547,7 +609,9 @@ impl Controller {
     fn release(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
         self.connections.release(now, net);
-        while let Some((request, _)) = self.held.pop_front_if(|(_, wait)| self.disk.is_over(now, *wait)) {
+        while let Some((request, _)) =
+            self.held.pop_front_if(|(_, wait)| self.disk.is_over(now, *wait))
+        {
             self.send(request, net);
         }
     }
@@ -597,7 +661,8 @@ impl Controller {
 
     fn serve(&mut self, now: Time, conn: ConnId, frame: Bytes) -> Result<Served, ServeError> {
         let request = RequestFrame::decode(frame)?;
-        let unserved = || WireError { what: "request", reason: format!("API key {}", request.api_key) };
+        let unserved =
+            || WireError { what: "request", reason: format!("API key {}", request.api_key) };
         let key = faultline_server::api_of(&SERVED, &request).ok_or_else(unserved)?;
         let _span = faultline_server::enter_request(key, &request);
         let version = request.api_version;
@@ -630,22 +695,28 @@ impl Controller {
             _ if !self.can_decide() => Ok(Served::Waits),
             ApiKey::BrokerRegistration => self.broker_registration(now, conn, &request),
             ApiKey::BrokerHeartbeat => self.broker_heartbeat(now, conn, &request),
-            ApiKey::AlterPartition => {
-                self.try_decide(conn, &request, |state, body| replication::alter_partition(state, body, version))
+            ApiKey::AlterPartition => self.try_decide(conn, &request, |state, body| {
+                replication::alter_partition(state, body, version)
+            }),
+            ApiKey::AssignReplicasToDirs => {
+                self.try_decide(conn, &request, replication::assign_replicas_to_dirs)
             }
-            ApiKey::AssignReplicasToDirs => self.try_decide(conn, &request, replication::assign_replicas_to_dirs),
-            ApiKey::AllocateProducerIds => self.try_decide(conn, &request, producer_ids::allocate_producer_ids),
+            ApiKey::AllocateProducerIds => {
+                self.try_decide(conn, &request, producer_ids::allocate_producer_ids)
+            }
             ApiKey::ElectLeaders => self.try_decide(conn, &request, replication::elect_leaders),
             ApiKey::CreateTopics => {
-                let decision =
-                    topics::create_topics(&self.state, &request.body()?, || random_uuid(&mut self.topic_ids));
+                let decision = topics::create_topics(&self.state, &request.body()?, || {
+                    random_uuid(&mut self.topic_ids)
+                });
                 self.submit::<CreateTopicsRequest>(conn, &request, decision)
             }
-            ApiKey::DeleteTopics => {
-                self.decide(conn, &request, |state, body| topics::delete_topics(state, body, version))
-            }
+            ApiKey::DeleteTopics => self
+                .decide(conn, &request, |state, body| topics::delete_topics(state, body, version)),
             ApiKey::CreatePartitions => self.decide(conn, &request, partitions::create_partitions),
-            ApiKey::IncrementalAlterConfigs => self.decide(conn, &request, configs::incremental_alter_configs),
+            ApiKey::IncrementalAlterConfigs => {
+                self.decide(conn, &request, configs::incremental_alter_configs)
+            }
             ApiKey::AlterConfigs => self.decide(conn, &request, configs::alter_configs),
             ApiKey::AlterPartitionReassignments => {
                 self.decide(conn, &request, reassignments::alter_partition_reassignments)
@@ -683,38 +754,55 @@ impl Controller {
         decide: impl FnOnce(&ControllerState, &R) -> Result<Decision<R::Response>, ErrorCode>,
     ) -> Result<Served, ServeError> {
         self.decide(conn, frame, |state, request: &R| {
-            decide(state, request)
-                .unwrap_or_else(|error| Decision::read_only(request.rejected(error, frame.api_version)))
+            decide(state, request).unwrap_or_else(|error| {
+                Decision::read_only(request.rejected(error, frame.api_version))
+            })
         })
     }
 
-    /// Appends a decision's records and defers its response until they are committed. A response without records waits
-    /// for earlier uncommitted records (`ControllerWriteEvent.run`).
+    /// Appends a decision's records and defers its response until they are committed. A response
+    /// without records waits for earlier uncommitted records (`ControllerWriteEvent.run`).
     fn submit<R: Request>(
         &mut self,
         conn: ConnId,
         request: &RequestFrame,
         decision: Decision<R::Response>,
     ) -> Result<Served, ServeError> {
-        let encoded = encode_response::<R>(&decision.response, request.api_version, request.correlation_id)?;
+        let encoded =
+            encode_response::<R>(&decision.response, request.api_version, request.correlation_id)?;
         self.append_for(&Input::of(&self.state, request)?, decision.records)?;
         self.active.entry(conn).and_modify(|active| active.decided_to = self.log.end_offset());
         let Some((offset, ..)) = self.uncommitted.back() else {
             return Ok(Served::Response(encoded.into()));
         };
-        assert!(self.deferred.back().is_none_or(|last| last.offset <= *offset), "responses wait in order");
+        assert!(
+            self.deferred.back().is_none_or(|last| last.offset <= *offset),
+            "responses wait in order"
+        );
         self.deferred.push_back(Deferred { offset: *offset, conn, response: encoded.into() });
         Ok(Served::Later)
     }
 
-    fn broker_registration(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+    fn broker_registration(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
         let request: BrokerRegistrationRequest = frame.body()?;
-        let decision = cluster::register_broker(&mut self.state, now, self.log.end_offset(), &request);
-        let decision = decision.unwrap_or_else(|e| Decision::read_only(request.rejected(e, frame.api_version)));
+        let decision =
+            cluster::register_broker(&mut self.state, now, self.log.end_offset(), &request);
+        let decision = decision
+            .unwrap_or_else(|e| Decision::read_only(request.rejected(e, frame.api_version)));
         self.submit::<BrokerRegistrationRequest>(conn, frame, decision)
     }
 
-    fn broker_heartbeat(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+    fn broker_heartbeat(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
         let request: BrokerHeartbeatRequest = frame.body()?;
         match replication::process_broker_heartbeat(&mut self.state, now, &request) {
             Ok(Decision { records, response: heartbeat }) => {
@@ -723,7 +811,9 @@ impl Controller {
                 if heartbeat.next == BrokerControlState::ControlledShutdown {
                     let last_offset = self.log.end_offset() + -1;
                     let broker = BrokerId(request.broker_id.0);
-                    self.state.heartbeats.maybe_update_controlled_shutdown_offset(broker, last_offset);
+                    self.state
+                        .heartbeats
+                        .maybe_update_controlled_shutdown_offset(broker, last_offset);
                 }
                 Ok(served)
             }
@@ -734,7 +824,8 @@ impl Controller {
         }
     }
 
-    /// Schedules leader balancing and unclean elections if they have work, as `QuorumController` does after each write.
+    /// Schedules leader balancing and unclean elections if they have work, as `QuorumController`
+    /// does after each write.
     fn schedule_checks(&mut self, now: Time) {
         if !std::mem::take(&mut self.reschedule_checks) || !self.is_active {
             return;
@@ -746,12 +837,15 @@ impl Controller {
         {
             self.balance_at = Some(now + config.leader_imbalance_check_interval);
         }
-        if self.elect_unclean_at.is_none() && replication::are_some_partitions_leaderless(&self.state) {
+        if self.elect_unclean_at.is_none()
+            && replication::are_some_partitions_leaderless(&self.state)
+        {
             self.elect_unclean_at = Some(now + config.unclean_leader_election_interval);
         }
     }
 
-    /// Fences brokers whose session has ended, one by one, and runs the two checks when they are due.
+    /// Fences brokers whose session has ended, one by one, and runs the two checks when they are
+    /// due.
     fn run_due(&mut self, now: Time) -> io::Result<()> {
         while self.can_decide() {
             let records = replication::maybe_fence_one_stale_broker(&mut self.state, now);
@@ -793,7 +887,8 @@ fn check_again(now: Time, records: &[MetadataRecord]) -> Option<Time> {
 
 /// Encodes an envelope that carries a response or an error.
 fn envelope(response: &EnvelopeResponse, correlation_id: i32) -> Bytes {
-    encode_response::<EnvelopeRequest>(response, 0, correlation_id).expect("it has room for any response")
+    encode_response::<EnvelopeRequest>(response, 0, correlation_id)
+        .expect("it has room for any response")
 }
 
 fn random_uuid(rng: &mut Rng) -> Uuid {
@@ -847,7 +942,8 @@ impl Process for Controller {
         let checks = checks.into_iter().flatten().filter(|_| self.can_decide());
         // Later requests wait at least as long as the first.
         let first = self.held.front().and_then(|(_, wait)| self.disk.over_at(*wait));
-        let others = [self.quorum.deadline(), self.peers.deadline(), self.connections.deadline(), first];
+        let others =
+            [self.quorum.deadline(), self.peers.deadline(), self.connections.deadline(), first];
         fetches.chain(checks).chain(others.into_iter().flatten()).min()
     }
 

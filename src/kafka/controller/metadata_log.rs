@@ -1,17 +1,21 @@
-//! `__cluster_metadata-0` on this controller's disk, with its snapshots and the quorum's state (`KafkaRaftLog`,
-//! `FileQuorumStateStore`). [`quorum`](crate::quorum) decides the leader and the high watermark.
+//! `__cluster_metadata-0` on this controller's disk, with its snapshots and the quorum's state
+//! (`KafkaRaftLog`, `FileQuorumStateStore`). [`quorum`](crate::quorum) decides the leader and the
+//! high watermark.
 
 use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
 use faultline_config::MetadataLogConfig;
-use faultline_log::{AppendError, Log, LogConfig, METADATA_LOG, ReadError, open_metadata_log, uuid_text};
+use faultline_log::{
+    AppendError, Log, LogConfig, METADATA_LOG, ReadError, open_metadata_log, uuid_text,
+};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::LogStartReason;
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, ReplicaKey};
 use faultline_server::metadata::{
-    ImageChanges, MetadataImage, MetadataRecord, Snapshot, decode_records, encode_records, split_batch,
+    ImageChanges, MetadataImage, MetadataRecord, Snapshot, decode_records, encode_records,
+    split_batch,
 };
 use faultline_world::{BytesList, Disk, Time};
 use serde::{Deserialize, Serialize};
@@ -64,7 +68,8 @@ pub type LoggedRecord = (Offset, LeaderEpoch, MetadataRecord);
 pub enum Fetched {
     /// Whole batches; empty at the end of the log.
     Records(BytesList),
-    /// The fetcher's log has diverged. The last epoch that both logs share ends at `end_offset` here.
+    /// The fetcher's log has diverged. The last epoch that both logs share ends at `end_offset`
+    /// here.
     Diverging { epoch: LeaderEpoch, end_offset: Offset },
     /// The records that the fetcher needs exist only in this snapshot.
     Snapshot(LogEnd),
@@ -90,7 +95,8 @@ impl MetadataLog {
             file_delete_delay_ms: 0,
             ..LogConfig::default()
         };
-        let (log, directory_id) = open_metadata_log(disk, path, super::METADATA_TOPIC_ID, log_config, new_id)?;
+        let (log, directory_id) =
+            open_metadata_log(disk, path, super::METADATA_TOPIC_ID, log_config, new_id)?;
         let dir = format!("{path}/{METADATA_LOG}");
         let election = QuorumState::read(disk, &dir)?.map(|state| state.election());
         let snapshots = recover_snapshots(disk, &dir, log.log_start())?;
@@ -111,7 +117,10 @@ impl MetadataLog {
         log.truncate_to_latest_snapshot()?;
         let (start, latest) = (log.start_offset(), log.latest_snapshot());
         if start > Offset::ZERO && latest.is_none_or(|latest| latest.offset < start) {
-            let reason = format!("{}: the log begins at {start}, and there is no snapshot of what was before", log.dir);
+            let reason = format!(
+                "{}: the log begins at {start}, and there is no snapshot of what was before",
+                log.dir
+            );
             return Err(invalid_data(reason));
         }
         Ok(log)
@@ -134,7 +143,9 @@ impl MetadataLog {
     /// Returns the log's end. An empty log takes the epoch of its snapshot (`lastFetchedEpoch`).
     pub fn end(&self) -> LogEnd {
         let epoch = match self.log.latest_epoch() {
-            LeaderEpoch::NONE => self.latest_snapshot().map_or(LeaderEpoch(0), |latest| latest.epoch),
+            LeaderEpoch::NONE => {
+                self.latest_snapshot().map_or(LeaderEpoch(0), |latest| latest.epoch)
+            }
             epoch => epoch,
         };
         LogEnd { epoch, offset: self.log.log_end() }
@@ -153,12 +164,19 @@ impl MetadataLog {
         self.is_dirty
     }
 
-    /// Appends at least one record and returns the first offset. They form one batch, so that a decision is atomic.
-    pub fn append(&mut self, records: &[MetadataRecord], epoch: LeaderEpoch, timestamp_ms: i64) -> io::Result<Offset> {
+    /// Appends at least one record and returns the first offset. They form one batch, so that a
+    /// decision is atomic.
+    pub fn append(
+        &mut self,
+        records: &[MetadataRecord],
+        epoch: LeaderEpoch,
+        timestamp_ms: i64,
+    ) -> io::Result<Offset> {
         let base_offset = self.end_offset();
         assert!(self.log.latest_epoch() <= epoch, "each leader begins a new epoch");
         let batch = encode_records(records, base_offset, epoch, timestamp_ms);
-        let appended = self.log.append_as_leader(&batch, epoch, timestamp_ms).map_err(append_error)?;
+        let appended =
+            self.log.append_as_leader(&batch, epoch, timestamp_ms).map_err(append_error)?;
         assert_eq!(appended.base_offset, base_offset, "offsets are given out here");
         self.new_bytes += batch.len() as u64;
         self.is_dirty = true;
@@ -166,16 +184,24 @@ impl MetadataLog {
     }
 
     /// Appends and flushes the leader's batches, and returns the new records.
-    pub fn append_as_follower(&mut self, batches: &Bytes, timestamp_ms: i64) -> io::Result<Vec<LoggedRecord>> {
+    pub fn append_as_follower(
+        &mut self,
+        batches: &Bytes,
+        timestamp_ms: i64,
+    ) -> io::Result<Vec<LoggedRecord>> {
         let end = self.end_offset();
         self.log.append_as_follower(batches, timestamp_ms).map_err(append_error)?;
         self.new_bytes += batches.len() as u64;
         self.flush()?;
         let records = decode_records(batches).map_err(invalid_data)?;
-        Ok(records.into_iter().filter(|(offset, ..)| (end..self.end_offset()).contains(offset)).collect())
+        Ok(records
+            .into_iter()
+            .filter(|(offset, ..)| (end..self.end_offset()).contains(offset))
+            .collect())
     }
 
-    /// Removes the records that the leader lacks. This can take several rounds (`KafkaRaftLog.truncateToEndOffset`).
+    /// Removes the records that the leader lacks. This can take several rounds
+    /// (`KafkaRaftLog.truncateToEndOffset`).
     pub fn truncate_to_end_of(&mut self, epoch: LeaderEpoch, end_offset: Offset) -> io::Result<()> {
         let to = match self.log.epochs().end_offset_for(epoch, self.end_offset()) {
             Some((known, end)) if known == epoch => end.min(end_offset),
@@ -200,15 +226,24 @@ impl MetadataLog {
         self.log.maybe_increment_high_watermark(offset);
     }
 
-    /// Reads from `fetch_offset` to `up_to`, after checking `last_fetched_epoch` (`RaftLog.validateOffsetAndEpoch`).
-    /// With [`LeaderEpoch::NONE`], divergence is detected only if the fetcher's log is longer than this one.
-    pub fn read(&self, fetch_offset: Offset, last_fetched_epoch: LeaderEpoch, up_to: Offset) -> io::Result<Fetched> {
-        if let (Some(earliest), Some(latest)) = (self.snapshots.keys().next(), self.latest_snapshot()) {
+    /// Reads from `fetch_offset` to `up_to`, after checking `last_fetched_epoch`
+    /// (`RaftLog.validateOffsetAndEpoch`). With [`LeaderEpoch::NONE`], divergence is detected only
+    /// if the fetcher's log is longer than this one.
+    pub fn read(
+        &self,
+        fetch_offset: Offset,
+        last_fetched_epoch: LeaderEpoch,
+        up_to: Offset,
+    ) -> io::Result<Fetched> {
+        if let (Some(earliest), Some(latest)) =
+            (self.snapshots.keys().next(), self.latest_snapshot())
+        {
             let start = self.start_offset();
             let is_other = last_fetched_epoch != LeaderEpoch::NONE
                 && (last_fetched_epoch < earliest.epoch
                     || fetch_offset == start && last_fetched_epoch != earliest.epoch);
-            // A fetcher with an empty log always gets the snapshot (`KafkaRaftClient.tryCompleteFetchRequest`).
+            // A fetcher with an empty log always gets the snapshot
+            // (`KafkaRaftClient.tryCompleteFetchRequest`).
             if fetch_offset == Offset::ZERO || fetch_offset < start || is_other {
                 return Ok(Fetched::Snapshot(latest));
             }
@@ -230,7 +265,10 @@ impl MetadataLog {
         if fetch_offset >= up_to {
             return Ok(Fetched::Records(BytesList::new()));
         }
-        self.log.read(fetch_offset, up_to, MAX_BATCH_BYTES, true).map(Fetched::Records).map_err(read_error)
+        self.log
+            .read(fetch_offset, up_to, MAX_BATCH_BYTES, true)
+            .map(Fetched::Records)
+            .map_err(read_error)
     }
 
     /// Every record from `from` on.
@@ -239,7 +277,8 @@ impl MetadataLog {
         while from < log.log_end() {
             let bytes = log.read(from, log.log_end(), MAX_BATCH_BYTES, true).map_err(read_error)?;
             let batch = decode_records(&bytes.into_bytes()).map_err(invalid_data)?;
-            let last = batch.last().ok_or_else(|| invalid_data(format!("no record at offset {from}")))?;
+            let last =
+                batch.last().ok_or_else(|| invalid_data(format!("no record at offset {from}")))?;
             from = last.0 + 1;
             records.extend(batch);
         }
@@ -252,18 +291,20 @@ impl MetadataLog {
 
     pub fn load_snapshot(&self, snapshot: LogEnd) -> io::Result<Snapshot> {
         let path = self.snapshot_path(snapshot);
-        Snapshot::decode(&read_file(&self.disk, &path)?).map_err(|reason| invalid_data(format!("{path}: {reason}")))
+        Snapshot::decode(&read_file(&self.disk, &path)?)
+            .map_err(|reason| invalid_data(format!("{path}: {reason}")))
     }
 
-    /// Returns whether enough bytes or time have accumulated for a snapshot (`SnapshotGenerator.publishLogDelta`).
+    /// Returns whether enough bytes or time have accumulated for a snapshot
+    /// (`SnapshotGenerator.publishLogDelta`).
     pub fn is_snapshot_due(&self, now: Time) -> bool {
         let interval = self.config.snapshot_interval;
         self.new_bytes >= self.config.bytes_between_snapshots
             || self.new_bytes > 0 && !interval.is_zero() && now.since(self.snapshot_at) >= interval
     }
 
-    /// Writes a snapshot of the log before `end`, and applies retention. No response waits for this disk work, because
-    /// Kafka does it in a separate thread.
+    /// Writes a snapshot of the log before `end`, and applies retention. No response waits for this
+    /// disk work, because Kafka does it in a separate thread.
     pub fn write_snapshot(
         &mut self,
         now: Time,
@@ -282,7 +323,12 @@ impl MetadataLog {
         })
     }
 
-    fn write_partial(&self, end: LogEnd, snapshot: &Snapshot, wall_clock_ms: i64) -> io::Result<()> {
+    fn write_partial(
+        &self,
+        end: LogEnd,
+        snapshot: &Snapshot,
+        wall_clock_ms: i64,
+    ) -> io::Result<()> {
         let mut file = self.disk.create(&self.partial_path(end))?;
         file.append(&snapshot.encode(end.epoch, wall_clock_ms))?;
         file.sync()
@@ -290,7 +336,10 @@ impl MetadataLog {
 
     /// The voters and features that the directory was formatted with.
     pub fn bootstrap(&self) -> io::Result<Option<Snapshot>> {
-        self.disk.exists(&self.snapshot_path(BOOTSTRAP)).then(|| self.load_snapshot(BOOTSTRAP)).transpose()
+        self.disk
+            .exists(&self.snapshot_path(BOOTSTRAP))
+            .then(|| self.load_snapshot(BOOTSTRAP))
+            .transpose()
     }
 
     pub fn write_bootstrap(&mut self, snapshot: &Snapshot) -> io::Result<()> {
@@ -308,16 +357,21 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Deletes the oldest snapshots and the log before the next one while a retention limit is exceeded
-    /// (`KafkaRaftLog.maybeClean`). The latest snapshot stays.
+    /// Deletes the oldest snapshots and the log before the next one while a retention limit is
+    /// exceeded (`KafkaRaftLog.maybeClean`). The latest snapshot stays.
     fn delete_oldest(&mut self, now: Time, wall_clock_ms: i64) -> io::Result<()> {
         let MetadataLogConfig { retention_bytes, retention_ms, .. } = self.config;
         loop {
             let mut snapshots = self.snapshots.iter();
-            let (Some((_, &oldest)), Some((&next, _))) = (snapshots.next(), snapshots.next()) else { return Ok(()) };
-            let bytes = self.log.size_bytes() + self.snapshots.values().map(|snapshot| snapshot.bytes).sum::<u64>();
+            let (Some((_, &oldest)), Some((&next, _))) = (snapshots.next(), snapshots.next())
+            else {
+                return Ok(());
+            };
+            let bytes = self.log.size_bytes()
+                + self.snapshots.values().map(|snapshot| snapshot.bytes).sum::<u64>();
             let is_too_much = u64::try_from(retention_bytes).is_ok_and(|max| bytes > max);
-            let is_too_old = retention_ms >= 0 && wall_clock_ms.saturating_sub(oldest.last_timestamp_ms) > retention_ms;
+            let is_too_old = retention_ms >= 0
+                && wall_clock_ms.saturating_sub(oldest.last_timestamp_ms) > retention_ms;
             if !is_too_much && !is_too_old {
                 return Ok(());
             }
@@ -329,7 +383,9 @@ impl MetadataLog {
     }
 
     fn forget_snapshots_before(&mut self, kept: LogEnd) -> io::Result<()> {
-        while let Some(oldest) = self.snapshots.keys().next().copied().filter(|oldest| *oldest < kept) {
+        while let Some(oldest) =
+            self.snapshots.keys().next().copied().filter(|oldest| *oldest < kept)
+        {
             self.snapshots.remove(&oldest);
             self.disk.remove_file(&self.snapshot_path(oldest))?;
         }
@@ -346,25 +402,36 @@ impl MetadataLog {
         let Some(&SnapshotFile { bytes: file_bytes, .. }) = self.snapshots.get(&snapshot) else {
             return Ok(Err(ErrorCode::SnapshotNotFound));
         };
-        let Some(position) = u64::try_from(position).ok().filter(|position| *position < file_bytes) else {
+        let Some(position) = u64::try_from(position).ok().filter(|position| *position < file_bytes)
+        else {
             return Ok(Err(ErrorCode::PositionOutOfRange));
         };
-        let content = self.disk.open(&self.snapshot_path(snapshot))?.read_at(position, bytes_max)?;
+        let content =
+            self.disk.open(&self.snapshot_path(snapshot))?.read_at(position, bytes_max)?;
         Ok(Ok(SnapshotPiece { file_bytes, content }))
     }
 
-    /// Stores a piece of the leader's snapshot and returns the next position. After the last piece it returns `None`,
-    /// and the log restarts at the snapshot's end.
-    pub fn store_piece(&mut self, end: LogEnd, position: u64, piece: &SnapshotPiece) -> io::Result<Option<u64>> {
+    /// Stores a piece of the leader's snapshot and returns the next position. After the last piece
+    /// it returns `None`, and the log restarts at the snapshot's end.
+    pub fn store_piece(
+        &mut self,
+        end: LogEnd,
+        position: u64,
+        piece: &SnapshotPiece,
+    ) -> io::Result<Option<u64>> {
         let path = self.partial_path(end);
-        let mut file = if position == 0 { self.disk.create(&path)? } else { self.disk.open(&path)? };
+        let mut file =
+            if position == 0 { self.disk.create(&path)? } else { self.disk.open(&path)? };
         file.append(&piece.content)?;
         if file.len() < piece.file_bytes {
             return Ok(Some(file.len()));
         }
         if end <= self.end() {
             // `KafkaRaftClient.handleFetchSnapshotResponse` stops as well.
-            return Err(invalid_data(format!("the leader sent a snapshot up to {}, which is in our log", end.offset)));
+            return Err(invalid_data(format!(
+                "the leader sent a snapshot up to {}, which is in our log",
+                end.offset
+            )));
         }
         file.sync()?;
         self.keep_snapshot(end)?;
@@ -375,8 +442,13 @@ impl MetadataLog {
 
     /// Restarts the log at the end of the latest snapshot, if it ends before that.
     fn truncate_to_latest_snapshot(&mut self) -> io::Result<()> {
-        let ours = LogEnd { epoch: self.log.latest_epoch().max(LeaderEpoch(0)), offset: self.end_offset() };
-        let Some(latest) = self.latest_snapshot().filter(|latest| *latest > ours) else { return Ok(()) };
+        let ours = LogEnd {
+            epoch: self.log.latest_epoch().max(LeaderEpoch(0)),
+            offset: self.end_offset(),
+        };
+        let Some(latest) = self.latest_snapshot().filter(|latest| *latest > ours) else {
+            return Ok(());
+        };
         self.log.truncate_fully_and_start_at(latest.offset)?;
         self.forget_snapshots_before(latest)
     }
@@ -401,7 +473,8 @@ const SNAPSHOT_SUFFIX: &str = ".checkpoint";
 const PARTIAL_SUFFIX: &str = ".part";
 /// This follows it when Kafka is about to delete the snapshot.
 const DELETED_SUFFIX: &str = ".deleted";
-/// The id of the snapshot from `kafka-storage format`, which replaces no records (`Snapshots.BOOTSTRAP_SNAPSHOT_ID`).
+/// The id of the snapshot from `kafka-storage format`, which replaces no records
+/// (`Snapshots.BOOTSTRAP_SNAPSHOT_ID`).
 const BOOTSTRAP: LogEnd = LogEnd { epoch: LeaderEpoch(0), offset: Offset::ZERO };
 /// The first batch of a snapshot is shorter, unless there are hundreds of voters.
 const HEADER_BYTES_MAX: usize = 64 << 10;
@@ -410,17 +483,25 @@ impl SnapshotFile {
     fn read(disk: &Disk, path: &str) -> io::Result<SnapshotFile> {
         let file = disk.open(path)?;
         let last_timestamp_ms = Snapshot::read_timestamp(&file.read_at(0, HEADER_BYTES_MAX)?);
-        let last_timestamp_ms = last_timestamp_ms.ok_or_else(|| invalid_data(format!("{path} is no snapshot")))?;
+        let last_timestamp_ms =
+            last_timestamp_ms.ok_or_else(|| invalid_data(format!("{path} is no snapshot")))?;
         Ok(SnapshotFile { bytes: file.len(), last_timestamp_ms })
     }
 }
 
-/// Lists the snapshots, and removes those that are incomplete or below the log start (`KafkaRaftLog.recoverSnapshots`).
-fn recover_snapshots(disk: &Disk, dir: &str, log_start: Offset) -> io::Result<BTreeMap<LogEnd, SnapshotFile>> {
+/// Lists the snapshots, and removes those that are incomplete or below the log start
+/// (`KafkaRaftLog.recoverSnapshots`).
+fn recover_snapshots(
+    disk: &Disk,
+    dir: &str,
+    log_start: Offset,
+) -> io::Result<BTreeMap<LogEnd, SnapshotFile>> {
     let mut snapshots = BTreeMap::new();
     for name in disk.read_dir(dir)? {
         let path = format!("{dir}/{name}");
-        let is_left_over = |suffix: &str| name.strip_suffix(suffix).is_some_and(|name| name.ends_with(SNAPSHOT_SUFFIX));
+        let is_left_over = |suffix: &str| {
+            name.strip_suffix(suffix).is_some_and(|name| name.ends_with(SNAPSHOT_SUFFIX))
+        };
         if is_left_over(PARTIAL_SUFFIX) || is_left_over(DELETED_SUFFIX) {
             disk.remove_file(&path)?;
             continue;
@@ -440,20 +521,25 @@ fn snapshot_end(file: &str) -> Option<LogEnd> {
     Some(LogEnd::new(epoch.parse().ok()?, offset.parse().ok()?))
 }
 
-/// Returns the image of the log in `path`, committed or not, and the voters' ids if known. It changes no file.
+/// Returns the image of the log in `path`, committed or not, and the voters' ids if known. It
+/// changes no file.
 pub fn inspect(disk: &Disk, path: &str) -> io::Result<(MetadataImage, Vec<BrokerId>)> {
     let dir = format!("{path}/{METADATA_LOG}");
     let read = |name: &str| read_file(disk, &format!("{dir}/{name}"));
     let mut names = disk.read_dir(&dir)?;
     names.sort();
     let mut image = MetadataImage::default();
-    if let Some((end, name)) = names.iter().filter_map(|name| Some((snapshot_end(name)?, name))).max() {
-        let snapshot = Snapshot::decode(&read(name)?).map_err(|reason| invalid_data(format!("{name}: {reason}")))?;
+    if let Some((end, name)) =
+        names.iter().filter_map(|name| Some((snapshot_end(name)?, name))).max()
+    {
+        let snapshot = Snapshot::decode(&read(name)?)
+            .map_err(|reason| invalid_data(format!("{name}: {reason}")))?;
         image = MetadataImage::of_snapshot(&snapshot, end.offset, end.epoch);
     }
     for name in names.iter().filter(|name| name.ends_with(".log")) {
         let mut rest = read(name)?;
-        // A crash may have torn the last batch. The controller recovers from that, and reports any other damage.
+        // A crash may have torn the last batch. The controller recovers from that, and reports any
+        // other damage.
         while let Ok(Some(batch)) = split_batch(&mut rest)
             && let Ok(records) = decode_records(&batch)
         {
@@ -494,8 +580,8 @@ fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> i
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-/// `QuorumStateData`. Version 0 belongs to `kraft.version` 0 and lists the configured voters. Version 1 has fewer
-/// fields, and adds the directory id of the voter that got the vote.
+/// `QuorumStateData`. Version 0 belongs to `kraft.version` 0 and lists the configured voters.
+/// Version 1 has fewer fields, and adds the directory id of the voter that got the vote.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct QuorumState {
@@ -532,14 +618,16 @@ impl QuorumState {
             voted_id: id_of(election.voted.map(|voted| voted.id)),
             voted_directory_id: (!is_static).then(|| uuid_text::encode(directory)),
             applied_offset: is_static.then_some(0),
-            current_voters: is_static
-                .then(|| voters.voters.iter().map(|voter| Voter { voter_id: voter.id.0 }).collect()),
+            current_voters: is_static.then(|| {
+                voters.voters.iter().map(|voter| Voter { voter_id: voter.id.0 }).collect()
+            }),
             data_version: (!is_static).into(),
         }
     }
 
     fn election(&self) -> ElectionState {
-        let directory = self.voted_directory_id.as_deref().and_then(uuid_text::decode).unwrap_or_default();
+        let directory =
+            self.voted_directory_id.as_deref().and_then(uuid_text::decode).unwrap_or_default();
         let voter = |id| Some(BrokerId(id)).filter(|id| *id != BrokerId::NONE);
         ElectionState {
             epoch: LeaderEpoch(self.leader_epoch),
@@ -551,7 +639,9 @@ impl QuorumState {
     /// Reads `quorum-state` in the log's directory, if it exists (`FileQuorumStateStore`).
     fn read(disk: &Disk, dir: &str) -> io::Result<Option<QuorumState>> {
         let path = format!("{dir}/{QUORUM_STATE}");
-        disk.exists(&path).then(|| serde_json::from_slice(&read_file(disk, &path)?).map_err(invalid_data)).transpose()
+        disk.exists(&path)
+            .then(|| serde_json::from_slice(&read_file(disk, &path)?).map_err(invalid_data))
+            .transpose()
     }
 
     /// Replaces the file atomically and durably, because a leader epoch must never be used twice.

@@ -2,7 +2,9 @@
 
 use faultline_protocol::observe::ControllerEvent;
 use faultline_protocol::{BrokerEpoch, TopicPartition};
-use faultline_server::metadata::{BrokerRegistration, ImageChanges, MetadataImage, MetadataRecord, PartitionState};
+use faultline_server::metadata::{
+    BrokerRegistration, ImageChanges, MetadataImage, MetadataRecord, PartitionState,
+};
 
 /// The part of the metadata before a record that is needed to describe the record's change.
 pub struct Before {
@@ -18,17 +20,24 @@ pub struct Before {
 
 impl Before {
     pub fn of(image: &MetadataImage, record: &MetadataRecord) -> Before {
-        let mut before = Before { partition: None, fenced: true, broker_epoch: None, partitions: Vec::new() };
+        let mut before =
+            Before { partition: None, fenced: true, broker_epoch: None, partitions: Vec::new() };
         if let MetadataRecord::RemoveTopic { id } = record
             && let Some(topic) = image.topics.get(id)
         {
-            before.partitions = topic.partitions.keys().map(|index| TopicPartition::new(&topic.name, *index)).collect();
+            before.partitions = topic
+                .partitions
+                .keys()
+                .map(|index| TopicPartition::new(&topic.name, *index))
+                .collect();
         }
         if let MetadataRecord::PartitionChange { topic_id, partition, .. } = record {
             let topic = image.topics.get(topic_id);
             before.partition = topic.and_then(|t| t.partitions.get(partition)).cloned();
         }
-        if let MetadataRecord::RegisterBroker { registration: BrokerRegistration { id: broker, .. } }
+        if let MetadataRecord::RegisterBroker {
+            registration: BrokerRegistration { id: broker, .. },
+        }
         | MetadataRecord::BrokerRegistrationChange { broker, .. } = record
         {
             let known = image.brokers.get(broker);
@@ -52,10 +61,14 @@ impl Before {
                 let topic = &image.topics[topic_id];
                 let after = &topic.partitions[partition];
                 let is_unclean = |before: &PartitionState| {
-                    let mut known = before.isr.iter().chain(&before.elr).chain(&before.last_known_elr);
+                    let mut known =
+                        before.isr.iter().chain(&before.elr).chain(&before.last_known_elr);
                     // The leader joined the ISR with this record, which completed its reassignment.
-                    let has_moved = before.adding.contains(&after.leader) && !after.is_reassigning();
-                    after.has_leader() && !has_moved && !known.any(|replica| *replica == after.leader)
+                    let has_moved =
+                        before.adding.contains(&after.leader) && !after.is_reassigning();
+                    after.has_leader()
+                        && !has_moved
+                        && !known.any(|replica| *replica == after.leader)
                 };
                 state(ControllerEvent::PartitionChanged {
                     partition: TopicPartition::new(&topic.name, *partition),
@@ -69,7 +82,9 @@ impl Before {
                     unclean: self.partition.as_ref().is_some_and(is_unclean),
                 });
             }
-            MetadataRecord::RegisterBroker { registration: BrokerRegistration { id: broker, .. } }
+            MetadataRecord::RegisterBroker {
+                registration: BrokerRegistration { id: broker, .. },
+            }
             | MetadataRecord::BrokerRegistrationChange { broker, .. } => {
                 let after = &image.brokers[broker];
                 let is_replaced = self.broker_epoch.is_some_and(|epoch| epoch != after.epoch);

@@ -1,4 +1,5 @@
-//! Computes the record for a partition's next replicas, leader, ISR and ELR (`PartitionChangeBuilder`).
+//! Computes the record for a partition's next replicas, leader, ISR and ELR
+//! (`PartitionChangeBuilder`).
 
 use faultline_config::MetadataVersion;
 use faultline_protocol::BrokerId;
@@ -13,9 +14,11 @@ use super::state::ControllerState;
 pub enum Election {
     /// Elects the preferred replica if it is in the ISR, and otherwise acts like `Online`.
     Preferred,
-    /// Keeps the current leader if possible, or else elects the first in-sync replica in replica order.
+    /// Keeps the current leader if possible, or else elects the first in-sync replica in replica
+    /// order.
     Online,
-    /// Acts like `Online`, but elects any live replica as a last resort. Acknowledged records may be lost.
+    /// Acts like `Online`, but elects any live replica as a last resort. Acknowledged records may
+    /// be lost.
     Unclean,
 }
 
@@ -30,7 +33,8 @@ struct Elected {
 pub struct PartitionChangeBuilder<'a, F> {
     partition: &'a PartitionState,
     is_acceptable_leader: F,
-    /// If the ISR falls below this size, its former members stay eligible. `None` means that ELR is off (KIP-966).
+    /// If the ISR falls below this size, its former members stay eligible. `None` means that ELR is
+    /// off (KIP-966).
     elr_below: Option<usize>,
     election: Election,
     metadata_version: MetadataVersion,
@@ -72,8 +76,8 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         self
     }
 
-    /// Sets the target ISR. If it is empty, the partition has no leader. Without ELR the old ISR then stays, so that
-    /// its last member can be elected again.
+    /// Sets the target ISR. If it is empty, the partition has no leader. Without ELR the old ISR
+    /// then stays, so that its last member can be elected again.
     pub fn target_isr(mut self, isr: Vec<BrokerId>) -> Self {
         self.target_isr = isr;
         self
@@ -101,20 +105,24 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         self
     }
 
-    /// Returns the change, or `None` if nothing changes. Since metadata version 3.6, an ISR shrink alone does not bump
-    /// the leader epoch (KAFKA-15021).
+    /// Returns the change, or `None` if nothing changes. Since metadata version 3.6, an ISR shrink
+    /// alone does not bump the leader epoch (KAFKA-15021).
     pub fn build(mut self, topic_id: Uuid, partition_id: i32) -> Option<MetadataRecord> {
         let partition = self.partition;
         if let Some((replicas, isr)) = self.target.completed(&self.target_isr) {
             let is_in_sync = |replica| isr.contains(replica);
-            assert!(self.target.adding.iter().all(is_in_sync), "a reassignment ends when its new replicas are in sync");
+            assert!(
+                self.target.adding.iter().all(is_in_sync),
+                "a reassignment ends when its new replicas are in sync"
+            );
             self.target = Reassignment { replicas, ..Reassignment::default() };
             self.target_isr = isr;
         }
         self.populate_target_elr();
         let elected = self.elect_leader();
         let leader = (elected.leader != partition.leader).then_some(elected.leader);
-        // An unclean leader knows nothing of the other logs, so it is the only member of the ISR (KIP-704).
+        // An unclean leader knows nothing of the other logs, so it is the only member of the ISR
+        // (KIP-704).
         let was_unclean = leader.is_some() && elected.unclean;
         let is_eligible = leader.is_some() && self.target_elr.contains(&elected.leader);
         if was_unclean || is_eligible {
@@ -125,8 +133,9 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
             self.target_elr.clear();
         }
         let may_be_empty = self.elr_below.is_some();
-        let isr = (self.target_isr != partition.isr && (may_be_empty || !self.target_isr.is_empty()))
-            .then(|| self.target_isr.clone());
+        let isr = (self.target_isr != partition.isr
+            && (may_be_empty || !self.target_isr.is_empty()))
+        .then(|| self.target_isr.clone());
         let next_isr = isr.as_ref().unwrap_or(&partition.isr);
         assert!(may_be_empty || !next_isr.is_empty());
         assert!(next_isr.iter().all(|member| self.target.replicas.contains(member)));
@@ -140,8 +149,10 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         } else {
             (was_unclean && !partition.leader_recovering).then_some(true)
         };
-        // A new epoch fences the removed replicas (`triggerLeaderEpochBumpForReplicaReassignmentIfNeeded`).
-        let loses_replicas = !partition.replicas.iter().all(|replica| self.target.replicas.contains(replica));
+        // A new epoch fences the removed replicas
+        // (`triggerLeaderEpochBumpForReplicaReassignmentIfNeeded`).
+        let loses_replicas =
+            !partition.replicas.iter().all(|replica| self.target.replicas.contains(replica));
         // `triggerLeaderEpochBumpForIsrShrinkIfNeeded`
         let shrink_needs_epoch = self.metadata_version < MetadataVersion::SHRINK_KEEPS_EPOCH
             && !partition.isr.iter().all(|member| next_isr.contains(member));
@@ -160,18 +171,24 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
             elr: (self.target_elr != partition.elr).then_some(self.target_elr),
             directories,
         };
-        (!change.is_no_op()).then_some(MetadataRecord::PartitionChange { topic_id, partition: partition_id, change })
+        (!change.is_no_op()).then_some(MetadataRecord::PartitionChange {
+            topic_id,
+            partition: partition_id,
+            change,
+        })
     }
 
-    /// Nothing is committed while the ISR is below `min.insync.replicas`, so a replica that leaves it then has all
-    /// committed records (`maybePopulateTargetElr`).
+    /// Nothing is committed while the ISR is below `min.insync.replicas`, so a replica that leaves
+    /// it then has all committed records (`maybePopulateTargetElr`).
     fn populate_target_elr(&mut self) {
         let Some(min_isr) = self.elr_below else { return };
         if self.target_isr.len() >= min_isr {
             return self.target_elr.clear();
         }
         self.target_elr.extend(&self.partition.isr);
-        self.target_elr.retain(|replica| !self.target_isr.contains(replica) && Some(*replica) != self.unclean_shutdown);
+        self.target_elr.retain(|replica| {
+            !self.target_isr.contains(replica) && Some(*replica) != self.unclean_shutdown
+        });
         self.target_elr.sort();
         self.target_elr.dedup();
     }
@@ -180,10 +197,12 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
     fn next_directories(&self) -> Option<Vec<Uuid>> {
         let next = |replica: &BrokerId| {
             let changed = self.directories.iter().find(|(changed, _)| changed == replica);
-            changed.map_or_else(|| self.partition.directory_of(*replica), |(_, directory)| *directory)
+            changed
+                .map_or_else(|| self.partition.directory_of(*replica), |(_, directory)| *directory)
         };
         let next: Vec<Uuid> = self.target.replicas.iter().map(next).collect();
-        let now = self.partition.replicas.iter().map(|replica| self.partition.directory_of(*replica));
+        let now =
+            self.partition.replicas.iter().map(|replica| self.partition.directory_of(*replica));
         (!next.iter().copied().eq(now)).then_some(next)
     }
 
@@ -202,11 +221,15 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         (self.target_isr.contains(&replica) || is_eligible) && (self.is_acceptable_leader)(replica)
     }
 
-    /// The last leader is the best choice when both the ISR and the ELR are empty (`canElectLastKnownLeader`). A
-    /// reassignment, or its cancellation, may have removed its replica.
+    /// The last leader is the best choice when both the ISR and the ELR are empty
+    /// (`canElectLastKnownLeader`). A reassignment, or its cancellation, may have removed its
+    /// replica.
     fn last_known_leader(&self) -> Option<BrokerId> {
-        let is_last_resort = self.elr_below.is_some() && self.target_isr.is_empty() && self.target_elr.is_empty();
-        let may_lead = |last: BrokerId| self.target.replicas.contains(&last) && (self.is_acceptable_leader)(last);
+        let is_last_resort =
+            self.elr_below.is_some() && self.target_isr.is_empty() && self.target_elr.is_empty();
+        let may_lead = |last: BrokerId| {
+            self.target.replicas.contains(&last) && (self.is_acceptable_leader)(last)
+        };
         match self.partition.last_known_elr.as_slice() {
             [last] if is_last_resort && may_lead(*last) => Some(*last),
             _ => None,
@@ -217,7 +240,8 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         let clean = |leader| Elected { leader, unclean: false };
         let replicas = &self.target.replicas;
         let preferred = replicas.first().filter(|_| self.election == Election::Preferred);
-        // The current leader stays if it can, because an election never moves the leadership without need.
+        // The current leader stays if it can, because an election never moves the leadership
+        // without need.
         let candidates = preferred.into_iter().chain([&self.partition.leader]).chain(replicas);
         if let Some(leader) = candidates.copied().find(|r| self.is_valid_new_leader(*r)) {
             return clean(leader);

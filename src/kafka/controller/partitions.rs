@@ -1,17 +1,21 @@
-//! Adds partitions to existing topics (KIP-195; `ControllerApis`, `ReplicationControlManager.createPartitions`).
+//! Adds partitions to existing topics (KIP-195; `ControllerApis`,
+//! `ReplicationControlManager.createPartitions`).
 
 use std::collections::BTreeSet;
 
 use faultline_protocol::wire::error_message;
 use faultline_protocol::{BrokerId, ErrorCode};
 use faultline_server::metadata::MetadataRecord;
-use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
+use kafka_protocol::messages::create_partitions_request::{
+    CreatePartitionsAssignment, CreatePartitionsTopic,
+};
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
 use super::state::{ControllerState, Decision};
 use super::topics::{
-    ApiError, MAX_RECORDS_PER_USER_OP, check_replicas, error, new_partition, place_replicas, repeated,
+    ApiError, MAX_RECORDS_PER_USER_OP, check_replicas, error, new_partition, place_replicas,
+    repeated,
 };
 
 /// Grows each topic to its requested partition count. One failure does not affect the others.
@@ -40,7 +44,8 @@ pub fn create_partitions(
             }
             // Kafka's exception for an unknown topic has no message.
             Err((code, message)) => {
-                let message = Some(error_message(message)).filter(|_| code != ErrorCode::UnknownTopicOrPartition);
+                let message = Some(error_message(message))
+                    .filter(|_| code != ErrorCode::UnknownTopicOrPartition);
                 result.with_error_code(code.code()).with_error_message(message)
             }
         });
@@ -58,40 +63,58 @@ fn grow(
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let name = topic.name.as_str();
     let Some(existing) = state.image.topic(name) else {
-        return error(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.");
+        return error(
+            ErrorCode::UnknownTopicOrPartition,
+            "This server does not host this topic-partition.",
+        );
     };
     let count = existing.partitions.len() as i32;
     if topic.count == count {
-        return error(ErrorCode::InvalidPartitions, format!("Topic already has {count} partition(s)."));
+        return error(
+            ErrorCode::InvalidPartitions,
+            format!("Topic already has {count} partition(s)."),
+        );
     }
     if topic.count < count {
-        let message =
-            format!("The topic {name} currently has {count} partition(s); {} would not be an increase.", topic.count);
+        let message = format!(
+            "The topic {name} currently has {count} partition(s); {} would not be an increase.",
+            topic.count
+        );
         return error(ErrorCode::InvalidPartitions, message);
     }
     let additional = (topic.count - count) as usize;
     if additional > records_max {
-        return error(ErrorCode::PolicyViolation, "Excessively large number of partitions per request.");
+        return error(
+            ErrorCode::PolicyViolation,
+            "Excessively large number of partitions per request.",
+        );
     }
-    let replication_factor = existing.partitions.values().next().map_or(0, |partition| partition.replicas.len());
+    let replication_factor =
+        existing.partitions.values().next().map_or(0, |partition| partition.replicas.len());
     let assignments = match &topic.assignments {
         Some(assignments) if assignments.len() != additional => {
             let message = format!(
-                "Attempted to add {additional} additional partition(s), but only {} assignment(s) were specified.",
+                "Attempted to add {additional} additional partition(s), but only {} assignment(s) \
+                 were specified.",
                 assignments.len()
             );
             return error(ErrorCode::InvalidReplicaAssignment, message);
         }
         Some(assignments) => {
             let checked = |assignment: &CreatePartitionsAssignment| {
-                let replicas: Vec<BrokerId> = assignment.broker_ids.iter().map(|id| BrokerId(id.0)).collect();
+                let replicas: Vec<BrokerId> =
+                    assignment.broker_ids.iter().map(|id| BrokerId(id.0)).collect();
                 check_replicas(state, &replicas, Some(replication_factor)).map(|()| replicas)
             };
             assignments.iter().map(checked).collect::<Result<Vec<_>, ApiError>>()?
         }
-        None => place_replicas(state, count as usize, topic.count - count, replication_factor as i16)?,
+        None => {
+            place_replicas(state, count as usize, topic.count - count, replication_factor as i16)?
+        }
     };
     assert!(assignments.len() == additional);
-    let new = |(partition, replicas): (i32, &Vec<BrokerId>)| new_partition(state, existing.id, partition, replicas);
+    let new = |(partition, replicas): (i32, &Vec<BrokerId>)| {
+        new_partition(state, existing.id, partition, replicas)
+    };
     (count..).zip(&assignments).map(new).collect()
 }

@@ -1,8 +1,9 @@
-//! Places the replicas of new partitions. This is Kafka's `StripedReplicaPlacer` without its random starts and
-//! shuffles, so the first broker always leads a topic's first partition.
+//! Places the replicas of new partitions. This is Kafka's `StripedReplicaPlacer` without its random
+//! starts and shuffles, so the first broker always leads a topic's first partition.
 //!
-//! Replicas go round-robin to racks, and within a rack to its brokers, unfenced ones first. The leader is always
-//! unfenced. Each partition starts one rack, and one broker per rack, further on. Brokers without a rack share one.
+//! Replicas go round-robin to racks, and within a rack to its brokers, unfenced ones first. The
+//! leader is always unfenced. Each partition starts one rack, and one broker per rack, further on.
+//! Brokers without a rack share one.
 
 use std::collections::BTreeMap;
 
@@ -84,9 +85,13 @@ impl Placer {
         Placer { racks: racks.into_values().collect(), brokers, unfenced, partitions: 0 }
     }
 
-    /// Returns the next partition's replicas, leader first. It needs enough brokers, of which one is unfenced.
+    /// Returns the next partition's replicas, leader first. It needs enough brokers, of which one
+    /// is unfenced.
     pub fn place(&mut self, replication_factor: usize) -> Vec<BrokerId> {
-        assert!((1..=self.brokers).contains(&replication_factor) && self.unfenced > 0, "the caller has checked");
+        assert!(
+            (1..=self.brokers).contains(&replication_factor) && self.unfenced > 0,
+            "the caller has checked"
+        );
         let (partition, racks) = (self.partitions, self.racks.len());
         let offset = partition % racks;
         self.partitions += 1;
@@ -107,7 +112,10 @@ impl Placer {
             }
             rack = (rack + 1) % racks;
         }
-        assert!((1..replicas.len()).all(|at| !replicas[..at].contains(&replicas[at])), "one replica for each broker");
+        assert!(
+            (1..replicas.len()).all(|at| !replicas[..at].contains(&replicas[at])),
+            "one replica for each broker"
+        );
         replicas
     }
 }
@@ -120,7 +128,11 @@ mod tests {
         UsableBroker { id: BrokerId(id), rack, is_fenced: false }
     }
 
-    fn place(usable: &[UsableBroker<'_>], replication_factor: usize, partitions: usize) -> Vec<Vec<i32>> {
+    fn place(
+        usable: &[UsableBroker<'_>],
+        replication_factor: usize,
+        partitions: usize,
+    ) -> Vec<Vec<i32>> {
         let mut placer = Placer::new(usable.iter().cloned());
         let ids = |replicas: Vec<BrokerId>| replicas.into_iter().map(|id| id.0).collect();
         (0..partitions).map(|_| ids(placer.place(replication_factor))).collect()
@@ -136,13 +148,19 @@ mod tests {
     #[test]
     fn replicas_are_striped_over_racks() {
         let racks = ["a", "a", "a", "b", "b", "b", "c", "c", "c"];
-        let brokers: Vec<_> = racks.iter().zip(0..).map(|(rack, id)| broker(id, Some(rack))).collect();
+        let brokers: Vec<_> =
+            racks.iter().zip(0..).map(|(rack, id)| broker(id, Some(rack))).collect();
         assert_eq!(place(&brokers, 3, 3), [[0, 3, 6], [4, 7, 1], [8, 2, 5]]);
     }
 
     #[test]
     fn a_rack_is_used_again_when_there_are_more_replicas_than_racks() {
-        let brokers = [broker(1, Some("a")), broker(2, Some("a")), broker(3, Some("b")), broker(4, Some("b"))];
+        let brokers = [
+            broker(1, Some("a")),
+            broker(2, Some("a")),
+            broker(3, Some("b")),
+            broker(4, Some("b")),
+        ];
         assert_eq!(place(&brokers, 3, 2), [[1, 3, 2], [4, 2, 3]]);
     }
 
@@ -157,7 +175,12 @@ mod tests {
 
     #[test]
     fn racks_of_different_sizes_share_alike() {
-        let brokers = [broker(1, Some("a")), broker(2, Some("a")), broker(3, Some("a")), broker(4, Some("b"))];
+        let brokers = [
+            broker(1, Some("a")),
+            broker(2, Some("a")),
+            broker(3, Some("a")),
+            broker(4, Some("b")),
+        ];
         for replicas in place(&brokers, 2, 12) {
             assert!(replicas.contains(&4), "one replica in each rack: {replicas:?}");
         }

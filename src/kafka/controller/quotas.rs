@@ -5,15 +5,19 @@ use std::collections::BTreeMap;
 use faultline_protocol::ErrorCode;
 use faultline_server::metadata::{MetadataRecord, QuotaEntity};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData};
-use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response};
+use kafka_protocol::messages::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response,
+};
 
 use super::configs::code_and_message;
 use super::state::{ControllerState, Decision};
 use super::topics::{ApiError, error, repeated};
 
-/// Brokers enforce the first list. The second has Kafka's quotas on things that Faultline does not measure.
+/// Brokers enforce the first list. The second has Kafka's quotas on things that Faultline does not
+/// measure.
 const ENFORCED: [&str; 2] = ["producer_byte_rate", "consumer_byte_rate"];
-const NOT_MEASURED: [&str; 3] = ["request_percentage", "controller_mutation_rate", "connection_creation_rate"];
+const NOT_MEASURED: [&str; 3] =
+    ["request_percentage", "controller_mutation_rate", "connection_creation_rate"];
 
 /// Handles AlterClientQuotas. Each entity changes atomically.
 pub fn alter_client_quotas(
@@ -23,7 +27,9 @@ pub fn alter_client_quotas(
     let mut records = Vec::new();
     let mut entries = Vec::with_capacity(request.entries.len());
     let named = |entry: &EntryData| -> Vec<(String, Option<String>)> {
-        let of = |part: &EntityData| (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string));
+        let of = |part: &EntityData| {
+            (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string))
+        };
         entry.entity.iter().map(of).collect()
     };
     let all: Vec<_> = request.entries.iter().map(named).collect();
@@ -75,7 +81,8 @@ fn alter_entity(
         return invalid("Invalid empty client quota entity".to_owned());
     }
     if entity.contains_key("ip") && entity.len() > 1 {
-        let message = "Invalid quota entity combination, IP entity should not be combined with User or ClientId";
+        let message = "Invalid quota entity combination, IP entity should not be combined with \
+             User or ClientId";
         return invalid(message.to_owned());
     }
     let (none, mut seen) = (BTreeMap::new(), Vec::new());
@@ -84,11 +91,15 @@ fn alter_entity(
     for op in &entry.ops {
         let key = op.key.as_str();
         if seen.contains(&key) {
-            return invalid(format!("Duplicate quota key {key} not updating quota for this entity"));
+            return invalid(format!(
+                "Duplicate quota key {key} not updating quota for this entity"
+            ));
         }
         seen.push(key);
         let is_of_address = key == "connection_creation_rate";
-        if !ENFORCED.contains(&key) && !NOT_MEASURED.contains(&key) || is_of_address != entity.contains_key("ip") {
+        if !ENFORCED.contains(&key) && !NOT_MEASURED.contains(&key)
+            || is_of_address != entity.contains_key("ip")
+        {
             return invalid(format!("Invalid configuration key {key}"));
         }
         let value = Some(op.value).filter(|_| !op.remove);
@@ -105,7 +116,11 @@ fn alter_entity(
             return invalid(format!("{key} cannot be a fractional value."));
         }
         if current.get(key).copied() != value {
-            records.push(MetadataRecord::ClientQuota { entity: entity.clone(), key: key.to_owned(), value });
+            records.push(MetadataRecord::ClientQuota {
+                entity: entity.clone(),
+                key: key.to_owned(),
+                value,
+            });
         }
     }
     Ok(records)

@@ -1,5 +1,5 @@
-//! The I/O half of `KafkaRaftClient`. It carries the requests of the [`quorum`](crate::quorum) to and from other
-//! controllers, and serves fetches of the metadata log.
+//! The I/O half of `KafkaRaftClient`. It carries the requests of the [`quorum`](crate::quorum) to
+//! and from other controllers, and serves fetches of the metadata log.
 
 use std::io;
 use std::time::Duration;
@@ -13,21 +13,25 @@ use faultline_protocol::wire::{RequestFrame, encode_response};
 use faultline_protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, ReplicaKey, Voter};
 use faultline_world::{BytesList, ConnId, Endpoint, Event, Time, World};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
-use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, LeaderIdAndEpoch, PartitionData, SnapshotId};
+use kafka_protocol::messages::fetch_response::{
+    FetchableTopicResponse, LeaderIdAndEpoch, PartitionData, SnapshotId,
+};
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, BeginQuorumEpochRequest, BeginQuorumEpochResponse, EndQuorumEpochRequest,
-    EndQuorumEpochResponse, FetchRequest as LibraryFetchRequest, FetchResponse as LibraryFetchResponse,
-    FetchSnapshotRequest, FetchSnapshotResponse, TopicName, UpdateRaftVoterRequest, VoteRequest, VoteResponse,
-    begin_quorum_epoch_request, begin_quorum_epoch_response, end_quorum_epoch_request, end_quorum_epoch_response,
-    fetch_snapshot_request, fetch_snapshot_response, update_raft_voter_request, vote_request, vote_response,
+    ApiKey, ApiVersionsRequest, BeginQuorumEpochRequest, BeginQuorumEpochResponse,
+    EndQuorumEpochRequest, EndQuorumEpochResponse, FetchRequest as LibraryFetchRequest,
+    FetchResponse as LibraryFetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, TopicName,
+    UpdateRaftVoterRequest, VoteRequest, VoteResponse, begin_quorum_epoch_request,
+    begin_quorum_epoch_response, end_quorum_epoch_request, end_quorum_epoch_response,
+    fetch_snapshot_request, fetch_snapshot_response, update_raft_voter_request, vote_request,
+    vote_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::metadata_log::{Fetched, LoggedRecord, SnapshotPiece};
 use super::{
-    Controller, ControllerConfig, METADATA_TOPIC, METADATA_TOPIC_ID, MetadataRecord, ParkedFetch, ServeError, Served,
-    features,
+    Controller, ControllerConfig, METADATA_TOPIC, METADATA_TOPIC_ID, MetadataRecord, ParkedFetch,
+    ServeError, Served, features,
 };
 use crate::quorum::{LogEnd, Outgoing, Request, RequestBody, Response};
 
@@ -80,9 +84,15 @@ impl Controller {
         let (rpc, timeout) = (&mut self.peers, self.config.broker.quorum.request_timeout);
         let call = |api| Call { to, id, api };
         match body {
-            RequestBody::ApiVersions => {
-                rpc.send(now, peer, 2, &ApiVersionsRequest::default(), timeout, call(ApiKey::ApiVersions), net)
-            }
+            RequestBody::ApiVersions => rpc.send(
+                now,
+                peer,
+                2,
+                &ApiVersionsRequest::default(),
+                timeout,
+                call(ApiKey::ApiVersions),
+                net,
+            ),
             RequestBody::UpdateVoter { endpoint } => {
                 let listener = update_raft_voter_request::Listener::default()
                     .with_name(StrBytes::from_static_str(Voter::LISTENER))
@@ -112,7 +122,8 @@ impl Controller {
                 let topic = vote_request::TopicData::default()
                     .with_topic_name(metadata_topic())
                     .with_partitions(vec![partition]);
-                let body = VoteRequest::default().with_voter_id(to.0.into()).with_topics(vec![topic]);
+                let body =
+                    VoteRequest::default().with_voter_id(to.0.into()).with_topics(vec![topic]);
                 rpc.send(now, peer, 2, &body, timeout, call(ApiKey::Vote), net);
             }
             RequestBody::BeginQuorumEpoch => {
@@ -123,12 +134,15 @@ impl Controller {
                 let topic = begin_quorum_epoch_request::TopicData::default()
                     .with_topic_name(metadata_topic())
                     .with_partitions(vec![partition]);
-                let body = BeginQuorumEpochRequest::default().with_voter_id(to.0.into()).with_topics(vec![topic]);
+                let body = BeginQuorumEpochRequest::default()
+                    .with_voter_id(to.0.into())
+                    .with_topics(vec![topic]);
                 rpc.send(now, peer, 1, &body, timeout, call(ApiKey::BeginQuorumEpoch), net);
             }
             RequestBody::EndQuorumEpoch { successors } => {
-                let candidate =
-                    |id: BrokerId| end_quorum_epoch_request::ReplicaInfo::default().with_candidate_id(id.0.into());
+                let candidate = |id: BrokerId| {
+                    end_quorum_epoch_request::ReplicaInfo::default().with_candidate_id(id.0.into())
+                };
                 let partition = end_quorum_epoch_request::PartitionData::default()
                     .with_leader_id(from.0.into())
                     .with_leader_epoch(epoch.0)
@@ -146,7 +160,9 @@ impl Controller {
                     .with_fetch_offset(log.offset.0)
                     .with_last_fetched_epoch(log.epoch.0)
                     .with_high_watermark(high_watermark.0);
-                let topic = FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
+                let topic = FetchTopic::default()
+                    .with_topic_id(METADATA_TOPIC_ID)
+                    .with_partitions(vec![partition]);
                 let body = LibraryFetchRequest::default()
                     .with_replica_state(ReplicaState::default().with_replica_id(from.0.into()))
                     .with_max_wait_ms(FETCH_WAIT_MAX_MS)
@@ -188,13 +204,15 @@ pub(super) struct MetadataFetch {
     /// [`LeaderEpoch::NONE`] matches any epoch.
     leader_epoch: LeaderEpoch,
     last_fetched_epoch: LeaderEpoch,
-    /// The high watermark that the fetcher knows. Before version 18 it is absent and reads as the maximum.
+    /// The high watermark that the fetcher knows. Before version 18 it is absent and reads as the
+    /// maximum.
     high_watermark: Offset,
     max_wait_ms: i32,
 }
 
 impl MetadataFetch {
-    /// Returns `None` unless the request is for the metadata partition alone (`RaftUtil.hasValidTopicPartition`).
+    /// Returns `None` unless the request is for the metadata partition alone
+    /// (`RaftUtil.hasValidTopicPartition`).
     fn read(request: &LibraryFetchRequest, frame: &RequestFrame) -> Option<MetadataFetch> {
         let api_version = frame.api_version;
         let [topic] = request.topics.as_slice() else { return None };
@@ -204,8 +222,10 @@ impl MetadataFetch {
         } else {
             topic.topic.as_str() == METADATA_TOPIC
         };
-        let replica = if api_version >= 15 { request.replica_state.replica_id } else { request.replica_id };
-        let replica = ReplicaKey { id: BrokerId(replica.0), directory: partition.replica_directory_id };
+        let replica =
+            if api_version >= 15 { request.replica_state.replica_id } else { request.replica_id };
+        let replica =
+            ReplicaKey { id: BrokerId(replica.0), directory: partition.replica_directory_id };
         (is_metadata && partition.partition == 0).then_some(MetadataFetch {
             version: api_version.min(FETCH_RESPONSE_VERSION),
             correlation_id: frame.correlation_id,
@@ -231,8 +251,8 @@ impl MetadataFetch {
             || self.leader_epoch != LeaderEpoch::NONE && self.last_fetched_epoch > self.leader_epoch
     }
 
-    /// Returns whether the fetcher has something to read. Brokers get only committed records. Controllers also get
-    /// uncommitted records and a higher high watermark (KIP-1166).
+    /// Returns whether the fetcher has something to read. Brokers get only committed records.
+    /// Controllers also get uncommitted records and a higher high watermark (KIP-1166).
     pub fn has_data(&self, log_end: Offset, high_watermark: Offset) -> bool {
         if self.stores_log() {
             self.offset < log_end || self.high_watermark < high_watermark
@@ -246,7 +266,8 @@ impl MetadataFetch {
 const FETCH_RESPONSE_VERSION: i16 = 16;
 
 impl Controller {
-    /// Persists the election state before any message reveals it, because a vote must not be given twice.
+    /// Persists the election state before any message reveals it, because a vote must not be given
+    /// twice.
     pub(super) fn store_election(&mut self) -> io::Result<()> {
         self.log.store_election(self.quorum.election(), self.quorum.voters())?;
         self.observe_standing();
@@ -270,16 +291,26 @@ impl Controller {
         Ok(())
     }
 
-    /// Appends the epoch's first record, which commits those of earlier epochs. Kafka's is a LeaderChangeMessage.
+    /// Appends the epoch's first record, which commits those of earlier epochs. Kafka's is a
+    /// LeaderChangeMessage.
     pub(super) fn begin_epoch(&mut self, now: Time) -> io::Result<()> {
         self.is_elected = true;
         let LogEnd { epoch: last_epoch, offset: log_end } = self.log.end();
-        self.observe_quorum(now, QuorumEvent::Elected { leader_epoch: self.quorum.epoch(), log_end, last_epoch });
-        let is_level = |(.., record): &LoggedRecord| matches!(record, MetadataRecord::FeatureLevel { .. });
-        let records = if self.state.image.features.is_empty() && !self.uncommitted.iter().any(is_level) {
+        self.observe_quorum(
+            now,
+            QuorumEvent::Elected { leader_epoch: self.quorum.epoch(), log_end, last_epoch },
+        );
+        let is_level =
+            |(.., record): &LoggedRecord| matches!(record, MetadataRecord::FeatureLevel { .. });
+        let records = if self.state.image.features.is_empty()
+            && !self.uncommitted.iter().any(is_level)
+        {
             // This is a new cluster (`ActivationRecordsGenerator`).
-            let formatted =
-                self.log.bootstrap()?.map(|snapshot| snapshot.records).filter(|records| !records.is_empty());
+            let formatted = self
+                .log
+                .bootstrap()?
+                .map(|snapshot| snapshot.records)
+                .filter(|records| !records.is_empty());
             let levels = formatted.unwrap_or_else(|| features::initial_levels(&self.config.broker));
             features::with_elr_safety(&self.state, levels)
         } else {
@@ -308,10 +339,14 @@ impl Controller {
     pub(super) fn vote(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: VoteRequest = frame.body()?;
         let Some(asked) = request.topics.first().and_then(|topic| topic.partitions.first()) else {
-            return Served::with::<VoteRequest>(frame, &VoteResponse::default().with_error_code(INVALID));
+            return Served::with::<VoteRequest>(
+                frame,
+                &VoteResponse::default().with_error_code(INVALID),
+            );
         };
         let log = LogEnd::new(asked.last_offset_epoch, asked.last_offset);
-        let from = ReplicaKey { id: BrokerId(asked.replica_id.0), directory: asked.replica_directory_id };
+        let from =
+            ReplicaKey { id: BrokerId(asked.replica_id.0), directory: asked.replica_directory_id };
         let body = RequestBody::Vote { log, is_pre_vote: asked.pre_vote };
         let (to_directory, epoch) = (asked.voter_directory_id, LeaderEpoch(asked.replica_epoch));
         let response = self.receive_from(now, Request { from, to_directory, epoch, body })?;
@@ -326,15 +361,22 @@ impl Controller {
         Served::with::<VoteRequest>(frame, &VoteResponse::default().with_topics(vec![topic]))
     }
 
-    pub(super) fn begin_quorum_epoch(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let (request, empty) = (frame.body::<BeginQuorumEpochRequest>()?, BeginQuorumEpochResponse::default());
+    pub(super) fn begin_quorum_epoch(
+        &mut self,
+        now: Time,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
+        let (request, empty) =
+            (frame.body::<BeginQuorumEpochRequest>()?, BeginQuorumEpochResponse::default());
         let Some(asked) = request.topics.first().and_then(|topic| topic.partitions.first()) else {
             return Served::with::<BeginQuorumEpochRequest>(frame, &empty.with_error_code(INVALID));
         };
         let from = ReplicaKey { id: BrokerId(asked.leader_id.0), directory: Uuid::nil() };
         let (to_directory, epoch) = (asked.voter_directory_id, LeaderEpoch(asked.leader_epoch));
-        let response =
-            self.receive_from(now, Request { from, to_directory, epoch, body: RequestBody::BeginQuorumEpoch })?;
+        let response = self.receive_from(
+            now,
+            Request { from, to_directory, epoch, body: RequestBody::BeginQuorumEpoch },
+        )?;
         let partition = begin_quorum_epoch_response::PartitionData::default()
             .with_error_code(response.error_code())
             .with_leader_id(response.leader_id().into())
@@ -345,17 +387,24 @@ impl Controller {
         Served::with::<BeginQuorumEpochRequest>(frame, &empty.with_topics(vec![topic]))
     }
 
-    pub(super) fn end_quorum_epoch(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let (request, empty) = (frame.body::<EndQuorumEpochRequest>()?, EndQuorumEpochResponse::default());
+    pub(super) fn end_quorum_epoch(
+        &mut self,
+        now: Time,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
+        let (request, empty) =
+            (frame.body::<EndQuorumEpochRequest>()?, EndQuorumEpochResponse::default());
         let Some(asked) = request.topics.first().and_then(|topic| topic.partitions.first()) else {
             return Served::with::<EndQuorumEpochRequest>(frame, &empty.with_error_code(INVALID));
         };
         let candidates = asked.preferred_candidates.iter().map(|c| BrokerId(c.candidate_id.0));
         let successors = asked.preferred_successors.iter().copied().map(BrokerId);
-        let body = RequestBody::EndQuorumEpoch { successors: successors.chain(candidates).collect() };
+        let body =
+            RequestBody::EndQuorumEpoch { successors: successors.chain(candidates).collect() };
         let from = ReplicaKey { id: BrokerId(asked.leader_id.0), directory: Uuid::nil() };
         let epoch = LeaderEpoch(asked.leader_epoch);
-        let response = self.receive_from(now, Request { from, to_directory: Uuid::nil(), epoch, body })?;
+        let response =
+            self.receive_from(now, Request { from, to_directory: Uuid::nil(), epoch, body })?;
         let partition = end_quorum_epoch_response::PartitionData::default()
             .with_error_code(response.error_code())
             .with_leader_id(response.leader_id().into())
@@ -370,24 +419,37 @@ impl Controller {
     pub(super) fn receive_from(&mut self, now: Time, request: Request) -> io::Result<Response> {
         let response = self.quorum.receive(now, &request, self.log.end());
         self.store_election()?;
-        if let (true, RequestBody::Vote { log, is_pre_vote }) = (response.vote_granted, request.body) {
+        if let (true, RequestBody::Vote { log, is_pre_vote }) =
+            (response.vote_granted, request.body)
+        {
             let (candidate, epoch, log) = (request.from, request.epoch, (log.epoch, log.offset));
             self.observe_step(RaftStep::Granted { candidate, epoch, log, is_pre_vote });
         }
         Ok(response)
     }
 
-    /// Serves a Fetch of the metadata log (`KafkaRaftClient.handleFetchRequest`). Without an error, a divergence or new
-    /// data, the response waits for data for at most `max_wait_ms`.
-    pub(super) fn fetch(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+    /// Serves a Fetch of the metadata log (`KafkaRaftClient.handleFetchRequest`). Without an error,
+    /// a divergence or new data, the response waits for data for at most `max_wait_ms`.
+    pub(super) fn fetch(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
         let Some(wanted) = MetadataFetch::read(&frame.body()?, frame) else {
-            let response = FetchResponse { error: Some(ErrorCode::InvalidRequest), ..FetchResponse::default() };
+            let response = FetchResponse {
+                error: Some(ErrorCode::InvalidRequest),
+                ..FetchResponse::default()
+            };
             let version = frame.api_version.min(FETCH_RESPONSE_VERSION);
             return Ok(Served::Response(response.encode(version, frame.correlation_id)));
         };
         let read = self.read(now, &wanted)?;
         let is_empty = matches!(&read, Ok(Fetched::Records(bytes)) if bytes.is_empty());
-        if wanted.max_wait_ms == 0 || !is_empty || wanted.has_data(self.log.end_offset(), self.high_watermark()) {
+        if wanted.max_wait_ms == 0
+            || !is_empty
+            || wanted.has_data(self.log.end_offset(), self.high_watermark())
+        {
             return Ok(Served::Response(self.fetch_response(&wanted, read)));
         }
         let deadline = now + Duration::from_millis(wanted.max_wait_ms as u64);
@@ -400,12 +462,21 @@ impl Controller {
         self.quorum.high_watermark().unwrap_or(UNKNOWN)
     }
 
-    /// Reads for a Fetch. The outer error comes from the local disk, and the inner one is for the fetcher.
-    pub(super) fn read(&mut self, now: Time, wanted: &MetadataFetch) -> io::Result<Result<Fetched, ErrorCode>> {
+    /// Reads for a Fetch. The outer error comes from the local disk, and the inner one is for the
+    /// fetcher.
+    pub(super) fn read(
+        &mut self,
+        now: Time,
+        wanted: &MetadataFetch,
+    ) -> io::Result<Result<Fetched, ErrorCode>> {
         if wanted.is_invalid() {
             return Ok(Err(ErrorCode::InvalidRequest));
         }
-        let epoch = if wanted.leader_epoch == LeaderEpoch::NONE { self.quorum.epoch() } else { wanted.leader_epoch };
+        let epoch = if wanted.leader_epoch == LeaderEpoch::NONE {
+            self.quorum.epoch()
+        } else {
+            wanted.leader_epoch
+        };
         if let Err(error) = self.quorum.check_fetch(epoch) {
             return Ok(Err(error));
         }
@@ -418,7 +489,11 @@ impl Controller {
         Ok(Ok(read))
     }
 
-    pub(super) fn fetch_response(&self, wanted: &MetadataFetch, read: Result<Fetched, ErrorCode>) -> BytesList {
+    pub(super) fn fetch_response(
+        &self,
+        wanted: &MetadataFetch,
+        read: Result<Fetched, ErrorCode>,
+    ) -> BytesList {
         let mut partition = PartitionResponse {
             index: 0,
             error: read.as_ref().err().copied(),
@@ -426,26 +501,35 @@ impl Controller {
             last_stable_offset: UNKNOWN,
             log_start: self.log.start_offset(),
             diverging_epoch: None,
-            current_leader: Some((self.quorum.leader().unwrap_or(BrokerId::NONE), self.quorum.epoch())),
+            current_leader: Some((
+                self.quorum.leader().unwrap_or(BrokerId::NONE),
+                self.quorum.epoch(),
+            )),
             aborted_transactions: None,
             preferred_read_replica: None,
             records: BytesList::new(),
         };
         match read {
             Ok(Fetched::Records(records)) => partition.records = records,
-            Ok(Fetched::Diverging { epoch, end_offset }) => partition.diverging_epoch = Some((epoch, end_offset)),
+            Ok(Fetched::Diverging { epoch, end_offset }) => {
+                partition.diverging_epoch = Some((epoch, end_offset))
+            }
             Ok(Fetched::Snapshot(snapshot)) => return self.snapshot_response(wanted, snapshot),
             Err(_) => {}
         }
         let topic = FetchedTopic { name: metadata_topic(), id: wanted.topic_id, partitions: 1 };
-        let response =
-            FetchResponse { topics: Few::from_buf([topic]), partitions: vec![partition], ..FetchResponse::default() };
+        let response = FetchResponse {
+            topics: Few::from_buf([topic]),
+            partitions: vec![partition],
+            ..FetchResponse::default()
+        };
         response.encode(wanted.version, wanted.correlation_id)
     }
 
     /// Encodes a response that names a snapshot. The brokers' faster encoder lacks that field.
     fn snapshot_response(&self, wanted: &MetadataFetch, snapshot: LogEnd) -> BytesList {
-        let id = SnapshotId::default().with_end_offset(snapshot.offset.0).with_epoch(snapshot.epoch.0);
+        let id =
+            SnapshotId::default().with_end_offset(snapshot.offset.0).with_epoch(snapshot.epoch.0);
         let leader = LeaderIdAndEpoch::default()
             .with_leader_id(self.quorum.leader().unwrap_or(BrokerId::NONE).0.into())
             .with_leader_epoch(self.quorum.epoch().0);
@@ -466,10 +550,18 @@ impl Controller {
     }
 
     /// Serves a piece of a snapshot (`KafkaRaftClient.handleFetchSnapshotRequest`).
-    pub(super) fn fetch_snapshot(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
+    pub(super) fn fetch_snapshot(
+        &mut self,
+        now: Time,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
         let request: FetchSnapshotRequest = frame.body()?;
-        let reject =
-            || Served::with::<FetchSnapshotRequest>(frame, &FetchSnapshotResponse::default().with_error_code(INVALID));
+        let reject = || {
+            Served::with::<FetchSnapshotRequest>(
+                frame,
+                &FetchSnapshotResponse::default().with_error_code(INVALID),
+            )
+        };
         let [topic] = request.topics.as_slice() else { return reject() };
         let [asked] = topic.partitions.as_slice() else { return reject() };
         let is_metadata = topic.name.as_str() == METADATA_TOPIC && asked.partition == 0;
@@ -491,7 +583,10 @@ impl Controller {
         match piece {
             Err(error) => partition.error_code = error.code(),
             Ok(SnapshotPiece { file_bytes, content }) => {
-                let replica = ReplicaKey { id: BrokerId(request.replica_id.0), directory: asked.replica_directory_id };
+                let replica = ReplicaKey {
+                    id: BrokerId(request.replica_id.0),
+                    directory: asked.replica_directory_id,
+                };
                 self.observe_step(RaftStep::FetchedBy(replica));
                 self.quorum.snapshot_fetched_by(now, replica);
                 partition.snapshot_id = fetch_snapshot_response::SnapshotId::default()
@@ -510,7 +605,12 @@ impl Controller {
     }
 
     /// Handles an event if it belongs to a connection to another controller.
-    pub(super) fn on_voter_event(&mut self, now: Time, event: &mut Event, net: &mut Endpoint) -> bool {
+    pub(super) fn on_voter_event(
+        &mut self,
+        now: Time,
+        event: &mut Event,
+        net: &mut Endpoint,
+    ) -> bool {
         let mut replies = Vec::new();
         let is_ours = self.peers.on_event(now, event, net, &mut replies);
         self.on_voter_replies(now, replies);
@@ -547,23 +647,35 @@ impl Controller {
         }
     }
 
-    /// Acts on the leader's response to a Fetch: it names a snapshot or a divergence, or has records.
+    /// Acts on the leader's response to a Fetch: it names a snapshot or a divergence, or has
+    /// records.
     fn store_fetched(&mut self, now: Time, partition: PartitionData) -> io::Result<()> {
         let PartitionData { snapshot_id, diverging_epoch, records, high_watermark, .. } = partition;
         if snapshot_id.end_offset >= 0 && snapshot_id.epoch >= 0 {
-            self.quorum.fetch_snapshot(now, LogEnd::new(snapshot_id.epoch, snapshot_id.end_offset), 0);
+            self.quorum.fetch_snapshot(
+                now,
+                LogEnd::new(snapshot_id.epoch, snapshot_id.end_offset),
+                0,
+            );
             return Ok(());
         }
         let mut high_watermark = Offset(high_watermark);
         if diverging_epoch.epoch >= 0 {
-            // The remaining log may still diverge, so the leader's high watermark does not apply to it yet.
+            // The remaining log may still diverge, so the leader's high watermark does not apply to
+            // it yet.
             high_watermark = UNKNOWN;
-            let replayed = self.uncommitted.front().map_or(self.log.end_offset(), |(offset, ..)| *offset);
-            self.log.truncate_to_end_of(LeaderEpoch(diverging_epoch.epoch), Offset(diverging_epoch.end_offset))?;
+            let replayed =
+                self.uncommitted.front().map_or(self.log.end_offset(), |(offset, ..)| *offset);
+            self.log.truncate_to_end_of(
+                LeaderEpoch(diverging_epoch.epoch),
+                Offset(diverging_epoch.end_offset),
+            )?;
             let end = self.log.end_offset();
             if end < replayed {
                 // Kafka's controller stops too (`KafkaRaftClient.handleFetchResponse`).
-                let reason = format!("the leader's log ends at {end}, and records up to {replayed} were committed");
+                let reason = format!(
+                    "the leader's log ends at {end}, and records up to {replayed} were committed"
+                );
                 return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
             }
             self.uncommitted.retain(|(offset, ..)| *offset < end);
@@ -579,12 +691,19 @@ impl Controller {
         Ok(())
     }
 
-    /// Stores a piece of a snapshot. A complete snapshot replaces the state, and its end is committed.
-    fn store_piece(&mut self, now: Time, piece: fetch_snapshot_response::PartitionSnapshot) -> io::Result<()> {
+    /// Stores a piece of a snapshot. A complete snapshot replaces the state, and its end is
+    /// committed.
+    fn store_piece(
+        &mut self,
+        now: Time,
+        piece: fetch_snapshot_response::PartitionSnapshot,
+    ) -> io::Result<()> {
         let snapshot = LogEnd::new(piece.snapshot_id.epoch, piece.snapshot_id.end_offset);
         let position = u64::try_from(piece.position).unwrap_or(0);
-        let stored =
-            SnapshotPiece { file_bytes: u64::try_from(piece.size).unwrap_or(0), content: piece.unaligned_records };
+        let stored = SnapshotPiece {
+            file_bytes: u64::try_from(piece.size).unwrap_or(0),
+            content: piece.unaligned_records,
+        };
         if let Some(next) = self.log.store_piece(snapshot, position, &stored)? {
             self.quorum.fetch_snapshot(now, snapshot, next);
             return Ok(());
@@ -617,7 +736,8 @@ impl Controller {
 
     /// Reports a new standing once it is on disk, because no message reveals it earlier.
     fn observe_standing(&mut self) {
-        let (standing, is_stored) = (self.quorum.standing(), self.log.election() == Some(self.quorum.election()));
+        let (standing, is_stored) =
+            (self.quorum.standing(), self.log.election() == Some(self.quorum.election()));
         if is_stored && self.observed_standing.replace(standing) != Some(standing) {
             self.observe_step(RaftStep::Stands(standing));
         }
@@ -641,7 +761,8 @@ enum Content {
     Snapshot(fetch_snapshot_response::PartitionSnapshot),
 }
 
-/// Returns a response's common fields and payload, or `None` if it is malformed or rejects the whole request.
+/// Returns a response's common fields and payload, or `None` if it is malformed or rejects the
+/// whole request.
 fn decode(api: ApiKey, reply: &Reply) -> Option<(Response, Content)> {
     let response = |error: i16, leader: i32, epoch: i32, vote_granted| Response {
         error: ErrorCode::try_from_code(error),
@@ -650,42 +771,65 @@ fn decode(api: ApiKey, reply: &Reply) -> Option<(Response, Content)> {
         vote_granted,
     };
     Some(match api {
-        ApiKey::ApiVersions => {
-            (response(reply.decode::<ApiVersionsRequest>().ok()?.error_code, -1, -1, false), Content::Nothing)
-        }
+        ApiKey::ApiVersions => (
+            response(reply.decode::<ApiVersionsRequest>().ok()?.error_code, -1, -1, false),
+            Content::Nothing,
+        ),
         ApiKey::UpdateRaftVoter => {
             let body = reply.decode::<UpdateRaftVoterRequest>().ok()?;
             let leader = body.current_leader;
-            (response(body.error_code, leader.leader_id.0, leader.leader_epoch, false), Content::Nothing)
+            (
+                response(body.error_code, leader.leader_id.0, leader.leader_epoch, false),
+                Content::Nothing,
+            )
         }
         ApiKey::Vote => {
             let body = reply.decode::<VoteRequest>().ok()?;
             let partition = body.topics.first()?.partitions.first()?;
-            let (error, leader, epoch) = (partition.error_code, partition.leader_id.0, partition.leader_epoch);
+            let (error, leader, epoch) =
+                (partition.error_code, partition.leader_id.0, partition.leader_epoch);
             (response(error, leader, epoch, partition.vote_granted), Content::Nothing)
         }
         ApiKey::BeginQuorumEpoch => {
             let body = reply.decode::<BeginQuorumEpochRequest>().ok()?;
             let partition = body.topics.first()?.partitions.first()?;
-            (response(partition.error_code, partition.leader_id.0, partition.leader_epoch, false), Content::Nothing)
+            (
+                response(
+                    partition.error_code,
+                    partition.leader_id.0,
+                    partition.leader_epoch,
+                    false,
+                ),
+                Content::Nothing,
+            )
         }
         ApiKey::EndQuorumEpoch => {
             let body = reply.decode::<EndQuorumEpochRequest>().ok()?;
             let partition = body.topics.first()?.partitions.first()?;
-            (response(partition.error_code, partition.leader_id.0, partition.leader_epoch, false), Content::Nothing)
+            (
+                response(
+                    partition.error_code,
+                    partition.leader_id.0,
+                    partition.leader_epoch,
+                    false,
+                ),
+                Content::Nothing,
+            )
         }
         ApiKey::FetchSnapshot => {
             let body = reply.decode::<FetchSnapshotRequest>().ok()?;
             let partition = body.topics.into_iter().next()?.partitions.into_iter().next()?;
             let leader = &partition.current_leader;
-            let response = response(partition.error_code, leader.leader_id.0, leader.leader_epoch, false);
+            let response =
+                response(partition.error_code, leader.leader_id.0, leader.leader_epoch, false);
             (response, Content::Snapshot(partition))
         }
         _ => {
             let body = reply.decode::<LibraryFetchRequest>().ok()?;
             let partition = body.responses.into_iter().next()?.partitions.into_iter().next()?;
             let leader = &partition.current_leader;
-            let response = response(partition.error_code, leader.leader_id.0, leader.leader_epoch, false);
+            let response =
+                response(partition.error_code, leader.leader_id.0, leader.leader_epoch, false);
             (response, Content::Log(partition))
         }
     })

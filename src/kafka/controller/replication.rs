@@ -1,5 +1,5 @@
-//! Leader and ISR decisions (`ReplicationControlManager`), for broker state changes, AlterPartition and elections. They
-//! are plain functions on the state that return records and a response.
+//! Leader and ISR decisions (`ReplicationControlManager`), for broker state changes, AlterPartition
+//! and elections. They are plain functions on the state that return records and a response.
 
 use faultline_protocol::defect::Defect;
 use faultline_protocol::wire::message_of;
@@ -10,9 +10,10 @@ use kafka_protocol::messages::alter_partition_request::PartitionData as AlterPar
 use kafka_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{
-    AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
-    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerId as WireBrokerId, ElectLeadersRequest,
-    ElectLeadersResponse, TopicName, assign_replicas_to_dirs_response,
+    AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest,
+    AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+    BrokerId as WireBrokerId, ElectLeadersRequest, ElectLeadersResponse, TopicName,
+    assign_replicas_to_dirs_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -25,16 +26,17 @@ use super::state::{ControllerState, Decision};
 /// The maximum number of elections in one periodic check (`MAX_ELECTIONS_PER_IMBALANCE`).
 pub const MAX_ELECTIONS_PER_CHECK: usize = 1_000;
 
-/// The outcome of a heartbeat. A broker that enters [`BrokerControlState::ControlledShutdown`] may stop once the others
-/// have applied the records of this decision.
+/// The outcome of a heartbeat. A broker that enters [`BrokerControlState::ControlledShutdown`] may
+/// stop once the others have applied the records of this decision.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HeartbeatResponse {
     pub response: BrokerHeartbeatResponse,
     pub next: BrokerControlState,
 }
 
-/// Processes a heartbeat: renews the session and moves the broker between fenced, unfenced, controlled shutdown and
-/// gone (`processBrokerHeartbeat`). Errors: STALE_BROKER_EPOCH, also for a broker that is not registered.
+/// Processes a heartbeat: renews the session and moves the broker between fenced, unfenced,
+/// controlled shutdown and gone (`processBrokerHeartbeat`). Errors: STALE_BROKER_EPOCH, also for a
+/// broker that is not registered.
 pub fn process_broker_heartbeat(
     state: &mut ControllerState,
     now: Time,
@@ -45,11 +47,18 @@ pub fn process_broker_heartbeat(
     state.heartbeats.renew(now, broker);
     let registration_offset = state.registration_offsets[&broker];
     let metadata_offset = Offset(request.current_metadata_offset);
-    let heartbeat =
-        HeartbeatRequest { want_fence: request.want_fence, want_shut_down: request.want_shut_down, metadata_offset };
+    let heartbeat = HeartbeatRequest {
+        want_fence: request.want_fence,
+        want_shut_down: request.want_shut_down,
+        metadata_offset,
+    };
     let has_leaderships = || state.has_leaderships(broker);
-    let (current, next) =
-        state.heartbeats.calculate_next_state(broker, heartbeat, registration_offset, has_leaderships);
+    let (current, next) = state.heartbeats.calculate_next_state(
+        broker,
+        heartbeat,
+        registration_offset,
+        has_leaderships,
+    );
     let mut records = Vec::new();
     handle_directories_offline(state, broker, &request.offline_log_dirs, &mut records);
     if current != next {
@@ -73,7 +82,8 @@ pub fn process_broker_heartbeat(
     Ok(Decision { records, response: HeartbeatResponse { response, next } })
 }
 
-/// Removes the replicas in a broker's failed log directories from every ISR (`handleDirectoriesOffline`, KIP-858).
+/// Removes the replicas in a broker's failed log directories from every ISR
+/// (`handleDirectoriesOffline`, KIP-858).
 fn handle_directories_offline(
     state: &ControllerState,
     broker: BrokerId,
@@ -81,13 +91,19 @@ fn handle_directories_offline(
     records: &mut Vec<MetadataRecord>,
 ) {
     let registration = &state.image.brokers[&broker];
-    let (failed, left): (Vec<Uuid>, Vec<Uuid>) = registration.log_dirs.iter().partition(|dir| offline.contains(dir));
+    let (failed, left): (Vec<Uuid>, Vec<Uuid>) =
+        registration.log_dirs.iter().partition(|dir| offline.contains(dir));
     if failed.is_empty() {
         return;
     }
     let affected = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker));
     let affected = affected.filter(|(_, _, p)| failed.contains(&p.directory_of(broker)));
-    leader_and_isr_updates(state, BrokerChanges { removed: broker, ..BrokerChanges::default() }, records, affected);
+    leader_and_isr_updates(
+        state,
+        BrokerChanges { removed: broker, ..BrokerChanges::default() },
+        records,
+        affected,
+    );
     records.push(MetadataRecord::BrokerRegistrationChange {
         broker,
         broker_epoch: registration.epoch,
@@ -97,8 +113,8 @@ fn handle_directories_offline(
     });
 }
 
-/// Records the log directories of a broker's replicas (`handleAssignReplicasToDirs`). Replicas in an offline directory
-/// leave the ISR. Errors: STALE_BROKER_EPOCH.
+/// Records the log directories of a broker's replicas (`handleAssignReplicasToDirs`). Replicas in
+/// an offline directory leave the ISR. Errors: STALE_BROKER_EPOCH.
 pub fn assign_replicas_to_dirs(
     state: &ControllerState,
     request: &AssignReplicasToDirsRequest,
@@ -113,8 +129,14 @@ pub fn assign_replicas_to_dirs(
         for topic in &dir.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for partition in &topic.partitions {
-                let assigned =
-                    assign_to_dir(state, broker, dir.id, is_online, topic.topic_id, partition.partition_index);
+                let assigned = assign_to_dir(
+                    state,
+                    broker,
+                    dir.id,
+                    is_online,
+                    topic.topic_id,
+                    partition.partition_index,
+                );
                 partitions.push(
                     assign_replicas_to_dirs_response::PartitionData::default()
                         .with_partition_index(partition.partition_index)
@@ -128,9 +150,16 @@ pub fn assign_replicas_to_dirs(
                     .with_partitions(partitions),
             );
         }
-        responses.push(assign_replicas_to_dirs_response::DirectoryData::default().with_id(dir.id).with_topics(topics));
+        responses.push(
+            assign_replicas_to_dirs_response::DirectoryData::default()
+                .with_id(dir.id)
+                .with_topics(topics),
+        );
     }
-    Ok(Decision { records, response: AssignReplicasToDirsResponse::default().with_directories(responses) })
+    Ok(Decision {
+        records,
+        response: AssignReplicasToDirsResponse::default().with_directories(responses),
+    })
 }
 
 fn assign_to_dir(
@@ -147,10 +176,15 @@ fn assign_to_dir(
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     let has_online_dir = |candidate| {
-        if candidate == broker { is_online } else { state.image.has_online_dir(partition, candidate) }
+        if candidate == broker {
+            is_online
+        } else {
+            state.image.has_online_dir(partition, candidate)
+        }
     };
     let may_lead = |candidate| state.is_active(candidate) && has_online_dir(candidate);
-    let mut builder = PartitionChangeBuilder::new(state, topic, partition, may_lead).directory(broker, dir);
+    let mut builder =
+        PartitionChangeBuilder::new(state, topic, partition, may_lead).directory(broker, dir);
     if !is_online {
         let isr = partition.isr.iter().copied().filter(|member| *member != broker).collect();
         builder = builder.election(online_or_unclean(state, topic)).target_isr(isr);
@@ -169,13 +203,17 @@ pub fn maybe_fence_one_stale_broker(state: &mut ControllerState, now: Time) -> V
 }
 
 /// Removes the broker from every ISR, and then fences it.
-fn handle_broker_fenced(state: &ControllerState, broker: BrokerId, records: &mut Vec<MetadataRecord>) {
+fn handle_broker_fenced(
+    state: &ControllerState,
+    broker: BrokerId,
+    records: &mut Vec<MetadataRecord>,
+) {
     remove_from_isrs(state, broker, records);
     records.push(registration_change(state, broker, Some(true), None));
 }
 
-/// Unfences the broker, and elects it for leaderless partitions where possible. Its registration still lists the
-/// directories that it reports as `offline` in the same heartbeat.
+/// Unfences the broker, and elects it for leaderless partitions where possible. Its registration
+/// still lists the directories that it reports as `offline` in the same heartbeat.
 fn handle_broker_unfenced(
     state: &ControllerState,
     broker: BrokerId,
@@ -183,13 +221,23 @@ fn handle_broker_unfenced(
     records: &mut Vec<MetadataRecord>,
 ) {
     records.push(registration_change(state, broker, Some(false), None));
-    let leaderless =
-        state.partitions().filter(|(_, _, p)| !p.has_leader() && !offline.contains(&p.directory_of(broker)));
-    leader_and_isr_updates(state, BrokerChanges { added: broker, ..BrokerChanges::default() }, records, leaderless);
+    let leaderless = state
+        .partitions()
+        .filter(|(_, _, p)| !p.has_leader() && !offline.contains(&p.directory_of(broker)));
+    leader_and_isr_updates(
+        state,
+        BrokerChanges { added: broker, ..BrokerChanges::default() },
+        records,
+        leaderless,
+    );
 }
 
 /// Marks the broker as shutting down, and removes it from every ISR.
-fn handle_broker_in_controlled_shutdown(state: &ControllerState, broker: BrokerId, records: &mut Vec<MetadataRecord>) {
+fn handle_broker_in_controlled_shutdown(
+    state: &ControllerState,
+    broker: BrokerId,
+    records: &mut Vec<MetadataRecord>,
+) {
     if !state.image.brokers[&broker].in_controlled_shutdown {
         records.push(registration_change(state, broker, None, Some(true)));
     }
@@ -197,13 +245,22 @@ fn handle_broker_in_controlled_shutdown(state: &ControllerState, broker: BrokerI
 }
 
 /// Removes a broker from its ISRs, and elects new leaders for the partitions that it leads.
-pub fn remove_from_isrs(state: &ControllerState, broker: BrokerId, records: &mut Vec<MetadataRecord>) {
+pub fn remove_from_isrs(
+    state: &ControllerState,
+    broker: BrokerId,
+    records: &mut Vec<MetadataRecord>,
+) {
     let in_isr = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker));
-    leader_and_isr_updates(state, BrokerChanges { removed: broker, ..BrokerChanges::default() }, records, in_isr);
+    leader_and_isr_updates(
+        state,
+        BrokerChanges { removed: broker, ..BrokerChanges::default() },
+        records,
+        in_isr,
+    );
 }
 
-/// Removes a broker's former incarnation from the ISRs (`handleBrokerShutdown`). After an unclean shutdown it may lack
-/// committed records, so it also leaves the ELRs (KIP-966).
+/// Removes a broker's former incarnation from the ISRs (`handleBrokerShutdown`). After an unclean
+/// shutdown it may lack committed records, so it also leaves the ELRs (KIP-966).
 pub fn handle_broker_shutdown(
     state: &ControllerState,
     broker: BrokerId,
@@ -213,8 +270,14 @@ pub fn handle_broker_shutdown(
     if was_orderly || !state.image.has_elr() {
         return remove_from_isrs(state, broker, records);
     }
-    let affected = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker) || p.elr.contains(&broker));
-    leader_and_isr_updates(state, BrokerChanges { unclean: broker, ..BrokerChanges::default() }, records, affected);
+    let affected =
+        state.partitions().filter(|(_, _, p)| p.isr.contains(&broker) || p.elr.contains(&broker));
+    leader_and_isr_updates(
+        state,
+        BrokerChanges { unclean: broker, ..BrokerChanges::default() },
+        records,
+        affected,
+    );
 }
 
 fn registration_change(
@@ -224,10 +287,17 @@ fn registration_change(
     in_controlled_shutdown: Option<bool>,
 ) -> MetadataRecord {
     let broker_epoch = state.image.brokers[&broker].epoch;
-    MetadataRecord::BrokerRegistrationChange { broker, broker_epoch, fenced, in_controlled_shutdown, log_dirs: None }
+    MetadataRecord::BrokerRegistrationChange {
+        broker,
+        broker_epoch,
+        fenced,
+        in_controlled_shutdown,
+        log_dirs: None,
+    }
 }
 
-/// The brokers that a decision adds or removes, or [`BrokerId::NONE`]. The state does not show the change yet.
+/// The brokers that a decision adds or removes, or [`BrokerId::NONE`]. The state does not show the
+/// change yet.
 struct BrokerChanges {
     removed: BrokerId,
     added: BrokerId,
@@ -265,12 +335,13 @@ fn leader_and_isr_updates<'a>(
 }
 
 fn online_or_unclean(state: &ControllerState, topic: &TopicImage) -> Election {
-    let is_unclean = state.unclean_leader_election_enabled(topic) || state.config.defects.has(Defect::ElectOutsideIsr);
+    let is_unclean = state.unclean_leader_election_enabled(topic)
+        || state.config.defects.has(Defect::ElectOutsideIsr);
     if is_unclean { Election::Unclean } else { Election::Online }
 }
 
-/// Processes leaders' requests for another ISR, partition by partition (`alterPartition`). The one error for the whole
-/// request is STALE_BROKER_EPOCH.
+/// Processes leaders' requests for another ISR, partition by partition (`alterPartition`). The one
+/// error for the whole request is STALE_BROKER_EPOCH.
 pub fn alter_partition(
     state: &ControllerState,
     request: &AlterPartitionRequest,
@@ -284,7 +355,8 @@ pub fn alter_partition(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for data in &topic.partitions {
             let isr = new_isr(data, api_version);
-            let of_partition = match alter_one_partition(state, broker, topic.topic_id, data, &isr) {
+            let of_partition = match alter_one_partition(state, broker, topic.topic_id, data, &isr)
+            {
                 Ok((after, record)) => {
                     records.extend(record);
                     // The change may have completed a reassignment that removes the leader.
@@ -308,7 +380,10 @@ type IsrMember = (BrokerId, BrokerEpoch);
 
 fn new_isr(data: &AlterPartitionData, api_version: i16) -> Vec<IsrMember> {
     if api_version >= 3 {
-        data.new_isr_with_epochs.iter().map(|b| (BrokerId(b.broker_id.0), BrokerEpoch(b.broker_epoch))).collect()
+        data.new_isr_with_epochs
+            .iter()
+            .map(|b| (BrokerId(b.broker_id.0), BrokerEpoch(b.broker_epoch)))
+            .collect()
     } else {
         data.new_isr.iter().map(|b| (BrokerId(b.0), BrokerEpoch::NONE)).collect()
     }
@@ -322,13 +397,15 @@ fn alter_one_partition(
     isr: &[IsrMember],
 ) -> Result<(PartitionState, Option<MetadataRecord>), ErrorCode> {
     let topic = state.image.topics.get(&topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-    let partition = topic.partitions.get(&data.partition_index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition =
+        topic.partitions.get(&data.partition_index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     validate_alter_partition(state, broker, partition, data, isr)?;
-    let record = PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b))
-        .election(online_or_unclean(state, topic))
-        .target_isr(isr.iter().map(|(b, _)| *b).collect())
-        .target_leader_recovering(data.leader_recovery_state == RECOVERING)
-        .build(topic.id, data.partition_index);
+    let record =
+        PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b))
+            .election(online_or_unclean(state, topic))
+            .target_isr(isr.iter().map(|(b, _)| *b).collect())
+            .target_leader_recovering(data.leader_recovery_state == RECOVERING)
+            .build(topic.id, data.partition_index);
     let mut after = partition.clone();
     if let Some(MetadataRecord::PartitionChange { change, .. }) = &record {
         after.merge(change);
@@ -340,7 +417,8 @@ fn alter_one_partition(
 const RECOVERED: i8 = 0;
 const RECOVERING: i8 = 1;
 
-/// `validateAlterPartitionData`. The checks are in Kafka's order, because the first error is returned.
+/// `validateAlterPartitionData`. The checks are in Kafka's order, because the first error is
+/// returned.
 fn validate_alter_partition(
     state: &ControllerState,
     broker: BrokerId,
@@ -360,7 +438,8 @@ fn validate_alter_partition(
         return Err(ErrorCode::InvalidRequest);
     }
     // The request is based on an ISR that has changed since.
-    if data.partition_epoch < partition_epoch && !state.config.defects.has(Defect::NoPartitionEpoch) {
+    if data.partition_epoch < partition_epoch && !state.config.defects.has(Defect::NoPartitionEpoch)
+    {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
     let is_replica_once = |i: usize, member: BrokerId| {
@@ -381,11 +460,13 @@ fn validate_alter_partition(
     Ok(())
 }
 
-/// A replica must be active, and still be the incarnation that caught up with the leader (KIP-841, KIP-903).
+/// A replica must be active, and still be the incarnation that caught up with the leader (KIP-841,
+/// KIP-903).
 fn is_eligible_for_isr(state: &ControllerState, (broker, epoch): IsrMember) -> bool {
     let registration = state.image.brokers.get(&broker);
     let takes_any_epoch = || state.config.defects.has(Defect::NoBrokerEpochInIsr);
-    let is_of_epoch = |registered| epoch == BrokerEpoch::NONE || registered == epoch || takes_any_epoch();
+    let is_of_epoch =
+        |registered| epoch == BrokerEpoch::NONE || registered == epoch || takes_any_epoch();
     state.is_active(broker) && registration.is_some_and(|b| is_of_epoch(b.epoch))
 }
 
@@ -403,8 +484,8 @@ fn rejected(partition_index: i32, error: ErrorCode) -> PartitionData {
     PartitionData::default().with_partition_index(partition_index).with_error_code(error.code())
 }
 
-/// Runs an operator's elections (`electLeaders`). Without a list it tries all partitions, and omits those that needed
-/// no election from the response.
+/// Runs an operator's elections (`electLeaders`). Without a list it tries all partitions, and omits
+/// those that needed no election from the response.
 pub fn elect_leaders(
     state: &ControllerState,
     request: &ElectLeadersRequest,
@@ -422,22 +503,32 @@ pub fn elect_leaders(
     match &request.topic_partitions {
         Some(topics) => {
             for topic in topics {
-                let elected = topic.partitions.iter().map(|p| (*p, elect(topic.topic.as_str(), *p)));
+                let elected =
+                    topic.partitions.iter().map(|p| (*p, elect(topic.topic.as_str(), *p)));
                 results.push(election_result(topic.topic.clone(), elected));
             }
         }
         None => {
             for (name, id) in &state.image.topic_ids {
-                let elected = state.image.topics[id].partitions.keys().map(|p| (*p, elect(name, *p)));
-                let needed = elected.filter(|(_, error)| *error != Some(ErrorCode::ElectionNotNeeded));
-                results.push(election_result(TopicName(StrBytes::from_string(name.clone())), needed));
+                let elected =
+                    state.image.topics[id].partitions.keys().map(|p| (*p, elect(name, *p)));
+                let needed =
+                    elected.filter(|(_, error)| *error != Some(ErrorCode::ElectionNotNeeded));
+                results
+                    .push(election_result(TopicName(StrBytes::from_string(name.clone())), needed));
             }
         }
     }
-    Ok(Decision { records, response: ElectLeadersResponse::default().with_replica_election_results(results) })
+    Ok(Decision {
+        records,
+        response: ElectLeadersResponse::default().with_replica_election_results(results),
+    })
 }
 
-fn election_result(topic: TopicName, elected: impl Iterator<Item = (i32, Option<ErrorCode>)>) -> ReplicaElectionResult {
+fn election_result(
+    topic: TopicName,
+    elected: impl Iterator<Item = (i32, Option<ErrorCode>)>,
+) -> ReplicaElectionResult {
     let message = |error: ErrorCode| match error {
         ErrorCode::UnknownTopicOrPartition => format!("No such topic as {}", topic.as_str()),
         error => message_of(error),
@@ -461,21 +552,27 @@ fn elect_leader(
     let topic = state.image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let partition = topic.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let (needed, unavailable) = match election {
-        Election::Preferred => (!partition.has_preferred_leader(), ErrorCode::PreferredLeaderNotAvailable),
-        Election::Online | Election::Unclean => (!partition.has_leader(), ErrorCode::EligibleLeadersNotAvailable),
+        Election::Preferred => {
+            (!partition.has_preferred_leader(), ErrorCode::PreferredLeaderNotAvailable)
+        }
+        Election::Online | Election::Unclean => {
+            (!partition.has_leader(), ErrorCode::EligibleLeadersNotAvailable)
+        }
     };
     if !needed {
         return Err(ErrorCode::ElectionNotNeeded);
     }
-    let builder = PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b));
+    let builder =
+        PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b));
     builder.election(election).build(topic.id, index).ok_or(unavailable)
 }
 
 /// Moves leaderships to preferred replicas (`maybeBalancePartitionLeaders`).
 pub fn maybe_balance_partition_leaders(state: &ControllerState) -> Vec<MetadataRecord> {
     let imbalanced = state.partitions().filter(|(_, _, p)| !p.has_preferred_leader());
-    let changes =
-        imbalanced.filter_map(|(topic, index, _)| elect_leader(state, &topic.name, index, Election::Preferred).ok());
+    let changes = imbalanced.filter_map(|(topic, index, _)| {
+        elect_leader(state, &topic.name, index, Election::Preferred).ok()
+    });
     changes.take(MAX_ELECTIONS_PER_CHECK).collect()
 }
 
@@ -483,8 +580,9 @@ pub fn maybe_balance_partition_leaders(state: &ControllerState) -> Vec<MetadataR
 pub fn maybe_elect_unclean_leaders(state: &ControllerState) -> Vec<MetadataRecord> {
     let leaderless = state.partitions().filter(|(_, _, p)| !p.has_leader());
     let allowed = leaderless.filter(|(topic, _, _)| state.unclean_leader_election_enabled(topic));
-    let changes =
-        allowed.filter_map(|(topic, index, _)| elect_leader(state, &topic.name, index, Election::Unclean).ok());
+    let changes = allowed.filter_map(|(topic, index, _)| {
+        elect_leader(state, &topic.name, index, Election::Unclean).ok()
+    });
     changes.take(MAX_ELECTIONS_PER_CHECK).collect()
 }
 

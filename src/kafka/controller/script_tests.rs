@@ -1,7 +1,7 @@
 //! Golden scripts for the controller's decisions.
 //!
-//! Records are replayed at once. Time stands still except for `advance`, which fences brokers whose session has ended,
-//! and `advance-unnoticed`, which does not.
+//! Records are replayed at once. Time stands still except for `advance`, which fences brokers whose
+//! session has ended, and `advance-unnoticed`, which does not.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -9,31 +9,39 @@ use std::time::Duration;
 use faultline_config::BrokerConfig;
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_server::metadata::{
-    BROKER_RESOURCE, BrokerRegistration, ImageChanges, MetadataRecord, PartitionState, TOPIC_RESOURCE,
+    BROKER_RESOURCE, BrokerRegistration, ImageChanges, MetadataRecord, PartitionState,
+    TOPIC_RESOURCE,
 };
 use faultline_testkit::script::{self, Args};
 use faultline_world::Time;
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::broker_registration_request::Listener;
-use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
+use kafka_protocol::messages::create_partitions_request::{
+    CreatePartitionsAssignment, CreatePartitionsTopic,
+};
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{
-    AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
-    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerId as WireBrokerId, BrokerRegistrationRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, TopicName, UpdateFeaturesRequest,
-    alter_configs_request, assign_replicas_to_dirs_request, incremental_alter_configs_request, update_features_request,
+    AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
+    AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
+    BrokerId as WireBrokerId, BrokerRegistrationRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+    ListPartitionReassignmentsRequest, TopicName, UpdateFeaturesRequest, alter_configs_request,
+    assign_replicas_to_dirs_request, incremental_alter_configs_request, update_features_request,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::heartbeats::BrokerControlState;
 use super::state::{ControllerState, Decision};
-use super::{cluster, configs, features, partitions, producer_ids, reassignments, replication, topics};
+use super::{
+    cluster, configs, features, partitions, producer_ids, reassignments, replication, topics,
+};
 
 #[test]
 fn scripts_have_their_golden_output() {
@@ -74,12 +82,15 @@ impl Bench {
 
     fn execute(&mut self, args: &Args<'_>) -> String {
         match args.words.first().copied() {
-            Some("format") => {
-                self.apply(features::with_elr_safety(&self.state, features::initial_levels(&self.state.config)))
-            }
+            Some("format") => self.apply(features::with_elr_safety(
+                &self.state,
+                features::initial_levels(&self.state.config),
+            )),
             Some("config") => self.state.config.set(args.words[1], args.words[2]).unwrap(),
             Some(verb @ ("upgrade" | "downgrade")) => self.update_feature(verb, args),
-            Some("unclean-leader-election") => self.state.config.unclean_leader_election_enable = true,
+            Some("unclean-leader-election") => {
+                self.state.config.unclean_leader_election_enable = true
+            }
             Some("register") => self.register(args),
             Some("heartbeat") => self.heartbeat(args),
             Some("assign") => self.assign(args),
@@ -94,8 +105,12 @@ impl Bench {
             Some("elect") => self.elect(args),
             Some("reassign") => self.reassign(args),
             Some("reassignments") => self.reassignments(),
-            Some("balance") => self.apply(replication::maybe_balance_partition_leaders(&self.state)),
-            Some("elect-unclean") => self.apply(replication::maybe_elect_unclean_leaders(&self.state)),
+            Some("balance") => {
+                self.apply(replication::maybe_balance_partition_leaders(&self.state))
+            }
+            Some("elect-unclean") => {
+                self.apply(replication::maybe_elect_unclean_leaders(&self.state))
+            }
             Some("allocate-producer-ids") => self.allocate_producer_ids(args),
             Some("show") => self.show(),
             command => panic!("unknown command {command:?}"),
@@ -106,7 +121,9 @@ impl Bench {
     fn update_feature(&mut self, verb: &str, args: &Args<'_>) {
         let update = update_features_request::FeatureUpdateKey::default()
             .with_feature(StrBytes::from_string(args.words[1].to_owned()))
-            .with_max_version_level(faultline_config::features::parse_level(args.words[1], args.words[2]).unwrap())
+            .with_max_version_level(
+                faultline_config::features::parse_level(args.words[1], args.words[2]).unwrap(),
+            )
             .with_upgrade_type(if verb == "upgrade" { 1 } else { 2 });
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
         let Decision { records, response } = features::update_features(&self.state, &request, 2);
@@ -133,26 +150,44 @@ impl Bench {
     fn describe(&self, record: &MetadataRecord) -> String {
         match record {
             MetadataRecord::RegisterBroker {
-                registration: BrokerRegistration { id: broker, epoch, fenced, in_controlled_shutdown, .. },
+                registration:
+                    BrokerRegistration { id: broker, epoch, fenced, in_controlled_shutdown, .. },
             } => format!(
                 "RegisterBroker {broker} epoch {epoch}{}{}",
                 if *fenced { " fenced" } else { "" },
                 if *in_controlled_shutdown { " in controlled shutdown" } else { "" }
             ),
-            MetadataRecord::BrokerRegistrationChange { broker, fenced, in_controlled_shutdown, log_dirs, .. } => {
+            MetadataRecord::BrokerRegistrationChange {
+                broker,
+                fenced,
+                in_controlled_shutdown,
+                log_dirs,
+                ..
+            } => {
                 let mut line = format!("BrokerRegistrationChange {broker}");
                 line += fenced.map_or("", |fenced| if fenced { " fenced" } else { " unfenced" });
                 line += in_controlled_shutdown.map_or("", |_| " in controlled shutdown");
-                line += &log_dirs.as_ref().map_or(String::new(), |dirs| format!(" directories {:?}", bytes_of(dirs)));
+                line += &log_dirs
+                    .as_ref()
+                    .map_or(String::new(), |dirs| format!(" directories {:?}", bytes_of(dirs)));
                 line
             }
-            MetadataRecord::Partition { partition, state: PartitionState { replicas, isr, leader, .. }, .. } => {
+            MetadataRecord::Partition {
+                partition,
+                state: PartitionState { replicas, isr, leader, .. },
+                ..
+            } => {
                 format!("Partition {partition} replicas {replicas:?} isr {isr:?} leader {leader}")
             }
             MetadataRecord::PartitionChange { topic_id, partition, change } => {
-                let mut line = format!("PartitionChange {}-{partition}", self.state.image.topics[topic_id].name);
+                let mut line = format!(
+                    "PartitionChange {}-{partition}",
+                    self.state.image.topics[topic_id].name
+                );
                 let mut add = |what: &str, brokers: &Option<Vec<BrokerId>>| {
-                    line += &brokers.as_ref().map_or(String::new(), |brokers| format!(" {what} {brokers:?}"));
+                    line += &brokers
+                        .as_ref()
+                        .map_or(String::new(), |brokers| format!(" {what} {brokers:?}"));
                 };
                 add("replicas", &change.replicas);
                 add("adding", &change.adding);
@@ -161,14 +196,19 @@ impl Bench {
                 add("elr", &change.elr);
                 add("last known leader", &change.last_known_elr);
                 line += &change.leader.map_or(String::new(), |leader| format!(" leader {leader}"));
-                line += change.leader_recovering.map_or("", |r| if r { " recovering" } else { " recovered" });
+                line += change
+                    .leader_recovering
+                    .map_or("", |r| if r { " recovering" } else { " recovered" });
                 let directories = change.directories.as_ref();
-                line += &directories.map_or(String::new(), |dirs| format!(" directories {:?}", bytes_of(dirs)));
+                line += &directories
+                    .map_or(String::new(), |dirs| format!(" directories {:?}", bytes_of(dirs)));
                 line
             }
             MetadataRecord::ClearElr { topic } => format!("ClearElr {topic}"),
             MetadataRecord::Topic { name, .. } => format!("Topic {name}"),
-            MetadataRecord::RemoveTopic { id } => format!("RemoveTopic {}", self.state.image.topics[id].name),
+            MetadataRecord::RemoveTopic { id } => {
+                format!("RemoveTopic {}", self.state.image.topics[id].name)
+            }
             MetadataRecord::Config { resource_name, name, value, .. } => {
                 format!("Config {resource_name} {name}={}", value.as_deref().unwrap_or("null"))
             }
@@ -189,12 +229,17 @@ impl Bench {
         let broker = args.at(1);
         let incarnation = args.get::<u8>("incarnation").unwrap_or(broker as u8);
         let directory = args.get::<u8>("dir").unwrap_or(100 + broker as u8);
-        let listener = Listener::default().with_host(StrBytes::from_string(format!("broker-{broker}"))).with_port(9092);
+        let listener = Listener::default()
+            .with_host(StrBytes::from_string(format!("broker-{broker}")))
+            .with_port(9092);
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(WireBrokerId(broker))
             .with_incarnation_id(Uuid::from_bytes([incarnation; 16]))
             .with_previous_broker_epoch(args.get("previous-epoch").unwrap_or(-1))
-            .with_log_dirs(directories(args, "dirs").unwrap_or_else(|| vec![Uuid::from_bytes([directory; 16])]))
+            .with_log_dirs(
+                directories(args, "dirs")
+                    .unwrap_or_else(|| vec![Uuid::from_bytes([directory; 16])]),
+            )
             .with_listeners(vec![listener]);
         match cluster::register_broker(&mut self.state, self.now, self.next_offset, &request) {
             Ok(decision) => {
@@ -228,7 +273,9 @@ impl Bench {
                 self.apply(decision.records);
                 if decided.next == BrokerControlState::ControlledShutdown {
                     let last_offset = self.next_offset + -1;
-                    self.state.heartbeats.maybe_update_controlled_shutdown_offset(broker, last_offset);
+                    self.state
+                        .heartbeats
+                        .maybe_update_controlled_shutdown_offset(broker, last_offset);
                 }
             }
             Err(e) => self.say(format_args!("{e:?}")),
@@ -243,7 +290,8 @@ impl Bench {
             .with_broker_epoch(args.get("epoch").unwrap_or(epoch));
         match producer_ids::allocate_producer_ids(&self.state, &request) {
             Ok(decision) => {
-                let (start, length) = (decision.response.producer_id_start.0, decision.response.producer_id_len);
+                let (start, length) =
+                    (decision.response.producer_id_start.0, decision.response.producer_id_len);
                 self.say(format_args!("{length} ids from {start}"));
                 self.apply(decision.records);
             }
@@ -254,8 +302,10 @@ impl Bench {
     fn assign(&mut self, args: &Args<'_>) {
         let broker = BrokerId(args.at(1));
         let partition = TopicPartition::parse(args.words[2]).unwrap();
-        let indexes =
-            vec![assign_replicas_to_dirs_request::PartitionData::default().with_partition_index(partition.partition)];
+        let indexes = vec![
+            assign_replicas_to_dirs_request::PartitionData::default()
+                .with_partition_index(partition.partition),
+        ];
         let topic = assign_replicas_to_dirs_request::TopicData::default()
             .with_topic_id(self.state.image.topic_ids[partition.topic.0.as_str()])
             .with_partitions(indexes);
@@ -269,7 +319,10 @@ impl Bench {
         match replication::assign_replicas_to_dirs(&self.state, &request) {
             Ok(decision) => {
                 let error = decision.response.directories[0].topics[0].partitions[0].error_code;
-                self.say(ErrorCode::try_from_code(error).map_or("ok".to_owned(), |error| format!("{error:?}")));
+                self.say(
+                    ErrorCode::try_from_code(error)
+                        .map_or("ok".to_owned(), |error| format!("{error:?}")),
+                );
                 self.apply(decision.records);
             }
             Err(e) => self.say(format_args!("{e:?}")),
@@ -289,13 +342,14 @@ impl Bench {
 
     fn create(&mut self, args: &Args<'_>) {
         let name = |text: &str| TopicName(StrBytes::from_string(text.to_owned()));
-        let assignments = args.named.get("assign").map_or(vec![], |text| text.split('/').collect::<Vec<_>>());
+        let assignments =
+            args.named.get("assign").map_or(vec![], |text| text.split('/').collect::<Vec<_>>());
         let assignments: Vec<_> = (0..)
             .zip(assignments)
             .map(|(index, brokers)| {
-                CreatableReplicaAssignment::default()
-                    .with_partition_index(index)
-                    .with_broker_ids(brokers.split(',').map(|b| WireBrokerId(b.parse().unwrap())).collect())
+                CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(
+                    brokers.split(',').map(|b| WireBrokerId(b.parse().unwrap())).collect(),
+                )
             })
             .collect();
         let configs = args.named.iter().filter(|(key, _)| key.contains('.')).map(|(key, value)| {
@@ -310,7 +364,9 @@ impl Bench {
             .with_assignments(assignments)
             .with_configs(configs.collect());
         let copies = if args.has("twice") { vec![topic.clone(), topic] } else { vec![topic] };
-        let request = CreateTopicsRequest::default().with_topics(copies).with_validate_only(args.has("validate-only"));
+        let request = CreateTopicsRequest::default()
+            .with_topics(copies)
+            .with_validate_only(args.has("validate-only"));
         let created = &mut self.topics_created;
         let decision = topics::create_topics(&self.state, &request, || {
             *created += 1;
@@ -327,8 +383,9 @@ impl Bench {
         self.apply(decision.records);
     }
 
-    /// `alter-configs topic NAME KEY=VALUE …`, or `broker` without a name for all of them. `append:`, `subtract:`
-    /// before a key say what happens to its list; the words after the name are keys to delete. `legacy`: AlterConfigs.
+    /// `alter-configs topic NAME KEY=VALUE …`, or `broker` without a name for all of them.
+    /// `append:`, `subtract:` before a key say what happens to its list; the words after the name
+    /// are keys to delete. `legacy`: AlterConfigs.
     fn alter_configs(&mut self, args: &Args<'_>) {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let kind = if args.words[1] == "topic" { TOPIC_RESOURCE } else { BROKER_RESOURCE };
@@ -341,11 +398,18 @@ impl Bench {
             };
             (text(key), operation, Some(text(value)))
         });
-        let deleted = args.words.iter().skip(3).filter(|word| word.contains('.')).map(|key| (text(key), 1, None));
+        let deleted = args
+            .words
+            .iter()
+            .skip(3)
+            .filter(|word| word.contains('.'))
+            .map(|key| (text(key), 1, None));
         let configs: Vec<_> = set.chain(deleted).collect();
         let (records, results) = if args.has("legacy") {
             let config = |(key, _, value): &(StrBytes, i8, Option<StrBytes>)| {
-                alter_configs_request::AlterableConfig::default().with_name(key.clone()).with_value(value.clone())
+                alter_configs_request::AlterableConfig::default()
+                    .with_name(key.clone())
+                    .with_value(value.clone())
             };
             let resource = alter_configs_request::AlterConfigsResource::default()
                 .with_resource_type(kind)
@@ -353,7 +417,10 @@ impl Bench {
                 .with_configs(configs.iter().map(config).collect());
             let request = AlterConfigsRequest::default().with_resources(vec![resource]);
             let Decision { records, response } = configs::alter_configs(&self.state, &request);
-            let results = response.responses.into_iter().map(|result| (result.error_code, result.error_message));
+            let results = response
+                .responses
+                .into_iter()
+                .map(|result| (result.error_code, result.error_message));
             (records, results.collect::<Vec<_>>())
         } else {
             let config = |(key, operation, value): &(StrBytes, i8, Option<StrBytes>)| {
@@ -369,21 +436,32 @@ impl Bench {
             let request = IncrementalAlterConfigsRequest::default()
                 .with_resources(vec![resource; 1 + usize::from(args.has("twice"))])
                 .with_validate_only(args.has("validate-only"));
-            let Decision { records, response } = configs::incremental_alter_configs(&self.state, &request);
-            let results = response.responses.into_iter().map(|result| (result.error_code, result.error_message));
+            let Decision { records, response } =
+                configs::incremental_alter_configs(&self.state, &request);
+            let results = response
+                .responses
+                .into_iter()
+                .map(|result| (result.error_code, result.error_message));
             (records, results.collect::<Vec<_>>())
         };
         for (code, message) in results {
-            self.say(format_args!("{}{}", error_name(code), message.map_or(String::new(), |m| format!(": {m}"))));
+            self.say(format_args!(
+                "{}{}",
+                error_name(code),
+                message.map_or(String::new(), |m| format!(": {m}"))
+            ));
         }
         self.apply(records);
     }
 
     /// `grow TOPIC COUNT`, with `replicas=1,2;2,3` for the new ones.
     fn grow(&mut self, args: &Args<'_>) {
-        let ids = |list: &str| list.split(',').map(|id| WireBrokerId(id.parse().unwrap())).collect();
-        let assignment = |list: &str| CreatePartitionsAssignment::default().with_broker_ids(ids(list));
-        let assignments = args.named.get("replicas").map(|lists| lists.split(';').map(assignment).collect());
+        let ids =
+            |list: &str| list.split(',').map(|id| WireBrokerId(id.parse().unwrap())).collect();
+        let assignment =
+            |list: &str| CreatePartitionsAssignment::default().with_broker_ids(ids(list));
+        let assignments =
+            args.named.get("replicas").map(|lists| lists.split(';').map(assignment).collect());
         let topic = CreatePartitionsTopic::default()
             .with_name(TopicName(StrBytes::from_string(args.words[1].to_owned())))
             .with_count(args.at(2))
@@ -404,7 +482,8 @@ impl Bench {
     }
 
     fn delete(&mut self, args: &Args<'_>) {
-        let names = args.words[1..].iter().map(|name| TopicName(StrBytes::from_string((*name).to_owned())));
+        let names =
+            args.words[1..].iter().map(|name| TopicName(StrBytes::from_string((*name).to_owned())));
         let request = DeleteTopicsRequest::default().with_topic_names(names.collect());
         let decision = topics::delete_topics(&self.state, &request, 5);
         for response in &decision.response.responses {
@@ -429,15 +508,21 @@ impl Bench {
         });
         let data = PartitionData::default()
             .with_partition_index(partition.partition)
-            .with_leader_epoch(args.get("leader-epoch").or(current.map(|p| p.leader_epoch.0)).unwrap_or(0))
-            .with_partition_epoch(args.get("partition-epoch").or(current.map(|p| p.partition_epoch.0)).unwrap_or(0))
+            .with_leader_epoch(
+                args.get("leader-epoch").or(current.map(|p| p.leader_epoch.0)).unwrap_or(0),
+            )
+            .with_partition_epoch(
+                args.get("partition-epoch").or(current.map(|p| p.partition_epoch.0)).unwrap_or(0),
+            )
             .with_leader_recovery_state(i8::from(args.has("recovering")))
             .with_new_isr_with_epochs(members.collect());
         let epoch = self.state.image.brokers.get(&broker).map_or(-1, |b| b.epoch.0);
         let request = AlterPartitionRequest::default()
             .with_broker_id(WireBrokerId(broker.0))
             .with_broker_epoch(args.get("epoch").unwrap_or(epoch))
-            .with_topics(vec![TopicData::default().with_topic_id(topic_id).with_partitions(vec![data])]);
+            .with_topics(vec![
+                TopicData::default().with_topic_id(topic_id).with_partitions(vec![data]),
+            ]);
         match replication::alter_partition(&self.state, &request, 3) {
             Ok(decision) => {
                 let data = &decision.response.topics[0].partitions[0];
@@ -455,13 +540,19 @@ impl Bench {
         }
     }
 
-    /// `reassign orders-0 replicas=2,3,4`, with `resize` to another number of them; without replicas it is cancelled.
+    /// `reassign orders-0 replicas=2,3,4`, with `resize` to another number of them; without
+    /// replicas it is cancelled.
     fn reassign(&mut self, args: &Args<'_>) {
         let partition = TopicPartition::parse(args.words[1]).unwrap();
-        let replicas = args.named.contains_key("replicas").then(|| args.list::<i32>("replicas").unwrap());
+        let replicas =
+            args.named.contains_key("replicas").then(|| args.list::<i32>("replicas").unwrap());
         let replicas = replicas.map(|replicas| replicas.into_iter().map(WireBrokerId).collect());
-        let target = ReassignablePartition::default().with_partition_index(partition.partition).with_replicas(replicas);
-        let topic = ReassignableTopic::default().with_name(partition.topic.clone()).with_partitions(vec![target]);
+        let target = ReassignablePartition::default()
+            .with_partition_index(partition.partition)
+            .with_replicas(replicas);
+        let topic = ReassignableTopic::default()
+            .with_name(partition.topic.clone())
+            .with_partitions(vec![target]);
         let request = AlterPartitionReassignmentsRequest::default()
             .with_allow_replication_factor_change(args.has("resize"))
             .with_topics(vec![topic]);

@@ -1,5 +1,5 @@
-//! The controller on its simulated machine, with brokers that are nothing but registration, heartbeats and a copy of
-//! the metadata log.
+//! The controller on its simulated machine, with brokers that are nothing but registration,
+//! heartbeats and a copy of the metadata log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -82,7 +82,8 @@ fn add_controllers(sim: &Simulation, shared: &Shared, config: &BrokerConfig, cou
             });
             let config = config.clone();
             Box::pin(async move {
-                let mut controller = Controller::open(world, config, observer).expect("the disk works");
+                let mut controller =
+                    Controller::open(world, config, observer).expect("the disk works");
                 run(&mut controller, &mut net).await;
             })
         });
@@ -153,7 +154,10 @@ impl Client {
         let frame = self.frame(version, request);
         self.net.send(conn, frame);
         let frame = self.receive(conn).await?;
-        Some(decode_response::<R>(&frame, version).expect("the controller answers in the request's version"))
+        Some(
+            decode_response::<R>(&frame, version)
+                .expect("the controller answers in the request's version"),
+        )
     }
 }
 
@@ -194,8 +198,9 @@ impl FakeBroker {
     }
 
     async fn register(&mut self) -> Option<i64> {
-        let listener =
-            Listener::default().with_host(StrBytes::from_string(format!("broker-{}", self.id))).with_port(9092);
+        let listener = Listener::default()
+            .with_host(StrBytes::from_string(format!("broker-{}", self.id)))
+            .with_port(9092);
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(kafka_protocol::messages::BrokerId(self.id))
             .with_incarnation_id(self.incarnation)
@@ -224,7 +229,10 @@ impl FakeBroker {
         let Some(response) = self.client.call(16, &request).await else { return };
         let partition = &response.responses[0].partitions[0];
         self.leader_epoch = partition.current_leader.leader_epoch;
-        assert_eq!(partition.diverging_epoch.end_offset, -1, "what a broker has seen is committed for good");
+        assert_eq!(
+            partition.diverging_epoch.end_offset, -1,
+            "what a broker has seen is committed for good"
+        );
         if partition.snapshot_id.end_offset >= 0 {
             return self.load_snapshot(&partition.snapshot_id).await;
         }
@@ -246,11 +254,14 @@ impl FakeBroker {
         loop {
             let partition = PartitionSnapshot::default()
                 .with_current_leader_epoch(self.leader_epoch)
-                .with_snapshot_id(SnapshotId::default().with_end_offset(id.end_offset).with_epoch(id.epoch))
+                .with_snapshot_id(
+                    SnapshotId::default().with_end_offset(id.end_offset).with_epoch(id.epoch),
+                )
                 .with_position(content.len() as i64);
             let name = TopicName(StrBytes::from_static_str(METADATA_TOPIC));
             let topic = TopicSnapshot::default().with_name(name).with_partitions(vec![partition]);
-            let request = FetchSnapshotRequest::default().with_max_bytes(100).with_topics(vec![topic]);
+            let request =
+                FetchSnapshotRequest::default().with_max_bytes(100).with_topics(vec![topic]);
             let Some(response) = self.client.call(1, &request).await else { return };
             let piece = &response.topics[0].partitions[0];
             if piece.error_code != 0 {
@@ -262,17 +273,24 @@ impl FakeBroker {
             }
         }
         let snapshot = Snapshot::decode(&content.freeze()).expect("a whole snapshot");
-        self.image = MetadataImage::of_snapshot(&snapshot, Offset(id.end_offset), LeaderEpoch(id.epoch));
+        self.image =
+            MetadataImage::of_snapshot(&snapshot, Offset(id.end_offset), LeaderEpoch(id.epoch));
         lock(&self.shared).loaded_snapshots.insert(self.id);
     }
 }
 
-fn fetch(offset: i64, last_fetched_epoch: i32, leader_epoch: i32, max_wait_ms: i32) -> FetchRequest {
+fn fetch(
+    offset: i64,
+    last_fetched_epoch: i32,
+    leader_epoch: i32,
+    max_wait_ms: i32,
+) -> FetchRequest {
     let partition = FetchPartition::default()
         .with_fetch_offset(offset)
         .with_last_fetched_epoch(last_fetched_epoch)
         .with_current_leader_epoch(leader_epoch);
-    let topic = FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
+    let topic =
+        FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
     FetchRequest::default().with_max_wait_ms(max_wait_ms).with_topics(vec![topic])
 }
 
@@ -284,7 +302,8 @@ fn create_topic(name: &str) -> CreateTopicsRequest {
     CreateTopicsRequest::default().with_topics(vec![topic])
 }
 
-/// Creates topics t-0, t-1, … as fast as they are acknowledged; one that was created without our knowing counts.
+/// Creates topics t-0, t-1, … as fast as they are acknowledged; one that was created without our
+/// knowing counts.
 fn add_admin(sim: &Simulation, shared: &Shared, topics: u32) {
     let shared = shared.clone();
     sim.add_machine("admin", false, move |world, net| -> ProcessFuture {
@@ -313,7 +332,10 @@ async fn cluster(sim: &Simulation, config: BrokerConfig, topics: u32) -> Shared 
         add_broker(sim, &shared, id);
     }
     pass(sim, 2_000 * MS).await;
-    assert!((1..=3).all(|id| lock(&shared).images[&id].is_active(BrokerId(id))), "every broker is unfenced");
+    assert!(
+        (1..=3).all(|id| lock(&shared).images[&id].is_active(BrokerId(id))),
+        "every broker is unfenced"
+    );
     add_admin(sim, &shared, topics);
     shared
 }
@@ -328,7 +350,9 @@ fn partition(shared: &Shared, broker: i32, topic: &str) -> (i32, Vec<i32>) {
 fn fencings(shared: &Shared) -> Vec<(i32, bool)> {
     let seen = lock(shared);
     let fenced = seen.observations.iter().filter_map(|(_, o)| match o {
-        Observation::Controller(ControllerEvent::Fenced { broker, fenced, .. }) => Some((broker.0, *fenced)),
+        Observation::Controller(ControllerEvent::Fenced { broker, fenced, .. }) => {
+            Some((broker.0, *fenced))
+        }
         _ => None,
     });
     fenced.collect()
@@ -364,8 +388,15 @@ fn a_silent_broker_is_fenced_and_what_it_led_is_led_elsewhere() {
         sim.start("broker-1");
         pass(&sim, 2_000 * MS).await;
         let epochs = lock(&shared).epochs[&1].clone();
-        assert!(epochs.len() == 2 && epochs[0] < epochs[1], "a new incarnation, a new epoch: {epochs:?}");
-        assert_eq!(partition(&shared, 1, "t-0"), (2, vec![2, 3]), "coming back alone brings nobody into the ISR");
+        assert!(
+            epochs.len() == 2 && epochs[0] < epochs[1],
+            "a new incarnation, a new epoch: {epochs:?}"
+        );
+        assert_eq!(
+            partition(&shared, 1, "t-0"),
+            (2, vec![2, 3]),
+            "coming back alone brings nobody into the ISR"
+        );
     });
 }
 
@@ -446,7 +477,8 @@ fn alter_isr(sim: &Simulation, shared: &Shared, leader: i32, isr: &[i32]) {
 #[test]
 fn an_unclean_election_keeps_the_partition_online_and_is_observed() {
     simulate(11, |sim| async move {
-        let config = BrokerConfig { unclean_leader_election_enable: true, ..BrokerConfig::default() };
+        let config =
+            BrokerConfig { unclean_leader_election_enable: true, ..BrokerConfig::default() };
         let shared = cluster(&sim, config, 1).await;
         pass(&sim, 1_000 * MS).await;
         alter_isr(&sim, &shared, 1, &[1]);
@@ -462,7 +494,9 @@ fn an_unclean_election_keeps_the_partition_online_and_is_observed() {
 /// The image that the log on the controller's disk yields.
 fn image_on_disk(sim: &Simulation) -> MetadataImage {
     let disk = Disk::Sim(sim.disk(CONTROLLER));
-    let file = disk.open(&format!("metadata/{METADATA_TOPIC}-0/00000000000000000000.log")).expect("there is a log");
+    let file = disk
+        .open(&format!("metadata/{METADATA_TOPIC}-0/00000000000000000000.log"))
+        .expect("there is a log");
     let bytes = file.read_at(0, file.len() as usize).expect("it can be read");
     let mut image = MetadataImage::default();
     for (offset, epoch, record) in decode_records(&bytes).expect("whole batches") {
@@ -471,8 +505,8 @@ fn image_on_disk(sim: &Simulation) -> MetadataImage {
     image
 }
 
-/// Acknowledged topics and the records that brokers have read survive a controller crash. The time of the crash sweeps
-/// over registrations, topic creations and idling.
+/// Acknowledged topics and the records that brokers have read survive a controller crash. The time
+/// of the crash sweeps over registrations, topic creations and idling.
 fn what_is_committed_survives(die: fn(&Simulation)) {
     for round in 0..faultline_testkit::sweep(3, 12) {
         simulate(100 + round, move |sim| async move {
@@ -496,7 +530,11 @@ fn what_is_committed_survives(die: fn(&Simulation)) {
             assert!(image.last_epoch >= 2, "round {round}: every reign has its own epoch");
             for id in 1..=3 {
                 assert_eq!(seen.images[&id], image, "round {round}: broker {id}");
-                assert_eq!(seen.epochs[&id].len(), 1, "round {round}: broker {id} keeps its registration");
+                assert_eq!(
+                    seen.epochs[&id].len(),
+                    1,
+                    "round {round}: broker {id} keeps its registration"
+                );
             }
         });
     }
@@ -512,23 +550,32 @@ fn what_is_committed_survives_a_power_loss_of_the_controller() {
     what_is_committed_survives(|sim| sim.power_off(CONTROLLER));
 }
 
-/// Snapshots replace the log as they are written. The controller begins with the latest one when it returns.
+/// Snapshots replace the log as they are written. The controller begins with the latest one when it
+/// returns.
 #[test]
 fn a_broker_that_comes_late_gets_a_snapshot_and_what_follows_it() {
     simulate(13, |sim| async move {
-        let metadata_log =
-            MetadataLogConfig { bytes_between_snapshots: 3_000, retention_bytes: 1, ..MetadataLogConfig::default() };
-        let shared = cluster(&sim, BrokerConfig { metadata_log, ..BrokerConfig::default() }, 100).await;
+        let metadata_log = MetadataLogConfig {
+            bytes_between_snapshots: 3_000,
+            retention_bytes: 1,
+            ..MetadataLogConfig::default()
+        };
+        let shared =
+            cluster(&sim, BrokerConfig { metadata_log, ..BrokerConfig::default() }, 100).await;
         pass(&sim, 4_000 * MS).await;
         assert_eq!(lock(&shared).created.len(), 100);
         sim.power_off(CONTROLLER);
         sim.start(CONTROLLER);
         add_broker(&sim, &shared, 4);
         pass(&sim, 4_000 * MS).await;
-        let files = Disk::Sim(sim.disk(CONTROLLER)).read_dir(&format!("metadata/{METADATA_TOPIC}-0"));
+        let files =
+            Disk::Sim(sim.disk(CONTROLLER)).read_dir(&format!("metadata/{METADATA_TOPIC}-0"));
         let files = files.expect("there is a log");
         // The power loss may have undone the removal of one.
-        assert!((1..=2).contains(&files.iter().filter(|name| name.ends_with(".checkpoint")).count()), "{files:?}");
+        assert!(
+            (1..=2).contains(&files.iter().filter(|name| name.ends_with(".checkpoint")).count()),
+            "{files:?}"
+        );
         let seen = lock(&shared);
         assert!(seen.loaded_snapshots.contains(&4), "it came too late for the log");
         assert!(seen.created.iter().all(|topic| seen.images[&4].topic(topic).is_some()));
@@ -625,7 +672,8 @@ fn a_fetch_at_the_end_of_the_log_waits_for_records_or_its_time() {
         let frame = client.frame(16, &fetch(3, 1, 1, 1_500));
         client.net.send(waiting, frame);
         client.conn = None;
-        let listener = Listener::default().with_host(StrBytes::from_static_str("broker-1")).with_port(9092);
+        let listener =
+            Listener::default().with_host(StrBytes::from_static_str("broker-1")).with_port(9092);
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(kafka_protocol::messages::BrokerId(1))
             .with_listeners(vec![listener]);
@@ -637,7 +685,8 @@ fn a_fetch_at_the_end_of_the_log_waits_for_records_or_its_time() {
         let response = decode_response::<FetchRequest>(&frame, 16).expect("a Fetch response");
         assert!(client.world.now() < begun + 500 * MS, "the record ends the wait");
         let partition = only_partition(&response);
-        let records = decode_records(partition.records.as_ref().expect("records")).expect("whole batches");
+        let records =
+            decode_records(partition.records.as_ref().expect("records")).expect("whole batches");
         assert_eq!((records.len(), records[0].0, partition.high_watermark), (1, Offset(3), 4));
     });
 }
@@ -659,7 +708,8 @@ fn a_fetcher_that_is_not_a_prefix_of_the_log_is_told_where_it_diverges() {
             ((-1, 1, 1), (ErrorCode::InvalidRequest.code(), (-1, -1))),
         ] {
             let (offset, last_fetched_epoch, leader_epoch) = asked;
-            let response = client.call(13, &fetch(offset, last_fetched_epoch, leader_epoch, 0)).await;
+            let response =
+                client.call(13, &fetch(offset, last_fetched_epoch, leader_epoch, 0)).await;
             let response = response.expect("answered");
             let partition = only_partition(&response);
             let diverging = (partition.diverging_epoch.epoch, partition.diverging_epoch.end_offset);
@@ -675,20 +725,30 @@ fn a_fetcher_that_is_not_a_prefix_of_the_log_is_told_where_it_diverges() {
 fn only_the_active_one_of_three_controllers_decides() {
     as_client_of(3, |mut client| async move {
         client.sleep(10_000 * MS).await;
-        let asked = encode_request(&create_topic("orders"), 7, 42, &StrBytes::from_static_str("of a client"));
+        let asked = encode_request(
+            &create_topic("orders"),
+            7,
+            42,
+            &StrBytes::from_static_str("of a client"),
+        );
         let envelope = EnvelopeRequest::default().with_request_data(asked.clone());
         let (mut opened, not_controller) = (0, ErrorCode::NotController.code());
         for (_, controller) in faultline_protocol::controller_nodes(3) {
             (client.controller, client.conn) = (controller, None);
-            let heartbeat = client.call(1, &BrokerHeartbeatRequest::default()).await.expect("answered");
+            let heartbeat =
+                client.call(1, &BrokerHeartbeatRequest::default()).await.expect("answered");
             let response = client.call(0, &envelope).await.expect("answered");
             let Some(frame) = response.response_data else {
-                assert_eq!((response.error_code, heartbeat.error_code), (not_controller, not_controller));
+                assert_eq!(
+                    (response.error_code, heartbeat.error_code),
+                    (not_controller, not_controller)
+                );
                 continue;
             };
             opened += 1;
             assert_eq!((response.error_code, &frame[..4]), (0, &i32::to_be_bytes(42)[..]));
-            let created = decode_response::<CreateTopicsRequest>(&frame, 7).expect("a response to what was inside");
+            let created = decode_response::<CreateTopicsRequest>(&frame, 7)
+                .expect("a response to what was inside");
             assert_eq!(created.topics[0].error_code, ErrorCode::InvalidReplicationFactor.code());
             assert_ne!(heartbeat.error_code, not_controller);
             let inside = client.frame(0, &envelope);
@@ -711,11 +771,19 @@ fn every_controller_names_the_active_one_and_the_others_reject_changes() {
             let of_brokers = DescribeClusterRequest::default();
             let rejected = client.call(1, &of_brokers).await.expect("a response");
             assert_eq!(rejected.error_code, ErrorCode::MismatchedEndpointType.code());
-            let cluster = client.call(1, &of_brokers.with_endpoint_type(2)).await.expect("a response");
-            assert_eq!(cluster.brokers.iter().map(|node| node.broker_id.0).collect::<Vec<_>>(), [3001, 3002, 3003]);
+            let cluster =
+                client.call(1, &of_brokers.with_endpoint_type(2)).await.expect("a response");
+            assert_eq!(
+                cluster.brokers.iter().map(|node| node.broker_id.0).collect::<Vec<_>>(),
+                [3001, 3002, 3003]
+            );
             let created = client.call(7, &create_topic("orders")).await.expect("a response");
             let is_active = cluster.controller_id.0 == id.0;
-            let expected = if is_active { ErrorCode::InvalidReplicationFactor } else { ErrorCode::NotController };
+            let expected = if is_active {
+                ErrorCode::InvalidReplicationFactor
+            } else {
+                ErrorCode::NotController
+            };
             assert_eq!(created.topics[0].error_code, expected.code());
         }
     });
@@ -737,14 +805,15 @@ fn responses_of_a_connection_come_in_the_order_of_its_requests() {
 }
 
 #[test]
-fn an_unknown_version_of_api_versions_is_answered_in_version_0_and_of_others_with_a_closed_connection() {
+fn an_unknown_version_closes_the_connection_except_for_api_versions() {
     as_client(|mut client| async move {
         let conn = client.connected().await.expect("connected");
         let mut frame = client.frame(3, &ApiVersionsRequest::default()).to_vec();
         frame[3] = 9;
         client.net.send(conn, Bytes::from(frame));
         let frame = client.receive(conn).await.expect("answered");
-        let response = decode_response::<ApiVersionsRequest>(&frame, 0).expect("a version 0 response");
+        let response =
+            decode_response::<ApiVersionsRequest>(&frame, 0).expect("a version 0 response");
         assert_eq!(response.error_code, ErrorCode::UnsupportedVersion.code());
         assert!(response.api_keys.iter().any(|k| k.api_key == ApiKey::ApiVersions as i16));
         let mut frame = client.frame(1, &BrokerHeartbeatRequest::default()).to_vec();
@@ -762,7 +831,11 @@ fn every_served_version_of_every_api_is_answered() {
         R::Response: Encodable,
     {
         for version in versions {
-            assert!(client.call(version, &R::default()).await.is_some(), "{} {version}", std::any::type_name::<R>());
+            assert!(
+                client.call(version, &R::default()).await.is_some(),
+                "{} {version}",
+                std::any::type_name::<R>()
+            );
         }
     }
     as_client(|mut client| async move {
@@ -794,7 +867,9 @@ fn a_leader_epoch_is_never_used_twice() {
         for epoch in 1..=4 {
             pass(&sim, 10 * MS).await;
             let disk = Disk::Sim(sim.disk(CONTROLLER));
-            let file = disk.open(&format!("metadata/{METADATA_TOPIC}-0/quorum-state")).expect("it was written");
+            let file = disk
+                .open(&format!("metadata/{METADATA_TOPIC}-0/quorum-state"))
+                .expect("it was written");
             let expected = format!(
                 r#"{{"clusterId":"","leaderId":3000,"leaderEpoch":{epoch},"votedId":-1,"appliedOffset":0,"currentVoters":[{{"voterId":3000}}],"data_version":0}}"#
             );

@@ -8,7 +8,9 @@ use faultline_protocol::wire::error_message;
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 use faultline_server::metadata::{MetadataRecord, PartitionState, TOPIC_RESOURCE, directory};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
+use kafka_protocol::messages::create_topics_response::{
+    CreatableTopicConfigs, CreatableTopicResult,
+};
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{
     CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse, TopicName,
@@ -33,7 +35,8 @@ pub(super) fn error<T>(code: ErrorCode, message: impl Into<String>) -> Result<T,
     Err((code, message.into()))
 }
 
-/// Creates topics (`createTopics`). One failure does not affect the others. `new_topic_id` generates the ids.
+/// Creates topics (`createTopics`). One failure does not affect the others. `new_topic_id`
+/// generates the ids.
 pub fn create_topics(
     state: &ControllerState,
     request: &CreateTopicsRequest,
@@ -54,11 +57,15 @@ pub fn create_topics(
         } else if repeated.contains(&topic.name) {
             error(ErrorCode::InvalidRequest, "Duplicate topic name.")
         } else {
-            validate_new_topic_name(state, name).and_then(|()| create_topic(state, topic, &mut new_topic_id))
+            validate_new_topic_name(state, name)
+                .and_then(|()| create_topic(state, topic, &mut new_topic_id))
         };
         let created = created.and_then(|(result, new)| {
             if records.len() + new.len() > MAX_RECORDS_PER_USER_OP {
-                return error(ErrorCode::PolicyViolation, "Excessively large number of partitions per request.");
+                return error(
+                    ErrorCode::PolicyViolation,
+                    "Excessively large number of partitions per request.",
+                );
             }
             records.extend(new);
             Ok(result)
@@ -96,15 +103,23 @@ fn partitions_wanted(state: &ControllerState, request: &CreateTopicsRequest) -> 
 /// `Topic.validate` and `validateNewTopicNames`.
 fn validate_new_topic_name(state: &ControllerState, name: &str) -> Result<(), ApiError> {
     if name == METADATA_TOPIC {
-        return error(ErrorCode::InvalidRequest, format!("Creation of internal topic {name} is prohibited."));
+        return error(
+            ErrorCode::InvalidRequest,
+            format!("Creation of internal topic {name} is prohibited."),
+        );
     }
     let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let reason = match name {
         "" => "the empty string is not allowed".to_owned(),
         "." | ".." => format!("'{name}' is not allowed"),
-        _ if name.len() > 249 => format!("the length of '{name}' is longer than the max allowed length 249"),
+        _ if name.len() > 249 => {
+            format!("the length of '{name}' is longer than the max allowed length 249")
+        }
         _ if !name.chars().all(is_legal) => {
-            format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'")
+            format!(
+                "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' \
+                 and '-'"
+            )
         }
         _ => String::new(),
     };
@@ -115,15 +130,21 @@ fn validate_new_topic_name(state: &ControllerState, name: &str) -> Result<(), Ap
         return error(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists."));
     }
     let unified = |name: &str| name.replace('.', "_");
-    if let Some(other) = state.image.topic_ids.keys().find(|other| unified(other) == unified(name)) {
+    if let Some(other) = state.image.topic_ids.keys().find(|other| unified(other) == unified(name))
+    {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
         return error(ErrorCode::InvalidTopicException, message);
     }
     Ok(())
 }
 
-/// `LogConfig.validate` for one key. Every key that Kafka has is accepted, even if nothing here acts on it.
-pub(super) fn check_config(state: &ControllerState, key: &str, value: &str) -> Result<(), ApiError> {
+/// `LogConfig.validate` for one key. Every key that Kafka has is accepted, even if nothing here
+/// acts on it.
+pub(super) fn check_config(
+    state: &ControllerState,
+    key: &str,
+    value: &str,
+) -> Result<(), ApiError> {
     if let Some(known) = reference::find(Subject::Topic, key) {
         check_value(state, known, value, ErrorCode::InvalidConfig)?;
     }
@@ -145,24 +166,35 @@ pub(super) fn check_value(
     value: &str,
     code: ErrorCode,
 ) -> Result<(), ApiError> {
-    let Some(reason) = key.rejects(value, state.config.allows_small_segments) else { return Ok(()) };
+    let Some(reason) = key.rejects(value, state.config.allows_small_segments) else {
+        return Ok(());
+    };
     error(code, format!("Invalid value {value} for configuration {}: {reason}", key.name))
 }
 
-/// Checks a topic's `own` keys together with the server's settings (`LogConfig.validateTopicLogConfigValues`).
-pub(super) fn check_together(state: &ControllerState, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
+/// Checks a topic's `own` keys together with the server's settings
+/// (`LogConfig.validateTopicLogConfigValues`).
+pub(super) fn check_together(
+    state: &ControllerState,
+    own: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
     let defaults = &state.config.log.compaction;
     let number = |key: &str| own.get(key)?.trim().parse::<u128>().ok();
     let min = number("min.compaction.lag.ms").unwrap_or(defaults.min_compaction_lag.as_millis());
     let max = number("max.compaction.lag.ms").unwrap_or(defaults.max_compaction_lag_ms.into());
     if min > max {
-        let message =
-            format!("conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})");
+        let message = format!(
+            "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms \
+             ({max})"
+        );
         return error(ErrorCode::InvalidConfig, message);
     }
-    if own.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-        let message = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote \
-                       log storage.";
+    if own
+        .get("remote.storage.enable")
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    {
+        let message = "Tiered Storage functionality is disabled in the broker. Topic cannot be \
+                       configured with remote log storage.";
         return error(ErrorCode::InvalidConfig, message);
     }
     Ok(())
@@ -180,7 +212,11 @@ fn create_topic(
     for config in &topic.configs {
         check_config(state, &config.name, config.value.as_deref().unwrap_or_default())?;
     }
-    let own = topic.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string()))).collect();
+    let own = topic
+        .configs
+        .iter()
+        .filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())))
+        .collect();
     check_together(state, &own)?;
     let assignments = if topic.assignments.is_empty() {
         place_replicas(state, 0, topic.num_partitions, topic.replication_factor)?
@@ -210,9 +246,13 @@ fn create_topic(
 }
 
 /// Returns all keys of a new topic, given those that it sets (`computeEffectiveTopicConfigs`).
-fn effective_configs(state: &ControllerState, own: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
+fn effective_configs(
+    state: &ControllerState,
+    own: &BTreeMap<String, String>,
+) -> Vec<CreatableTopicConfigs> {
     let all_brokers = state.image.broker_configs.get("");
-    let settings = Settings { broker: None, all_brokers, file: &state.config, identity: Vec::new() };
+    let settings =
+        Settings { broker: None, all_brokers, file: &state.config, identity: Vec::new() };
     let config = |config: Described| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(config.key.name))
@@ -231,7 +271,8 @@ pub(super) fn new_partition(
 ) -> Result<MetadataRecord, ApiError> {
     let isr: Vec<BrokerId> = replicas.iter().copied().filter(|b| state.is_active(*b)).collect();
     let Some(leader) = isr.first().copied() else {
-        let message = format!("All replicas of partition {partition} are fenced or in controlled shutdown.");
+        let message =
+            format!("All replicas of partition {partition} are fenced or in controlled shutdown.");
         return error(ErrorCode::InvalidReplicaAssignment, message);
     };
     let state = PartitionState {
@@ -259,7 +300,8 @@ pub(super) fn default_directory(state: &ControllerState, broker: BrokerId) -> Uu
     }
 }
 
-/// Spreads the replicas of new partitions over racks and brokers, continuing after the topic's `first` partitions.
+/// Spreads the replicas of new partitions over racks and brokers, continuing after the topic's
+/// `first` partitions.
 pub(super) fn place_replicas(
     state: &ControllerState,
     first: usize,
@@ -271,18 +313,26 @@ pub(super) fn place_replicas(
         return error(ErrorCode::InvalidReplicationFactor, message);
     }
     if num_partitions < -1 || num_partitions == 0 {
-        return error(ErrorCode::InvalidPartitions, "Number of partitions was set to an invalid non-positive value.");
+        return error(
+            ErrorCode::InvalidPartitions,
+            "Number of partitions was set to an invalid non-positive value.",
+        );
     }
-    let num_partitions = if num_partitions == -1 { state.config.num_partitions } else { num_partitions };
+    let num_partitions =
+        if num_partitions == -1 { state.config.num_partitions } else { num_partitions };
     let replication_factor = match replication_factor {
         -1 => state.config.default_replication_factor,
         given => given,
     };
     let usable = state.image.brokers.values().filter(|b| state.heartbeats.is_usable(b.id));
-    let mut placer =
-        Placer::new(usable.map(|b| UsableBroker { id: b.id, rack: b.rack.as_deref(), is_fenced: b.fenced }));
+    let mut placer = Placer::new(usable.map(|b| UsableBroker {
+        id: b.id,
+        rack: b.rack.as_deref(),
+        is_fenced: b.fenced,
+    }));
     let unable = |why: String| {
-        let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
+        let message =
+            format!("Unable to replicate the partition {replication_factor} time(s): {why}");
         error(ErrorCode::InvalidReplicationFactor, message)
     };
     if placer.unfenced == 0 {
@@ -291,12 +341,16 @@ pub(super) fn place_replicas(
     let total = placer.brokers;
     if replication_factor as usize > total {
         return unable(format!(
-            "The target replication factor of {replication_factor} cannot be reached because only {total} broker(s) \
-             are registered or some brokers have all their log directories cordoned."
+            "The target replication factor of {replication_factor} cannot be reached because only \
+             {total} broker(s) are registered or some brokers have all their log directories \
+             cordoned."
         ));
     }
     if num_partitions as usize > MAX_RECORDS_PER_USER_OP {
-        return error(ErrorCode::PolicyViolation, "Excessively large number of partitions per request.");
+        return error(
+            ErrorCode::PolicyViolation,
+            "Excessively large number of partitions per request.",
+        );
     }
     let stripes = std::iter::repeat_with(|| placer.place(replication_factor as usize));
     let assignments: Vec<_> = stripes.skip(first).take(num_partitions as usize).collect();
@@ -306,12 +360,19 @@ pub(super) fn place_replicas(
     Ok(assignments)
 }
 
-/// The operator's own assignment, partitions 0 to n-1 without gaps (`validateManualPartitionAssignment`).
-fn manual_assignments(state: &ControllerState, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
-    let numbers =
-        [("replication factor", i32::from(topic.replication_factor)), ("partition count", topic.num_partitions)];
+/// The operator's own assignment, partitions 0 to n-1 without gaps
+/// (`validateManualPartitionAssignment`).
+fn manual_assignments(
+    state: &ControllerState,
+    topic: &CreatableTopic,
+) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    let numbers = [
+        ("replication factor", i32::from(topic.replication_factor)),
+        ("partition count", topic.num_partitions),
+    ];
     if let Some((what, _)) = numbers.iter().find(|(_, number)| *number != -1) {
-        let message = format!("A manual partition assignment was specified, but {what} was not set to -1.");
+        let message =
+            format!("A manual partition assignment was specified, but {what} was not set to -1.");
         return error(ErrorCode::InvalidRequest, message);
     }
     let mut partitions = BTreeMap::new();
@@ -320,7 +381,8 @@ fn manual_assignments(state: &ControllerState, topic: &CreatableTopic) -> Result
         let replicas: Vec<BrokerId> = assignment.broker_ids.iter().map(|b| BrokerId(b.0)).collect();
         check_replicas(state, &replicas, Some(replication_factor))?;
         if partitions.insert(assignment.partition_index, replicas).is_some() {
-            let message = format!("Found multiple assignments for partition {}.", assignment.partition_index);
+            let message =
+                format!("Found multiple assignments for partition {}.", assignment.partition_index);
             return error(ErrorCode::InvalidReplicaAssignment, message);
         }
     }
@@ -337,8 +399,12 @@ pub(super) fn check_replicas(
     replicas: &[BrokerId],
     replication_factor: Option<usize>,
 ) -> Result<(), ApiError> {
-    let reject =
-        |what: String| error(ErrorCode::InvalidReplicaAssignment, format!("The manual partition assignment {what}"));
+    let reject = |what: String| {
+        error(
+            ErrorCode::InvalidReplicaAssignment,
+            format!("The manual partition assignment {what}"),
+        )
+    };
     let mut sorted = replicas.to_vec();
     sorted.sort();
     if sorted.is_empty() {
@@ -354,15 +420,16 @@ pub(super) fn check_replicas(
     }
     match replication_factor {
         Some(others) if others != replicas.len() => reject(format!(
-            "includes a partition with {} replica(s), but this is not consistent with previous partitions, which have \
-             {others} replica(s).",
+            "includes a partition with {} replica(s), but this is not consistent with previous \
+             partitions, which have {others} replica(s).",
             replicas.len()
         )),
         _ => Ok(()),
     }
 }
 
-/// Deletes topics by name or id (`ControllerApis.deleteTopics`). Results keep the request's order; Kafka shuffles them.
+/// Deletes topics by name or id (`ControllerApis.deleteTopics`). Results keep the request's order;
+/// Kafka shuffles them.
 pub fn delete_topics(
     state: &ControllerState,
     request: &DeleteTopicsRequest,
@@ -373,7 +440,8 @@ pub fn delete_topics(
     } else {
         request.topic_names.iter().map(|name| (Some(name.clone()), Uuid::nil())).collect()
     };
-    let found: Vec<Result<Uuid, ApiError>> = wanted.iter().map(|(name, id)| find_topic(state, name, *id)).collect();
+    let found: Vec<Result<Uuid, ApiError>> =
+        wanted.iter().map(|(name, id)| find_topic(state, name, *id)).collect();
     let mut records = Vec::new();
     let mut responses: Vec<DeletableTopicResult> = Vec::new();
     let repeated = repeated(found.iter().flatten());
@@ -383,7 +451,9 @@ pub fn delete_topics(
             continue;
         }
         let deleted = match found_id {
-            Ok(id) if repeated.contains(id) => error(ErrorCode::InvalidRequest, "Duplicate topic name or id."),
+            Ok(id) if repeated.contains(id) => {
+                error(ErrorCode::InvalidRequest, "Duplicate topic name or id.")
+            }
             Ok(_) | Err(_) => found_id.clone(),
         };
         let response = DeletableTopicResult::default();
@@ -403,15 +473,28 @@ pub fn delete_topics(
     Decision { records, response: DeleteTopicsResponse::default().with_responses(responses) }
 }
 
-fn find_topic(state: &ControllerState, name: &Option<TopicName>, id: Uuid) -> Result<Uuid, ApiError> {
+fn find_topic(
+    state: &ControllerState,
+    name: &Option<TopicName>,
+    id: Uuid,
+) -> Result<Uuid, ApiError> {
     match (name, id.is_nil()) {
         (Some(name), true) => match state.image.topic_ids.get(name.as_str()) {
             Some(id) => Ok(*id),
-            None => error(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition."),
+            None => error(
+                ErrorCode::UnknownTopicOrPartition,
+                "This server does not host this topic-partition.",
+            ),
         },
         (None, false) if state.image.topics.contains_key(&id) => Ok(id),
-        (None, false) => error(ErrorCode::UnknownTopicId, "This server does not host this topic ID."),
-        (Some(_), false) => error(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id."),
-        (None, true) => error(ErrorCode::InvalidRequest, "Neither topic name nor id were specified."),
+        (None, false) => {
+            error(ErrorCode::UnknownTopicId, "This server does not host this topic ID.")
+        }
+        (Some(_), false) => {
+            error(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id.")
+        }
+        (None, true) => {
+            error(ErrorCode::InvalidRequest, "Neither topic name nor id were specified.")
+        }
     }
 }

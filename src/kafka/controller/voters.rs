@@ -16,9 +16,9 @@ use faultline_server::metadata::{ControlRecord, MetadataImage, MetadataRecord};
 use faultline_world::{ConnId, Endpoint, HostPort, Time};
 use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
 use kafka_protocol::messages::{
-    AddRaftVoterRequest, AddRaftVoterResponse, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
-    UpdateFeaturesRequest, UpdateRaftVoterRequest, UpdateRaftVoterResponse, describe_quorum_request,
-    describe_quorum_response,
+    AddRaftVoterRequest, AddRaftVoterResponse, DescribeQuorumRequest, DescribeQuorumResponse,
+    RemoveRaftVoterRequest, UpdateFeaturesRequest, UpdateRaftVoterRequest, UpdateRaftVoterResponse,
+    describe_quorum_request, describe_quorum_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -32,14 +32,22 @@ use crate::quorum::{Progress, Rejection, Request, RequestBody, VoterChange, Vote
 /// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`
 const OBSERVER_SESSION_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Returns the voters for a controller whose disk names none. With `kraft.version` 1 it learns them from the leader.
+/// Returns the voters for a controller whose disk names none. With `kraft.version` 1 it learns them
+/// from the leader.
 pub(super) fn configured(config: &ControllerConfig) -> Vec<Voter> {
     let controllers = config.controllers.iter().filter(|_| config.broker.kraft_version == 0);
-    controllers.cloned().map(|(id, endpoint)| Voter { id, directory: Uuid::nil(), endpoint }).collect()
+    controllers
+        .cloned()
+        .map(|(id, endpoint)| Voter { id, directory: Uuid::nil(), endpoint })
+        .collect()
 }
 
 /// The last VotersRecord counts, committed or not (`KRaftControlRecordStateMachine.lastVoterSet`).
-pub(super) fn latest(uncommitted: &VecDeque<LoggedRecord>, image: &MetadataImage, initial: &[Voter]) -> VoterSet {
+pub(super) fn latest(
+    uncommitted: &VecDeque<LoggedRecord>,
+    image: &MetadataImage,
+    initial: &[Voter],
+) -> VoterSet {
     for (offset, _, record) in uncommitted.iter().rev() {
         if let MetadataRecord::Control(ControlRecord::Voters(voters)) = record {
             return VoterSet { voters: voters.clone(), offset: Some(*offset) };
@@ -49,15 +57,23 @@ pub(super) fn latest(uncommitted: &VecDeque<LoggedRecord>, image: &MetadataImage
 }
 
 impl Controller {
-    /// Returns a controller's address. The configuration takes precedence, because the log may be outdated.
+    /// Returns a controller's address. The configuration takes precedence, because the log may be
+    /// outdated.
     pub(super) fn address_of(&self, id: BrokerId) -> Option<&HostPort> {
-        let joining = self.quorum.joining().filter(|voter| voter.id == id).map(|voter| &voter.endpoint);
-        let configured = self.config.controllers.iter().find(|(known, _)| *known == id).map(|(_, address)| address);
+        let joining =
+            self.quorum.joining().filter(|voter| voter.id == id).map(|voter| &voter.endpoint);
+        let configured = self
+            .config
+            .controllers
+            .iter()
+            .find(|(known, _)| *known == id)
+            .map(|(_, address)| address);
         joining.or(configured).or_else(|| self.quorum.voters().get(id).map(|voter| &voter.endpoint))
     }
 
     pub(super) fn read_voters(&mut self, now: Time) {
-        self.quorum.set_voters(now, latest(&self.uncommitted, &self.state.image, &self.initial_voters));
+        self.quorum
+            .set_voters(now, latest(&self.uncommitted, &self.state.image, &self.initial_voters));
     }
 
     fn has_voters_in_log(&self) -> bool {
@@ -79,14 +95,18 @@ impl Controller {
         let keys = voters.iter().map(Voter::key).collect();
         let records = version.into_iter().chain([ControlRecord::Voters(voters)]);
         self.append_in_epoch(records.map(MetadataRecord::Control).collect())?;
-        self.observe_step(RaftStep::AppendedVoters { offset: self.log.end_offset() + -1, voters: keys });
+        self.observe_step(RaftStep::AppendedVoters {
+            offset: self.log.end_offset() + -1,
+            voters: keys,
+        });
         self.read_voters(now);
         self.observe_voters(now);
         Ok(())
     }
 
     fn observe_voters(&self, now: Time) {
-        let machines = self.quorum.voters().voters.iter().map(|voter| voter.endpoint.host.clone()).collect();
+        let machines =
+            self.quorum.voters().voters.iter().map(|voter| voter.endpoint.host.clone()).collect();
         self.observe_quorum(now, QuorumEvent::Voters { machines });
     }
 
@@ -100,21 +120,40 @@ impl Controller {
         self.quorum.take_new_voters().map_or(Ok(()), |voters| self.append_voters(now, voters))
     }
 
-    pub(super) fn add_voter(&mut self, now: Time, to: ReplyTo, frame: &RequestFrame) -> Result<Served, ServeError> {
+    pub(super) fn add_voter(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
         let request: AddRaftVoterRequest = frame.body()?;
-        let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
+        let key =
+            self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
         let endpoint = endpoint_of(request.listeners.iter().map(|l| (&l.name, &l.host, l.port)));
-        let voter = key.and_then(|ReplicaKey { id, directory }| Ok(Voter { id, directory, endpoint: endpoint? }));
+        let voter = key.and_then(|ReplicaKey { id, directory }| {
+            Ok(Voter { id, directory, endpoint: endpoint? })
+        });
         Ok(self.change_voters(now, to, voter.map(VoterChange::Add)))
     }
 
-    pub(super) fn remove_voter(&mut self, now: Time, to: ReplyTo, frame: &RequestFrame) -> Result<Served, ServeError> {
+    pub(super) fn remove_voter(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
         let request: RemoveRaftVoterRequest = frame.body()?;
-        let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
+        let key =
+            self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
         Ok(self.change_voters(now, to, key.map(VoterChange::Remove)))
     }
 
-    fn change_voters(&mut self, now: Time, to: ReplyTo, change: Result<VoterChange, Rejection>) -> Served {
+    fn change_voters(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        change: Result<VoterChange, Rejection>,
+    ) -> Served {
         let begun = change.and_then(|change| self.quorum.change_voters(now, change));
         if begun.is_err() {
             return Served::Response(change_response(begun, to.correlation_id).into());
@@ -123,27 +162,46 @@ impl Controller {
         Served::Later
     }
 
-    pub(super) fn update_voter(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
+    pub(super) fn update_voter(
+        &mut self,
+        now: Time,
+        frame: &RequestFrame,
+    ) -> Result<Served, ServeError> {
         let request: UpdateRaftVoterRequest = frame.body()?;
-        let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
+        let key =
+            self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
         let endpoint = endpoint_of(request.listeners.iter().map(|l| (&l.name, &l.host, l.port)));
         let error = match key.and_then(|key| Ok((key, endpoint?))) {
             Ok((from, endpoint)) => {
-                let (epoch, body) = (LeaderEpoch(request.current_leader_epoch), RequestBody::UpdateVoter { endpoint });
-                self.receive_from(now, Request { from, to_directory: Uuid::nil(), epoch, body })?.error_code()
+                let (epoch, body) = (
+                    LeaderEpoch(request.current_leader_epoch),
+                    RequestBody::UpdateVoter { endpoint },
+                );
+                self.receive_from(now, Request { from, to_directory: Uuid::nil(), epoch, body })?
+                    .error_code()
             }
             Err((error, _)) => error.code(),
         };
         let id = self.quorum.leader().unwrap_or(BrokerId::NONE);
-        let mut leader = CurrentLeader::default().with_leader_id(id.0.into()).with_leader_epoch(self.quorum.epoch().0);
+        let mut leader = CurrentLeader::default()
+            .with_leader_id(id.0.into())
+            .with_leader_epoch(self.quorum.epoch().0);
         if let Some(HostPort { host, port }) = self.address_of(id).cloned() {
             (leader.host, leader.port) = (StrBytes::from_string(host), port.into());
         }
-        let response = UpdateRaftVoterResponse::default().with_error_code(error).with_current_leader(leader);
-        Ok(Served::Response(encode_response::<UpdateRaftVoterRequest>(&response, 0, frame.correlation_id)?.into()))
+        let response =
+            UpdateRaftVoterResponse::default().with_error_code(error).with_current_leader(leader);
+        Ok(Served::Response(
+            encode_response::<UpdateRaftVoterRequest>(&response, 0, frame.correlation_id)?.into(),
+        ))
     }
 
-    fn check_voter(&self, cluster_id: Option<StrBytes>, id: i32, directory: Uuid) -> Result<ReplicaKey, Rejection> {
+    fn check_voter(
+        &self,
+        cluster_id: Option<StrBytes>,
+        id: i32,
+        directory: Uuid,
+    ) -> Result<ReplicaKey, Rejection> {
         if cluster_id.is_some_and(|given| given.as_str() != self.config.cluster_id) {
             Err((ErrorCode::InconsistentClusterId, "The request has the id of another cluster."))
         } else if id < 0 || directory.is_nil() {
@@ -153,7 +211,8 @@ impl Controller {
         }
     }
 
-    /// UpdateFeatures, which may raise `kraft.version` too (`LeaderState.maybeAppendUpgradedKRaftVersion`).
+    /// UpdateFeatures, which may raise `kraft.version` too
+    /// (`LeaderState.maybeAppendUpgradedKRaftVersion`).
     pub(super) fn update_features(
         &mut self,
         now: Time,
@@ -182,16 +241,20 @@ impl Controller {
         request: &DescribeQuorumRequest,
         api_version: i16,
     ) -> DescribeQuorumResponse {
-        let response = DescribeQuorumResponse::default().with_error_message(Some(StrBytes::default()));
+        let response =
+            DescribeQuorumResponse::default().with_error_message(Some(StrBytes::default()));
         let is_metadata = |topic: &describe_quorum_request::TopicData| {
-            topic.topic_name.as_str() == METADATA_TOPIC && topic.partitions.iter().all(|p| p.partition_index == 0)
+            topic.topic_name.as_str() == METADATA_TOPIC
+                && topic.partitions.iter().all(|p| p.partition_index == 0)
         };
         if !matches!(request.topics.as_slice(), [topic] if is_metadata(topic)) {
             let unknown = |partition: &describe_quorum_request::PartitionData| {
                 describe_quorum_response::PartitionData::default()
                     .with_partition_index(partition.partition_index)
                     .with_error_code(ErrorCode::UnknownTopicOrPartition.code())
-                    .with_error_message(Some(StrBytes::from_string(message_of(ErrorCode::UnknownTopicOrPartition))))
+                    .with_error_message(Some(StrBytes::from_string(message_of(
+                        ErrorCode::UnknownTopicOrPartition,
+                    ))))
             };
             let topics = request.topics.iter().map(|topic| {
                 describe_quorum_response::TopicData::default()
@@ -201,11 +264,16 @@ impl Controller {
             return response.with_topics(topics.collect());
         }
         let wall_ms = self.world.wall_clock_ms();
-        let wall_clock = |at: Time| wall_ms - i64::try_from(now.since(at).as_millis()).unwrap_or(i64::MAX);
+        let wall_clock =
+            |at: Time| wall_ms - i64::try_from(now.since(at).as_millis()).unwrap_or(i64::MAX);
         let state = |key: ReplicaKey, fetcher: Option<Progress>| {
             let state = describe_quorum_response::ReplicaState::default()
                 .with_replica_id(key.id.0.into())
-                .with_replica_directory_id(if api_version >= 2 { key.directory } else { Uuid::nil() });
+                .with_replica_directory_id(if api_version >= 2 {
+                    key.directory
+                } else {
+                    Uuid::nil()
+                });
             match fetcher {
                 _ if key.names(self.quorum.key()) => state
                     .with_log_end_offset(self.log.end_offset().0)
@@ -219,11 +287,15 @@ impl Controller {
             }
         };
         let voters = self.quorum.voters();
-        let voter = |voter: &Voter| state(voter.key(), self.quorum.progress_of(voter).map(|(_, progress)| progress));
+        let voter = |voter: &Voter| {
+            state(voter.key(), self.quorum.progress_of(voter).map(|(_, progress)| progress))
+        };
         let observers = self.quorum.replicas().filter(|(key, fetcher)| {
             // The broker of a combined node does not fetch by itself in Kafka.
             let is_combined = key.directory.is_nil() && self.address_of(key.id).is_some();
-            !voters.contains(*key) && !is_combined && now.since(fetcher.last_fetch) < OBSERVER_SESSION_TIMEOUT
+            !voters.contains(*key)
+                && !is_combined
+                && now.since(fetcher.last_fetch) < OBSERVER_SESSION_TIMEOUT
         });
         let partition = describe_quorum_response::PartitionData::default()
             .with_error_message(Some(StrBytes::default()))
@@ -236,13 +308,18 @@ impl Controller {
             .with_topic_name(metadata_topic())
             .with_partitions(vec![partition]);
         let node = |Voter { id, endpoint, .. }: &Voter| {
-            let address =
-                if self.config.is_address_temporary { self.address_of(*id).unwrap_or(endpoint) } else { endpoint };
+            let address = if self.config.is_address_temporary {
+                self.address_of(*id).unwrap_or(endpoint)
+            } else {
+                endpoint
+            };
             let listener = describe_quorum_response::Listener::default()
                 .with_name(StrBytes::from_static_str(Voter::LISTENER))
                 .with_host(StrBytes::from_string(address.host.clone()))
                 .with_port(address.port);
-            describe_quorum_response::Node::default().with_node_id(id.0.into()).with_listeners(vec![listener])
+            describe_quorum_response::Node::default()
+                .with_node_id(id.0.into())
+                .with_listeners(vec![listener])
         };
         let nodes = voters.voters.iter().filter(|_| api_version >= 2).map(node);
         response.with_topics(vec![topic]).with_nodes(nodes.collect())
@@ -253,13 +330,18 @@ fn endpoint_of<'a>(
     mut listeners: impl Iterator<Item = (&'a StrBytes, &'a StrBytes, u16)>,
 ) -> Result<HostPort, Rejection> {
     let listener = listeners.find(|(name, ..)| name.as_str() == Voter::LISTENER);
-    let (_, host, port) = listener.ok_or((ErrorCode::InvalidRequest, "A voter needs a listener named CONTROLLER."))?;
+    let (_, host, port) = listener
+        .ok_or((ErrorCode::InvalidRequest, "A voter needs a listener named CONTROLLER."))?;
     Ok(HostPort::new(host.to_string(), port))
 }
 
 /// AddRaftVoter and RemoveRaftVoter have the same response, in all versions.
 fn change_response(result: Result<(), Rejection>, correlation_id: i32) -> Bytes {
-    let (error, message) = result.err().map(|(error, why)| (error.code(), StrBytes::from_static_str(why))).unzip();
-    let response = AddRaftVoterResponse::default().with_error_code(error.unwrap_or(0)).with_error_message(message);
-    encode_response::<AddRaftVoterRequest>(&response, 0, correlation_id).expect("it has only fields of version 0")
+    let (error, message) =
+        result.err().map(|(error, why)| (error.code(), StrBytes::from_static_str(why))).unzip();
+    let response = AddRaftVoterResponse::default()
+        .with_error_code(error.unwrap_or(0))
+        .with_error_message(message);
+    encode_response::<AddRaftVoterRequest>(&response, 0, correlation_id)
+        .expect("it has only fields of version 0")
 }

@@ -1,9 +1,11 @@
-//! The group coordinator and the transaction coordinator. Each keeps its state in an internal topic. Every group and
-//! every transactional id belongs to one partition of that topic, and the partition's leader is its coordinator.
+//! The group coordinator and the transaction coordinator. Each keeps its state in an internal
+//! topic. Every group and every transactional id belongs to one partition of that topic, and the
+//! partition's leader is its coordinator.
 //!
-//! The code is plain and synchronous: requests, deadlines and high watermarks go in, and appends and responses come
-//! out. `runtime` loads, appends and waits for both coordinators. `groups` decides about groups, and `transactions`
-//! about transactional ids. The broker finds coordinators, creates the topics and sends the responses.
+//! The code is plain and synchronous: requests, deadlines and high watermarks go in, and appends
+//! and responses come out. `runtime` loads, appends and waits for both coordinators. `groups`
+//! decides about groups, and `transactions` about transactional ids. The broker finds coordinators,
+//! creates the topics and sends the responses.
 
 mod groups;
 mod records;
@@ -19,24 +21,31 @@ use faultline_protocol::{ErrorCode, Offset};
 use faultline_world::IoWait;
 
 pub use self::groups::{
-    GroupCoordinator, GroupMetadataValue, GroupObservation, GroupRecord, GroupRequest, MemberMetadata,
-    OffsetAndMetadata, RequestContext, Response, TopicMetadata, by_partition, transactional_commit_failed,
+    GroupCoordinator, GroupMetadataValue, GroupObservation, GroupRecord, GroupRequest,
+    MemberMetadata, OffsetAndMetadata, RequestContext, Response, TopicMetadata, by_partition,
+    transactional_commit_failed,
 };
 use self::records::{Stored, decode_records, encode_records};
 pub use self::runtime::Producer;
 pub use self::transactions::{
-    Markers, Moment as TransactionMoment, TopicAndPartition, TransactionCoordinator, TransactionObservation,
-    TransactionRequest, TransactionResponse, TransactionStep,
+    Markers, Moment as TransactionMoment, TopicAndPartition, TransactionCoordinator,
+    TransactionObservation, TransactionRequest, TransactionResponse, TransactionStep,
 };
 
 /// Identifies a request until it has a response. Only the first response counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Ticket(pub u64);
 
-/// The partitions of a coordinator's topic that this broker leads (`PartitionWriter`, and what the loader reads).
+/// The partitions of a coordinator's topic that this broker leads (`PartitionWriter`, and what the
+/// loader reads).
 pub trait CoordinatorLog {
     /// Appends a batch as the leader, and returns the offset of its first record.
-    fn append(&mut self, partition: i32, batch: &Bytes, appender: Appender) -> Result<Offset, ErrorCode>;
+    fn append(
+        &mut self,
+        partition: i32,
+        batch: &Bytes,
+        appender: Appender,
+    ) -> Result<Offset, ErrorCode>;
     fn bounds(&self, partition: i32) -> Result<LogBounds, ErrorCode>;
     /// Reads at least one whole batch, starting with the one that holds `from`.
     fn read(&mut self, partition: i32, from: Offset, bytes_max: usize) -> Result<Bytes, ErrorCode>;
@@ -51,8 +60,8 @@ pub struct LogBounds {
     pub log_end: Offset,
 }
 
-/// Maps an error of the log to the error that a client receives (`CoordinatorOperationExceptionHelper`,
-/// `TransactionStateManager.appendTransactionToLog`).
+/// Maps an error of the log to the error that a client receives
+/// (`CoordinatorOperationExceptionHelper`, `TransactionStateManager.appendTransactionToLog`).
 fn response_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition

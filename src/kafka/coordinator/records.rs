@@ -8,8 +8,8 @@ use faultline_protocol::Offset;
 use faultline_protocol::codec::{DecodeError, Field, Reader, Writer};
 use indexmap::IndexMap;
 use kafka_protocol::records::{
-    Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record as BatchRecord, RecordBatchEncoder,
-    RecordEncodeOptions, TimestampType,
+    Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record as BatchRecord,
+    RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 
 use super::runtime::Producer;
@@ -50,12 +50,16 @@ pub fn version_of(bytes: &Bytes) -> Result<i16, DecodeError> {
 
 /// Decodes a key or a value.
 pub fn decode_versioned<T: Field>(bytes: &Bytes, flexible_from: i16) -> Result<T, DecodeError> {
-    // Strings are slices of their input. Without the copy, a loaded group would keep a whole read buffer alive.
+    // Strings are slices of their input. Without the copy, a loaded group would keep a whole read
+    // buffer alive.
     Reader::new(&Bytes::copy_from_slice(bytes), 2, version_of(bytes)?, flexible_from).decode()
 }
 
 /// Decodes a value that may be a tombstone.
-pub fn decode_value<T: Field>(value: Option<Bytes>, flexible_from: i16) -> Result<Option<T>, DecodeError> {
+pub fn decode_value<T: Field>(
+    value: Option<Bytes>,
+    flexible_from: i16,
+) -> Result<Option<T>, DecodeError> {
     value.map(|value| decode_versioned(&value, flexible_from)).transpose()
 }
 
@@ -65,8 +69,8 @@ pub fn encode_records(
     producer: Option<Producer>,
     timestamp_ms: i64,
 ) -> Bytes {
-    let (producer_id, producer_epoch) =
-        producer.map_or((NO_PRODUCER_ID, NO_PRODUCER_EPOCH), |producer| (producer.id, producer.epoch));
+    let (producer_id, producer_epoch) = producer
+        .map_or((NO_PRODUCER_ID, NO_PRODUCER_EPOCH), |producer| (producer.id, producer.epoch));
     let first_sequence = if producer.is_some() { 0 } else { NO_SEQUENCE };
     let records: Vec<BatchRecord> = (0..)
         .zip(records)
@@ -106,11 +110,14 @@ pub fn decode_records(bytes: &Bytes) -> Result<Vec<Stored>, BatchError> {
             }
             continue;
         }
-        let producer_id = if header.is_transactional() { header.producer_id } else { NO_PRODUCER_ID };
+        let producer_id =
+            if header.is_transactional() { header.producer_id } else { NO_PRODUCER_ID };
         let mut records = Records::open(&header, &batch.bytes)?;
         while let Some(record) = records.next() {
             let record = record?;
-            let field = |place: Option<std::ops::Range<usize>>| place.map(|place| records.bytes().slice(place));
+            let field = |place: Option<std::ops::Range<usize>>| {
+                place.map(|place| records.bytes().slice(place))
+            };
             let offset = header.offset_of(&record);
             let Some(key) = field(record.key) else { continue };
             decoded.push(Stored::Record { offset, producer_id, key, value: field(record.value) });

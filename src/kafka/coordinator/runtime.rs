@@ -1,9 +1,9 @@
-//! The code that all coordinators share (`CoordinatorRuntime`). It replays the partitions that this broker leads,
-//! appends the records of a shard, and responds once the high watermark has passed them. Only the [`CoordinatorShard`]
-//! knows what the records mean.
+//! The code that all coordinators share (`CoordinatorRuntime`). It replays the partitions that this
+//! broker leads, appends the records of a shard, and responds once the high watermark has passed
+//! them. Only the [`CoordinatorShard`] knows what the records mean.
 //!
-//! Kafka batches appends for `group.coordinator.append.linger.ms`, but we append every decision at once. So an append
-//! fails before it has changed the state, and nothing has to be rolled back.
+//! Kafka batches appends for `group.coordinator.append.linger.ms`, but we append every decision at
+//! once. So an append fails before it has changed the state, and nothing has to be rolled back.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -19,7 +19,8 @@ use super::{CoordinatorLog, Stored, Ticket, decode_records, encode_records};
 
 /// The most records in one batch, for operations whose records need not stay together.
 const SPLIT_RECORDS: usize = 1_000;
-/// The delay before a timer fires again if its records could not be stored (`CoordinatorTimer.schedule`).
+/// The delay before a timer fires again if its records could not be stored
+/// (`CoordinatorTimer.schedule`).
 pub(super) const TIMER_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The clocks that one step reads.
@@ -38,13 +39,15 @@ pub struct Producer {
     pub guard: Option<VerificationGuard>,
 }
 
-/// One partition of a coordinator's topic: the state that its records yield, and the decisions on that state.
+/// One partition of a coordinator's topic: the state that its records yield, and the decisions on
+/// that state.
 pub(super) trait CoordinatorShard: Sized {
     type Moment<'a>: Moment;
     type Record;
     type Response;
     type Timer: Ord + Clone;
-    /// The action to take when the records of an [`Outcome`] are committed or have failed. The default does nothing.
+    /// The action to take when the records of an [`Outcome`] are committed or have failed. The
+    /// default does nothing.
     type Then: Default;
     /// An in-memory change that is applied with the append, but not stored in its records.
     type StateChange;
@@ -52,16 +55,19 @@ pub(super) trait CoordinatorShard: Sized {
     /// Returns the key and the value of a record.
     fn encode(record: &Self::Record) -> (Bytes, Option<Bytes>);
 
-    /// Replays one entry of the partition. A record that is unknown or malformed is skipped (`CoordinatorLoaderImpl`).
+    /// Replays one entry of the partition. A record that is unknown or malformed is skipped
+    /// (`CoordinatorLoaderImpl`).
     fn load(&mut self, stored: Stored, wall_ms: i64);
 
     /// Starts the timers once the partition is loaded.
     fn on_loaded(&mut self, moment: Self::Moment<'_>) -> Vec<Outcome<Self>>;
 
-    /// Another broker leads now. [`CoordinatorShard::abandon`] was already called for every waiting action.
+    /// Another broker leads now. [`CoordinatorShard::abandon`] was already called for every waiting
+    /// action.
     fn on_unloaded(&mut self);
 
-    /// A record was appended at `offset`. If `replay` is true, the record must be applied to the state.
+    /// A record was appended at `offset`. If `replay` is true, the record must be applied to the
+    /// state.
     fn on_written(
         &mut self,
         offset: Offset,
@@ -72,12 +78,19 @@ pub(super) trait CoordinatorShard: Sized {
     );
 
     /// A marker was written at `offset`, which ends a producer's transaction.
-    fn on_transaction_ended(&mut self, moment: Self::Moment<'_>, offset: Offset, producer_id: i64, is_commit: bool);
+    fn on_transaction_ended(
+        &mut self,
+        moment: Self::Moment<'_>,
+        offset: Offset,
+        producer_id: i64,
+        is_commit: bool,
+    );
 
     /// Everything below `offset` is committed.
     fn on_committed(&mut self, offset: Offset);
 
-    /// Calls `append`, which returns the log end. A shard overrides this to act before and after an append.
+    /// Calls `append`, which returns the log end. A shard overrides this to act before and after an
+    /// append.
     fn around_append(
         &mut self,
         _moment: Self::Moment<'_>,
@@ -88,7 +101,12 @@ pub(super) trait CoordinatorShard: Sized {
     }
 
     /// The records of a step are committed, or have failed.
-    fn complete(&mut self, moment: Self::Moment<'_>, then: Self::Then, result: Result<(), ErrorCode>) -> Outcome<Self>;
+    fn complete(
+        &mut self,
+        moment: Self::Moment<'_>,
+        then: Self::Then,
+        result: Result<(), ErrorCode>,
+    ) -> Outcome<Self>;
 
     /// Replaces [`CoordinatorShard::complete`] if the shard is unloaded before the result is known.
     fn abandon(&mut self, moment: Self::Moment<'_>, then: Self::Then);
@@ -109,7 +127,8 @@ pub(super) trait CoordinatorShard: Sized {
 pub(super) struct Outcome<S: CoordinatorShard> {
     /// The records to append.
     pub records: Vec<S::Record>,
-    /// The records are applied to the state. If false, the state has already changed, or changes on commit.
+    /// The records are applied to the state. If false, the state has already changed, or changes on
+    /// commit.
     pub replay: bool,
     pub state_change: Option<S::StateChange>,
     /// The producer whose transaction the records belong to.
@@ -120,7 +139,13 @@ pub(super) struct Outcome<S: CoordinatorShard> {
 
 impl<S: CoordinatorShard> Default for Outcome<S> {
     fn default() -> Outcome<S> {
-        Outcome { records: Vec::new(), replay: false, state_change: None, producer: None, then: S::Then::default() }
+        Outcome {
+            records: Vec::new(),
+            replay: false,
+            state_change: None,
+            producer: None,
+            then: S::Then::default(),
+        }
     }
 }
 
@@ -143,12 +168,18 @@ pub(super) struct Runtime<S: CoordinatorShard> {
 
 impl<S: CoordinatorShard> Default for Runtime<S> {
     fn default() -> Runtime<S> {
-        Runtime { partitions: BTreeMap::new(), responses: Vec::new(), next: None, is_loading: false }
+        Runtime {
+            partitions: BTreeMap::new(),
+            responses: Vec::new(),
+            next: None,
+            is_loading: false,
+        }
     }
 }
 
 impl<S: CoordinatorShard> Runtime<S> {
-    /// Loads `partition` into `shard` in reads of `load_bytes`, because this broker leads it in `leader_epoch`.
+    /// Loads `partition` into `shard` in reads of `load_bytes`, because this broker leads it in
+    /// `leader_epoch`.
     pub fn on_election(
         &mut self,
         moment: S::Moment<'_>,
@@ -158,7 +189,11 @@ impl<S: CoordinatorShard> Runtime<S> {
         load_bytes: usize,
         log: &mut dyn CoordinatorLog,
     ) {
-        if self.partitions.get(&partition).is_some_and(|context| context.leader_epoch >= leader_epoch) {
+        if self
+            .partitions
+            .get(&partition)
+            .is_some_and(|context| context.leader_epoch >= leader_epoch)
+        {
             return;
         }
         self.on_resignation(moment, partition);
@@ -170,7 +205,9 @@ impl<S: CoordinatorShard> Runtime<S> {
                 let former = self.partitions.insert(partition, context);
                 assert!(former.is_none(), "it resigned above");
             }
-            Err(error) => tracing::error!(partition, %error, "a coordinator's partition cannot be loaded"),
+            Err(error) => {
+                tracing::error!(partition, %error, "a coordinator's partition cannot be loaded")
+            }
         }
     }
 
@@ -194,12 +231,15 @@ impl<S: CoordinatorShard> Runtime<S> {
         log: &mut dyn CoordinatorLog,
         is_over: impl Fn(IoWait) -> bool,
     ) {
-        for context in self.partitions.values_mut().filter(|context| context.loading.is_some_and(&is_over)) {
+        for context in
+            self.partitions.values_mut().filter(|context| context.loading.is_some_and(&is_over))
+        {
             context.on_loaded(moment, log);
         }
     }
 
-    /// Returns the partition if it is loaded. Fails with NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS.
+    /// Returns the partition if it is loaded. Fails with NOT_COORDINATOR or
+    /// COORDINATOR_LOAD_IN_PROGRESS.
     pub fn active(&mut self, partition: i32) -> Result<&mut Context<S>, ErrorCode> {
         match self.partitions.get_mut(&partition) {
             None => Err(ErrorCode::NotCoordinator),
@@ -239,21 +279,23 @@ impl<S: CoordinatorShard> Runtime<S> {
         self.is_loading
     }
 
-    /// Returns the earliest deadline of the loaded partitions, as of the last [`Runtime::take_responses`].
+    /// Returns the earliest deadline of the loaded partitions, as of the last
+    /// [`Runtime::take_responses`].
     pub fn deadline(&self) -> Option<Time> {
         self.next
     }
 
     pub fn on_timer(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog) {
         for context in self.partitions.values_mut() {
-            if context.loading.is_none() && context.deadline().is_some_and(|at| at <= moment.now()) {
+            if context.loading.is_none() && context.deadline().is_some_and(|at| at <= moment.now())
+            {
                 context.on_timer(moment, log);
             }
         }
     }
 
-    /// Returns the responses since the last call. Call it after the other methods. If a ticket appears more than once,
-    /// its first response counts.
+    /// Returns the responses since the last call. Call it after the other methods. If a ticket
+    /// appears more than once, its first response counts.
     pub fn take_responses(&mut self) -> Vec<(Ticket, S::Response)> {
         let mut responses = std::mem::take(&mut self.responses);
         self.next = None;
@@ -316,7 +358,8 @@ impl<S: CoordinatorShard> Context<S> {
         let mut next = bounds.log_start;
         while next < bounds.log_end {
             let bytes = log.read(partition, next, load_bytes)?;
-            // The log has ended, or the bytes are not a batch (`ByteBufferLogInputStream.nextBatchSize`).
+            // The log has ended, or the bytes are not a batch
+            // (`ByteBufferLogInputStream.nextBatchSize`).
             let Some(end) = end_of(&bytes) else {
                 if bytes.is_empty() {
                     break;
@@ -345,16 +388,27 @@ impl<S: CoordinatorShard> Context<S> {
         Time::earliest([deferred, self.shard.deadline()])
     }
 
-    /// Appends the records of `outcome` and runs or defers its action, which may yield another outcome.
-    pub fn execute(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog, outcome: Outcome<S>) {
+    /// Appends the records of `outcome` and runs or defers its action, which may yield another
+    /// outcome.
+    pub fn execute(
+        &mut self,
+        moment: S::Moment<'_>,
+        log: &mut dyn CoordinatorLog,
+        outcome: Outcome<S>,
+    ) {
         let mut next = Some(outcome);
         while let Some(Outcome { records, replay, state_change, producer, then }) = next.take() {
             let (partition, last_written) = (self.partition, &mut self.last_written);
             let append = |shard: &mut S, records: &[S::Record]| {
-                let appender =
-                    Appender { guard: producer.and_then(|producer| producer.guard), ..Appender::COORDINATOR };
-                for records in records.chunks(if producer.is_some() { usize::MAX } else { SPLIT_RECORDS }) {
-                    let batch = encode_records(records.iter().map(S::encode), producer, moment.wall_ms());
+                let appender = Appender {
+                    guard: producer.and_then(|producer| producer.guard),
+                    ..Appender::COORDINATOR
+                };
+                for records in
+                    records.chunks(if producer.is_some() { usize::MAX } else { SPLIT_RECORDS })
+                {
+                    let batch =
+                        encode_records(records.iter().map(S::encode), producer, moment.wall_ms());
                     let base = log.append(partition, &batch, appender)?;
                     assert!(base >= *last_written);
                     let mut offset = base;
@@ -370,18 +424,24 @@ impl<S: CoordinatorShard> Context<S> {
             let appended = self.shard.around_append(moment, step, append);
             match (appended, self.shard.commit_timeout(&then)) {
                 (Ok(_), None) => {}
-                (Ok(end), Some(_)) if end <= self.committed => next = Some(self.shard.complete(moment, then, Ok(()))),
+                (Ok(end), Some(_)) if end <= self.committed => {
+                    next = Some(self.shard.complete(moment, then, Ok(())))
+                }
                 (Ok(offset), Some(timeout)) => {
                     assert!(self.deferred.back().is_none_or(|last| last.offset <= offset));
-                    self.deferred.push_back(Deferred { offset, deadline: moment.now() + timeout, then });
+                    self.deferred.push_back(Deferred {
+                        offset,
+                        deadline: moment.now() + timeout,
+                        then,
+                    });
                 }
                 (Err(error), _) => next = Some(self.shard.complete(moment, then, Err(error))),
             }
         }
     }
 
-    /// Writes the marker that ends a producer's transaction here (`CoordinatorContext.completeTransaction`); returns
-    /// the log end.
+    /// Writes the marker that ends a producer's transaction here
+    /// (`CoordinatorContext.completeTransaction`); returns the log end.
     pub fn end_transaction(
         &mut self,
         moment: S::Moment<'_>,
@@ -390,13 +450,22 @@ impl<S: CoordinatorShard> Context<S> {
         (marker, transaction_version): (EndMarker, i16),
     ) -> Result<Offset, ErrorCode> {
         let appender = Appender { transaction_version, ..Appender::COORDINATOR };
-        let offset = log.append(self.partition, &marker.batch(producer_id, epoch, moment.wall_ms()), appender)?;
+        let offset = log.append(
+            self.partition,
+            &marker.batch(producer_id, epoch, moment.wall_ms()),
+            appender,
+        )?;
         self.last_written = offset + 1;
         self.shard.on_transaction_ended(moment, offset, producer_id, marker.is_commit);
         Ok(self.last_written)
     }
 
-    fn on_high_watermark(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog, offset: Offset) {
+    fn on_high_watermark(
+        &mut self,
+        moment: S::Moment<'_>,
+        log: &mut dyn CoordinatorLog,
+        offset: Offset,
+    ) {
         if offset <= self.committed {
             return;
         }
@@ -424,7 +493,9 @@ impl<S: CoordinatorShard> Context<S> {
 
     /// Handles the passed deadlines of deferred actions, and then those of the shard.
     fn on_timer(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog) {
-        while let Some(at) = self.deferred.iter().position(|deferred| deferred.deadline <= moment.now()) {
+        while let Some(at) =
+            self.deferred.iter().position(|deferred| deferred.deadline <= moment.now())
+        {
             self.settle(moment, log, at, Err(ErrorCode::RequestTimedOut));
         }
         while let Some(key) = self.shard.timers().pop_due(moment.now()) {

@@ -1,11 +1,11 @@
-//! Record batch v2 headers (Kafka's `DefaultRecordBatch`): read and patched in place, without decoding
-//! the records inside.
+//! Record batch v2 headers (Kafka's `DefaultRecordBatch`): read and patched in place, without
+//! decoding the records inside.
 //!
-//! Layout, big endian: base offset i64, length i32 (of what follows it), partition leader epoch i32,
-//! magic i8, CRC-32C u32 (of what follows it), attributes i16, last offset delta i32, base timestamp i64,
-//! max timestamp i64, producer id i64, producer epoch i16, base sequence i32, record count i32, records.
-//! Base offset, length, leader epoch and magic lie outside the CRC: a broker stamps the first and third
-//! without computing it again, and a flipped bit there goes unnoticed.
+//! Layout, big endian: base offset i64, length i32 (of what follows it), partition leader epoch
+//! i32, magic i8, CRC-32C u32 (of what follows it), attributes i16, last offset delta i32, base
+//! timestamp i64, max timestamp i64, producer id i64, producer epoch i16, base sequence i32, record
+//! count i32, records. Base offset, length, leader epoch and magic lie outside the CRC: a broker
+//! stamps the first and third without computing it again, and a flipped bit there goes unnoticed.
 
 use bytes::{BufMut, Bytes};
 use faultline_protocol::codec::put_fixed;
@@ -48,13 +48,16 @@ pub enum BatchError {
 }
 
 impl BatchError {
-    /// The error code that a broker responds with. It follows the exception that Kafka throws: `InvalidRecordException`
-    /// (also for magic 0 and 1 in Produce v3+), `CorruptRecordException`, or a plain `KafkaException`. Only
-    /// MESSAGE_TOO_LARGE is ours, because Kafka does not limit the decompressed size.
+    /// The error code that a broker responds with. It follows the exception that Kafka throws:
+    /// `InvalidRecordException` (also for magic 0 and 1 in Produce v3+), `CorruptRecordException`,
+    /// or a plain `KafkaException`. Only MESSAGE_TOO_LARGE is ours, because Kafka does not limit
+    /// the decompressed size.
     pub fn error_code(&self) -> ErrorCode {
         match self {
             BatchError::Invalid(_) | BatchError::Magic(0 | 1) => ErrorCode::InvalidRecord,
-            BatchError::Truncated { .. } | BatchError::Magic(_) | BatchError::Crc { .. } => ErrorCode::CorruptMessage,
+            BatchError::Truncated { .. } | BatchError::Magic(_) | BatchError::Crc { .. } => {
+                ErrorCode::CorruptMessage
+            }
             BatchError::Timestamp { .. } | BatchError::TimestampType => ErrorCode::InvalidTimestamp,
             BatchError::Decompression => ErrorCode::UnknownServerError,
             // Kafka's producer then splits the batch (`Sender.completeBatch`).
@@ -89,8 +92,8 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads the header at the front of `bytes`, which may continue beyond the batch or stop right after the
-    /// header. Checks magic and the length field's lower bound.
+    /// Reads the header at the front of `bytes`, which may continue beyond the batch or stop right
+    /// after the header. Checks magic and the length field's lower bound.
     #[inline]
     pub fn parse(bytes: &[u8]) -> Result<Header, BatchError> {
         let Some(h) = bytes.first_chunk::<HEADER_BYTES>() else {
@@ -101,7 +104,10 @@ impl Header {
         }
         let size_bytes = i64::from(i32::from_be_bytes(field(h, 8))) + LOG_OVERHEAD as i64;
         if size_bytes < HEADER_BYTES as i64 {
-            return Err(BatchError::Truncated { have: size_bytes.max(0) as usize, need: HEADER_BYTES });
+            return Err(BatchError::Truncated {
+                have: size_bytes.max(0) as usize,
+                need: HEADER_BYTES,
+            });
         }
         Ok(Header {
             base_offset: Offset(i64::from_be_bytes(field(h, 0))),
@@ -166,7 +172,8 @@ impl Header {
         Sequences { producer_id, producer_epoch, first, last: self.last_sequence() }
     }
 
-    /// The sequence of the last record. Sequences wrap from `i32::MAX` to 0 (`DefaultRecordBatch.incrementSequence`).
+    /// The sequence of the last record. Sequences wrap from `i32::MAX` to 0
+    /// (`DefaultRecordBatch.incrementSequence`).
     pub fn last_sequence(&self) -> i32 {
         let last = i64::from(self.base_sequence) + i64::from(self.last_offset_delta);
         (last % (i64::from(i32::MAX) + 1)) as i32
@@ -213,8 +220,8 @@ pub enum AppendOrigin {
     Controller,
 }
 
-/// Checks a record set that is to be appended by a leader. It must hold exactly one batch of magic 2, as
-/// in Produce v3+ (`ProduceRequest.validateRecords`) and for every other origin
+/// Checks a record set that is to be appended by a leader. It must hold exactly one batch of magic
+/// 2, as in Produce v3+ (`ProduceRequest.validateRecords`) and for every other origin
 /// (`LogValidator.getFirstBatchAndMaybeValidateNoMoreBatches`).
 pub fn check_append(records: &[u8], origin: AppendOrigin) -> Result<Header, BatchError> {
     if records.is_empty() {
@@ -231,15 +238,18 @@ pub fn check_append(records: &[u8], origin: AppendOrigin) -> Result<Header, Batc
     Ok(header)
 }
 
-/// Whether `bytes` begin with a whole batch, judging by the length field. A fetch response may end mid-batch.
+/// Whether `bytes` begin with a whole batch, judging by the length field. A fetch response may end
+/// mid-batch.
 #[inline]
 pub fn is_whole(bytes: &[u8]) -> bool {
     let size = bytes.get(8..LOG_OVERHEAD).and_then(|length| length.first_chunk());
-    size.is_some_and(|length| i64::from(i32::from_be_bytes(*length)) + LOG_OVERHEAD as i64 <= bytes.len() as i64)
+    size.is_some_and(|length| {
+        i64::from(i32::from_be_bytes(*length)) + LOG_OVERHEAD as i64 <= bytes.len() as i64
+    })
 }
 
-/// Parses the header of the batch at the front of `bytes`, and checks that the batch is complete. Also checks the CRC
-/// if `check_crc` is set.
+/// Parses the header of the batch at the front of `bytes`, and checks that the batch is complete.
+/// Also checks the CRC if `check_crc` is set.
 #[inline]
 pub fn checked(bytes: &[u8], check_crc: bool) -> Result<Header, BatchError> {
     let header = Header::parse(bytes)?;
@@ -259,7 +269,10 @@ pub fn checked(bytes: &[u8], check_crc: bool) -> Result<Header, BatchError> {
 }
 
 /// Like [`checked`], but accepts a bad CRC if `is_trusted` returns true.
-pub fn checked_unless(bytes: &[u8], is_trusted: impl FnOnce() -> bool) -> Result<Header, BatchError> {
+pub fn checked_unless(
+    bytes: &[u8],
+    is_trusted: impl FnOnce() -> bool,
+) -> Result<Header, BatchError> {
     match checked(bytes, true) {
         Err(BatchError::Crc { .. }) if is_trusted() => checked(bytes, false),
         header => header,
@@ -283,7 +296,12 @@ pub fn stamp(batch: &mut [u8], base_offset: Offset, epoch: LeaderEpoch) {
 
 /// Writes the timestamp type and max timestamp into a batch and its header, and updates the CRC
 /// (`DefaultRecordBatch.setMaxTimestamp`).
-pub fn set_max_timestamp(batch: &mut [u8], header: &mut Header, is_log_append_time: bool, max_timestamp: i64) {
+pub fn set_max_timestamp(
+    batch: &mut [u8],
+    header: &mut Header,
+    is_log_append_time: bool,
+    max_timestamp: i64,
+) {
     const LOG_APPEND_TIME: i16 = 0x08;
     header.attributes &= !LOG_APPEND_TIME;
     header.attributes |= if is_log_append_time { LOG_APPEND_TIME } else { 0 };
@@ -294,8 +312,14 @@ pub fn set_max_timestamp(batch: &mut [u8], header: &mut Header, is_log_append_ti
     batch[17..21].copy_from_slice(&header.crc.to_be_bytes());
 }
 
-/// Writes a producer id, epoch and sequence into a batch, and updates the CRC (`DefaultRecordBatch.setProducerState`).
-pub fn set_producer_state(batch: &mut [u8], producer_id: i64, producer_epoch: i16, base_sequence: i32) {
+/// Writes a producer id, epoch and sequence into a batch, and updates the CRC
+/// (`DefaultRecordBatch.setProducerState`).
+pub fn set_producer_state(
+    batch: &mut [u8],
+    producer_id: i64,
+    producer_epoch: i16,
+    base_sequence: i32,
+) {
     batch[43..51].copy_from_slice(&producer_id.to_be_bytes());
     batch[51..53].copy_from_slice(&producer_epoch.to_be_bytes());
     batch[53..57].copy_from_slice(&base_sequence.to_be_bytes());
@@ -319,7 +343,8 @@ impl Batch {
     }
 }
 
-/// Splits a record set into batches, checking length and magic of each, and the CRC when `check_crc`.
+/// Splits a record set into batches, checking length and magic of each, and the CRC when
+/// `check_crc`.
 pub fn split(records: &Bytes, check_crc: bool) -> Result<Vec<Batch>, BatchError> {
     let mut batches = Vec::new();
     let mut at = 0;
@@ -331,7 +356,8 @@ pub fn split(records: &Bytes, check_crc: bool) -> Result<Vec<Batch>, BatchError>
     Ok(batches)
 }
 
-/// Builds a batch and computes its size and CRC. `records` must already be compressed as the attributes say.
+/// Builds a batch and computes its size and CRC. `records` must already be compressed as the
+/// attributes say.
 pub fn encode(header: &Header, records: &[u8]) -> Bytes {
     encode_pooled(|batch| {
         batch.reserve(HEADER_BYTES + records.len());
@@ -410,7 +436,10 @@ mod tests {
         let whole = batch_of(2, 30, 0);
         for length in [1, 11, 16, HEADER_BYTES, whole.len() - 1] {
             let error = split(&whole.slice(..length), true).unwrap_err();
-            assert!(matches!(error, BatchError::Truncated { have, .. } if have == length), "{length}: {error}");
+            assert!(
+                matches!(error, BatchError::Truncated { have, .. } if have == length),
+                "{length}: {error}"
+            );
             assert!(!is_whole(&whole[..length]));
         }
         assert!(is_whole(&whole));
@@ -443,7 +472,10 @@ mod tests {
         for length in [-1_i32, 0, 48, i32::MIN] {
             let mut bytes = batch_of(1, 100, 0).to_vec();
             bytes[8..12].copy_from_slice(&length.to_be_bytes());
-            assert!(matches!(checked(&bytes, false), Err(BatchError::Truncated { .. })), "{length}");
+            assert!(
+                matches!(checked(&bytes, false), Err(BatchError::Truncated { .. })),
+                "{length}"
+            );
         }
     }
 

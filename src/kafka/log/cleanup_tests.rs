@@ -6,7 +6,10 @@ use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_world::{Disk, Time};
 
 use super::testing::*;
-use super::{AppendError, CleanupPolicy, DropReason, Dropped, Log, LogConfig, LogStartMove, ReadError, TimestampType};
+use super::{
+    AppendError, CleanupPolicy, DropReason, Dropped, Log, LogConfig, LogStartMove, ReadError,
+    TimestampType,
+};
 
 const SEGMENT_0: &str = "data/orders-0/00000000000000000000.log";
 
@@ -15,7 +18,9 @@ fn on_fresh_disk(test: impl FnOnce(Disk)) {
 }
 
 fn append_at(log: &mut Log, timestamp: i64, wall_clock_ms: i64) -> Offset {
-    let appended = log.append_from_client(&batch_at(&[timestamp], 100), LeaderEpoch(1), wall_clock_ms).unwrap();
+    let appended = log
+        .append_from_client(&batch_at(&[timestamp], 100), LeaderEpoch(1), wall_clock_ms)
+        .unwrap();
     appended.base_offset
 }
 
@@ -36,7 +41,8 @@ fn a_segment_rolls_by_the_time_of_its_records_not_by_the_clock() {
         // Records without timestamps go by the clock.
         let (mut directory, _) = open_directory(&disk, &LogConfig::default());
         let config = LogConfig { segment_ms: 1_000, ..LogConfig::default() };
-        let mut log = directory.create_log(&TopicPartition::new("plain", 0), TOPIC_ID, config).unwrap();
+        let mut log =
+            directory.create_log(&TopicPartition::new("plain", 0), TOPIC_ID, config).unwrap();
         for (wall_clock_ms, expected) in [(100, vec![0]), (1_100, vec![0]), (1_101, vec![0, 2])] {
             append_at(&mut log, -1, wall_clock_ms);
             assert_eq!(segments(&log), expected, "{wall_clock_ms}");
@@ -48,7 +54,8 @@ fn a_segment_rolls_by_the_time_of_its_records_not_by_the_clock() {
 fn a_full_index_rolls_the_segment() {
     on_fresh_disk(|disk| {
         // Four entries in the offset index, one for each batch but the first.
-        let config = LogConfig { segment_index_bytes: 36, index_interval_bytes: 0, ..LogConfig::default() };
+        let config =
+            LogConfig { segment_index_bytes: 36, index_interval_bytes: 0, ..LogConfig::default() };
         let (_, mut log) = create(&disk, &config);
         for _ in 0..6 {
             append(&mut log, 1, 1);
@@ -72,23 +79,41 @@ fn retention_by_time_goes_by_the_largest_timestamp_of_a_segment() {
         }
         assert_eq!(segments(&log), [0, 2, 4]);
         log.set_high_watermark(Offset(5));
-        assert!(log.delete_old_segments(Time::ZERO, 1_900).unwrap().is_empty(), "900 is not too old yet");
+        assert!(
+            log.delete_old_segments(Time::ZERO, 1_900).unwrap().is_empty(),
+            "900 is not too old yet"
+        );
         let moves = log.delete_old_segments(Time::ZERO, 1_901).unwrap();
         assert_eq!(
             moves,
-            [LogStartMove { from: Offset(0), to: Offset(5), reason: LogStartReason::RetentionTime, log_bytes: 0 }],
+            [LogStartMove {
+                from: Offset(0),
+                to: Offset(5),
+                reason: LogStartReason::RetentionTime,
+                log_bytes: 0
+            }],
             "the younger ones behind it are old too"
         );
-        assert_eq!((log.log_start(), log.log_end(), segments(&log)), (Offset(5), Offset(5), vec![5]));
+        assert_eq!(
+            (log.log_start(), log.log_end(), segments(&log)),
+            (Offset(5), Offset(5), vec![5])
+        );
         assert_eq!(log.epochs().entries(), [(LeaderEpoch(1), Offset(5))]);
-        assert!(log.delete_old_segments(Time::ZERO, i64::MAX).unwrap().is_empty(), "an empty log stays as it is");
+        assert!(
+            log.delete_old_segments(Time::ZERO, i64::MAX).unwrap().is_empty(),
+            "an empty log stays as it is"
+        );
     });
 }
 
 #[test]
 fn a_timestamp_far_ahead_keeps_its_segment_and_all_behind_it() {
     on_fresh_disk(|disk| {
-        let config = LogConfig { retention_ms: 1_000, message_timestamp_after_max_ms: u64::MAX, ..small_segments() };
+        let config = LogConfig {
+            retention_ms: 1_000,
+            message_timestamp_after_max_ms: u64::MAX,
+            ..small_segments()
+        };
         let (_, mut log) = create(&disk, &config);
         for timestamp in [i64::MAX / 2, 100, 200, 200, 200] {
             append_at(&mut log, timestamp, 0);
@@ -118,7 +143,8 @@ fn retention_by_size_leaves_at_least_so_much() {
 #[test]
 fn retention_stops_at_the_high_watermark() {
     on_fresh_disk(|disk| {
-        let (_, mut log) = create(&disk, &LogConfig { retention_bytes: 0, retention_ms: 0, ..small_segments() });
+        let (_, mut log) =
+            create(&disk, &LogConfig { retention_bytes: 0, retention_ms: 0, ..small_segments() });
         for _ in 0..5 {
             append(&mut log, 1, 1);
         }
@@ -132,14 +158,23 @@ fn retention_stops_at_the_high_watermark() {
 fn a_compacted_log_deletes_only_what_lies_below_its_start() {
     on_fresh_disk(|disk| {
         let cleanup_policy = CleanupPolicy::Compact;
-        let (_, mut log) = create(&disk, &LogConfig { retention_bytes: 0, cleanup_policy, ..small_segments() });
+        let (_, mut log) =
+            create(&disk, &LogConfig { retention_bytes: 0, cleanup_policy, ..small_segments() });
         for _ in 0..5 {
-            log.append_from_client(&keyed_batch(&[("k", Some(&"v".repeat(100)))], 0), LeaderEpoch(1), 0).unwrap();
+            log.append_from_client(
+                &keyed_batch(&[("k", Some(&"v".repeat(100)))], 0),
+                LeaderEpoch(1),
+                0,
+            )
+            .unwrap();
         }
         log.set_high_watermark(Offset(5));
         assert!(log.delete_old_segments(Time::ZERO, i64::MAX).unwrap().is_empty());
         log.increment_log_start(Offset(3), LogStartReason::Leader).unwrap();
-        assert!(log.delete_old_segments(Time::ZERO, i64::MAX).unwrap().is_empty(), "the log start stays");
+        assert!(
+            log.delete_old_segments(Time::ZERO, i64::MAX).unwrap().is_empty(),
+            "the log start stays"
+        );
         assert_eq!((log.log_start(), segments(&log)), (Offset(3), vec![2, 4]));
     });
 }
@@ -147,7 +182,8 @@ fn a_compacted_log_deletes_only_what_lies_below_its_start() {
 #[test]
 fn files_of_deleted_segments_stay_a_while_under_another_name() {
     Machine::run(|machine| async move {
-        let config = LogConfig { retention_bytes: 0, file_delete_delay_ms: 500, ..small_segments() };
+        let config =
+            LogConfig { retention_bytes: 0, file_delete_delay_ms: 500, ..small_segments() };
         let (_, mut log) = create(&machine.disk(), &config);
         for _ in 0..4 {
             append(&mut log, 1, 1);
@@ -156,10 +192,17 @@ fn files_of_deleted_segments_stay_a_while_under_another_name() {
         log.set_high_watermark(Offset(3));
         log.delete_old_segments(Time::from_millis(1_000), 0).unwrap();
         let deleted = |disk: &Disk| {
-            disk.read_dir("data/orders-0").unwrap().into_iter().filter(|n| n.ends_with(".deleted")).count()
+            disk.read_dir("data/orders-0")
+                .unwrap()
+                .into_iter()
+                .filter(|n| n.ends_with(".deleted"))
+                .count()
         };
         assert_eq!(deleted(&machine.disk()), 3, "log, index and time index");
-        assert_eq!(log.remove_deleted_files(Time::from_millis(1_499)).unwrap(), Some(Time::from_millis(1_500)));
+        assert_eq!(
+            log.remove_deleted_files(Time::from_millis(1_499)).unwrap(),
+            Some(Time::from_millis(1_500))
+        );
         assert_eq!(deleted(&machine.disk()), 3);
         assert_eq!(log.remove_deleted_files(Time::from_millis(1_500)).unwrap(), None);
         assert_eq!(deleted(&machine.disk()), 0);
@@ -182,8 +225,15 @@ fn a_log_start_within_a_segment_survives_by_its_checkpoint() {
         let moved = log.increment_log_start(Offset(3), LogStartReason::DeleteRecords).unwrap();
         let (from, to, reason) = (Offset(0), Offset(3), LogStartReason::DeleteRecords);
         assert_eq!(moved, Some(LogStartMove { from, to, reason, log_bytes: log.size_bytes() }));
-        assert_eq!(log.increment_log_start(Offset(2), LogStartReason::Leader).unwrap(), None, "never back");
-        assert!(matches!(log.read(Offset(2), Offset(6), 1, true), Err(ReadError::OutOfRange { .. })));
+        assert_eq!(
+            log.increment_log_start(Offset(2), LogStartReason::Leader).unwrap(),
+            None,
+            "never back"
+        );
+        assert!(matches!(
+            log.read(Offset(2), Offset(6), 1, true),
+            Err(ReadError::OutOfRange { .. })
+        ));
         assert_eq!(log.epochs().entries()[0], (LeaderEpoch(2), Offset(3)));
         directory.checkpoint_log_starts([(&orders(), &log)].into_iter()).unwrap();
         let disk = machine.lose_power().await;
@@ -201,13 +251,15 @@ fn a_log_start_beyond_the_end_begins_the_log_anew_and_says_so() {
         log.set_high_watermark(Offset(4));
         log.increment_log_start(Offset(3), LogStartReason::DeleteRecords).unwrap();
         directory.checkpoint_log_starts([(&orders(), &log)].into_iter()).unwrap();
-        let (mut directory, log, recovery) = reopen(&machine.lose_power().await, &LogConfig::default());
+        let (mut directory, log, recovery) =
+            reopen(&machine.lose_power().await, &LogConfig::default());
         assert_eq!((log.log_start(), log.log_end()), (Offset(3), Offset(3)));
         assert_eq!(
             recovery.dropped.iter().map(|dropped| dropped.reason).collect::<Vec<_>>(),
             [DropReason::BelowLogStart]
         );
-        // The checkpoint omits a log that begins with its first file, so that file must survive a power loss.
+        // The checkpoint omits a log that begins with its first file, so that file must survive a
+        // power loss.
         directory.checkpoint_log_starts([(&orders(), &log)].into_iter()).unwrap();
         let disk = machine.lose_power().await;
         assert_eq!(read(&disk, "data/log-start-offset-checkpoint"), b"0\n0\n");
@@ -228,9 +280,16 @@ fn recovery_says_what_it_dropped_and_why() {
         let bytes = read(&disk, second).len() as u64;
         flip_bit(&disk, second, bytes / 2 + 100);
         let (_, _, recovery) = reopen(&disk, &small_segments());
-        let dropped = |segment, position, bytes, reason| Dropped { segment: Offset(segment), position, bytes, reason };
-        let expected =
-            [dropped(2, bytes / 2, bytes / 2, DropReason::Corrupt), dropped(4, 0, bytes, DropReason::BehindCorruption)];
+        let dropped = |segment, position, bytes, reason| Dropped {
+            segment: Offset(segment),
+            position,
+            bytes,
+            reason,
+        };
+        let expected = [
+            dropped(2, bytes / 2, bytes / 2, DropReason::Corrupt),
+            dropped(4, 0, bytes, DropReason::BehindCorruption),
+        ];
         assert_eq!(recovery.dropped, expected);
     });
 }
@@ -270,8 +329,10 @@ fn flush_ms_counts_from_the_last_flush() {
 fn log_append_time_replaces_the_producers_timestamps() {
     on_fresh_disk(|disk| {
         let message_timestamp_type = TimestampType::LogAppendTime;
-        let (_, mut log) = create(&disk, &LogConfig { message_timestamp_type, ..LogConfig::default() });
-        let appended = log.append_from_client(&batch_at(&[5, 9_999], 10), LeaderEpoch(1), 700).unwrap();
+        let (_, mut log) =
+            create(&disk, &LogConfig { message_timestamp_type, ..LogConfig::default() });
+        let appended =
+            log.append_from_client(&batch_at(&[5, 9_999], 10), LeaderEpoch(1), 700).unwrap();
         assert_eq!(appended.log_append_time, Some(700));
         let stored = log.read(Offset(0), Offset(2), usize::MAX, true).unwrap().into_bytes();
         let header = super::batch::checked(&stored, true).unwrap();
@@ -279,12 +340,15 @@ fn log_append_time_replaces_the_producers_timestamps() {
         assert_eq!((header.max_timestamp, header.info()), (700, appended.batches[0]));
         assert_eq!(log.offset_for_timestamp(700, Offset(2)).unwrap(), Some((Offset(0), 700)));
         assert_eq!(log.offset_for_timestamp(701, Offset(2)).unwrap(), None);
-        // A producer that sets LogAppendTime is rejected. With CreateTime, the flag is cleared instead.
+        // A producer that sets LogAppendTime is rejected. With CreateTime, the flag is cleared
+        // instead.
         let mut claims = stored.to_vec();
         super::batch::stamp(&mut claims, Offset(0), LeaderEpoch(-1));
         let claims: Bytes = claims.into();
         match log.append_from_client(&claims, LeaderEpoch(1), 800) {
-            Err(AppendError::Batch(error)) => assert_eq!(error.error_code(), ErrorCode::InvalidTimestamp),
+            Err(AppendError::Batch(error)) => {
+                assert_eq!(error.error_code(), ErrorCode::InvalidTimestamp)
+            }
             other => panic!("{other:?}"),
         }
         log.set_config(LogConfig::default());
@@ -300,15 +364,21 @@ fn log_append_time_replaces_the_producers_timestamps() {
 fn timestamps_out_of_bounds_are_refused() {
     on_fresh_disk(|disk| {
         let (message_timestamp_before_max_ms, message_timestamp_after_max_ms) = (100, 10);
-        let config =
-            LogConfig { message_timestamp_before_max_ms, message_timestamp_after_max_ms, ..LogConfig::default() };
+        let config = LogConfig {
+            message_timestamp_before_max_ms,
+            message_timestamp_after_max_ms,
+            ..LogConfig::default()
+        };
         let (_, mut log) = create(&disk, &config);
-        let mut code =
-            |timestamps: &[i64]| match log.append_from_client(&batch_at(timestamps, 10), LeaderEpoch(1), 1_000) {
-                Ok(_) => None,
-                Err(AppendError::Batch(error)) => Some(error.error_code()),
-                Err(other) => panic!("{other}"),
-            };
+        let mut code = |timestamps: &[i64]| match log.append_from_client(
+            &batch_at(timestamps, 10),
+            LeaderEpoch(1),
+            1_000,
+        ) {
+            Ok(_) => None,
+            Err(AppendError::Batch(error)) => Some(error.error_code()),
+            Err(other) => panic!("{other}"),
+        };
         assert_eq!(code(&[900, 1_010]), None);
         assert_eq!(code(&[-1]), None, "no timestamp is no timestamp out of bounds");
         assert_eq!(code(&[899]), Some(ErrorCode::InvalidTimestamp));
@@ -333,6 +403,10 @@ fn retention_does_not_believe_the_tail_of_a_time_index() {
         time_index.append(&[0; 12]).unwrap();
         let (_, mut log, _) = reopen(&disk, &config);
         assert!(log.delete_old_segments(Time::ZERO, 6_000).unwrap().is_empty());
-        assert_eq!(log.delete_old_segments(Time::ZERO, 6_101).unwrap().len(), 1, "in its time it goes");
+        assert_eq!(
+            log.delete_old_segments(Time::ZERO, 6_101).unwrap().len(),
+            1,
+            "in its time it goes"
+        );
     });
 }

@@ -1,6 +1,6 @@
 //! Compression of a batch's records, in Kafka's framing (`GzipCompression`, `SnappyCompression`,
-//! `Lz4Compression`, `ZstdCompression`): gzip stream, snappy in xerial blocks, lz4 frame with independent
-//! blocks, zstd frame. The levels are fixed: gzip 6, lz4 4, zstd 3.
+//! `Lz4Compression`, `ZstdCompression`): gzip stream, snappy in xerial blocks, lz4 frame with
+//! independent blocks, zstd frame. The levels are fixed: gzip 6, lz4 4, zstd 3.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -15,8 +15,13 @@ use super::batch::BatchError;
 const MASK: i16 = 0x07;
 
 /// Every type, in the order of its code.
-pub const ALL: [Compression; 5] =
-    [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
+pub const ALL: [Compression; 5] = [
+    Compression::None,
+    Compression::Gzip,
+    Compression::Snappy,
+    Compression::Lz4,
+    Compression::Zstd,
+];
 
 /// The type in a batch's attributes; an unknown code is `Invalid`.
 pub fn of_attributes(attributes: i16) -> Result<Compression, BatchError> {
@@ -54,7 +59,10 @@ fn pack_gzip(records: &[u8], to: &mut Vec<u8>) -> io::Result<()> {
 }
 
 fn pack_lz4(records: &[u8], to: &mut Vec<u8>) -> io::Result<()> {
-    let mut encoder = lz4::EncoderBuilder::new().level(LZ4_LEVEL).block_mode(lz4::BlockMode::Independent).build(to)?;
+    let mut encoder = lz4::EncoderBuilder::new()
+        .level(LZ4_LEVEL)
+        .block_mode(lz4::BlockMode::Independent)
+        .build(to)?;
     encoder.write_all(records)?;
     encoder.finish().1
 }
@@ -75,14 +83,15 @@ fn pack_snappy(records: &[u8], to: &mut Vec<u8>) -> io::Result<()> {
 
 /// Decompresses the records of a batch. Uncompressed records are returned without a copy.
 ///
-/// The leader, every consumer and the cleaner all open the same batch. For small batches, setting up a codec costs more
-/// than decompressing, so recent results are cached.
+/// The leader, every consumer and the cleaner all open the same batch. For small batches, setting
+/// up a codec costs more than decompressing, so recent results are cached.
 pub fn decompress(compression: Compression, records: Bytes) -> Result<Bytes, BatchError> {
     if compression == Compression::None || records.len() > CACHED_BYTES_MAX {
         return decompress_uncached(compression, records);
     }
     CACHE.with_borrow_mut(|cache| {
-        let known = cache.iter().find(|one| one.compression == compression && one.compressed == records);
+        let known =
+            cache.iter().find(|one| one.compression == compression && one.compressed == records);
         if let Some(known) = known {
             return Ok(known.plain.clone());
         }
@@ -197,7 +206,10 @@ mod tests {
 
     /// Text that repeats itself now and then, as records do.
     fn content() -> impl Strategy<Value = Vec<u8>> {
-        let word = prop_oneof![Just(b"a key and a value, ".to_vec()), proptest::collection::vec(any::<u8>(), 0..40)];
+        let word = prop_oneof![
+            Just(b"a key and a value, ".to_vec()),
+            proptest::collection::vec(any::<u8>(), 0..40)
+        ];
         proptest::collection::vec(word, 0..400).prop_map(|words| words.concat())
     }
 
@@ -205,7 +217,11 @@ mod tests {
         #[test]
         fn what_was_compressed_comes_back(content in content(), code in 0..5usize) {
             let compressed = compress(ALL[code], &content);
-            prop_assert_eq!(&compress(ALL[code], &content), &compressed, "the same bytes every time");
+            prop_assert_eq!(
+                &compress(ALL[code], &content),
+                &compressed,
+                "the same bytes every time"
+            );
             prop_assert_eq!(decompress(ALL[code], compressed).unwrap(), content);
         }
 
@@ -227,9 +243,16 @@ mod tests {
     fn a_batch_that_unpacks_to_too_much_is_refused() {
         let most = vec![0; UNPACKED_BYTES_MAX];
         for compression in &ALL[1..] {
-            assert_eq!(decompress(*compression, compress(*compression, &most)).map(|b| b.len()), Ok(most.len()));
+            assert_eq!(
+                decompress(*compression, compress(*compression, &most)).map(|b| b.len()),
+                Ok(most.len())
+            );
             let more = compress(*compression, &[&most[..], b"more"].concat());
-            assert_eq!(decompress(*compression, more), Err(BatchError::Unpacked), "{compression:?}");
+            assert_eq!(
+                decompress(*compression, more),
+                Err(BatchError::Unpacked),
+                "{compression:?}"
+            );
         }
         // It says that it unpacks to 4 GiB, in five bytes.
         let lie = Bytes::from_static(b"\xff\xff\xff\xff\x0f");
@@ -251,8 +274,8 @@ mod tests {
             blocks += 1;
         }
         assert_eq!((at, blocks), (snappy.len(), 4));
-        // Lz4BlockInputStream: magic, version 1 with independent blocks and a right header checksum, which only
-        // a reader can tell; blocks of 64 KiB.
+        // Lz4BlockInputStream: magic, version 1 with independent blocks and a right header
+        // checksum, which only a reader can tell; blocks of 64 KiB.
         let lz4 = of(Compression::Lz4);
         assert_eq!(lz4[..4], [0x04, 0x22, 0x4d, 0x18]);
         assert_eq!(lz4[4] & 0b1110_0000, 0b0110_0000);
@@ -262,7 +285,10 @@ mod tests {
     #[test]
     fn nothing_compressed_is_nothing_to_read() {
         for compression in &ALL[1..] {
-            assert_eq!(decompress(*compression, compress(*compression, b"")).unwrap(), b"".as_slice());
+            assert_eq!(
+                decompress(*compression, compress(*compression, b"")).unwrap(),
+                b"".as_slice()
+            );
         }
     }
 

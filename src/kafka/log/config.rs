@@ -17,7 +17,8 @@ with_defaults! {
     pub struct LogConfig {
         /// `segment.bytes`
         pub segment_bytes: u64 = 1 << 30,
-        /// `segment.ms`: the log rolls when an append is this much newer than the segment's first. `u64::MAX`: never.
+        /// `segment.ms`: the log rolls when an append is this much newer than the segment's first.
+        /// `u64::MAX`: never.
         pub segment_ms: u64 = WEEK_MS,
         /// `segment.index.bytes`: largest index of a segment.
         pub segment_index_bytes: u64 = IndexConfig::default().bytes_max,
@@ -25,20 +26,23 @@ with_defaults! {
         pub index_interval_bytes: u64 = IndexConfig::default().interval_bytes,
         /// `flush.messages`: fsync after this many records. `u64::MAX`: never by count.
         pub flush_messages: u64 = u64::MAX,
-        /// `flush.ms`: the time between fsyncs, checked every `log.flush.scheduler.interval.ms`. `u64::MAX`: never by
-        /// time.
+        /// `flush.ms`: the time between fsyncs, checked every `log.flush.scheduler.interval.ms`.
+        /// `u64::MAX`: never by time.
         pub flush_ms: u64 = u64::MAX,
         /// `retention.ms`: how old a segment's largest timestamp may be; negative: any age.
         pub retention_ms: i64 = WEEK_MS as i64,
-        /// `retention.bytes`: old segments are deleted while the log stays at least this large. Negative: no limit.
+        /// `retention.bytes`: old segments are deleted while the log stays at least this large.
+        /// Negative: no limit.
         pub retention_bytes: i64 = -1,
-        /// `file.delete.delay.ms`: how long the files of a deleted segment stay, under another name.
+        /// `file.delete.delay.ms`: how long the files of a deleted segment stay, under another
+        /// name.
         pub file_delete_delay_ms: u64 = 60_000,
         /// `max.message.bytes`: largest batch accepted from a producer.
         pub max_message_bytes: u64 = 1_048_588,
         /// `message.timestamp.type`
         pub message_timestamp_type: TimestampType = TimestampType::CreateTime,
-        /// `message.timestamp.before.max.ms`: how far in the past a producer's timestamp may lie. `u64::MAX`: any.
+        /// `message.timestamp.before.max.ms`: how far in the past a producer's timestamp may lie.
+        /// `u64::MAX`: any.
         pub message_timestamp_before_max_ms: u64 = u64::MAX,
         /// `message.timestamp.after.max.ms`: how far in the future. `u64::MAX`: any.
         pub message_timestamp_after_max_ms: u64 = 3_600_000,
@@ -48,8 +52,8 @@ with_defaults! {
         pub cleanup_policy: CleanupPolicy = CleanupPolicy::Delete,
         /// For `cleanup.policy` with `compact`.
         pub compaction: CompactionConfig = CompactionConfig::default(),
-        /// `transaction.partition.verification.enable`: a transaction's first batch is accepted only after its
-        /// coordinator has confirmed that the partition belongs to it (KIP-890).
+        /// `transaction.partition.verification.enable`: a transaction's first batch is accepted
+        /// only after its coordinator has confirmed that the partition belongs to it (KIP-890).
         pub transaction_verification: bool = true,
         /// The known defects that are enabled.
         pub defects: Defects = Defects::NONE,
@@ -57,8 +61,8 @@ with_defaults! {
 }
 
 impl LogConfig {
-    /// `segment.ms`, or `max.compaction.lag.ms` if that is shorter: the active segment is not compacted
-    /// (`LogConfig.maxSegmentMs`).
+    /// `segment.ms`, or `max.compaction.lag.ms` if that is shorter: the active segment is not
+    /// compacted (`LogConfig.maxSegmentMs`).
     pub(super) fn roll_ms(&self) -> u64 {
         match self.cleanup_policy.compacts() {
             true => self.segment_ms.min(self.compaction.max_compaction_lag_ms),
@@ -69,13 +73,20 @@ impl LogConfig {
     /// The validation rules for a batch that arrives at `wall_clock_ms`.
     pub(super) fn rules(&self, wall_clock_ms: i64) -> Rules {
         let timestamps = self.timestamps(wall_clock_ms);
-        Rules { compression: self.compression, is_compacted: self.cleanup_policy.compacts(), timestamps }
+        Rules {
+            compression: self.compression,
+            is_compacted: self.cleanup_policy.compacts(),
+            timestamps,
+        }
     }
 
-    /// The earliest and latest timestamp that a producer may set, or `None` if there is no limit (KIP-937).
+    /// The earliest and latest timestamp that a producer may set, or `None` if there is no limit
+    /// (KIP-937).
     pub fn timestamps(&self, wall_clock_ms: i64) -> Option<(i64, i64)> {
-        let (before, after) = (self.message_timestamp_before_max_ms, self.message_timestamp_after_max_ms);
-        let is_bounded = self.message_timestamp_type == TimestampType::CreateTime && before.min(after) < u64::MAX;
+        let (before, after) =
+            (self.message_timestamp_before_max_ms, self.message_timestamp_after_max_ms);
+        let is_bounded = self.message_timestamp_type == TimestampType::CreateTime
+            && before.min(after) < u64::MAX;
         is_bounded.then(|| {
             let earliest = wall_clock_ms.checked_sub_unsigned(before).unwrap_or(i64::MIN);
             (earliest, wall_clock_ms.checked_add_unsigned(after).unwrap_or(i64::MAX))
@@ -83,7 +94,10 @@ impl LogConfig {
     }
 
     pub(super) fn indexes(&self) -> IndexConfig {
-        IndexConfig { bytes_max: self.segment_index_bytes, interval_bytes: self.index_interval_bytes }
+        IndexConfig {
+            bytes_max: self.segment_index_bytes,
+            interval_bytes: self.index_interval_bytes,
+        }
     }
 }
 
@@ -128,11 +142,13 @@ with_defaults! {
     /// The settings of log compaction.
     #[derive(Clone, Copy, PartialEq, Eq, Debug)]
     pub struct CompactionConfig {
-        /// `min.cleanable.dirty.ratio`: the share of the log that must be dirty before it is cleaned.
+        /// `min.cleanable.dirty.ratio`: the share of the log that must be dirty before it is
+        /// cleaned.
         pub min_cleanable_dirty_ratio: Ratio = Ratio::from_millionths(500_000),
         /// `min.compaction.lag.ms`: records younger than this stay as they are.
         pub min_compaction_lag: Duration = Duration::ZERO,
-        /// `max.compaction.lag.ms`: records older than this are compacted whatever the ratio. `u64::MAX`: never.
+        /// `max.compaction.lag.ms`: records older than this are compacted whatever the ratio.
+        /// `u64::MAX`: never.
         pub max_compaction_lag_ms: u64 = u64::MAX,
         /// `delete.retention.ms`: how long a tombstone is kept after the cleaner first sees it.
         pub delete_retention: Duration = Duration::from_secs(24 * 3600),
@@ -154,7 +170,8 @@ impl Ratio {
     /// Parses a decimal number from 0 to 1 with up to six places.
     pub fn parse(text: &str) -> Option<Ratio> {
         let (whole, places) = text.split_once('.').unwrap_or((text, "0"));
-        let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());
+        let is_number =
+            |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());
         if !is_number(whole) || !is_number(places) || places.len() > 6 {
             return None;
         }

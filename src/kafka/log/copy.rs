@@ -1,4 +1,5 @@
-//! Copies a log within one broker, for a replica that moves to another log directory (`ReplicaAlterLogDirsThread`).
+//! Copies a log within one broker, for a replica that moves to another log directory
+//! (`ReplicaAlterLogDirsThread`).
 
 use std::io;
 
@@ -10,19 +11,24 @@ use super::batch::Header;
 use super::partition_log::{AppendError, Log};
 
 impl Log {
-    /// The offset at which copying continues. It is the start of `source` if `source` was truncated below this copy's
-    /// end, or starts after it.
+    /// The offset at which copying continues. It is the start of `source` if `source` was truncated
+    /// below this copy's end, or starts after it.
     pub fn copied_to(&self, source: &Log) -> Offset {
         let latest = self.latest_epoch();
         let has_ours = |(epoch, end): (LeaderEpoch, Offset)| epoch == latest && end >= self.log_end;
-        let is_alike =
-            latest == LeaderEpoch::NONE || source.epochs.end_offset_for(latest, source.log_end).is_some_and(has_ours);
+        let is_alike = latest == LeaderEpoch::NONE
+            || source.epochs.end_offset_for(latest, source.log_end).is_some_and(has_ours);
         let is_within = (source.log_start..=source.log_end).contains(&self.log_end);
         if is_alike && is_within { self.log_end } else { source.log_start }
     }
 
     /// Appends records of `source`, read at [`Log::copied_to`]; returns how many bytes were new.
-    pub fn copy(&mut self, source: &Log, records: &Bytes, wall_clock_ms: i64) -> Result<u64, AppendError> {
+    pub fn copy(
+        &mut self,
+        source: &Log,
+        records: &Bytes,
+        wall_clock_ms: i64,
+    ) -> Result<u64, AppendError> {
         let from = self.copied_to(source);
         // A log may begin within a batch.
         let begins = Header::parse(records).map_or(from, |header| header.base_offset.min(from));
@@ -42,12 +48,14 @@ impl Log {
         source.reading_offset(self.copied_to(source)) == source.log_end
     }
 
-    /// Takes over the producer state of the log that this one replaces, because the disk holds only part of it.
+    /// Takes over the producer state of the log that this one replaces, because the disk holds only
+    /// part of it.
     pub fn inherit_producers(&mut self, before: Log) {
         self.producers.inherit(before.producers);
     }
 
-    /// Copies the state that records do not carry: the log end after compacted records, and epochs without records.
+    /// Copies the state that records do not carry: the log end after compacted records, and epochs
+    /// without records.
     pub fn finish_copy(&mut self, source: &Log) -> io::Result<()> {
         if self.log_end < source.log_end {
             self.roll(source.log_end)?;

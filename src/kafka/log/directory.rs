@@ -1,5 +1,5 @@
-//! One log directory of a broker (Kafka's `LogManager` for one `log.dirs` entry): finds the logs at start,
-//! creates and deletes them, keeps the checkpoints.
+//! One log directory of a broker (Kafka's `LogManager` for one `log.dirs` entry): finds the logs at
+//! start, creates and deletes them, keeps the checkpoints.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -60,13 +60,14 @@ struct CleanShutdown {
 }
 
 impl LogDirectory {
-    /// Opens (creating if missing) directory `path`, loads every log in it, recovering those that need it (all, unless
-    /// `.kafka_cleanshutdown` was there). Deletes the marker. Applies the high-watermark, recovery-point and log-start
-    /// checkpoints. `config` gives each topic's configuration, `new_id` the directory's id when it has none yet.
+    /// Opens (creating if missing) directory `path`, loads every log in it, recovering those that
+    /// need it (all, unless `.kafka_cleanshutdown` was there). Deletes the marker. Applies the
+    /// high-watermark, recovery-point and log-start checkpoints. `config` gives each topic's
+    /// configuration, `new_id` the directory's id when it has none yet.
     ///
     /// Checkpoints that cannot be read count as empty, as in Kafka (where an unreadable
-    /// `replication-offset-checkpoint` takes the directory offline instead). `InvalidData` when a log's
-    /// `leader-epoch-checkpoint` or `partition.metadata`, or `meta.properties`, is malformed.
+    /// `replication-offset-checkpoint` takes the directory offline instead). `InvalidData` when a
+    /// log's `leader-epoch-checkpoint` or `partition.metadata`, or `meta.properties`, is malformed.
     pub fn open(
         disk: Disk,
         path: &str,
@@ -87,15 +88,18 @@ impl LogDirectory {
         };
         directory.cleaned_to = directory.read_offsets(CLEANED);
         let logs = directory.load_logs(marker.is_some(), config)?;
-        // Recovery may have truncated a clean range, and later appends there are dirty. Kafka notices this only if it
-        // checks before the log has grown back.
+        // Recovery may have truncated a clean range, and later appends there are dirty. Kafka
+        // notices this only if it checks before the log has grown back.
         directory.truncate_cleaned(logs.iter().map(|loaded| (&loaded.partition, &loaded.log)))?;
         let recovery_points = directory.read_offsets(RECOVERY_POINTS);
-        let is_beyond =
-            |log: &LoadedLog| recovery_points.get(&log.partition).is_some_and(|p| *p > log.log.recovery_point());
+        let is_beyond = |log: &LoadedLog| {
+            recovery_points.get(&log.partition).is_some_and(|p| *p > log.log.recovery_point())
+        };
         if logs.iter().any(is_beyond) {
             // Until the next checkpoint a crash would find recovery points beyond what is flushed.
-            directory.checkpoint_recovery_points(logs.iter().map(|loaded| (&loaded.partition, &loaded.log)))?;
+            directory.checkpoint_recovery_points(
+                logs.iter().map(|loaded| (&loaded.partition, &loaded.log)),
+            )?;
         }
         Ok((directory, logs))
     }
@@ -105,12 +109,17 @@ impl LogDirectory {
         self.directory_id
     }
 
-    /// Broker epoch in the clean-shutdown file found at open (KIP-966), [`BrokerEpoch::NONE`] after an unclean stop.
+    /// Broker epoch in the clean-shutdown file found at open (KIP-966), [`BrokerEpoch::NONE`] after
+    /// an unclean stop.
     pub fn previous_broker_epoch(&self) -> BrokerEpoch {
         self.previous_broker_epoch
     }
 
-    fn load_logs(&self, is_clean: bool, config: impl Fn(&TopicPartition) -> LogConfig) -> io::Result<Vec<LoadedLog>> {
+    fn load_logs(
+        &self,
+        is_clean: bool,
+        config: impl Fn(&TopicPartition) -> LogConfig,
+    ) -> io::Result<Vec<LoadedLog>> {
         let recovery_points = self.read_offsets(RECOVERY_POINTS);
         let log_starts = self.read_offsets(LOG_STARTS);
         let high_watermarks = self.read_offsets(HIGH_WATERMARKS);
@@ -120,8 +129,13 @@ impl LogDirectory {
                 self.disk.remove_dir_all(&self.entry(&name))?;
                 continue;
             }
-            let Some(partition) = TopicPartition::parse(&name).filter(|_| name != METADATA_LOG) else { continue };
-            let offset = |of: &BTreeMap<TopicPartition, Offset>| of.get(&partition).copied().unwrap_or(Offset::ZERO);
+            let Some(partition) = TopicPartition::parse(&name).filter(|_| name != METADATA_LOG)
+            else {
+                continue;
+            };
+            let offset = |of: &BTreeMap<TopicPartition, Offset>| {
+                of.get(&partition).copied().unwrap_or(Offset::ZERO)
+            };
             let checkpoints = Checkpoints {
                 is_clean,
                 recovery_point: offset(&recovery_points),
@@ -130,22 +144,29 @@ impl LogDirectory {
             };
             let dir = self.entry(&name);
             let topic_id = read_topic_id(&self.disk, &dir)?;
-            let (log, recovery) = Log::open(self.disk.clone(), dir, config(&partition), checkpoints)?;
+            let (log, recovery) =
+                Log::open(self.disk.clone(), dir, config(&partition), checkpoints)?;
             logs.push(LoadedLog { partition, topic_id, log, recovery });
         }
         Ok(logs)
     }
 
-    /// Creates an empty log `<topic>-<partition>` with its `partition.metadata`. `AlreadyExists` if there is
-    /// a directory of that name.
+    /// Creates an empty log `<topic>-<partition>` with its `partition.metadata`. `AlreadyExists` if
+    /// there is a directory of that name.
     ///
-    /// All of it is durable when this returns, the entry in the log directory included. Kafka syncs that one
-    /// with the next checkpoint and relies on the file system until then.
-    pub fn create_log(&mut self, partition: &TopicPartition, topic_id: Uuid, config: LogConfig) -> io::Result<Log> {
+    /// All of it is durable when this returns, the entry in the log directory included. Kafka syncs
+    /// that one with the next checkpoint and relies on the file system until then.
+    pub fn create_log(
+        &mut self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: LogConfig,
+    ) -> io::Result<Log> {
         create_log_at(&self.disk, &self.path, &partition.to_string(), topic_id, config)
     }
 
-    /// Like [`LogDirectory::create_log`], but under a temporary name until [`LogDirectory::adopt_log`].
+    /// Like [`LogDirectory::create_log`], but under a temporary name until
+    /// [`LogDirectory::adopt_log`].
     pub fn create_future_log(
         &mut self,
         partition: &TopicPartition,
@@ -160,7 +181,8 @@ impl LogDirectory {
         create_log_at(&self.disk, &self.path, &name, topic_id, config)
     }
 
-    /// Durably makes a future log the partition's current log. `InvalidData` if the copy is corrupted.
+    /// Durably makes a future log the partition's current log. `InvalidData` if the copy is
+    /// corrupted.
     pub fn adopt_log(&mut self, partition: &TopicPartition, mut log: Log) -> io::Result<Log> {
         log.close()?;
         let checkpoints = Checkpoints {
@@ -183,7 +205,8 @@ impl LogDirectory {
             self.delete_log(partition)?;
         }
         let mut log = opened?;
-        // Loading drops an epoch without records, but its leader needs it to say where earlier epochs end.
+        // Loading drops an epoch without records, but its leader needs it to say where earlier
+        // epochs end.
         if log.latest_epoch() < epoch {
             log.assign_epoch_start(epoch)?;
         }
@@ -195,8 +218,8 @@ impl LogDirectory {
         self.disk.remove_dir_all(&self.entry(&self.special_name(partition, FUTURE_SUFFIX)))
     }
 
-    /// Removes a log from disk. It is renamed to `<topic>-<partition>.<id>-delete` first, durably, so that
-    /// half a log is never loaded.
+    /// Removes a log from disk. It is renamed to `<topic>-<partition>.<id>-delete` first, durably,
+    /// so that half a log is never loaded.
     pub fn delete_log(&mut self, partition: &TopicPartition) -> io::Result<()> {
         let deleted = self.entry(&self.special_name(partition, DELETE_SUFFIX));
         self.disk.rename(&self.entry(&partition.to_string()), &deleted)?;
@@ -207,8 +230,9 @@ impl LogDirectory {
         self.disk.remove_dir_all(&deleted)
     }
 
-    /// Builds a name like `LocalLog.logDeleteDirName` and `logFutureDirName`, shortening the topic if necessary. The id
-    /// need not be random, because only one such directory exists at a time and the next open removes it.
+    /// Builds a name like `LocalLog.logDeleteDirName` and `logFutureDirName`, shortening the topic
+    /// if necessary. The id need not be random, because only one such directory exists at a time
+    /// and the next open removes it.
     fn special_name(&self, partition: &TopicPartition, suffix: &str) -> String {
         let suffix = format!("-{}.{}{suffix}", partition.partition, self.directory_id.simple());
         let topic = partition.topic.0.as_str();
@@ -227,7 +251,10 @@ impl LogDirectory {
     }
 
     fn write_cleaned(&self) -> io::Result<()> {
-        self.write_offsets(CLEANED, self.cleaned_to.iter().map(|(partition, offset)| offset_line(partition, *offset)))
+        self.write_offsets(
+            CLEANED,
+            self.cleaned_to.iter().map(|(partition, offset)| offset_line(partition, *offset)),
+        )
     }
 
     /// Writes `replication-offset-checkpoint` (high watermarks).
@@ -235,10 +262,14 @@ impl LogDirectory {
         &mut self,
         logs: impl Iterator<Item = (&'a TopicPartition, &'a Log)>,
     ) -> io::Result<()> {
-        self.write_offsets(HIGH_WATERMARKS, logs.map(|(partition, log)| offset_line(partition, log.high_watermark())))
+        self.write_offsets(
+            HIGH_WATERMARKS,
+            logs.map(|(partition, log)| offset_line(partition, log.high_watermark())),
+        )
     }
 
-    /// Writes `recovery-point-offset-checkpoint`. To be called on `log.flush.offset.checkpoint.interval.ms`.
+    /// Writes `recovery-point-offset-checkpoint`. To be called on
+    /// `log.flush.offset.checkpoint.interval.ms`.
     pub fn checkpoint_recovery_points<'a>(
         &mut self,
         logs: impl Iterator<Item = (&'a TopicPartition, &'a Log)>,
@@ -246,19 +277,27 @@ impl LogDirectory {
         if std::mem::take(&mut self.keeps_marker) {
             remove_clean_shutdown_marker(&self.disk, &self.path)?;
         }
-        self.write_offsets(RECOVERY_POINTS, logs.map(|(partition, log)| offset_line(partition, log.recovery_point())))
+        self.write_offsets(
+            RECOVERY_POINTS,
+            logs.map(|(partition, log)| offset_line(partition, log.recovery_point())),
+        )
     }
 
-    /// Writes `log-start-offset-checkpoint`. To be called on `log.flush.start.offset.checkpoint.interval.ms`.
+    /// Writes `log-start-offset-checkpoint`. To be called on
+    /// `log.flush.start.offset.checkpoint.interval.ms`.
     pub fn checkpoint_log_starts<'a>(
         &mut self,
         logs: impl Iterator<Item = (&'a TopicPartition, &'a Log)>,
     ) -> io::Result<()> {
-        self.write_offsets(LOG_STARTS, logs.filter_map(|(partition, log)| log_start_line(partition, log)))
+        self.write_offsets(
+            LOG_STARTS,
+            logs.filter_map(|(partition, log)| log_start_line(partition, log)),
+        )
     }
 
-    /// Writes the checkpoints that every truncation requires. Recovery must not start beyond the log end
-    /// (`LogManager.truncateTo`), and a log start beyond it would drop the whole log at the next start.
+    /// Writes the checkpoints that every truncation requires. Recovery must not start beyond the
+    /// log end (`LogManager.truncateTo`), and a log start beyond it would drop the whole log at the
+    /// next start.
     pub fn checkpoint_truncation<'a>(
         &mut self,
         logs: impl Iterator<Item = (&'a TopicPartition, &'a Log)> + Clone,
@@ -268,12 +307,17 @@ impl LogDirectory {
         self.truncate_cleaned(logs)
     }
 
-    /// Lowers each cleaner checkpoint to the start of the active segment, because records appended after a truncation
-    /// are dirty (`LogCleanerManager.maybeTruncateCheckpoint`).
-    fn truncate_cleaned<'a>(&mut self, logs: impl Iterator<Item = (&'a TopicPartition, &'a Log)>) -> io::Result<()> {
+    /// Lowers each cleaner checkpoint to the start of the active segment, because records appended
+    /// after a truncation are dirty (`LogCleanerManager.maybeTruncateCheckpoint`).
+    fn truncate_cleaned<'a>(
+        &mut self,
+        logs: impl Iterator<Item = (&'a TopicPartition, &'a Log)>,
+    ) -> io::Result<()> {
         let mut changed = false;
         for (partition, log) in logs {
-            if let Some(cleaned_to) = self.cleaned_to.get_mut(partition).filter(|to| **to > log.active_base()) {
+            if let Some(cleaned_to) =
+                self.cleaned_to.get_mut(partition).filter(|to| **to > log.active_base())
+            {
                 *cleaned_to = log.active_base();
                 changed = true;
             }
@@ -281,16 +325,21 @@ impl LogDirectory {
         if changed { self.write_cleaned() } else { Ok(()) }
     }
 
-    /// Flushes every log, writes the checkpoints, and then writes `.kafka_cleanshutdown` with the broker epoch.
+    /// Flushes every log, writes the checkpoints, and then writes `.kafka_cleanshutdown` with the
+    /// broker epoch.
     pub fn close<'a>(
         &mut self,
         logs: impl Iterator<Item = (&'a TopicPartition, &'a mut Log)>,
         broker_epoch: BrokerEpoch,
     ) -> io::Result<()> {
-        let (mut recovery_points, mut log_starts, mut high_watermarks) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut recovery_points, mut log_starts, mut high_watermarks) =
+            (Vec::new(), Vec::new(), Vec::new());
         for (partition, log) in logs {
             log.close()?;
-            assert!(log.recovery_point() == log.log_end(), "an orderly stop leaves nothing to recover");
+            assert!(
+                log.recovery_point() == log.log_end(),
+                "an orderly stop leaves nothing to recover"
+            );
             recovery_points.push(offset_line(partition, log.recovery_point()));
             log_starts.extend(log_start_line(partition, log));
             high_watermarks.push(offset_line(partition, log.high_watermark()));
@@ -298,14 +347,17 @@ impl LogDirectory {
         self.write_offsets(RECOVERY_POINTS, recovery_points.into_iter())?;
         self.write_offsets(LOG_STARTS, log_starts.into_iter())?;
         self.write_offsets(HIGH_WATERMARKS, high_watermarks.into_iter())?;
-        // The logs are safe by now, and a missing marker only costs a recovery (`LogManager.shutdown`).
+        // The logs are safe by now, and a missing marker only costs a recovery
+        // (`LogManager.shutdown`).
         _ = self.write_clean_shutdown_marker(broker_epoch);
         Ok(())
     }
 
-    /// Writes the marker in place, as Kafka does. The directory is synced too, so that the marker survives a power-off.
+    /// Writes the marker in place, as Kafka does. The directory is synced too, so that the marker
+    /// survives a power-off.
     fn write_clean_shutdown_marker(&self, broker_epoch: BrokerEpoch) -> io::Result<()> {
-        let content = serde_json::to_vec(&CleanShutdown { version: 0, broker_epoch: broker_epoch.0 })?;
+        let content =
+            serde_json::to_vec(&CleanShutdown { version: 0, broker_epoch: broker_epoch.0 })?;
         let mut file = self.disk.create(&self.entry(CLEAN_SHUTDOWN))?;
         file.append(&content)?;
         file.sync()?;
@@ -319,7 +371,8 @@ impl LogDirectory {
     /// Empty when the file is missing or cannot be read.
     fn read_offsets(&self, name: &str) -> BTreeMap<TopicPartition, Offset> {
         let lines = checkpoint::read(&self.disk, &self.entry(name)).unwrap_or_default();
-        let offsets: Option<BTreeMap<_, _>> = lines.iter().map(|line| parse_offset_line(line)).collect();
+        let offsets: Option<BTreeMap<_, _>> =
+            lines.iter().map(|line| parse_offset_line(line)).collect();
         offsets.unwrap_or_default()
     }
 
@@ -328,8 +381,9 @@ impl LogDirectory {
     }
 }
 
-/// Opens or creates the metadata log in `path`, and returns it with the directory's id. The checkpoints and the marker
-/// there are a broker's, so this log is always recovered (`KafkaRaftLog.createLog`).
+/// Opens or creates the metadata log in `path`, and returns it with the directory's id. The
+/// checkpoints and the marker there are a broker's, so this log is always recovered
+/// (`KafkaRaftLog.createLog`).
 pub fn open_metadata_log(
     disk: &Disk,
     path: &str,
@@ -341,14 +395,21 @@ pub fn open_metadata_log(
     let directory_id = load_directory_id(disk, path, new_id)?;
     let dir = format!("{path}/{METADATA_LOG}");
     let log = if disk.exists(&dir) {
-        Log::open(disk.clone(), dir, config, Checkpoints { is_clean: false, ..Checkpoints::NONE })?.0
+        Log::open(disk.clone(), dir, config, Checkpoints { is_clean: false, ..Checkpoints::NONE })?
+            .0
     } else {
         create_log_at(disk, path, METADATA_LOG, topic_id, config)?
     };
     Ok((log, directory_id))
 }
 
-fn create_log_at(disk: &Disk, path: &str, name: &str, topic_id: Uuid, config: LogConfig) -> io::Result<Log> {
+fn create_log_at(
+    disk: &Disk,
+    path: &str,
+    name: &str,
+    topic_id: Uuid,
+    config: LogConfig,
+) -> io::Result<Log> {
     let dir = format!("{path}/{name}");
     if disk.exists(&dir) {
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("{dir} exists")));
@@ -367,9 +428,11 @@ fn offset_line(partition: &TopicPartition, offset: Offset) -> String {
     format!("{} {} {offset}", partition.topic.0.as_str(), partition.partition)
 }
 
-/// Only a log that starts inside a segment needs a line. The others start at their first file's base offset.
+/// Only a log that starts inside a segment needs a line. The others start at their first file's
+/// base offset.
 fn log_start_line(partition: &TopicPartition, log: &Log) -> Option<String> {
-    (log.log_start() > log.segments[0].base_offset()).then(|| offset_line(partition, log.log_start()))
+    (log.log_start() > log.segments[0].base_offset())
+        .then(|| offset_line(partition, log.log_start()))
 }
 
 fn parse_offset_line(line: &str) -> Option<(TopicPartition, Offset)> {
@@ -394,23 +457,31 @@ fn create_durable_dir(disk: &Disk, path: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes the cluster and node id to `meta.properties`, as `kafka-storage format` does. Opening the directory adds its
-/// own id. `InvalidData` if it belongs to another node or cluster.
+/// Writes the cluster and node id to `meta.properties`, as `kafka-storage format` does. Opening the
+/// directory adds its own id. `InvalidData` if it belongs to another node or cluster.
 pub fn format(disk: &Disk, path: &str, cluster_id: &str, node_id: BrokerId) -> io::Result<()> {
     let file = format!("{path}/{META_PROPERTIES}");
     let mut text = checkpoint::content(disk, &file)?.unwrap_or_else(|| "#\n".to_owned());
     let before = text.len();
-    for (key, value) in [("version", "1"), ("cluster.id", cluster_id), ("node.id", &node_id.to_string())] {
+    for (key, value) in
+        [("version", "1"), ("cluster.id", cluster_id), ("node.id", &node_id.to_string())]
+    {
         match property(&text, key) {
             None => text.push_str(&format!("{key}={value}\n")),
             Some(known) if known == value => {}
             Some(known) => {
-                let message = format!("meta.properties has {key}={known}, not {value}: the directory is another's");
+                let message = format!(
+                    "meta.properties has {key}={known}, not {value}: the directory is another's"
+                );
                 return Err(invalid_data(message));
             }
         }
     }
-    if text.len() == before { Ok(()) } else { checkpoint::replace(disk, &file, text.as_bytes(), true) }
+    if text.len() == before {
+        Ok(())
+    } else {
+        checkpoint::replace(disk, &file, text.as_bytes(), true)
+    }
 }
 
 /// The cluster and the node that a directory is formatted for, if it is.
@@ -445,23 +516,29 @@ fn property<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).map(str::trim)
 }
 
-/// Reads the marker and durably deletes it at once, so that a crash during loading is not mistaken for a clean shutdown
-/// (KAFKA-10471). Kafka leaves durability to the file system.
+/// Reads the marker and durably deletes it at once, so that a crash during loading is not mistaken
+/// for a clean shutdown (KAFKA-10471). Kafka leaves durability to the file system.
 ///
-/// Returns the marker's broker epoch (`None` after an unclean stop), and whether a defect left the file in place. An
-/// unreadable marker still means a clean shutdown, with an unknown epoch.
-fn take_clean_shutdown_marker(disk: &Disk, path: &str, defects: Defects) -> io::Result<(Option<BrokerEpoch>, bool)> {
+/// Returns the marker's broker epoch (`None` after an unclean stop), and whether a defect left the
+/// file in place. An unreadable marker still means a clean shutdown, with an unknown epoch.
+fn take_clean_shutdown_marker(
+    disk: &Disk,
+    path: &str,
+    defects: Defects,
+) -> io::Result<(Option<BrokerEpoch>, bool)> {
     let file = format!("{path}/{CLEAN_SHUTDOWN}");
     if !disk.exists(&file) {
         return Ok((None, false));
     }
-    // In KAFKA-10471 the marker was deleted only after startup, so a crash before then looked clean.
+    // In KAFKA-10471 the marker was deleted only after startup, so a crash before then looked
+    // clean.
     let keeps_marker = defects.has(Defect::DeleteMarkerLate);
     let text = checkpoint::content(disk, &file).ok().flatten().unwrap_or_default();
     if !keeps_marker {
         remove_clean_shutdown_marker(disk, path)?;
     }
-    let epoch = serde_json::from_str::<CleanShutdown>(&text).map(|content| BrokerEpoch(content.broker_epoch));
+    let epoch = serde_json::from_str::<CleanShutdown>(&text)
+        .map(|content| BrokerEpoch(content.broker_epoch));
     Ok((Some(epoch.unwrap_or(BrokerEpoch::NONE)), keeps_marker))
 }
 
@@ -478,6 +555,9 @@ fn write_topic_id(disk: &Disk, dir: &str, topic_id: Uuid) -> io::Result<()> {
 fn read_topic_id(disk: &Disk, dir: &str) -> io::Result<Uuid> {
     let file = format!("{dir}/{PARTITION_METADATA}");
     let Some(text) = checkpoint::content(disk, &file)? else { return Ok(Uuid::nil()) };
-    let id = text.lines().find_map(|line| line.strip_prefix("topic_id:")).and_then(|id| uuid_text::decode(id.trim()));
+    let id = text
+        .lines()
+        .find_map(|line| line.strip_prefix("topic_id:"))
+        .and_then(|id| uuid_text::decode(id.trim()));
     id.ok_or_else(|| checkpoint::malformed(&file, &text))
 }

@@ -1,5 +1,6 @@
-//! The leader epoch cache (Kafka's `LeaderEpochFileCache`), kept in `leader-epoch-checkpoint`: which leader
-//! epoch began at which offset. The cache itself is a value; the log that owns it keeps the file.
+//! The leader epoch cache (Kafka's `LeaderEpochFileCache`), kept in `leader-epoch-checkpoint`:
+//! which leader epoch began at which offset. The cache itself is a value; the log that owns it
+//! keeps the file.
 
 use std::io;
 
@@ -20,13 +21,18 @@ impl EpochCache {
         self.entries.last().map(|entry| entry.0)
     }
 
-    /// `endOffsetFor`: the largest epoch <= `epoch` that the log knows, and where it ends (the start of the
-    /// next one, or `log_end` for the latest). `None`: undefined (no such epoch).
+    /// `endOffsetFor`: the largest epoch <= `epoch` that the log knows, and where it ends (the
+    /// start of the next one, or `log_end` for the latest). `None`: undefined (no such epoch).
     ///
-    /// An epoch below all known ones is answered with itself and the start of the first known one: its data
-    /// is gone, and a follower continues from the leader's start. One above all known ones is undefined.
+    /// An epoch below all known ones is answered with itself and the start of the first known one:
+    /// its data is gone, and a follower continues from the leader's start. One above all known ones
+    /// is undefined.
     #[inline]
-    pub fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
+    pub fn end_offset_for(
+        &self,
+        epoch: LeaderEpoch,
+        log_end: Offset,
+    ) -> Option<(LeaderEpoch, Offset)> {
         if epoch == LeaderEpoch::NONE {
             return None;
         }
@@ -53,8 +59,9 @@ impl EpochCache {
         &self.entries
     }
 
-    /// Records that `epoch` begins at `start` (`assign`), and returns whether anything changed. The latest epoch can
-    /// only move to an earlier start. Entries that would break monotonicity are removed.
+    /// Records that `epoch` begins at `start` (`assign`), and returns whether anything changed. The
+    /// latest epoch can only move to an earlier start. Entries that would break monotonicity are
+    /// removed.
     pub(super) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         assert!(epoch.0 >= 0 && start.0 >= 0, "epoch {epoch} at {start} cannot be assigned");
         if self.entries.last().is_some_and(|latest| latest.0 == epoch && latest.1 <= start) {
@@ -77,8 +84,8 @@ impl EpochCache {
         changed
     }
 
-    /// Removes the entries below `start`, so that the epoch that holds `start` begins there. Returns whether anything
-    /// changed.
+    /// Removes the entries below `start`, so that the epoch that holds `start` begins there.
+    /// Returns whether anything changed.
     pub(super) fn truncate_from_start(&mut self, start: Offset) -> bool {
         let begun = self.entries.partition_point(|entry| entry.1 <= start);
         if begun == 0 || (begun == 1 && self.entries[0].1 == start) {
@@ -96,8 +103,9 @@ impl EpochCache {
         changed
     }
 
-    /// Reads the checkpoint in `dir`. As in Kafka, a missing or empty file is an empty cache. A malformed one is
-    /// `InvalidData` and makes the log unusable, because wrong epochs would cause wrong truncations.
+    /// Reads the checkpoint in `dir`. As in Kafka, a missing or empty file is an empty cache. A
+    /// malformed one is `InvalidData` and makes the log unusable, because wrong epochs would cause
+    /// wrong truncations.
     pub(super) fn read(disk: &Disk, dir: &str) -> io::Result<EpochCache> {
         let mut cache = EpochCache::default();
         for line in checkpoint::read(disk, &path(dir))? {
@@ -116,7 +124,8 @@ impl EpochCache {
     /// Writes the checkpoint into the log's directory `dir`; durable when this returns.
     pub(super) fn write(&self, disk: &Disk, dir: &str, defects: Defects) -> io::Result<()> {
         let lines = self.entries.iter().map(|(epoch, start)| format!("{epoch} {start}"));
-        // KAFKA-15046 removed this fsync, so a power loss could leave an empty checkpoint (KAFKA-16541).
+        // KAFKA-15046 removed this fsync, so a power loss could leave an empty checkpoint
+        // (KAFKA-16541).
         let is_durable = !defects.has(Defect::EpochCheckpointNoFsync);
         checkpoint::write(disk, &path(dir), lines, is_durable)
     }
@@ -143,10 +152,15 @@ mod tests {
     }
 
     fn end(cache: &EpochCache, epoch: i32, log_end: i64) -> Option<(i32, i64)> {
-        cache.end_offset_for(LeaderEpoch(epoch), Offset(log_end)).map(|(epoch, end)| (epoch.0, end.0))
+        cache
+            .end_offset_for(LeaderEpoch(epoch), Offset(log_end))
+            .map(|(epoch, end)| (epoch.0, end.0))
     }
 
-    fn after(entries_before: &[(i32, i64)], change: impl Fn(&mut EpochCache) -> bool) -> (Vec<(i32, i64)>, bool) {
+    fn after(
+        entries_before: &[(i32, i64)],
+        change: impl Fn(&mut EpochCache) -> bool,
+    ) -> (Vec<(i32, i64)>, bool) {
         let mut cache = cache(entries_before);
         let changed = change(&mut cache);
         (entries(&cache), changed)
@@ -155,12 +169,16 @@ mod tests {
     #[test]
     fn an_epoch_once_assigned_keeps_its_start() {
         assert_eq!(entries(&cache(&[(2, 6), (2, 10)])), [(2, 6)]);
-        assert_eq!(after(&[(2, 6)], |cache| cache.assign(LeaderEpoch(2), Offset(6))), (vec![(2, 6)], false));
+        assert_eq!(
+            after(&[(2, 6)], |cache| cache.assign(LeaderEpoch(2), Offset(6))),
+            (vec![(2, 6)], false)
+        );
     }
 
     #[test]
     fn the_last_assignment_removes_what_conflicts_with_it() {
-        // Kafka's LeaderEpochFileCacheTest: same offset, earlier offset, earlier start of the same epoch, older epoch.
+        // Kafka's LeaderEpochFileCacheTest: same offset, earlier offset, earlier start of the same
+        // epoch, older epoch.
         assert_eq!(entries(&cache(&[(2, 9), (3, 9)])), [(3, 9)]);
         assert_eq!(entries(&cache(&[(2, 6), (3, 5)])), [(3, 5)]);
         assert_eq!(entries(&cache(&[(5, 11), (6, 12), (7, 13), (7, 12)])), [(5, 11), (7, 12)]);

@@ -1,8 +1,9 @@
-//! The offset index and the time index of one segment, in Kafka's format (`OffsetIndex` and `TimeIndex`). Kafka maps
-//! them into memory, but here they are appended to and never padded with zeros.
+//! The offset index and the time index of one segment, in Kafka's format (`OffsetIndex` and
+//! `TimeIndex`). Kafka maps them into memory, but here they are appended to and never padded with
+//! zeros.
 //!
-//! Lookups use the segment's list of batches instead. The files exist for external tools, and loading checks them to
-//! decide whether to rebuild them.
+//! Lookups use the segment's list of batches instead. The files exist for external tools, and
+//! loading checks them to decide whether to rebuild them.
 
 use std::io;
 
@@ -50,7 +51,8 @@ impl TimestampOffset {
     /// Adopts the batch's timestamp if it is larger.
     pub fn note(&mut self, batch: &Stored) {
         if batch.max_timestamp > self.timestamp {
-            *self = TimestampOffset { timestamp: batch.max_timestamp, offset: batch.info.last_offset };
+            *self =
+                TimestampOffset { timestamp: batch.max_timestamp, offset: batch.info.last_offset };
         }
     }
 }
@@ -70,8 +72,14 @@ pub struct Indexes {
 }
 
 impl Indexes {
-    /// Creates empty indexes. `path` is the segment's path without extension, and `suffix` follows the extension.
-    pub fn create(disk: &Disk, path: &str, suffix: &str, base_offset: Offset) -> io::Result<Indexes> {
+    /// Creates empty indexes. `path` is the segment's path without extension, and `suffix` follows
+    /// the extension.
+    pub fn create(
+        disk: &Disk,
+        path: &str,
+        suffix: &str,
+        base_offset: Offset,
+    ) -> io::Result<Indexes> {
         let create = |extension| disk.create(&format!("{path}.{extension}{suffix}"));
         let (offsets, times) = (create("index")?, create("timeindex")?);
         Ok(Indexes::new(base_offset, offsets, times))
@@ -116,7 +124,8 @@ impl Indexes {
             || self.times_bytes / TIME_ENTRY_BYTES + 1 >= config.bytes_max / TIME_ENTRY_BYTES
     }
 
-    /// Records an append of `bytes` at `position`, and adds an index entry if one is due (`LogSegment.append`).
+    /// Records an append of `bytes` at `position`, and adds an index entry if one is due
+    /// (`LogSegment.append`).
     pub fn append(
         &mut self,
         config: IndexConfig,
@@ -136,7 +145,8 @@ impl Indexes {
         Ok(())
     }
 
-    /// `TimeIndex.maybeAppend`. Sealing or closing a segment also calls this, because readers rely on the last entry.
+    /// `TimeIndex.maybeAppend`. Sealing or closing a segment also calls this, because readers rely
+    /// on the last entry.
     pub fn append_time(&mut self, max: TimestampOffset) -> io::Result<()> {
         if max.timestamp > self.last_timestamp {
             self.is_dirty = true;
@@ -156,22 +166,28 @@ impl Indexes {
         Ok(())
     }
 
-    /// The `sanityCheck` of both indexes, and that their last entries lie within the segment: `end` is its next offset,
-    /// `size_bytes` the size of its log file, `max` the largest timestamp of its batches.
+    /// The `sanityCheck` of both indexes, and that their last entries lie within the segment: `end`
+    /// is its next offset, `size_bytes` the size of its log file, `max` the largest timestamp of
+    /// its batches.
     pub fn are_sane(&self, end: Offset, size_bytes: u64, max: TimestampOffset) -> io::Result<bool> {
-        if !self.offsets_bytes.is_multiple_of(ENTRY_BYTES) || !self.times_bytes.is_multiple_of(TIME_ENTRY_BYTES) {
+        if !self.offsets_bytes.is_multiple_of(ENTRY_BYTES)
+            || !self.times_bytes.is_multiple_of(TIME_ENTRY_BYTES)
+        {
             return Ok(false);
         }
         let length = end - self.base_offset;
         if self.offsets_bytes > 0 {
-            let last = self.offsets.read_at(self.offsets_bytes - ENTRY_BYTES, ENTRY_BYTES as usize)?;
+            let last =
+                self.offsets.read_at(self.offsets_bytes - ENTRY_BYTES, ENTRY_BYTES as usize)?;
             let (offset, position) = (be_u32(&last, 0), be_u32(&last, 4));
             if i64::from(offset) >= length || u64::from(position) >= size_bytes {
                 return Ok(false);
             }
         }
         Ok(match self.last_time()? {
-            Some(last) => last.timestamp <= max.timestamp && last.offset - self.base_offset < length,
+            Some(last) => {
+                last.timestamp <= max.timestamp && last.offset - self.base_offset < length
+            }
             None => max.timestamp == NO_TIMESTAMP || self.offsets_bytes == 0,
         })
     }
@@ -192,8 +208,14 @@ impl Indexes {
         Ok(last)
     }
 
-    /// Writes both files again from the segment's batches (`LogSegment.recover`); the log file has `size_bytes`.
-    pub fn rebuild(&mut self, config: IndexConfig, batches: &[Stored], size_bytes: u64) -> io::Result<()> {
+    /// Writes both files again from the segment's batches (`LogSegment.recover`); the log file has
+    /// `size_bytes`.
+    pub fn rebuild(
+        &mut self,
+        config: IndexConfig,
+        batches: &[Stored],
+        size_bytes: u64,
+    ) -> io::Result<()> {
         let (mut offsets, mut times) = (Vec::new(), Vec::new());
         let mut max = TimestampOffset::none(self.base_offset);
         self.last_timestamp = NO_TIMESTAMP;
@@ -249,5 +271,8 @@ fn time_entry(timestamp: i64, relative_offset: i64) -> [u8; TIME_ENTRY_BYTES as 
 }
 
 fn be_u32(bytes: &Bytes, at: usize) -> u32 {
-    bytes.get(at..).and_then(|rest| rest.first_chunk()).map_or(0, |chunk| u32::from_be_bytes(*chunk))
+    bytes
+        .get(at..)
+        .and_then(|rest| rest.first_chunk())
+        .map_or(0, |chunk| u32::from_be_bytes(*chunk))
 }

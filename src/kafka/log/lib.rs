@@ -1,8 +1,9 @@
-//! Partition logs in Kafka's own file layout: segments of v2 record batches, indexes, the leader epoch cache, producer
-//! state, checkpoints, recovery, retention and compaction.
+//! Partition logs in Kafka's own file layout: segments of v2 record batches, indexes, the leader
+//! epoch cache, producer state, checkpoints, recovery, retention and compaction.
 //!
-//! Brokers and controllers open a [`LogDirectory`] or a metadata log, and use one [`Log`] per partition. Clients use
-//! only the formats, such as [`batch`] and [`record`]. This crate does not replicate, serve requests or run timers.
+//! Brokers and controllers open a [`LogDirectory`] or a metadata log, and use one [`Log`] per
+//! partition. Clients use only the formats, such as [`batch`] and [`record`]. This crate does not
+//! replicate, serve requests or run timers.
 
 pub mod batch;
 mod checkpoint;
@@ -25,8 +26,8 @@ mod producers;
 pub mod record;
 mod retention;
 mod segment;
-// The tests of other crates get these helpers from the test kit. This crate compiles them itself, because the kit links
-// another copy of it, with other types.
+// The tests of other crates get these helpers from the test kit. This crate compiles them itself,
+// because the kit links another copy of it, with other types.
 #[cfg(test)]
 #[path = "../../support/testkit/log.rs"]
 mod testing;
@@ -43,11 +44,17 @@ mod validate;
 use std::io;
 
 pub use cleaner::{CleanError, Cleaned, LogToClean, OFFSET_MAP_KEYS, Rewritten};
-pub use config::{CleanupPolicy, CompactionConfig, LogConfig, Ratio, StoredCompression, TimestampType};
+pub use config::{
+    CleanupPolicy, CompactionConfig, LogConfig, Ratio, StoredCompression, TimestampType,
+};
 pub use directory::{LoadedLog, LogDirectory, METADATA_LOG, format, open_metadata_log, owner};
 pub use epoch_cache::EpochCache;
-pub use partition_log::{AppendError, Appended, DropReason, Dropped, Log, ReadError, RecoveryReport};
-pub use producers::{Appender, ProducerBatch, ProducerEntry, ProducerError, Producers, VerificationGuard};
+pub use partition_log::{
+    AppendError, Appended, DropReason, Dropped, Log, ReadError, RecoveryReport,
+};
+pub use producers::{
+    Appender, ProducerBatch, ProducerEntry, ProducerError, Producers, VerificationGuard,
+};
 pub use retention::LogStartMove;
 pub use transactions::{AbortedTransaction, EndMarker};
 
@@ -56,5 +63,6 @@ fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> i
 }
 
 fn remove_if_exists(disk: &faultline_world::Disk, path: &str) -> io::Result<()> {
-    disk.remove_file(path).or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    disk.remove_file(path)
+        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }

@@ -1,7 +1,8 @@
 //! Loads a log from its directory, and recovers it after an unclean stop (Kafka's `LogLoader`).
 //!
-//! After a clean shutdown, only the batch headers are read. Otherwise every batch is checked, starting at the segment
-//! that holds the recovery point. The log is truncated at the first bad batch, and later segments are removed.
+//! After a clean shutdown, only the batch headers are read. Otherwise every batch is checked,
+//! starting at the segment that holds the recovery point. The log is truncated at the first bad
+//! batch, and later segments are removed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -48,7 +49,8 @@ impl Log {
         let finished_swap = cleaner::finish_interrupted(&disk, &dir)?;
         let epochs = EpochCache::read(&disk, &dir)?;
         let (segments, dropped, aborted) = (Vec::new(), Vec::new(), BTreeSet::new());
-        let mut loader = Loader { disk, dir, config, checkpoints, epochs, segments, dropped, aborted };
+        let mut loader =
+            Loader { disk, dir, config, checkpoints, epochs, segments, dropped, aborted };
         loader.load_segments()?;
         let is_new = loader.ensure_active_segment()?;
         let (log, report) = loader.into_log(is_new)?;
@@ -75,7 +77,8 @@ impl Loader {
         for (at, &base_offset) in base_offsets.iter().enumerate() {
             let later = &base_offsets[at + 1..];
             if base_offset < self.log_end() {
-                // A power loss restored this removed file. Earlier segments already cover its offsets.
+                // A power loss restored this removed file. Earlier segments already cover its
+                // offsets.
                 return self.remove(&base_offsets[at..], DropReason::Overlap);
             }
             let is_suspect = at >= first_unflushed;
@@ -86,16 +89,20 @@ impl Loader {
         Ok(())
     }
 
-    /// Returns the base offsets of the `.log` files, in order. Removes orphaned indexes and files marked as deleted.
+    /// Returns the base offsets of the `.log` files, in order. Removes orphaned indexes and files
+    /// marked as deleted.
     fn find_segments(&mut self) -> io::Result<Vec<Offset>> {
         let names = self.disk.read_dir(&self.dir)?;
-        let mut base_offsets: Vec<Offset> = names.iter().filter_map(|name| segment::base_offset(name, "log")).collect();
+        let mut base_offsets: Vec<Offset> =
+            names.iter().filter_map(|name| segment::base_offset(name, "log")).collect();
         base_offsets.sort();
         for name in &names {
             let of_transactions = segment::base_offset(name, TRANSACTION_INDEX);
-            let of_index = segment::base_offset(name, "index").or_else(|| segment::base_offset(name, "timeindex"));
+            let of_index = segment::base_offset(name, "index")
+                .or_else(|| segment::base_offset(name, "timeindex"));
             let of_index = of_index.or(of_transactions);
-            let is_orphan = of_index.is_some_and(|base_offset| base_offsets.binary_search(&base_offset).is_err());
+            let is_orphan = of_index
+                .is_some_and(|base_offset| base_offsets.binary_search(&base_offset).is_err());
             self.aborted.extend(of_transactions.filter(|_| !is_orphan));
             if is_orphan || name.ends_with(DELETED_SUFFIX) {
                 self.disk.remove_file(&format!("{}/{name}", self.dir))?;
@@ -109,11 +116,18 @@ impl Loader {
         if self.checkpoints.is_clean {
             return base_offsets.len();
         }
-        base_offsets.partition_point(|&base_offset| base_offset <= self.checkpoints.recovery_point).saturating_sub(1)
+        base_offsets
+            .partition_point(|&base_offset| base_offset <= self.checkpoints.recovery_point)
+            .saturating_sub(1)
     }
 
     /// Loads one segment. Returns false if it was truncated and the later segments were removed.
-    fn load_segment(&mut self, base_offset: Offset, is_suspect: bool, later: &[Offset]) -> io::Result<bool> {
+    fn load_segment(
+        &mut self,
+        base_offset: Offset,
+        is_suspect: bool,
+        later: &[Offset],
+    ) -> io::Result<bool> {
         let has_aborted = self.aborted.contains(&base_offset);
         let mut segment = Segment::open(&self.disk, &self.dir, base_offset, has_aborted)?;
         // A batch can be torn even if its header is intact.
@@ -124,11 +138,17 @@ impl Loader {
         }
         let is_cut = invalid_bytes > 0 && (is_suspect || later.is_empty());
         if is_cut {
-            // The later segments are durably removed first. If they reappeared, the log would have a gap.
+            // The later segments are durably removed first. If they reappeared, the log would have
+            // a gap.
             self.remove(later, DropReason::BehindCorruption)?;
             segment.cut_tail()?;
             let (position, bytes) = (segment.size_bytes(), invalid_bytes);
-            self.dropped.push(Dropped { segment: base_offset, position, bytes, reason: DropReason::Corrupt });
+            self.dropped.push(Dropped {
+                segment: base_offset,
+                position,
+                bytes,
+                reason: DropReason::Corrupt,
+            });
         } else if invalid_bytes > 0 {
             segment.set_broken();
         }
@@ -142,8 +162,9 @@ impl Loader {
         Ok(!is_cut)
     }
 
-    /// Rebuilds the indexes if the segment is suspect or they contradict its batches. The largest timestamp always
-    /// comes from the batches, because trusting a bad time index made retention delete whole segments (KAFKA-10207).
+    /// Rebuilds the indexes if the segment is suspect or they contradict its batches. The largest
+    /// timestamp always comes from the batches, because trusting a bad time index made retention
+    /// delete whole segments (KAFKA-10207).
     fn settle_indexes(&self, segment: &mut Segment, is_suspect: bool) -> io::Result<()> {
         if is_suspect {
             return segment.rebuild_indexes(self.config.indexes());
@@ -175,7 +196,12 @@ impl Loader {
         for &base_offset in base_offsets.iter().rev() {
             let bytes = self.disk.open(&segment::file(&self.dir, base_offset, "log"))?.len();
             self.dropped.push(Dropped { segment: base_offset, position: 0, bytes, reason });
-            segment::remove(&self.disk, &self.dir, base_offset, self.aborted.contains(&base_offset))?;
+            segment::remove(
+                &self.disk,
+                &self.dir,
+                base_offset,
+                self.aborted.contains(&base_offset),
+            )?;
             self.disk.sync_dir(&self.dir)?;
         }
         Ok(())
@@ -189,8 +215,9 @@ impl Loader {
         self.segments.last().map_or(Offset::ZERO, Segment::next_offset)
     }
 
-    /// Creates a segment at the log start if none reaches it (`deleteSegmentsIfLogStartGreaterThanLogEnd`), and returns
-    /// whether it did. The segment is made durable unless it begins at 0.
+    /// Creates a segment at the log start if none reaches it
+    /// (`deleteSegmentsIfLogStartGreaterThanLogEnd`), and returns whether it did. The segment is
+    /// made durable unless it begins at 0.
     fn ensure_active_segment(&mut self) -> io::Result<bool> {
         let log_start = self.checkpoints.log_start;
         if !self.segments.is_empty() && self.log_end() >= log_start {
@@ -204,7 +231,8 @@ impl Loader {
         }
         self.segments.push(Segment::create(&self.disk, &self.dir, log_start)?);
         if log_start > Offset::ZERO {
-            // The next log-start checkpoint omits a log that starts at its first file, so that file must be durable.
+            // The next log-start checkpoint omits a log that starts at its first file, so that file
+            // must be durable.
             self.disk.sync_dir(&self.dir)?;
         }
         Ok(true)
@@ -214,10 +242,12 @@ impl Loader {
         let log_end = self.log_end();
         let log_start = self.checkpoints.log_start.max(self.segments[0].base_offset());
         self.restore_epochs(log_end)?;
-        let Checkpoints { is_clean, recovery_point, high_watermark, log_start: _ } = self.checkpoints;
+        let Checkpoints { is_clean, recovery_point, high_watermark, log_start: _ } =
+            self.checkpoints;
         let is_flushed = is_clean && !is_new && self.dropped.is_empty();
         self.dropped.sort_by_key(|dropped| dropped.segment);
-        let unflushed = if is_clean { self.segments.len() } else { self.first_unflushed(&self.base_offsets()) };
+        let unflushed =
+            if is_clean { self.segments.len() } else { self.first_unflushed(&self.base_offsets()) };
         if self.segments[unflushed..].iter().any(Segment::has_markers) {
             producers::index_aborted(&self.disk, &self.dir, &mut self.segments, unflushed)?;
         }
@@ -231,7 +261,8 @@ impl Loader {
             log_start,
             log_end,
             high_watermark: log_start,
-            // Only a flush may advance this, or a later recovery would trust data that can still be lost.
+            // Only a flush may advance this, or a later recovery would trust data that can still be
+            // lost.
             recovery_point: if is_flushed { log_end } else { recovery_point.min(log_end) },
             flushed_ms: None,
             epochs: self.epochs,
@@ -243,8 +274,12 @@ impl Loader {
         log.set_high_watermark(high_watermark);
         log.assert_offsets();
         log.assert_rebuilt();
-        let report =
-            RecoveryReport { clean: is_clean, dropped: self.dropped, batches: log.batches(), finished_swap: None };
+        let report = RecoveryReport {
+            clean: is_clean,
+            dropped: self.dropped,
+            batches: log.batches(),
+            finished_swap: None,
+        };
         Ok((log, report))
     }
 

@@ -1,5 +1,5 @@
-//! Drives a log at random on a crashing disk, against a plain model. Flushed data is never lost, corrupt or reordered
-//! data is never served, and recovery always ends and reports what it dropped.
+//! Drives a log at random on a crashing disk, against a plain model. Flushed data is never lost,
+//! corrupt or reordered data is never served, and recovery always ends and reports what it dropped.
 //!
 //! `FAULTLINE_LOG_CASES` sets the number of cases, of about 200 steps each, and uses a random seed.
 
@@ -23,14 +23,18 @@ use self::compaction_tests::Held;
 use super::batch::NO_TIMESTAMP;
 use super::partition_log::{DropReason, RecoveryReport};
 use super::testing::*;
-use super::{CleanupPolicy, CompactionConfig, LoadedLog, Log, LogConfig, LogDirectory, OFFSET_MAP_KEYS, Ratio};
+use super::{
+    CleanupPolicy, CompactionConfig, LoadedLog, Log, LogConfig, LogDirectory, OFFSET_MAP_KEYS,
+    Ratio,
+};
 
 static ORDERS: LazyLock<TopicPartition> = LazyLock::new(orders);
 
 #[derive(Clone, Debug)]
 enum Op {
     AppendAsLeader(Vec<Keyed>),
-    /// Appends `batches` copies of the records, after a gap of `gap` offsets such as compaction leaves.
+    /// Appends `batches` copies of the records, after a gap of `gap` offsets such as compaction
+    /// leaves.
     AppendAsFollower {
         batches: usize,
         records: Vec<Keyed>,
@@ -64,7 +68,8 @@ enum Op {
         thousandths: u64,
     },
     Stop,
-    /// An operation during which the process dies after `calls` changes to the disk, perhaps with a power loss.
+    /// An operation during which the process dies after `calls` changes to the disk, perhaps with a
+    /// power loss.
     CutShort {
         op: Box<Op>,
         calls: u64,
@@ -99,7 +104,9 @@ impl Loss {
                 (0..count).map(|at| at < kept).collect()
             }
             Survival::Subset => (0..count).map(|_| rng.random()).collect(),
-            Survival::Chosen(numbers) => (0..count).map(|number| numbers.contains(number as u32)).collect(),
+            Survival::Chosen(numbers) => {
+                (0..count).map(|number| numbers.contains(number as u32)).collect()
+            }
         }
     }
 }
@@ -114,7 +121,11 @@ fn survival() -> impl Strategy<Value = Survival> {
 }
 
 fn loss() -> impl Strategy<Value = Loss> {
-    (survival(), survival(), any::<u64>()).prop_map(|(pages, entries, seed)| Loss { pages, entries, seed })
+    (survival(), survival(), any::<u64>()).prop_map(|(pages, entries, seed)| Loss {
+        pages,
+        entries,
+        seed,
+    })
 }
 
 fn op() -> impl Strategy<Value = Op> {
@@ -132,14 +143,18 @@ fn keyed(value_bytes_max: usize) -> impl Strategy<Value = Keyed> {
 fn whole_op() -> impl Strategy<Value = Op> {
     prop_oneof![
         16 => proptest::collection::vec(keyed(2_500), 1..4).prop_map(Op::AppendAsLeader),
-        6 => (1..4usize, proptest::collection::vec(keyed(1_500), 2), prop_oneof![4 => Just(0), 1 => 1..5i64])
+        6 => (1..4usize, proptest::collection::vec(keyed(1_500), 2), prop_oneof![
+            4 => Just(0),
+            1 => 1..5i64,
+        ])
             .prop_map(|(batches, records, gap)| Op::AppendAsFollower { batches, records, gap }),
         2 => Just(Op::NextEpoch),
         6 => (600..=1000i64).prop_map(Op::HighWatermark),
         1 => (0..=1000i64).prop_map(Op::DeleteRecords),
         4 => (0..400i64).prop_map(Op::Wait),
         3 => Just(Op::Retention),
-        4 => prop_oneof![3 => Just(OFFSET_MAP_KEYS), 1 => 3..8usize].prop_map(|keys_max| Op::Clean { keys_max }),
+        4 => prop_oneof![3 => Just(OFFSET_MAP_KEYS), 1 => 3..8usize]
+            .prop_map(|keys_max| Op::Clean { keys_max }),
         2 => Just(Op::Flush),
         2 => Just(Op::FlushIfDue),
         2 => Just(Op::CheckpointRecoveryPoints),
@@ -149,7 +164,8 @@ fn whole_op() -> impl Strategy<Value = Op> {
         1 => (0..50i64).prop_map(Op::StartAnew),
         1 => Just(Op::Kill),
         4 => loss().prop_map(Op::LosePower),
-        2 => (any::<usize>(), 0..1000u64).prop_map(|(file, thousandths)| Op::FlipBit { file, thousandths }),
+        2 => (any::<usize>(), 0..1000u64)
+            .prop_map(|(file, thousandths)| Op::FlipBit { file, thousandths }),
         1 => Just(Op::Stop),
     ]
 }
@@ -177,9 +193,11 @@ impl Model {
         self.batches.iter().map(|batch| batch.info).collect()
     }
 
-    /// The log ends after its last batch, or at the start of an empty last segment that follows a gap.
+    /// The log ends after its last batch, or at the start of an empty last segment that follows a
+    /// gap.
     fn set_end(&mut self, active: Offset) {
-        let end = self.batches.last().map_or(self.segments_start, |batch| batch.info.last_offset + 1);
+        let end =
+            self.batches.last().map_or(self.segments_start, |batch| batch.info.last_offset + 1);
         assert!(active <= self.end.max(end), "the last segment begins within the log");
         self.end = end.max(active);
         self.flushed = self.flushed.min(self.end);
@@ -189,9 +207,12 @@ impl Model {
     /// After a crash: the log holds a prefix, at least all that was flushed.
     fn crashed(&mut self, recovery: &RecoveryReport, active: Offset) {
         if recovery.dropped.iter().any(|dropped| dropped.reason == DropReason::BelowLogStart) {
-            let start = self.checkpointed_start.expect("only a checkpointed log start can lie beyond the log's end");
+            let start = self
+                .checkpointed_start
+                .expect("only a checkpointed log start can lie beyond the log's end");
             assert!(recovery.batches.is_empty());
-            let is_lost = |batch: &BatchInfo| batch.last_offset >= start && batch.base_offset < self.flushed;
+            let is_lost =
+                |batch: &BatchInfo| batch.last_offset >= start && batch.base_offset < self.flushed;
             assert!(!self.infos().iter().any(is_lost), "the flushed log reached its start");
             return self.start_anew(start);
         }
@@ -199,7 +220,10 @@ impl Model {
         assert!(kept <= self.batches.len(), "recovery invented batches");
         assert_eq!(recovery.batches, self.infos()[..kept], "recovery kept something else");
         let lost = self.batches[kept..].first().map(|batch| batch.info);
-        assert!(lost.is_none_or(|lost| lost.base_offset >= self.flushed), "{lost:?} was flushed and is lost");
+        assert!(
+            lost.is_none_or(|lost| lost.base_offset >= self.flushed),
+            "{lost:?} was flushed and is lost"
+        );
         self.batches.truncate(kept);
         self.start = self.segments_start.max(self.checkpointed_start.unwrap_or(Offset::ZERO));
         self.set_end(active);
@@ -247,13 +271,16 @@ impl Run {
     async fn step(&mut self, op: &Op) {
         match *op {
             Op::AppendAsLeader(ref records) => self.append_as_leader(records),
-            Op::AppendAsFollower { batches, ref records, gap } => self.append_as_follower(batches, records, gap),
+            Op::AppendAsFollower { batches, ref records, gap } => {
+                self.append_as_follower(batches, records, gap)
+            }
             Op::NextEpoch => {
                 self.model.epoch += 1;
                 self.log.assign_epoch_start(LeaderEpoch(self.model.epoch)).unwrap();
             }
             Op::HighWatermark(thousandths) => {
-                let to = self.model.start + (self.model.end - self.model.start) * thousandths / 1000;
+                let to =
+                    self.model.start + (self.model.end - self.model.start) * thousandths / 1000;
                 assert_eq!(self.log.set_high_watermark(to), to);
             }
             Op::DeleteRecords(thousandths) => self.delete_records(thousandths),
@@ -270,14 +297,18 @@ impl Run {
                 self.model.flushed = flushed.unwrap_or(self.model.flushed);
             }
             Op::CheckpointRecoveryPoints => {
-                self.directory.checkpoint_recovery_points([(&orders(), &self.log)].into_iter()).unwrap();
+                self.directory
+                    .checkpoint_recovery_points([(&orders(), &self.log)].into_iter())
+                    .unwrap();
             }
             Op::CheckpointLogStarts => {
                 self.directory.checkpoint_log_starts([(&orders(), &self.log)].into_iter()).unwrap();
                 self.model.start_checkpointed();
             }
             Op::CheckpointHighWatermarks => {
-                self.directory.checkpoint_high_watermarks([(&orders(), &self.log)].into_iter()).unwrap();
+                self.directory
+                    .checkpoint_high_watermarks([(&orders(), &self.log)].into_iter())
+                    .unwrap();
             }
             Op::Truncate(thousandths) => self.truncate(thousandths),
             Op::StartAnew(offset) => {
@@ -289,7 +320,9 @@ impl Run {
             Op::LosePower(ref loss) => self.lose_power(loss).await,
             Op::FlipBit { file, thousandths } => self.flip_bit(file, thousandths).await,
             Op::Stop => self.stop().await,
-            Op::CutShort { ref op, calls, ref loss } => self.cut_short(op, calls, loss.as_ref()).await,
+            Op::CutShort { ref op, calls, ref loss } => {
+                self.cut_short(op, calls, loss.as_ref()).await
+            }
         }
         self.check();
         self.steps += 1;
@@ -302,7 +335,8 @@ impl Run {
         let records = records_of(records);
         let batch = self.batch_of(&records);
         let epoch = LeaderEpoch(self.model.epoch);
-        let appended = self.log.append_from_client(&batch, epoch, self.model.wall_clock_ms).unwrap();
+        let appended =
+            self.log.append_from_client(&batch, epoch, self.model.wall_clock_ms).unwrap();
         assert_eq!(appended.base_offset, self.model.end);
         assert_eq!(appended.last_offset + 1, appended.base_offset + records.len() as i64);
         self.appended(&appended.batches, appended.flushed_to, &records);
@@ -311,24 +345,36 @@ impl Run {
     fn append_as_follower(&mut self, batches: usize, records: &[Keyed], gap: i64) {
         let records = records_of(records);
         let set = self.sent_by_leader(batches, &records, gap);
-        let appended = self.log.append_as_follower(&concat(&set), self.model.wall_clock_ms).unwrap();
+        let appended =
+            self.log.append_as_follower(&concat(&set), self.model.wall_clock_ms).unwrap();
         assert_eq!(appended.batches.len(), batches);
         self.appended(&appended.batches, appended.flushed_to, &records);
     }
 
     fn batch_of(&self, records: &[(String, Option<String>)]) -> Bytes {
-        let records: Vec<_> = records.iter().map(|(key, value)| (&key[..], value.as_deref())).collect();
+        let records: Vec<_> =
+            records.iter().map(|(key, value)| (&key[..], value.as_deref())).collect();
         keyed_batch(&records, self.model.wall_clock_ms)
     }
 
     /// Copies of one batch, as a leader sends them after a gap.
-    fn sent_by_leader(&self, batches: usize, records: &[(String, Option<String>)], gap: i64) -> Vec<Bytes> {
+    fn sent_by_leader(
+        &self,
+        batches: usize,
+        records: &[(String, Option<String>)],
+        gap: i64,
+    ) -> Vec<Bytes> {
         let batch = self.batch_of(records);
         let (from, count) = (self.model.end.0 + gap, records.len() as i64);
         (0..batches as i64).map(|at| stored(&batch, from + count * at, self.model.epoch)).collect()
     }
 
-    fn appended(&mut self, batches: &[BatchInfo], flushed_to: Option<Offset>, records: &[(String, Option<String>)]) {
+    fn appended(
+        &mut self,
+        batches: &[BatchInfo],
+        flushed_to: Option<Offset>,
+        records: &[(String, Option<String>)],
+    ) {
         let now = self.model.wall_clock_ms;
         let held = |info: &BatchInfo| Held {
             info: *info,
@@ -349,24 +395,33 @@ impl Run {
         self.model.start = to;
     }
 
-    /// Checks that retention deletes exactly the segments that are too old, beyond the size limit or below the log
-    /// start.
+    /// Checks that retention deletes exactly the segments that are too old, beyond the size limit
+    /// or below the log start.
     fn retain(&mut self) {
         let (size_before, end) = (self.log.size_bytes(), self.model.end);
         let moves = self.log.delete_old_segments(self.now, self.model.wall_clock_ms).unwrap();
         let first = self.log.segments[0].base_offset();
-        let gone = self.model.batches.iter().take_while(|batch| batch.info.last_offset < first).count();
+        let gone =
+            self.model.batches.iter().take_while(|batch| batch.info.last_offset < first).count();
         let deletes = self.config.cleanup_policy.deletes();
-        let is_expired = |timestamp: i64| deletes && self.model.wall_clock_ms - timestamp > self.config.retention_ms;
+        let is_expired = |timestamp: i64| {
+            deletes && self.model.wall_clock_ms - timestamp > self.config.retention_ms
+        };
         let by_time = moves.iter().find(|moved| moved.reason == LogStartReason::RetentionTime);
         for Held { info: batch, max_timestamp, .. } in &self.model.batches[..gone] {
             let is_below_start = batch.last_offset < self.model.start;
             let is_too_much = by_time.is_none_or(|moved| batch.last_offset < moved.from)
                 && deletes
                 && size_before > self.config.retention_bytes as u64;
-            assert!(is_below_start || is_too_much || is_expired(*max_timestamp), "{batch:?} was deleted too early");
+            assert!(
+                is_below_start || is_too_much || is_expired(*max_timestamp),
+                "{batch:?} was deleted too early"
+            );
         }
-        assert!(first <= self.log.high_watermark().max(self.model.segments_start), "never beyond the high watermark");
+        assert!(
+            first <= self.log.high_watermark().max(self.model.segments_start),
+            "never beyond the high watermark"
+        );
         assert!(moves.windows(2).all(|pair| pair[0].to == pair[1].from));
         self.model.start = self.model.start.max(first);
         // Deleting all of it rolls, and rolling flushes.
@@ -376,12 +431,17 @@ impl Run {
         self.model.batches.drain(..gone);
         self.model.segments_start = first;
         let first_ends = self.log.segments.get(1).map_or(end, |next| next.base_offset());
-        let may_go = first_ends <= self.log.high_watermark() && self.log.segments[0].size_bytes() > 0;
-        let largest = self.model.batches.iter().take_while(|batch| batch.info.last_offset < first_ends);
+        let may_go =
+            first_ends <= self.log.high_watermark() && self.log.segments[0].size_bytes() > 0;
+        let largest =
+            self.model.batches.iter().take_while(|batch| batch.info.last_offset < first_ends);
         let largest = largest.map(|batch| batch.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
         assert!(!may_go || !is_expired(largest), "an old segment was left");
         let rest = self.log.size_bytes() - self.log.segments[0].size_bytes();
-        assert!(!may_go || !deletes || rest < self.config.retention_bytes as u64, "too much was left");
+        assert!(
+            !may_go || !deletes || rest < self.config.retention_bytes as u64,
+            "too much was left"
+        );
     }
 
     fn truncate(&mut self, thousandths: i64) {
@@ -390,7 +450,11 @@ impl Run {
         self.model.batches.retain(|batch| batch.info.last_offset < to);
         // After a gap nothing is truncated, and the log ends at the requested offset.
         self.model.end = if to >= self.model.end { self.model.end } else { self.log.log_end() };
-        let last = self.model.batches.last().map_or(self.model.segments_start, |batch| batch.info.last_offset + 1);
+        let last = self
+            .model
+            .batches
+            .last()
+            .map_or(self.model.segments_start, |batch| batch.info.last_offset + 1);
         assert!(last <= self.model.end && self.model.end <= to.max(last));
         self.model.flushed = self.model.flushed.min(self.model.end);
         self.model.start = self.model.start.min(self.model.end);
@@ -409,15 +473,18 @@ impl Run {
         self.assert_kept(&held);
     }
 
-    /// Asserts that nothing was lost. A log whose start is beyond its last record may restart empty.
+    /// Asserts that nothing was lost. A log whose start is beyond its last record may restart
+    /// empty.
     fn assert_kept(&self, held: &[BatchInfo]) {
-        let is_anew = self.model.batches.is_empty() && held.iter().all(|batch| batch.last_offset < self.model.start);
+        let is_anew = self.model.batches.is_empty()
+            && held.iter().all(|batch| batch.last_offset < self.model.start);
         assert!(self.model.infos() == held || is_anew, "without a power loss nothing is lost");
     }
 
     async fn lose_power(&mut self, loss: &Loss) {
         let mut rng = Rng::seed_from_u64(loss.seed);
-        let disk = self.machine.lose_power_choosing(&mut |pending| loss.choose(pending, &mut rng)).await;
+        let disk =
+            self.machine.lose_power_choosing(&mut |pending| loss.choose(pending, &mut rng)).await;
         self.reopen(&disk, false);
     }
 
@@ -458,7 +525,11 @@ impl Run {
         // Recovery trusts this segment, but the corrupted batch must not be served.
         let held = self.model.infos();
         let differs = |batch: &&BatchInfo| batch.base_offset != rotten && !held.contains(batch);
-        assert_eq!(loaded.recovery.batches.iter().find(differs), None, "recovery kept something else");
+        assert_eq!(
+            loaded.recovery.batches.iter().find(differs),
+            None,
+            "recovery kept something else"
+        );
         self.check_reads_around(rotten);
         if hit.is_none() {
             // The bit is in an index, which was rebuilt or whose entry is never read.
@@ -473,7 +544,8 @@ impl Run {
 
     fn hit_batch(&self, name: &str, at: u64) -> Option<Hit> {
         let base_offset = super::segment::base_offset(name, "log")?;
-        let segment = self.log.segments.iter().find(|segment| segment.base_offset() == base_offset)?;
+        let segment =
+            self.log.segments.iter().find(|segment| segment.base_offset() == base_offset)?;
         let batch = segment.batches().iter().find(|batch| {
             let start = u64::from(batch.position);
             (start..start + u64::from(batch.size_bytes)).contains(&at)
@@ -522,21 +594,28 @@ impl Run {
     fn check_reads(&self) {
         let model = &self.model;
         assert_eq!(self.log.batches(), model.infos());
-        let served: Vec<BatchInfo> = model.infos().into_iter().filter(|b| b.last_offset >= model.start).collect();
-        assert_eq!(self.read_from(model.start), served, "reads serve what was appended, with valid CRCs");
+        let served: Vec<BatchInfo> =
+            model.infos().into_iter().filter(|b| b.last_offset >= model.start).collect();
+        assert_eq!(
+            self.read_from(model.start),
+            served,
+            "reads serve what was appended, with valid CRCs"
+        );
         for batch in &served {
             // Records below the first entry were restored by a crash after the log start had moved.
             let epoch = self.log.epochs().epoch_at(batch.base_offset.max(model.start));
             assert!(epoch.is_none_or(|epoch| epoch == batch.leader_epoch));
         }
         let latest = model.batches.iter().map(|batch| batch.max_timestamp).max();
-        // The first batch that has it may be one that compaction emptied: Kafka finds no record then, either.
+        // The first batch that has it may be one that compaction emptied: Kafka finds no record
+        // then, either.
         let first = model.batches.iter().find(|batch| Some(batch.max_timestamp) == latest);
         let latest = latest.filter(|_| first.is_some_and(|batch| !batch.rows.is_empty()));
         assert_eq!(self.log.max_timestamp().unwrap().map(|(_, timestamp)| timestamp), latest);
     }
 
-    /// Checks that a corrupted batch in a sealed, flushed segment is either not served or fails its CRC.
+    /// Checks that a corrupted batch in a sealed, flushed segment is either not served or fails its
+    /// CRC.
     fn check_reads_around(&self, rotten: Offset) {
         let mut at = self.model.start;
         while at < self.model.end {
@@ -581,7 +660,11 @@ enum Hit {
 }
 
 fn cleanup_policy() -> impl Strategy<Value = CleanupPolicy> {
-    prop_oneof![Just(CleanupPolicy::Delete), Just(CleanupPolicy::Compact), Just(CleanupPolicy::CompactAndDelete),]
+    prop_oneof![
+        Just(CleanupPolicy::Delete),
+        Just(CleanupPolicy::Compact),
+        Just(CleanupPolicy::CompactAndDelete),
+    ]
 }
 
 fn compaction() -> impl Strategy<Value = CompactionConfig> {
@@ -644,7 +727,8 @@ proptest! {
         });
     }
 
-    /// Whatever file rots, in whatever state: opening the directory ends, in a log or in an error, and so does reading.
+    /// Whatever file rots, in whatever state: opening the directory ends, in a log or in an error,
+    /// and so does reading.
     #[test]
     fn recovery_ends_whatever_file_rots(
         ops in proptest::collection::vec(op(), 1..40),
@@ -659,7 +743,8 @@ proptest! {
                 run.step(op).await;
             }
             if is_stopped {
-                run.directory.close([(&orders(), &mut run.log)].into_iter(), BrokerEpoch(3)).unwrap();
+                run.directory.close([(&orders(), &mut run.log)].into_iter(), BrokerEpoch(3))
+                    .unwrap();
             }
             let disk = run.machine.kill().await;
             for (file, at, bit) in flips {
@@ -675,7 +760,8 @@ proptest! {
                 let mut at = loaded.log.log_start();
                 while let Ok(records) = loaded.log.read(at, loaded.log.log_end(), 1, true) {
                     let Ok(read) = super::batch::split(&records.into_bytes(), false) else { break };
-                    let Some(last) = read.last().map(|batch| batch.info().last_offset).filter(|last| *last >= at)
+                    let Some(last) = read.last().map(|batch| batch.info().last_offset)
+                        .filter(|last| *last >= at)
                     else { break };
                     at = last + 1;
                 }

@@ -1,7 +1,8 @@
-//! One partition's log (Kafka's `UnifiedLog` and `LocalLog`): appends, reads, truncation and flushes.
+//! One partition's log (Kafka's `UnifiedLog` and `LocalLog`): appends, reads, truncation and
+//! flushes.
 //!
-//! A log must not be used after an I/O error. As in Kafka, the caller takes the whole log directory offline, and
-//! recovery repairs it at the next start.
+//! A log must not be used after an I/O error. As in Kafka, the caller takes the whole log directory
+//! offline, and recovery repairs it at the next start.
 
 use std::io;
 use std::ops::Range;
@@ -27,11 +28,14 @@ use super::{invalid_data, validate};
 pub struct Appended {
     pub base_offset: Offset,
     pub last_offset: Offset,
-    /// Empty for an idempotent producer's duplicate. The offsets are then those of the original batch.
+    /// Empty for an idempotent producer's duplicate. The offsets are then those of the original
+    /// batch.
     pub batches: Batches,
-    /// The producer's id, epoch and sequences, if a leader appended a batch of an idempotent producer.
+    /// The producer's id, epoch and sequences, if a leader appended a batch of an idempotent
+    /// producer.
     pub sequences: Option<Sequences>,
-    /// The new recovery point, if this append caused a flush through `flush.messages` or a segment roll.
+    /// The new recovery point, if this append caused a flush through `flush.messages` or a segment
+    /// roll.
     pub flushed_to: Option<Offset>,
     /// The timestamp that the records received, if the topic uses LogAppendTime.
     pub log_append_time: Option<i64>,
@@ -41,7 +45,14 @@ impl Appended {
     /// The result of an append that wrote no batch.
     fn nothing(base_offset: Offset, last_offset: Offset) -> Appended {
         let batches = Batches::new();
-        Appended { base_offset, last_offset, batches, sequences: None, flushed_to: None, log_append_time: None }
+        Appended {
+            base_offset,
+            last_offset,
+            batches,
+            sequences: None,
+            flushed_to: None,
+            log_append_time: None,
+        }
     }
 }
 
@@ -134,7 +145,8 @@ pub struct Log {
     /// Path of the log's directory.
     pub(super) dir: String,
     pub(super) config: LogConfig,
-    /// Ordered by base offset and never empty. The last one is active, and the unflushed ones come last.
+    /// Ordered by base offset and never empty. The last one is active, and the unflushed ones come
+    /// last.
     pub(super) segments: Vec<Segment>,
     /// A segment file was created or removed, and the directory not synced since.
     pub(super) entries_unsynced: bool,
@@ -150,7 +162,8 @@ pub struct Log {
     pub(super) producers: Producers,
     /// The batches of the current append. The vector is reused to avoid allocations.
     pub(super) staged: Vec<Stored>,
-    /// The staged headers that update producer state: a follower's batches with a producer id, or a leader's marker.
+    /// The staged headers that update producer state: a follower's batches with a producer id, or a
+    /// leader's marker.
     pub(super) staged_producers: Vec<(Header, Option<EndMarker>)>,
 }
 
@@ -175,8 +188,8 @@ impl Log {
         self.high_watermark
     }
 
-    /// Sets a follower's high watermark and returns the new value. It is clamped to the log's range, because the
-    /// leader's may lie outside it (`UnifiedLog.updateHighWatermark`).
+    /// Sets a follower's high watermark and returns the new value. It is clamped to the log's
+    /// range, because the leader's may lie outside it (`UnifiedLog.updateHighWatermark`).
     #[inline]
     pub fn set_high_watermark(&mut self, offset: Offset) -> Offset {
         self.high_watermark = offset.clamp(self.log_start, self.log_end);
@@ -184,8 +197,8 @@ impl Log {
         self.high_watermark
     }
 
-    /// The limit for `read_committed` consumers: the high watermark, or the start of the first open transaction if that
-    /// is lower (`UnifiedLog.lastStableOffset`).
+    /// The limit for `read_committed` consumers: the high watermark, or the start of the first open
+    /// transaction if that is lower (`UnifiedLog.lastStableOffset`).
     #[inline]
     pub fn last_stable_offset(&self) -> Offset {
         match self.producers.first_unstable_offset() {
@@ -197,7 +210,10 @@ impl Log {
     /// The aborted transactions with records in [`from`, `to`), which is not empty
     /// (`LocalLog.collectAbortedTransactions`).
     pub fn aborted_transactions(&self, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
-        let first = self.segments.partition_point(|segment| segment.base_offset() <= from).saturating_sub(1);
+        let first = self
+            .segments
+            .partition_point(|segment| segment.base_offset() <= from)
+            .saturating_sub(1);
         let mut found = Vec::new();
         for transaction in self.segments[first..].iter().flat_map(Segment::aborted) {
             if transaction.last_offset >= from && transaction.first_offset < to {
@@ -210,7 +226,8 @@ impl Log {
         found
     }
 
-    /// Advances a leader's high watermark, and returns whether it moved (`UnifiedLog.maybeIncrementHighWatermark`).
+    /// Advances a leader's high watermark, and returns whether it moved
+    /// (`UnifiedLog.maybeIncrementHighWatermark`).
     #[inline]
     pub fn maybe_increment_high_watermark(&mut self, offset: Offset) -> bool {
         assert!(offset <= self.log_end, "a leader commits only what it has");
@@ -222,7 +239,8 @@ impl Log {
         advances
     }
 
-    /// Checks the order of the offsets. Call this after every change except an append, which only advances the log end.
+    /// Checks the order of the offsets. Call this after every change except an append, which only
+    /// advances the log end.
     pub(super) fn assert_offsets(&self) {
         assert!(self.segments[0].base_offset() <= self.log_start);
         assert!(self.log_start <= self.high_watermark);
@@ -230,10 +248,17 @@ impl Log {
         assert!(self.recovery_point <= self.log_end);
     }
 
-    /// The log was loaded or truncated. Its epochs, aborts and open transactions must be those of the records left.
+    /// The log was loaded or truncated. Its epochs, aborts and open transactions must be those of
+    /// the records left.
     pub(super) fn assert_rebuilt(&self) {
-        assert!(self.epochs.entries().last().is_none_or(|(_, start)| *start <= self.log_end), "no epoch begins later");
-        assert!(self.active().aborted().last().is_none_or(|of| of.last_offset < self.log_end), "no abort lies later");
+        assert!(
+            self.epochs.entries().last().is_none_or(|(_, start)| *start <= self.log_end),
+            "no epoch begins later"
+        );
+        assert!(
+            self.active().aborted().last().is_none_or(|of| of.last_offset < self.log_end),
+            "no abort lies later"
+        );
         let first_open = self.producers.iter().filter_map(|(_, entry)| entry.transaction).min();
         let is_held = |first: Offset| self.last_stable_offset() <= first.max(self.log_start);
         assert!(first_open.is_none_or(is_held), "an open transaction holds the last stable offset");
@@ -270,10 +295,14 @@ impl Log {
 
     /// Every batch held now, for the observer.
     pub fn batches(&self) -> Vec<BatchInfo> {
-        self.segments.iter().flat_map(|segment| segment.batches().iter().map(|batch| batch.info)).collect()
+        self.segments
+            .iter()
+            .flat_map(|segment| segment.batches().iter().map(|batch| batch.info))
+            .collect()
     }
 
-    /// [`Log::append_from`] for the controller's own records. The batch's base offset and flags are not checked.
+    /// [`Log::append_from`] for the controller's own records. The batch's base offset and flags are
+    /// not checked.
     pub fn append_as_leader(
         &mut self,
         records: &Bytes,
@@ -283,8 +312,8 @@ impl Log {
         self.append_from(records, epoch, wall_clock_ms, Appender::CONTROLLER)
     }
 
-    /// [`Log::append_from`] with the rules that Kafka has for producers only: base offset 0, no control batch, no
-    /// producer id without a sequence number.
+    /// [`Log::append_from`] with the rules that Kafka has for producers only: base offset 0, no
+    /// control batch, no producer id without a sequence number.
     pub fn append_from_client(
         &mut self,
         records: &Bytes,
@@ -294,9 +323,11 @@ impl Log {
         self.append_from(records, epoch, wall_clock_ms, Appender::CLIENT)
     }
 
-    /// Appends one batch as the leader, in one write: checks it and its CRC, assigns offsets and stamps `epoch`.
+    /// Appends one batch as the leader, in one write: checks it and its CRC, assigns offsets and
+    /// stamps `epoch`.
     ///
-    /// The header's max timestamp is trusted unless the batch must be opened. Kafka always recomputes it.
+    /// The header's max timestamp is trusted unless the batch must be opened. Kafka always
+    /// recomputes it.
     pub fn append_from(
         &mut self,
         records: &Bytes,
@@ -306,7 +337,9 @@ impl Log {
     ) -> Result<Appended, AppendError> {
         check_size(records.len(), self.config.max_message_bytes)?;
         let header = batch::check_append(records, appender.origin)?;
-        if header.is_log_append_time() && self.config.message_timestamp_type == TimestampType::LogAppendTime {
+        if header.is_log_append_time()
+            && self.config.message_timestamp_type == TimestampType::LogAppendTime
+        {
             return Err(BatchError::TimestampType.into());
         }
         let rules = self.config.rules(wall_clock_ms);
@@ -339,12 +372,19 @@ impl Log {
         } else if header.producer_id >= 0 {
             marker = EndMarker::read(&header, records);
             let verifies = self.config.transaction_verification;
-            self.producers.check_coordinator(&header, marker, appender, verifies, self.config.defects)?;
+            self.producers.check_coordinator(
+                &header,
+                marker,
+                appender,
+                verifies,
+                self.config.defects,
+            )?;
         }
         header.base_offset = self.log_end;
         header.leader_epoch = epoch;
         // Only the header is copied for stamping. The records are copied once, into the file.
-        let (front, body) = records.split_first_chunk().expect("a batch that was checked has a header");
+        let (front, body) =
+            records.split_first_chunk().expect("a batch that was checked has a header");
         let mut front: [u8; HEADER_BYTES] = *front;
         let log_append_time = match self.config.message_timestamp_type {
             TimestampType::CreateTime => None,
@@ -353,7 +393,12 @@ impl Log {
         if log_append_time.is_some() || header.is_log_append_time() {
             let max_timestamp = log_append_time.unwrap_or(header.max_timestamp);
             let mut stamped = records.to_vec();
-            batch::set_max_timestamp(&mut stamped, &mut header, log_append_time.is_some(), max_timestamp);
+            batch::set_max_timestamp(
+                &mut stamped,
+                &mut header,
+                log_append_time.is_some(),
+                max_timestamp,
+            );
             front = *stamped.first_chunk().expect("as long as before");
         }
         batch::stamp(&mut front, header.base_offset, epoch);
@@ -391,22 +436,28 @@ impl Log {
 
     /// The response to a retry whose batch is in the log already.
     fn repeated(first: &ProducerBatch) -> Appended {
-        // Kafka responds with the batch's largest timestamp, even if the producer set it (`UnifiedLog.append`).
+        // Kafka responds with the batch's largest timestamp, even if the producer set it
+        // (`UnifiedLog.append`).
         Appended {
             log_append_time: Some(first.timestamp),
             ..Appended::nothing(first.first_offset(), first.last_offset)
         }
     }
 
-    /// Removes and returns the producers that have been idle for `expiration_ms` (`producer.id.expiration.ms`). Idle
-    /// time is the wall clock minus the producer's last timestamp.
+    /// Removes and returns the producers that have been idle for `expiration_ms`
+    /// (`producer.id.expiration.ms`). Idle time is the wall clock minus the producer's last
+    /// timestamp.
     pub fn remove_expired_producers(&mut self, wall_clock_ms: i64, expiration_ms: i64) -> Vec<i64> {
         self.producers.remove_expired(wall_clock_ms, expiration_ms, self.config.defects)
     }
 
-    /// Appends the leader's batches with their offsets and epochs. Batches below the log end and an incomplete last
-    /// batch are skipped. Offsets may have gaps, because compaction leaves them.
-    pub fn append_as_follower(&mut self, records: &Bytes, wall_clock_ms: i64) -> Result<Appended, AppendError> {
+    /// Appends the leader's batches with their offsets and epochs. Batches below the log end and an
+    /// incomplete last batch are skipped. Offsets may have gaps, because compaction leaves them.
+    pub fn append_as_follower(
+        &mut self,
+        records: &Bytes,
+        wall_clock_ms: i64,
+    ) -> Result<Appended, AppendError> {
         let range = self.stage(records)?;
         self.check_segment_size(range.len())?;
         let batches: Batches = self.staged.iter().map(|batch| batch.info).collect();
@@ -415,10 +466,18 @@ impl Log {
         };
         let (base_offset, last_offset) = (first.base_offset, last.last_offset);
         let flushed_to = self.commit([&records[range], &[]], wall_clock_ms)?;
-        Ok(Appended { base_offset, last_offset, batches, sequences: None, flushed_to, log_append_time: None })
+        Ok(Appended {
+            base_offset,
+            last_offset,
+            batches,
+            sequences: None,
+            flushed_to,
+            log_append_time: None,
+        })
     }
 
-    /// Checks a follower's records and stages the batches that are new; returns the bytes they take.
+    /// Checks a follower's records and stages the batches that are new; returns the bytes they
+    /// take.
     fn stage(&mut self, records: &[u8]) -> Result<std::ops::Range<usize>, AppendError> {
         self.staged.clear();
         self.staged_producers.clear();
@@ -444,21 +503,37 @@ impl Log {
         Ok(start..end)
     }
 
-    /// Writes the staged batches, whose bytes are `data`, and rolls and flushes as configured. Returns the new recovery
-    /// point if it moved. As in Kafka, epochs are written first, so the checkpoint never lacks an epoch that the log
-    /// has.
-    fn commit(&mut self, data: [&[u8]; 2], wall_clock_ms: i64) -> Result<Option<Offset>, AppendError> {
-        let (Some(first), Some(last)) = (self.staged.first(), self.staged.last()) else { return Ok(None) };
+    /// Writes the staged batches, whose bytes are `data`, and rolls and flushes as configured.
+    /// Returns the new recovery point if it moved. As in Kafka, epochs are written first, so the
+    /// checkpoint never lacks an epoch that the log has.
+    fn commit(
+        &mut self,
+        data: [&[u8]; 2],
+        wall_clock_ms: i64,
+    ) -> Result<Option<Offset>, AppendError> {
+        let (Some(first), Some(last)) = (self.staged.first(), self.staged.last()) else {
+            return Ok(None);
+        };
         let (first_offset, last_offset) = (first.info.base_offset, last.info.last_offset);
-        let max_timestamp = self.staged.iter().map(|batch| batch.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
-        let params =
-            RollParams { bytes: (data[0].len() + data[1].len()) as u64, last_offset, max_timestamp, wall_clock_ms };
+        let max_timestamp =
+            self.staged.iter().map(|batch| batch.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
+        let params = RollParams {
+            bytes: (data[0].len() + data[1].len()) as u64,
+            last_offset,
+            max_timestamp,
+            wall_clock_ms,
+        };
         assert!(first_offset >= self.log_end);
         assert!(last.end() == params.bytes, "the staged batches are all that is written");
         self.assign_staged_epochs()?;
         let mut flushed_to = None;
         let indexes = self.config.indexes();
-        if self.active().should_roll(params, self.config.segment_bytes, self.config.roll_ms(), indexes) {
+        if self.active().should_roll(
+            params,
+            self.config.segment_bytes,
+            self.config.roll_ms(),
+            indexes,
+        ) {
             flushed_to = self.roll(first_offset)?;
             self.flushed_ms = Some(wall_clock_ms);
         }
@@ -491,15 +566,16 @@ impl Log {
         if changed { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Seals and flushes the active segment, and starts another at `base_offset`. Returns the recovery point if it
-    /// moved. No response waits for the flush, because Kafka does it in a background thread (`flush-log`).
+    /// Seals and flushes the active segment, and starts another at `base_offset`. Returns the
+    /// recovery point if it moved. No response waits for the flush, because Kafka does it in a
+    /// background thread (`flush-log`).
     pub(super) fn roll(&mut self, base_offset: Offset) -> io::Result<Option<Offset>> {
         let active = self.segments.last_mut().expect("a log always has an active segment");
         active.seal()?;
         let had_unflushed = self.recovery_point < self.log_end;
         let flushed_to = self.disk.clone().in_background(|| self.flush())?;
-        // The snapshot is aligned with the new segment, so that its recovery can start from this state
-        // (`UnifiedLog.roll`).
+        // The snapshot is aligned with the new segment, so that its recovery can start from this
+        // state (`UnifiedLog.roll`).
         self.producers.take_snapshot(&self.disk, &self.dir, base_offset)?;
         self.segments.push(Segment::create(&self.disk, &self.dir, base_offset)?);
         self.entries_unsynced = true;
@@ -510,8 +586,9 @@ impl Log {
         self.segments.last().expect("a log always has an active segment")
     }
 
-    /// Reads whole batches, from the one that holds `from` to before `up_to`, within `bytes_max`. With `at_least_one`,
-    /// the first batch may exceed that size. As in Kafka, a read stays within one segment and does not check CRCs.
+    /// Reads whole batches, from the one that holds `from` to before `up_to`, within `bytes_max`.
+    /// With `at_least_one`, the first batch may exceed that size. As in Kafka, a read stays within
+    /// one segment and does not check CRCs.
     pub fn read(
         &self,
         from: Offset,
@@ -525,17 +602,29 @@ impl Log {
         }
     }
 
-    /// Returns `from`, or the log end if all records from there on were compacted or lost. In that case `LocalLog.read`
-    /// returns the end's metadata, and a leader treats it as the follower's log end.
+    /// Returns `from`, or the log end if all records from there on were compacted or lost. In that
+    /// case `LocalLog.read` returns the end's metadata, and a leader treats it as the follower's
+    /// log end.
     #[inline]
     pub fn reading_offset(&self, from: Offset) -> Offset {
         let last = self.segments.iter().rev().find_map(|segment| segment.batches().last());
-        if last.is_some_and(|last| from <= last.info.last_offset) { from } else { self.log_end.max(from) }
+        if last.is_some_and(|last| from <= last.info.last_offset) {
+            from
+        } else {
+            self.log_end.max(from)
+        }
     }
 
     /// The number of bytes that [`Log::read`] would return with `at_least_one`. It does no I/O.
-    pub fn readable_bytes(&self, from: Offset, up_to: Offset, bytes_max: usize) -> Result<u64, ReadError> {
-        Ok(self.locate(from, up_to, bytes_max, true)?.map_or(0, |(_, located)| located.end - located.start))
+    pub fn readable_bytes(
+        &self,
+        from: Offset,
+        up_to: Offset,
+        bytes_max: usize,
+    ) -> Result<u64, ReadError> {
+        Ok(self
+            .locate(from, up_to, bytes_max, true)?
+            .map_or(0, |(_, located)| located.end - located.start))
     }
 
     fn locate(
@@ -546,7 +635,11 @@ impl Log {
         at_least_one: bool,
     ) -> Result<Option<(&Segment, Range<u64>)>, ReadError> {
         if from < self.log_start || from > self.log_end {
-            return Err(ReadError::OutOfRange { offset: from, log_start: self.log_start, log_end: self.log_end });
+            return Err(ReadError::OutOfRange {
+                offset: from,
+                log_start: self.log_start,
+                log_end: self.log_end,
+            });
         }
         let up_to = up_to.min(self.log_end);
         if from >= up_to {
@@ -561,9 +654,16 @@ impl Log {
         Ok(None)
     }
 
-    /// First record with timestamp >= `timestamp_ms`: (offset, timestamp). Looks below `up_to` only.
-    pub fn offset_for_timestamp(&self, timestamp_ms: i64, up_to: Offset) -> io::Result<Option<(Offset, i64)>> {
-        for segment in self.segments.iter().filter(|segment| segment.max_timestamp() >= timestamp_ms) {
+    /// First record with timestamp >= `timestamp_ms`: (offset, timestamp). Looks below `up_to`
+    /// only.
+    pub fn offset_for_timestamp(
+        &self,
+        timestamp_ms: i64,
+        up_to: Offset,
+    ) -> io::Result<Option<(Offset, i64)>> {
+        for segment in
+            self.segments.iter().filter(|segment| segment.max_timestamp() >= timestamp_ms)
+        {
             for batch in segment.batches() {
                 if batch.info.base_offset >= up_to {
                     return Ok(None);
@@ -571,7 +671,8 @@ impl Log {
                 if batch.max_timestamp < timestamp_ms || batch.info.last_offset < self.log_start {
                     continue;
                 }
-                let found = first_record_at(&segment.read_batch(batch)?, timestamp_ms, self.log_start)?;
+                let found =
+                    first_record_at(&segment.read_batch(batch)?, timestamp_ms, self.log_start)?;
                 if let Some((offset, _)) = found {
                     return Ok(found.filter(|_| offset < up_to));
                 }
@@ -580,22 +681,29 @@ impl Log {
         Ok(None)
     }
 
-    /// The record with the largest timestamp (ListOffsets -3, KIP-734): (offset, timestamp), the first of several.
+    /// The record with the largest timestamp (ListOffsets -3, KIP-734): (offset, timestamp), the
+    /// first of several.
     pub fn max_timestamp(&self) -> io::Result<Option<(Offset, i64)>> {
         let max = self.segments.iter().map(Segment::max_timestamp).max().unwrap_or(NO_TIMESTAMP);
-        let of_max = self.segments.iter().find(|segment| max > NO_TIMESTAMP && segment.max_timestamp() == max);
+        let of_max = self
+            .segments
+            .iter()
+            .find(|segment| max > NO_TIMESTAMP && segment.max_timestamp() == max);
         let Some(segment) = of_max else { return Ok(None) };
-        let Some(batch) = segment.batches().iter().find(|batch| batch.max_timestamp == max) else { return Ok(None) };
+        let Some(batch) = segment.batches().iter().find(|batch| batch.max_timestamp == max) else {
+            return Ok(None);
+        };
         first_record_at(&segment.read_batch(batch)?, max, batch.info.base_offset)
     }
 
-    /// Truncates the log to `to`, or to the start of the batch that holds it. Epochs that begin there are dropped even
-    /// if no record is, because a leader that appended nothing leaves one behind. The caller must then write the
-    /// recovery-point checkpoint, as Kafka's `LogManager.truncateTo` does.
+    /// Truncates the log to `to`, or to the start of the batch that holds it. Epochs that begin
+    /// there are dropped even if no record is, because a leader that appended nothing leaves one
+    /// behind. The caller must then write the recovery-point checkpoint, as Kafka's
+    /// `LogManager.truncateTo` does.
     ///
-    /// The truncation is durable when this returns. Kafka does not sync here, and relies on the journal to persist it
-    /// before the next leader epoch checkpoint. Without that order, a power loss could restore the truncated records,
-    /// and they would appear to belong to the new epoch.
+    /// The truncation is durable when this returns. Kafka does not sync here, and relies on the
+    /// journal to persist it before the next leader epoch checkpoint. Without that order, a power
+    /// loss could restore the truncated records, and they would appear to belong to the new epoch.
     pub fn truncate_to(&mut self, to: Offset) -> io::Result<()> {
         assert!(to >= Offset::ZERO, "cannot truncate to {to}");
         if to >= self.log_end {
@@ -615,7 +723,8 @@ impl Log {
         self.recovery_point = self.recovery_point.min(self.log_end);
         assert!(self.log_end <= to);
         self.assert_offsets();
-        self.entries_unsynced |= self.producers.rebuild(&self.disk, &self.dir, &self.segments, self.log_end)?;
+        self.entries_unsynced |=
+            self.producers.rebuild(&self.disk, &self.dir, &self.segments, self.log_end)?;
         self.producers.on_high_watermark(self.high_watermark);
         self.sync_entries()?;
         self.truncate_epochs()?;
@@ -623,8 +732,8 @@ impl Log {
         Ok(())
     }
 
-    /// Drops everything; the log starts again at `offset`. Durable when this returns; the checkpoints are due
-    /// afterwards, as for [`Log::truncate_to`].
+    /// Drops everything; the log starts again at `offset`. Durable when this returns; the
+    /// checkpoints are due afterwards, as for [`Log::truncate_to`].
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> io::Result<()> {
         assert!(offset >= Offset::ZERO, "cannot start at {offset}");
         self.remove_segments_from(0)?;
@@ -640,10 +749,10 @@ impl Log {
         if self.epochs.clear() { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Removes the segments from index `kept` on, from last to first and each durably, so a crash only shortens the
-    /// log. If several removals were pending, a power loss could undo any of them and leave a gap. Kafka renames them
-    /// to `*.deleted` from first to last (`LocalLog.truncateTo`), so a crash can leave such a gap, which `LogLoader`
-    /// accepts.
+    /// Removes the segments from index `kept` on, from last to first and each durably, so a crash
+    /// only shortens the log. If several removals were pending, a power loss could undo any of them
+    /// and leave a gap. Kafka renames them to `*.deleted` from first to last
+    /// (`LocalLog.truncateTo`), so a crash can leave such a gap, which `LogLoader` accepts.
     fn remove_segments_from(&mut self, kept: usize) -> io::Result<()> {
         while self.segments.len() > kept {
             let segment = self.segments.pop().expect("there are more than the kept ones");
@@ -676,10 +785,14 @@ impl Log {
         if self.epochs.assign(epoch, self.log_end) { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Syncs all segments and their directory entries, and returns the new recovery point. The log's own directory
-    /// became durable when it was created.
+    /// Syncs all segments and their directory entries, and returns the new recovery point. The
+    /// log's own directory became durable when it was created.
     pub fn flush(&mut self) -> io::Result<Offset> {
-        let first_dirty = self.segments.iter().rposition(|segment| !segment.is_dirty()).map_or(0, |clean| clean + 1);
+        let first_dirty = self
+            .segments
+            .iter()
+            .rposition(|segment| !segment.is_dirty())
+            .map_or(0, |clean| clean + 1);
         // This defect models a disk or broker that reports a flush without doing it.
         if !self.config.defects.has(Defect::FlushNoFsync) {
             for segment in &mut self.segments[first_dirty..] {
@@ -687,13 +800,16 @@ impl Log {
             }
         }
         self.sync_entries()?;
-        assert!(self.recovery_point <= self.log_end, "only a truncation moves the recovery point back");
+        assert!(
+            self.recovery_point <= self.log_end,
+            "only a truncation moves the recovery point back"
+        );
         self.recovery_point = self.log_end;
         Ok(self.log_end)
     }
 
-    /// Flushes if `flush.ms` has passed since the last flush (`LogManager.flushDirtyLogs`). Returns the new recovery
-    /// point if there was anything to flush.
+    /// Flushes if `flush.ms` has passed since the last flush (`LogManager.flushDirtyLogs`). Returns
+    /// the new recovery point if there was anything to flush.
     pub fn flush_if_due(&mut self, wall_clock_ms: i64) -> io::Result<Option<Offset>> {
         let flushed_ms = *self.flushed_ms.get_or_insert(wall_clock_ms);
         let since = u64::try_from(wall_clock_ms.saturating_sub(flushed_ms)).unwrap_or(0);
@@ -706,14 +822,19 @@ impl Log {
 
     fn check_segment_size(&self, bytes: usize) -> Result<(), AppendError> {
         let (bytes, bytes_max) = (bytes as u64, self.config.segment_bytes);
-        if bytes > bytes_max { Err(AppendError::BeyondSegment { bytes, bytes_max }) } else { Ok(()) }
+        if bytes > bytes_max {
+            Err(AppendError::BeyondSegment { bytes, bytes_max })
+        } else {
+            Ok(())
+        }
     }
 
-    /// Flushes for a clean shutdown, after writing the last time index entry and a producer snapshot
-    /// (`LogSegment.close`).
+    /// Flushes for a clean shutdown, after writing the last time index entry and a producer
+    /// snapshot (`LogSegment.close`).
     pub fn close(&mut self) -> io::Result<()> {
         self.segments.last_mut().expect("a log always has an active segment").seal()?;
-        self.entries_unsynced |= self.producers.take_snapshot(&self.disk, &self.dir, self.log_end)?;
+        self.entries_unsynced |=
+            self.producers.take_snapshot(&self.disk, &self.dir, self.log_end)?;
         self.flush().map(|_| ())
     }
 }
@@ -723,8 +844,13 @@ fn check_size(bytes: usize, bytes_max: u64) -> Result<(), AppendError> {
     if bytes > bytes_max { Err(AppendError::TooLarge { bytes, bytes_max }) } else { Ok(()) }
 }
 
-/// The first record of the batch at or beyond offset `from` whose timestamp is at least `timestamp_ms`.
-fn first_record_at(bytes: &Bytes, timestamp_ms: i64, from: Offset) -> io::Result<Option<(Offset, i64)>> {
+/// The first record of the batch at or beyond offset `from` whose timestamp is at least
+/// `timestamp_ms`.
+fn first_record_at(
+    bytes: &Bytes,
+    timestamp_ms: i64,
+    from: Offset,
+) -> io::Result<Option<(Offset, i64)>> {
     let header = Header::parse(bytes).map_err(invalid_data)?;
     let mut records = Records::open(&header, bytes).map_err(invalid_data)?;
     while let Some(record) = records.next() {

@@ -1,5 +1,6 @@
-//! Idempotent producers on a log that is rolled, truncated, trimmed and killed, against a plain model. A producer's
-//! state matches its batches in the log, a retry is appended once, and nothing is appended out of order.
+//! Idempotent producers on a log that is rolled, truncated, trimmed and killed, against a plain
+//! model. A producer's state matches its batches in the log, a retry is appended once, and nothing
+//! is appended out of order.
 
 use faultline_protocol::observe::{BatchInfo, Sequences};
 use faultline_protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset};
@@ -51,9 +52,12 @@ enum Op {
 fn op() -> impl Strategy<Value = Op> {
     let producer = 0..PRODUCERS;
     prop_oneof![
-        12 => (producer.clone(), 1..4usize).prop_map(|(producer, records)| Op::Next { producer, records }),
-        6 => (producer.clone(), 0..8usize).prop_map(|(producer, back)| Op::Retry { producer, back }),
-        2 => (producer.clone(), 1..9i32).prop_map(|(producer, sequences)| Op::Skip { producer, sequences }),
+        12 => (producer.clone(), 1..4usize)
+            .prop_map(|(producer, records)| Op::Next { producer, records }),
+        6 => (producer.clone(), 0..8usize)
+            .prop_map(|(producer, back)| Op::Retry { producer, back }),
+        2 => (producer.clone(), 1..9i32)
+            .prop_map(|(producer, sequences)| Op::Skip { producer, sequences }),
         1 => producer.clone().prop_map(|producer| Op::BumpEpoch { producer }),
         1 => producer.prop_map(|producer| Op::OldEpoch { producer }),
         2 => Just(Op::Plain),
@@ -84,20 +88,39 @@ impl Run {
 
     /// The producer's batches in the log, in order.
     fn of(&self, producer: i64) -> Vec<(BatchInfo, Sequences)> {
-        let of = |(info, sequences): &(BatchInfo, Option<Sequences>)| sequences.map(|sequences| (*info, sequences));
-        self.batches.iter().filter_map(of).filter(|(_, said)| said.producer_id == producer).collect()
+        let of = |(info, sequences): &(BatchInfo, Option<Sequences>)| {
+            sequences.map(|sequences| (*info, sequences))
+        };
+        self.batches
+            .iter()
+            .filter_map(of)
+            .filter(|(_, said)| said.producer_id == producer)
+            .collect()
     }
 
     /// The epoch that the log knows, and the sequence that comes next in it.
     fn next(&self, producer: i64) -> (i16, i32) {
         let known = self.log.producers().get(producer);
-        known.map_or((0, 0), |entry| (entry.epoch, entry.batches.back().map_or(0, |batch| batch.last_sequence + 1)))
+        known.map_or((0, 0), |entry| {
+            (entry.epoch, entry.batches.back().map_or(0, |batch| batch.last_sequence + 1))
+        })
     }
 
-    fn append(&mut self, producer: i64, epoch: i16, first: i32, records: usize) -> Result<Offset, ErrorCode> {
+    fn append(
+        &mut self,
+        producer: i64,
+        epoch: i16,
+        first: i32,
+        records: usize,
+    ) -> Result<Offset, ErrorCode> {
         let plain = batch_of(records, 60, 1_000);
         let plain_header = Header::parse(&plain).unwrap();
-        let header = Header { producer_id: producer, producer_epoch: epoch, base_sequence: first, ..plain_header };
+        let header = Header {
+            producer_id: producer,
+            producer_epoch: epoch,
+            base_sequence: first,
+            ..plain_header
+        };
         let bytes = batch::encode(&header, &plain[batch::HEADER_BYTES..]);
         let end = self.log.log_end();
         let appended = match self.log.append_from_client(&bytes, LeaderEpoch(1), 0) {
@@ -131,7 +154,10 @@ impl Run {
                 let (epoch, next) = self.next(producer);
                 let is_known = self.log.producers().get(producer).is_some();
                 let skipped = self.append(producer, epoch, next + sequences, 1);
-                assert_eq!(skipped.is_err_and(|error| error == ErrorCode::OutOfOrderSequenceNumber), is_known);
+                assert_eq!(
+                    skipped.is_err_and(|error| error == ErrorCode::OutOfOrderSequenceNumber),
+                    is_known
+                );
             }
             Op::BumpEpoch { producer } => {
                 let (epoch, _) = self.next(producer);
@@ -141,16 +167,24 @@ impl Run {
             Op::OldEpoch { producer } => {
                 let (epoch, next) = self.next(producer);
                 if epoch > 0 {
-                    assert_eq!(self.append(producer, epoch - 1, next, 1), Err(ErrorCode::InvalidProducerEpoch));
+                    assert_eq!(
+                        self.append(producer, epoch - 1, next, 1),
+                        Err(ErrorCode::InvalidProducerEpoch)
+                    );
                 }
             }
             Op::Plain => {
-                let appended = self.log.append_from_client(&batch_of(1, 60, 1_000), LeaderEpoch(1), 0).unwrap();
+                let appended = self
+                    .log
+                    .append_from_client(&batch_of(1, 60, 1_000), LeaderEpoch(1), 0)
+                    .unwrap();
                 self.batches.push((appended.batches[0], None));
             }
             Op::Truncate(hundredths) => {
                 let start = self.log.log_start();
-                self.log.truncate_to(start + (self.log.log_end() - start) * hundredths / 100).unwrap();
+                self.log
+                    .truncate_to(start + (self.log.log_end() - start) * hundredths / 100)
+                    .unwrap();
                 self.directory.checkpoint_truncation([(&orders(), &self.log)].into_iter()).unwrap();
             }
             Op::Retention => {
@@ -167,7 +201,9 @@ impl Run {
                 self.reopen();
             }
             Op::Stop => {
-                self.directory.close([(&orders(), &mut self.log)].into_iter(), BrokerEpoch(1)).unwrap();
+                self.directory
+                    .close([(&orders(), &mut self.log)].into_iter(), BrokerEpoch(1))
+                    .unwrap();
                 self.machine.kill().await;
                 self.reopen();
             }
@@ -175,12 +211,14 @@ impl Run {
         self.check();
     }
 
-    /// A retry of one of the epoch's last five batches gets the original response. An older one is rejected.
+    /// A retry of one of the epoch's last five batches gets the original response. An older one is
+    /// rejected.
     fn retry(&mut self, producer: i64, back: usize) {
         let batches = self.of(producer);
         let Some(at) = batches.len().checked_sub(back + 1) else { return };
         let (info, said) = batches[at];
-        let known = self.log.producers().get(producer).expect("who has batches in the log is known");
+        let known =
+            self.log.producers().get(producer).expect("who has batches in the log is known");
         let is_remembered = known.batches.iter().any(|batch| batch.last_offset == info.last_offset);
         let records = (info.last_offset - info.base_offset + 1) as usize;
         let response = self.append(producer, said.producer_epoch, said.first, records);
@@ -206,14 +244,18 @@ impl Run {
         for producer in 0..PRODUCERS {
             let batches = self.of(producer);
             let Some((last, said)) = batches.last() else { continue };
-            let known = self.log.producers().get(producer).expect("who has batches in the log is known");
+            let known =
+                self.log.producers().get(producer).expect("who has batches in the log is known");
             let newest = known.batches.back().expect("its last batch");
             assert_eq!((known.epoch, newest.last_sequence), (said.producer_epoch, said.last));
             assert_eq!(newest.last_offset, last.last_offset);
             assert!(known.batches.len() <= 5);
             let in_log = known.batches.iter().filter(|batch| batch.first_offset() >= first);
             for (batch, (info, said)) in in_log.rev().zip(batches.iter().rev()) {
-                assert_eq!((batch.first_offset(), batch.last_offset), (info.base_offset, info.last_offset));
+                assert_eq!(
+                    (batch.first_offset(), batch.last_offset),
+                    (info.base_offset, info.last_offset)
+                );
                 assert_eq!((batch.first_sequence(), batch.last_sequence), (said.first, said.last));
             }
         }

@@ -1,9 +1,10 @@
-//! The producer state of one log (Kafka's `ProducerStateManager`). It holds each producer's epoch and last five
-//! batches, so that a leader can detect retries (KIP-98). `<offset>.snapshot` files in Kafka's schema let it outlive
-//! those batches.
+//! The producer state of one log (Kafka's `ProducerStateManager`). It holds each producer's epoch
+//! and last five batches, so that a leader can detect retries (KIP-98). `<offset>.snapshot` files
+//! in Kafka's schema let it outlive those batches.
 //!
-//! A leader validates batches against this state (`ProducerAppendInfo`), while followers and recovery only update it.
-//! It also tracks the open transactions, which determine the last stable offset.
+//! A leader validates batches against this state (`ProducerAppendInfo`), while followers and
+//! recovery only update it. It also tracks the open transactions, which determine the last stable
+//! offset.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -30,20 +31,23 @@ const SNAPSHOT: &str = "snapshot";
 /// The reason a leader rejects a batch of an idempotent producer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProducerError {
-    /// OUT_OF_ORDER_SEQUENCE_NUMBER: batches before it are missing, or it is older than the last five.
+    /// OUT_OF_ORDER_SEQUENCE_NUMBER: batches before it are missing, or it is older than the last
+    /// five.
     #[error("sequence {got} of producer {producer_id} (epoch {epoch}) does not follow {last}")]
     OutOfOrderSequence { producer_id: i64, epoch: i16, last: i32, got: i32 },
     /// INVALID_PRODUCER_EPOCH: the producer has already written with a later epoch (KIP-360).
     #[error("epoch {got} of producer {producer_id} is older than {current}")]
     InvalidEpoch { producer_id: i64, current: i16, got: i16 },
-    /// UNKNOWN_PRODUCER_ID: raised before Kafka 2.5 only ([`Defect::ProducerStateDropsWithRecords`]).
+    /// UNKNOWN_PRODUCER_ID: raised before Kafka 2.5 only
+    /// ([`Defect::ProducerStateDropsWithRecords`]).
     #[error("nothing is known of producer {producer_id}, and sequence {got} is not its first")]
     UnknownProducerId { producer_id: i64, got: i32 },
-    /// INVALID_TXN_STATE: the coordinator has not confirmed that the partition belongs to the transaction (KIP-890), or
-    /// a transaction is open and the batch is not of it.
+    /// INVALID_TXN_STATE: the coordinator has not confirmed that the partition belongs to the
+    /// transaction (KIP-890), or a transaction is open and the batch is not of it.
     #[error("a batch of producer {producer_id} does not belong to an open transaction")]
     NotInTransaction { producer_id: i64 },
-    /// TRANSACTION_COORDINATOR_FENCED: another coordinator has ended a transaction of this producer.
+    /// TRANSACTION_COORDINATOR_FENCED: another coordinator has ended a transaction of this
+    /// producer.
     #[error("coordinator epoch {got} of producer {producer_id} is older than {current}")]
     CoordinatorFenced { producer_id: i64, current: i32, got: i32 },
 }
@@ -107,13 +111,16 @@ pub struct Appender {
 }
 
 impl Appender {
-    pub const CLIENT: Appender = Appender { origin: AppendOrigin::Client, guard: None, transaction_version: 0 };
-    pub const COORDINATOR: Appender = Appender { origin: AppendOrigin::Coordinator, ..Appender::CLIENT };
-    pub const CONTROLLER: Appender = Appender { origin: AppendOrigin::Controller, ..Appender::CLIENT };
+    pub const CLIENT: Appender =
+        Appender { origin: AppendOrigin::Client, guard: None, transaction_version: 0 };
+    pub const COORDINATOR: Appender =
+        Appender { origin: AppendOrigin::Coordinator, ..Appender::CLIENT };
+    pub const CONTROLLER: Appender =
+        Appender { origin: AppendOrigin::Controller, ..Appender::CLIENT };
 }
 
-/// Identifies one check with the coordinator that a transaction includes this partition (`VerificationGuard`). It is
-/// valid until the transaction's first batch or its marker is written.
+/// Identifies one check with the coordinator that a transaction includes this partition
+/// (`VerificationGuard`). It is valid until the transaction's first batch or its marker is written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct VerificationGuard(u64);
 
@@ -180,13 +187,22 @@ impl ProducerEntry {
         self.batches.iter().find(repeats).copied()
     }
 
-    /// `ProducerAppendInfo.checkProducerEpoch` and `checkSequence`, for a batch of a client that is no duplicate.
+    /// `ProducerAppendInfo.checkProducerEpoch` and `checkSequence`, for a batch of a client that is
+    /// no duplicate.
     fn check(&self, header: &Header) -> Result<(), ProducerError> {
         let Header { producer_id, producer_epoch: epoch, base_sequence: got, .. } = *header;
         if epoch < self.epoch {
-            return Err(ProducerError::InvalidEpoch { producer_id, current: self.epoch, got: epoch });
+            return Err(ProducerError::InvalidEpoch {
+                producer_id,
+                current: self.epoch,
+                got: epoch,
+            });
         }
-        let last = self.batches.back().filter(|_| epoch == self.epoch).map_or(NO_SEQUENCE, |batch| batch.last_sequence);
+        let last = self
+            .batches
+            .back()
+            .filter(|_| epoch == self.epoch)
+            .map_or(NO_SEQUENCE, |batch| batch.last_sequence);
         // A new epoch begins at 0. Sequences wrap from i32::MAX to 0.
         let follows = if last == i32::MAX { got == 0 } else { got == last + 1 };
         if !follows && self.epoch != NO_PRODUCER_EPOCH {
@@ -195,8 +211,9 @@ impl ProducerEntry {
         Ok(())
     }
 
-    /// `ProducerAppendInfo.checkProducerEpoch` and `checkCoordinatorEpoch`, for a marker. Under `transaction.version` 2
-    /// each transaction has an epoch of its own, and its marker a greater one, unless it is repeated (KIP-1228).
+    /// `ProducerAppendInfo.checkProducerEpoch` and `checkCoordinatorEpoch`, for a marker. Under
+    /// `transaction.version` 2 each transaction has an epoch of its own, and its marker a greater
+    /// one, unless it is repeated (KIP-1228).
     fn check_marker(
         &self,
         header: &Header,
@@ -259,7 +276,8 @@ pub struct Producers {
 }
 
 impl Producers {
-    /// Takes over the state of another log with the same records, but keeps this log's list of snapshots.
+    /// Takes over the state of another log with the same records, but keeps this log's list of
+    /// snapshots.
     pub(super) fn inherit(&mut self, other: Producers) {
         *self = Producers { snapshots: std::mem::take(&mut self.snapshots), ..other };
     }
@@ -295,8 +313,9 @@ impl Producers {
         self.open.on_high_watermark(offset);
     }
 
-    /// Asks for a guard before the first batch of a transaction is appended (`maybeStartTransactionVerification`).
-    /// `None`: the transaction has written here already. `bumps_epoch`: the producer has `transaction.version` 2.
+    /// Asks for a guard before the first batch of a transaction is appended
+    /// (`maybeStartTransactionVerification`). `None`: the transaction has written here already.
+    /// `bumps_epoch`: the producer has `transaction.version` 2.
     pub fn verify(
         &mut self,
         (producer_id, epoch): (i64, i16),
@@ -306,7 +325,11 @@ impl Producers {
     ) -> Result<Option<VerificationGuard>, ProducerError> {
         if let Some(entry) = self.entries.get(&producer_id) {
             if epoch < entry.epoch {
-                return Err(ProducerError::InvalidEpoch { producer_id, current: entry.epoch, got: epoch });
+                return Err(ProducerError::InvalidEpoch {
+                    producer_id,
+                    current: entry.epoch,
+                    got: epoch,
+                });
             }
             if entry.has_transaction(epoch) {
                 return Ok(None);
@@ -318,7 +341,9 @@ impl Producers {
             let (guard, since_ms) = (VerificationGuard(*last_guard), wall_clock_ms);
             Verification { guard, since_ms, lowest_sequence: sequence, epoch, bumps_epoch }
         });
-        if epoch > verification.epoch || (epoch == verification.epoch && sequence < verification.lowest_sequence) {
+        if epoch > verification.epoch
+            || (epoch == verification.epoch && sequence < verification.lowest_sequence)
+        {
             (verification.epoch, verification.lowest_sequence) = (epoch, sequence);
         }
         Ok(Some(verification.guard))
@@ -337,13 +362,21 @@ impl Producers {
         let entry = self.entries.get(&producer_id);
         if !header.is_transactional() {
             let is_open = entry.is_some_and(|entry| entry.transaction.is_some());
-            return if is_open { Err(ProducerError::NotInTransaction { producer_id }) } else { Ok(()) };
+            return if is_open {
+                Err(ProducerError::NotInTransaction { producer_id })
+            } else {
+                Ok(())
+            };
         }
         if entry.is_some_and(|entry| entry.has_transaction(epoch)) {
             return Ok(());
         }
         if let Some(entry) = entry.filter(|entry| epoch < entry.epoch) {
-            return Err(ProducerError::InvalidEpoch { producer_id, current: entry.epoch, got: epoch });
+            return Err(ProducerError::InvalidEpoch {
+                producer_id,
+                current: entry.epoch,
+                got: epoch,
+            });
         }
         let verification = self.verifications.get(&producer_id);
         let is_stale = verification.map(|verification| verification.guard) != guard
@@ -354,14 +387,16 @@ impl Producers {
         let Some(verification) = verification.filter(|_| got >= 0) else { return Ok(()) };
         // An earlier batch is being retried, and this one must not overtake it.
         let is_first = entry.is_none_or(|entry| entry.batches.is_empty());
-        if got > verification.lowest_sequence || (verification.bumps_epoch && got != 0 && is_first) {
+        if got > verification.lowest_sequence || (verification.bumps_epoch && got != 0 && is_first)
+        {
             let last = verification.lowest_sequence;
             return Err(ProducerError::OutOfOrderSequence { producer_id, epoch, last, got });
         }
         Ok(())
     }
 
-    /// Whether a coordinator may append a batch with a producer id: offsets of a transaction, or the marker of one.
+    /// Whether a coordinator may append a batch with a producer id: offsets of a transaction, or
+    /// the marker of one.
     pub(super) fn check_coordinator(
         &self,
         header: &Header,
@@ -372,7 +407,9 @@ impl Producers {
     ) -> Result<(), ProducerError> {
         let entry = self.entries.get(&header.producer_id);
         match (marker, entry) {
-            (Some(marker), Some(entry)) => entry.check_marker(header, marker, appender.transaction_version, defects),
+            (Some(marker), Some(entry)) => {
+                entry.check_marker(header, marker, appender.transaction_version, defects)
+            }
             (Some(_), None) => Ok(()),
             (None, _) => {
                 let header = Header { base_sequence: NO_SEQUENCE, ..*header };
@@ -381,8 +418,9 @@ impl Producers {
         }
     }
 
-    /// Checks a client's batch that has a producer id (`UnifiedLog.analyzeAndValidateProducerState`). An unknown
-    /// producer may start at any sequence, because its state may have expired.
+    /// Checks a client's batch that has a producer id
+    /// (`UnifiedLog.analyzeAndValidateProducerState`). An unknown producer may start at any
+    /// sequence, because its state may have expired.
     pub(super) fn check(
         &self,
         header: &Header,
@@ -400,7 +438,9 @@ impl Producers {
             }
             return Ok(Checked::Next(ProducerSlot(None)));
         };
-        if let Some(batch) = entry.duplicate_of(header).filter(|_| !defects.has(Defect::NoDuplicateDetection)) {
+        if let Some(batch) =
+            entry.duplicate_of(header).filter(|_| !defects.has(Defect::NoDuplicateDetection))
+        {
             return Ok(Checked::Duplicate(batch));
         }
         if header.is_transactional() {
@@ -413,17 +453,25 @@ impl Producers {
         Ok(Checked::Next(ProducerSlot(Some(slot))))
     }
 
-    /// Records an appended batch that has a producer id. Returns the transaction that it aborts, if any.
-    pub(super) fn note(&mut self, header: &Header, marker: Option<EndMarker>) -> Option<AbortedTransaction> {
+    /// Records an appended batch that has a producer id. Returns the transaction that it aborts, if
+    /// any.
+    pub(super) fn note(
+        &mut self,
+        header: &Header,
+        marker: Option<EndMarker>,
+    ) -> Option<AbortedTransaction> {
         let entry = self.entries.entry(header.producer_id);
         let entry = entry.or_insert_with(|| ProducerEntry::new(header.producer_epoch));
         entry.note(header);
         if !header.is_transactional() {
             return None;
         }
-        // The transaction has now written here or ended, so its verification is obsolete. Under `transaction.version` 2
-        // a marker has the epoch of the next transaction, whose verification may have begun already (KAFKA-18654).
-        let is_of_next = |of: &Verification| marker.is_some() && of.bumps_epoch && of.epoch == header.producer_epoch;
+        // The transaction has now written here or ended, so its verification is obsolete. Under
+        // `transaction.version` 2 a marker has the epoch of the next transaction, whose
+        // verification may have begun already (KAFKA-18654).
+        let is_of_next = |of: &Verification| {
+            marker.is_some() && of.bumps_epoch && of.epoch == header.producer_epoch
+        };
         if !self.verifications.get(&header.producer_id).is_some_and(is_of_next) {
             self.verifications.remove(&header.producer_id);
         }
@@ -438,7 +486,8 @@ impl Producers {
         let (first_offset, last_offset) = (entry.transaction.take()?, header.last_offset());
         let last_stable_offset = self.open.end(first_offset, last_offset);
         let producer_id = header.producer_id;
-        let aborted = AbortedTransaction { producer_id, first_offset, last_offset, last_stable_offset };
+        let aborted =
+            AbortedTransaction { producer_id, first_offset, last_offset, last_stable_offset };
         (!marker.is_commit).then_some(aborted)
     }
 
@@ -457,22 +506,32 @@ impl Producers {
         }
     }
 
-    /// Removes and returns the producers whose last batch or marker is `expiration_ms` old (`removeExpiredProducers`).
-    pub(super) fn remove_expired(&mut self, wall_clock_ms: i64, expiration_ms: i64, defects: Defects) -> Vec<i64> {
+    /// Removes and returns the producers whose last batch or marker is `expiration_ms` old
+    /// (`removeExpiredProducers`).
+    pub(super) fn remove_expired(
+        &mut self,
+        wall_clock_ms: i64,
+        expiration_ms: i64,
+        defects: Defects,
+    ) -> Vec<i64> {
         let is_over = |since: i64| wall_clock_ms.saturating_sub(since) >= expiration_ms;
         self.verifications.retain(|_, verification| !is_over(verification.since_ms));
         let is_expired = |entry: &ProducerEntry| {
-            let ignores_markers = || is_over(entry.last_data_timestamp()) && defects.has(Defect::ExpiryIgnoresMarkers);
+            let ignores_markers = || {
+                is_over(entry.last_data_timestamp()) && defects.has(Defect::ExpiryIgnoresMarkers)
+            };
             entry.transaction.is_none() && (is_over(entry.last_timestamp) || ignores_markers())
         };
-        let expired: Vec<i64> = self.entries.iter().filter(|(_, entry)| is_expired(entry)).map(|(id, _)| *id).collect();
+        let expired: Vec<i64> =
+            self.entries.iter().filter(|(_, entry)| is_expired(entry)).map(|(id, _)| *id).collect();
         if !expired.is_empty() {
             self.entries.retain(|_, entry| !is_expired(entry));
         }
         expired
     }
 
-    /// Removes the producers whose batches all lie below the log start, as Kafka did before 2.5 (KIP-360).
+    /// Removes the producers whose batches all lie below the log start, as Kafka did before 2.5
+    /// (KIP-360).
     pub(super) fn remove_below(&mut self, log_start: Offset) {
         self.entries.retain(|_, entry| !entry.is_below(log_start));
     }
@@ -482,13 +541,21 @@ impl Producers {
         self.entries.values().any(|entry| entry.is_below(log_start))
     }
 
-    /// The state at the end of a log that has just been loaded. A snapshot beyond its end, or that cannot be read, is
-    /// removed.
-    pub(super) fn load(disk: &Disk, dir: &str, segments: &[Segment], end: Offset) -> io::Result<Producers> {
+    /// The state at the end of a log that has just been loaded. A snapshot beyond its end, or that
+    /// cannot be read, is removed.
+    pub(super) fn load(
+        disk: &Disk,
+        dir: &str,
+        segments: &[Segment],
+        end: Offset,
+    ) -> io::Result<Producers> {
         let mut producers = Producers::default();
         let names = disk.read_dir(dir)?;
-        producers.snapshots =
-            names.iter().filter_map(|name| super::segment::base_offset(name, SNAPSHOT)).map(|o| o.0).collect();
+        producers.snapshots = names
+            .iter()
+            .filter_map(|name| super::segment::base_offset(name, SNAPSHOT))
+            .map(|o| o.0)
+            .collect();
         if producers.rebuild(disk, dir, segments, end)? {
             disk.sync_dir(dir)?;
         }
@@ -496,9 +563,15 @@ impl Producers {
     }
 
     /// Rebuilds the state at `end` from the latest snapshot and the batches after it
-    /// (`UnifiedLog.rebuildProducerState`). If this returns true, it removed snapshots, and the caller must sync the
-    /// directory so that they cannot reappear.
-    pub(super) fn rebuild(&mut self, disk: &Disk, dir: &str, segments: &[Segment], end: Offset) -> io::Result<bool> {
+    /// (`UnifiedLog.rebuildProducerState`). If this returns true, it removed snapshots, and the
+    /// caller must sync the directory so that they cannot reappear.
+    pub(super) fn rebuild(
+        &mut self,
+        disk: &Disk,
+        dir: &str,
+        segments: &[Segment],
+        end: Offset,
+    ) -> io::Result<bool> {
         let before = self.snapshots.len();
         for beyond in self.snapshots.split_off(&end.0.saturating_add(1)) {
             remove(disk, dir, beyond)?;
@@ -544,7 +617,12 @@ impl Producers {
     }
 
     /// Removes the snapshots of deleted segments, those below `end`.
-    pub(super) fn remove_snapshots(&mut self, disk: &Disk, dir: &str, end: Offset) -> io::Result<()> {
+    pub(super) fn remove_snapshots(
+        &mut self,
+        disk: &Disk,
+        dir: &str,
+        end: Offset,
+    ) -> io::Result<()> {
         while let Some(first) = self.snapshots.first().copied().filter(|first| *first < end.0) {
             self.snapshots.remove(&first);
             remove(disk, dir, first)?;
@@ -552,10 +630,18 @@ impl Producers {
         Ok(())
     }
 
-    /// Writes a snapshot at the log's `end`, unless it exists or would be empty, and returns whether it did. The
-    /// content is durable when this returns, but the directory entry is not.
-    pub(super) fn take_snapshot(&mut self, disk: &Disk, dir: &str, end: Offset) -> io::Result<bool> {
-        assert!(self.snapshots.last().is_none_or(|last| *last <= end.0), "a truncation removes later snapshots");
+    /// Writes a snapshot at the log's `end`, unless it exists or would be empty, and returns
+    /// whether it did. The content is durable when this returns, but the directory entry is not.
+    pub(super) fn take_snapshot(
+        &mut self,
+        disk: &Disk,
+        dir: &str,
+        end: Offset,
+    ) -> io::Result<bool> {
+        assert!(
+            self.snapshots.last().is_none_or(|last| *last <= end.0),
+            "a truncation removes later snapshots"
+        );
         if self.entries.is_empty() || !self.snapshots.insert(end.0) {
             return Ok(false);
         }
@@ -566,11 +652,18 @@ impl Producers {
     }
 }
 
-/// Fills the indexes of aborted transactions of the segments from `first` on, which are empty (`LogSegment.recover`).
-pub(super) fn index_aborted(disk: &Disk, dir: &str, segments: &mut [Segment], first: usize) -> io::Result<()> {
+/// Fills the indexes of aborted transactions of the segments from `first` on, which are empty
+/// (`LogSegment.recover`).
+pub(super) fn index_aborted(
+    disk: &Disk,
+    dir: &str,
+    segments: &mut [Segment],
+    first: usize,
+) -> io::Result<()> {
     let mut producers = Producers::default();
     let (start, names) = (segments[first].base_offset(), disk.read_dir(dir)?);
-    let mut snapshots: Vec<Offset> = names.iter().filter_map(|n| super::segment::base_offset(n, SNAPSHOT)).collect();
+    let mut snapshots: Vec<Offset> =
+        names.iter().filter_map(|n| super::segment::base_offset(n, SNAPSHOT)).collect();
     snapshots.sort();
     let mut from = Offset::ZERO;
     for snapshot in snapshots.into_iter().rev().filter(|snapshot| *snapshot <= start) {
@@ -582,7 +675,9 @@ pub(super) fn index_aborted(disk: &Disk, dir: &str, segments: &mut [Segment], fi
     }
     for (at, segment) in segments.iter_mut().enumerate() {
         let mut aborted = Vec::new();
-        segment.producers_from(from, |header, marker| aborted.extend(producers.note(header, marker)))?;
+        segment.producers_from(from, |header, marker| {
+            aborted.extend(producers.note(header, marker))
+        })?;
         for transaction in aborted.iter().filter(|_| at >= first) {
             segment.index_aborted(disk, transaction)?;
         }
@@ -608,7 +703,11 @@ fn encode(entries: &Entries) -> Vec<u8> {
     out.put_i16(VERSION);
     out.put_u32(0);
     out.put_i32(entries.len() as i32);
-    for (producer_id, ProducerEntry { epoch, last_timestamp, batches, coordinator_epoch, transaction }) in entries {
+    for (
+        producer_id,
+        ProducerEntry { epoch, last_timestamp, batches, coordinator_epoch, transaction },
+    ) in entries
+    {
         let last = batches.back();
         out.put_i64(*producer_id);
         out.put_i16(*epoch);
@@ -627,19 +726,29 @@ fn encode(entries: &Entries) -> Vec<u8> {
 /// `None` if it is not what [`encode`] wrote.
 fn decode(bytes: &[u8]) -> Option<Entries> {
     let mut rest = bytes;
-    if rest.try_get_i16().ok()? != VERSION || rest.try_get_u32().ok()? != batch::crc32c(bytes.get(CRC_COVERS_FROM..)?) {
+    if rest.try_get_i16().ok()? != VERSION
+        || rest.try_get_u32().ok()? != batch::crc32c(bytes.get(CRC_COVERS_FROM..)?)
+    {
         return None;
     }
     let mut entries = Entries::default();
     for _ in 0..rest.try_get_i32().ok()? {
         let (producer_id, epoch) = (rest.try_get_i64().ok()?, rest.try_get_i16().ok()?);
-        let (last_sequence, last_offset) = (rest.try_get_i32().ok()?, Offset(rest.try_get_i64().ok()?));
+        let (last_sequence, last_offset) =
+            (rest.try_get_i32().ok()?, Offset(rest.try_get_i64().ok()?));
         let (offset_delta, timestamp) = (rest.try_get_i32().ok()?, rest.try_get_i64().ok()?);
-        let (coordinator_epoch, transaction) = (rest.try_get_i32().ok()?, Offset(rest.try_get_i64().ok()?));
+        let (coordinator_epoch, transaction) =
+            (rest.try_get_i32().ok()?, Offset(rest.try_get_i64().ok()?));
         let transaction = (transaction >= Offset::ZERO).then_some(transaction);
         let batch = ProducerBatch { last_sequence, last_offset, offset_delta, timestamp };
         let batches = if last_offset >= Offset::ZERO { [batch].into() } else { VecDeque::new() };
-        let entry = ProducerEntry { epoch, last_timestamp: timestamp, batches, coordinator_epoch, transaction };
+        let entry = ProducerEntry {
+            epoch,
+            last_timestamp: timestamp,
+            batches,
+            coordinator_epoch,
+            transaction,
+        };
         entries.insert(producer_id, entry);
     }
     rest.is_empty().then_some(entries)
@@ -657,20 +766,30 @@ mod tests {
 
     fn append(log: &mut Log, producer_id: i64, epoch: i16, sequence: i32, count: usize) {
         let plain = batch_of(count, 100, 1_000);
-        let header =
-            Header { producer_id, producer_epoch: epoch, base_sequence: sequence, ..Header::parse(&plain).unwrap() };
+        let header = Header {
+            producer_id,
+            producer_epoch: epoch,
+            base_sequence: sequence,
+            ..Header::parse(&plain).unwrap()
+        };
         let batch = batch::encode(&header, &plain[batch::HEADER_BYTES..]);
         log.append_from_client(&batch, LeaderEpoch(1), 0).unwrap();
     }
 
     fn sequences(log: &Log, producer_id: i64) -> Vec<(i32, i32, i64)> {
         let batches = log.producers().get(producer_id).map(|entry| &entry.batches);
-        let of = |batch: &ProducerBatch| (batch.first_sequence(), batch.last_sequence, batch.last_offset.0);
+        let of = |batch: &ProducerBatch| {
+            (batch.first_sequence(), batch.last_sequence, batch.last_offset.0)
+        };
         batches.into_iter().flatten().map(of).collect()
     }
 
     fn snapshots(disk: &Disk) -> Vec<String> {
-        disk.read_dir("data/orders-0").unwrap().into_iter().filter(|name| name.ends_with(SNAPSHOT)).collect()
+        disk.read_dir("data/orders-0")
+            .unwrap()
+            .into_iter()
+            .filter(|name| name.ends_with(SNAPSHOT))
+            .collect()
     }
 
     #[test]
@@ -681,12 +800,20 @@ mod tests {
                 append(&mut log, 42, 3, 2 * at, 2);
             }
             append(&mut log, 43, 0, i32::MAX, 2);
-            assert_eq!(sequences(&log, 42), [(4, 5, 5), (6, 7, 7), (8, 9, 9), (10, 11, 11), (12, 13, 13)]);
+            assert_eq!(
+                sequences(&log, 42),
+                [(4, 5, 5), (6, 7, 7), (8, 9, 9), (10, 11, 11), (12, 13, 13)]
+            );
             assert_eq!(sequences(&log, 43), [(i32::MAX, 0, 15)], "sequences wrap");
             let entry = log.producers().get(42).unwrap();
             let retry = |producer_epoch, base_sequence, last_offset_delta| {
                 let plain = Header::parse(&batch_of(2, 1, 0)).unwrap();
-                entry.duplicate_of(&Header { producer_epoch, base_sequence, last_offset_delta, ..plain })
+                entry.duplicate_of(&Header {
+                    producer_epoch,
+                    base_sequence,
+                    last_offset_delta,
+                    ..plain
+                })
             };
             assert_eq!(retry(3, 6, 1).map(|batch| batch.last_offset), Some(Offset(7)));
             assert_eq!((retry(3, 2, 1), retry(4, 6, 1), retry(3, 6, 0)), (None, None, None));
@@ -703,8 +830,12 @@ mod tests {
         count: usize,
     ) -> Result<i64, AppendError> {
         let plain = batch_of(count, 100, 1_000);
-        let header =
-            Header { producer_id, producer_epoch: epoch, base_sequence: sequence, ..Header::parse(&plain).unwrap() };
+        let header = Header {
+            producer_id,
+            producer_epoch: epoch,
+            base_sequence: sequence,
+            ..Header::parse(&plain).unwrap()
+        };
         let batch = batch::encode(&header, &plain[batch::HEADER_BYTES..]);
         log.append_from_client(&batch, LeaderEpoch(1), 0).map(|appended| appended.base_offset.0)
     }
@@ -729,7 +860,11 @@ mod tests {
             }
             assert_eq!(log.log_end(), end);
             let older = try_append(&mut log, 42, 0, 2, 2);
-            assert_eq!(refusal(older), ErrorCode::OutOfOrderSequenceNumber, "the sixth last is not known any more");
+            assert_eq!(
+                refusal(older),
+                ErrorCode::OutOfOrderSequenceNumber,
+                "the sixth last is not known any more"
+            );
         });
     }
 
@@ -745,12 +880,20 @@ mod tests {
                 (2, 0, ErrorCode::InvalidProducerEpoch),
                 (4, 5, ErrorCode::OutOfOrderSequenceNumber),
             ] {
-                assert_eq!(refusal(try_append(&mut log, 42, epoch, sequence, 1)), code, "{epoch}/{sequence}");
+                assert_eq!(
+                    refusal(try_append(&mut log, 42, epoch, sequence, 1)),
+                    code,
+                    "{epoch}/{sequence}"
+                );
             }
             assert_eq!(try_append(&mut log, 42, 3, 5, 1).unwrap(), 5);
             assert_eq!(try_append(&mut log, 42, 4, 0, 1).unwrap(), 6, "a new epoch begins at 0");
             assert_eq!(refusal(try_append(&mut log, 42, 3, 6, 1)), ErrorCode::InvalidProducerEpoch);
-            assert_eq!(try_append(&mut log, 43, 0, 77, 1).unwrap(), 7, "of who is not known any sequence is taken");
+            assert_eq!(
+                try_append(&mut log, 43, 0, 77, 1).unwrap(),
+                7,
+                "of who is not known any sequence is taken"
+            );
             append(&mut log, 44, 0, i32::MAX, 1);
             assert_eq!(try_append(&mut log, 44, 0, 0, 1).unwrap(), 9, "sequences wrap");
         });
@@ -769,7 +912,8 @@ mod tests {
                 base_sequence: 9,
                 ..Header::parse(&plain).unwrap()
             };
-            log.append_as_follower(&batch::encode(&header, &plain[batch::HEADER_BYTES..]), 0).unwrap();
+            log.append_as_follower(&batch::encode(&header, &plain[batch::HEADER_BYTES..]), 0)
+                .unwrap();
             assert_eq!(sequences(&log, 42), [(0, 0, 0), (9, 9, 1)]);
         });
     }
@@ -783,7 +927,11 @@ mod tests {
             assert_eq!(try_append(&mut log, 42, 0, 0, 1).unwrap(), 0);
             log.remove_expired_producers(1_000 + 60_000, 60_000);
             assert!(log.producers().is_empty());
-            assert_eq!(try_append(&mut log, 42, 0, 0, 1).unwrap(), 1, "a duplicate that nobody can tell");
+            assert_eq!(
+                try_append(&mut log, 42, 0, 0, 1).unwrap(),
+                1,
+                "a duplicate that nobody can tell"
+            );
         });
     }
 
@@ -791,16 +939,23 @@ mod tests {
     fn state_outlives_its_records_unless_the_defect_takes_it_with_them() {
         for (defects, response) in [
             (Defects::NONE, Ok(1)),
-            (Defects::NONE.with(Defect::ProducerStateDropsWithRecords), Err(ErrorCode::UnknownProducerId)),
+            (
+                Defects::NONE.with(Defect::ProducerStateDropsWithRecords),
+                Err(ErrorCode::UnknownProducerId),
+            ),
         ] {
             Machine::run(|machine| async move {
-                let (_, mut log) = create(&machine.disk(), &LogConfig { defects, ..LogConfig::default() });
+                let (_, mut log) =
+                    create(&machine.disk(), &LogConfig { defects, ..LogConfig::default() });
                 append(&mut log, 42, 0, 0, 1);
                 append(&mut log, 42, 0, 1, 1);
                 let last = log.log_end();
                 log.set_high_watermark(last);
                 log.increment_log_start(last, LogStartReason::DeleteRecords).unwrap();
-                assert_eq!(try_append(&mut log, 42, 0, 1, 1).map_err(|e| refusal(Err(e))), response);
+                assert_eq!(
+                    try_append(&mut log, 42, 0, 1, 1).map_err(|e| refusal(Err(e))),
+                    response
+                );
             });
         }
     }
@@ -816,7 +971,11 @@ mod tests {
             assert_eq!(snapshots(&machine.disk()).len(), 3, "one for each roll");
             let disk = machine.kill().await;
             let (_, mut log, _) = reopen(&disk, &small_segments());
-            assert_eq!(sequences(&log, 42), before[before.len() - 2..], "the snapshot holds one batch");
+            assert_eq!(
+                sequences(&log, 42),
+                before[before.len() - 2..],
+                "the snapshot holds one batch"
+            );
             log.truncate_to(Offset(3)).unwrap();
             assert_eq!(sequences(&log, 42), [(1, 1, 1), (2, 2, 2)]);
             assert_eq!(snapshots(&disk), ["00000000000000000002.snapshot"]);
@@ -859,10 +1018,20 @@ mod tests {
 
     #[test]
     fn a_snapshot_has_kafkas_layout() {
-        let batch = ProducerBatch { last_sequence: 7, last_offset: Offset(99), offset_delta: 2, timestamp: 5 };
+        let batch = ProducerBatch {
+            last_sequence: 7,
+            last_offset: Offset(99),
+            offset_delta: 2,
+            timestamp: 5,
+        };
         let transaction = Some(Offset(97));
-        let entry =
-            ProducerEntry { epoch: 3, last_timestamp: 5, batches: [batch].into(), coordinator_epoch: 2, transaction };
+        let entry = ProducerEntry {
+            epoch: 3,
+            last_timestamp: 5,
+            batches: [batch].into(),
+            coordinator_epoch: 2,
+            transaction,
+        };
         let entries = Entries::from_iter([(42, entry)]);
         let bytes = encode(&entries);
         assert_eq!(bytes[..2], [0, 1]);

@@ -1,8 +1,9 @@
-//! The records inside a batch v2 (Kafka's `DefaultRecord`): read in place, written into a new batch.
+//! The records inside a batch v2 (Kafka's `DefaultRecord`): read in place, written into a new
+//! batch.
 //!
-//! A record, all integers zigzag varints: length (of what follows it), attributes i8, timestamp delta,
-//! offset delta, key length (-1: null) and key, value length and value, number of headers and headers.
-//! Offsets and timestamps are relative to the batch's base offset and base timestamp.
+//! A record, all integers zigzag varints: length (of what follows it), attributes i8, timestamp
+//! delta, offset delta, key length (-1: null) and key, value length and value, number of headers
+//! and headers. Offsets and timestamps are relative to the batch's base offset and base timestamp.
 
 use std::ops::Range;
 
@@ -13,7 +14,8 @@ use kafka_protocol::protocol::StrBytes;
 use super::batch::{self, BatchError, HEADER_BYTES, Header};
 use super::compression::{self, Compression};
 
-/// `RecordBatch.DELETE_HORIZON_FLAG_MASK`: the base timestamp is the time at which tombstones expire (KIP-534).
+/// `RecordBatch.DELETE_HORIZON_FLAG_MASK`: the base timestamp is the time at which tombstones
+/// expire (KIP-534).
 const DELETE_HORIZON_FLAG: i16 = 0x40;
 
 /// One record. Its key, value and headers are ranges in [`Records::bytes`].
@@ -41,7 +43,11 @@ impl Records {
         let compression = compression::of_attributes(header.attributes)?;
         let records = batch.slice(HEADER_BYTES..header.size_bytes);
         // An empty batch that compaction left behind holds no stream, whatever its attributes say.
-        let bytes = if header.records_count == 0 { records } else { compression::decompress(compression, records)? };
+        let bytes = if header.records_count == 0 {
+            records
+        } else {
+            compression::decompress(compression, records)?
+        };
         Ok(Records { bytes, at: 0, left: header.records_count })
     }
 
@@ -50,15 +56,19 @@ impl Records {
         &self.bytes
     }
 
-    /// Returns the next record, or `None` after the header's count. Too many or too few bytes are an error
-    /// (`DefaultRecordBatch.RecordIterator`).
-    #[expect(clippy::should_implement_trait, reason = "an iterator could not be asked for its bytes on the way")]
+    /// Returns the next record, or `None` after the header's count. Too many or too few bytes are
+    /// an error (`DefaultRecordBatch.RecordIterator`).
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "an iterator could not be asked for its bytes on the way"
+    )]
     #[inline]
     pub fn next(&mut self) -> Option<Result<Record, BatchError>> {
         if self.left <= 0 {
             let is_consumed = self.left < 0 || self.at == self.bytes.len();
             self.left = -1;
-            return (!is_consumed).then_some(Err(BatchError::Invalid("bytes are left after the last record")));
+            return (!is_consumed)
+                .then_some(Err(BatchError::Invalid("bytes are left after the last record")));
         }
         self.left -= 1;
         let record = self.parse();
@@ -101,7 +111,14 @@ impl Records {
         let value = cursor.field(end)?;
         let headers = cursor.at..end;
         self.at = end;
-        (headers.start <= end).then_some(Record { offset_delta, timestamp_delta, attributes, key, value, headers })
+        (headers.start <= end).then_some(Record {
+            offset_delta,
+            timestamp_delta,
+            attributes,
+            key,
+            value,
+            headers,
+        })
     }
 }
 
@@ -139,7 +156,8 @@ impl Cursor<'_> {
     }
 }
 
-/// Appends an encoded record (`DefaultRecord.writeTo`). `body_bytes` is its size without the length prefix.
+/// Appends an encoded record (`DefaultRecord.writeTo`). `body_bytes` is its size without the length
+/// prefix.
 pub fn put_record<'a>(
     to: &mut Vec<u8>,
     body_bytes: usize,
@@ -191,12 +209,14 @@ pub struct Rewrite {
     pub renumber: bool,
 }
 
-/// A copy of a batch with these of its records, `source` holding their bytes (`MemoryRecordsBuilder`). Offsets,
-/// epochs, producer fields and sequence stay; base and max timestamp are those of the records, or the delete
-/// horizon. The last offset delta stays too unless records are renumbered.
+/// A copy of a batch with these of its records, `source` holding their bytes
+/// (`MemoryRecordsBuilder`). Offsets, epochs, producer fields and sequence stay; base and max
+/// timestamp are those of the records, or the delete horizon. The last offset delta stays too
+/// unless records are renumbered.
 pub fn rewrite(header: &Header, source: &Records, records: &[Record], rewrite: Rewrite) -> Bytes {
     let log_append_time = header.is_log_append_time().then_some(header.max_timestamp);
-    let timestamp = |record: &Record| log_append_time.unwrap_or_else(|| header.timestamp_of(record));
+    let timestamp =
+        |record: &Record| log_append_time.unwrap_or_else(|| header.timestamp_of(record));
     let first = records.first().map_or(batch::NO_TIMESTAMP, timestamp);
     let base_timestamp = rewrite.delete_horizon_ms.unwrap_or(first);
     let mut bytes = Vec::with_capacity(source.bytes.len());
@@ -213,23 +233,31 @@ pub fn rewrite(header: &Header, source: &Records, records: &[Record], rewrite: R
         bytes.extend_from_slice(&body);
     }
     let horizon = if rewrite.delete_horizon_ms.is_some() { DELETE_HORIZON_FLAG } else { 0 };
-    let attributes =
-        compression::in_attributes(header.attributes, rewrite.compression) & !DELETE_HORIZON_FLAG | horizon;
+    let attributes = compression::in_attributes(header.attributes, rewrite.compression)
+        & !DELETE_HORIZON_FLAG
+        | horizon;
     let header = Header {
         attributes,
         base_timestamp,
         max_timestamp: records.iter().map(timestamp).max().unwrap_or(header.max_timestamp),
         records_count: records.len() as i32,
-        last_offset_delta: if rewrite.renumber { records.len() as i32 - 1 } else { header.last_offset_delta },
+        last_offset_delta: if rewrite.renumber {
+            records.len() as i32 - 1
+        } else {
+            header.last_offset_delta
+        },
         ..*header
     };
     batch::encode(&header, &compression::compress(rewrite.compression, &bytes))
 }
 
-/// Builds an empty batch that preserves a last offset or sequence (`DefaultRecordBatch.writeEmptyHeader`).
+/// Builds an empty batch that preserves a last offset or sequence
+/// (`DefaultRecordBatch.writeEmptyHeader`).
 pub fn empty(header: &Header) -> Bytes {
-    let attributes = compression::in_attributes(header.attributes, Compression::None) & !DELETE_HORIZON_FLAG;
-    let header = Header { attributes, base_timestamp: batch::NO_TIMESTAMP, records_count: 0, ..*header };
+    let attributes =
+        compression::in_attributes(header.attributes, Compression::None) & !DELETE_HORIZON_FLAG;
+    let header =
+        Header { attributes, base_timestamp: batch::NO_TIMESTAMP, records_count: 0, ..*header };
     batch::encode(&header, &[])
 }
 

@@ -31,17 +31,23 @@ pub struct DeletedFile {
 }
 
 impl Log {
-    /// Advances the log start to `offset`, but not beyond the high watermark. The next [`Log::delete_old_segments`]
-    /// deletes the segments below it. As in Kafka, a crash restores the old start until the next checkpoint
-    /// (`log.flush.start.offset.checkpoint.interval.ms`).
-    pub fn increment_log_start(&mut self, offset: Offset, reason: LogStartReason) -> io::Result<Option<LogStartMove>> {
+    /// Advances the log start to `offset`, but not beyond the high watermark. The next
+    /// [`Log::delete_old_segments`] deletes the segments below it. As in Kafka, a crash restores
+    /// the old start until the next checkpoint (`log.flush.start.offset.checkpoint.interval.ms`).
+    pub fn increment_log_start(
+        &mut self,
+        offset: Offset,
+        reason: LogStartReason,
+    ) -> io::Result<Option<LogStartMove>> {
         let (from, to) = (self.log_start, offset.min(self.high_watermark));
         if to <= from {
             return Ok(None);
         }
         self.log_start = to;
         self.assert_offsets();
-        if self.producers.any_below(to) && self.config.defects.has(Defect::ProducerStateDropsWithRecords) {
+        if self.producers.any_below(to)
+            && self.config.defects.has(Defect::ProducerStateDropsWithRecords)
+        {
             self.producers.remove_below(to);
         }
         if self.epochs.truncate_from_start(to) {
@@ -50,10 +56,15 @@ impl Log {
         Ok(Some(LogStartMove { from, to, reason, log_bytes: self.size_bytes() }))
     }
 
-    /// Deletes the oldest segments that lie below the log start offset, beyond `retention.bytes`, or whose largest
-    /// timestamp is older than `retention.ms`; never one that reaches the high watermark. Returns how the log start
-    /// moved. The files are renamed, and removed by [`Log::remove_deleted_files`] when `file.delete.delay.ms` is over.
-    pub fn delete_old_segments(&mut self, now: Time, wall_clock_ms: i64) -> io::Result<Vec<LogStartMove>> {
+    /// Deletes the oldest segments that lie below the log start offset, beyond `retention.bytes`,
+    /// or whose largest timestamp is older than `retention.ms`; never one that reaches the high
+    /// watermark. Returns how the log start moved. The files are renamed, and removed by
+    /// [`Log::remove_deleted_files`] when `file.delete.delay.ms` is over.
+    pub fn delete_old_segments(
+        &mut self,
+        now: Time,
+        wall_clock_ms: i64,
+    ) -> io::Result<Vec<LogStartMove>> {
         let mut moves = Vec::new();
         let below_start = self.count_below_log_start();
         moves.extend(self.delete_segments(below_start, now, LogStartReason::RetentionSize)?);
@@ -88,12 +99,15 @@ impl Log {
     fn count_too_old(&mut self, wall_clock_ms: i64) -> usize {
         let Ok(retention_ms) = u64::try_from(self.config.retention_ms) else { return 0 };
         let deletable = self.deletable();
-        let age = |segment: &mut Segment| wall_clock_ms.saturating_sub(segment.largest_timestamp(wall_clock_ms));
+        let age = |segment: &mut Segment| {
+            wall_clock_ms.saturating_sub(segment.largest_timestamp(wall_clock_ms))
+        };
         let ages = self.segments[..deletable].iter_mut().map(age);
         ages.take_while(|age| u64::try_from(*age).is_ok_and(|age| age > retention_ms)).count()
     }
 
-    /// The number of old segments that end at or below the high watermark, not counting an empty active segment.
+    /// The number of old segments that end at or below the high watermark, not counting an empty
+    /// active segment.
     fn deletable(&self) -> usize {
         let ends = self.segments.iter().skip(1).map(Segment::base_offset).chain([self.log_end]);
         let below = ends.take_while(|end| *end <= self.high_watermark).count();
@@ -102,7 +116,12 @@ impl Log {
     }
 
     /// Deletes the oldest `count` segments; a log that would have none left is rolled first.
-    fn delete_segments(&mut self, count: usize, now: Time, reason: LogStartReason) -> io::Result<Option<LogStartMove>> {
+    fn delete_segments(
+        &mut self,
+        count: usize,
+        now: Time,
+        reason: LogStartReason,
+    ) -> io::Result<Option<LogStartMove>> {
         if count == 0 {
             return Ok(None);
         }
@@ -111,12 +130,16 @@ impl Log {
         }
         assert!(count < self.segments.len(), "a log always has an active segment");
         let moved = self.increment_log_start(self.segments[count].base_offset(), reason)?;
-        assert!(self.log_start >= self.segments[count].base_offset(), "only what lies below the log start is deleted");
+        assert!(
+            self.log_start >= self.segments[count].base_offset(),
+            "only what lies below the log start is deleted"
+        );
         let due = now + Duration::from_millis(self.config.file_delete_delay_ms);
         for segment in self.segments.drain(..count) {
             let paths = segment.mark_deleted(&self.disk)?;
             self.deleted_files.extend(paths.into_iter().map(|path| DeletedFile { path, due }));
-            // Each deletion is synced, because a power loss that restored only an older segment would leave a gap.
+            // Each deletion is synced, because a power loss that restored only an older segment
+            // would leave a gap.
             self.disk.sync_dir(&self.dir)?;
         }
         self.producers.remove_snapshots(&self.disk, &self.dir, self.segments[0].base_offset())?;
@@ -124,7 +147,8 @@ impl Log {
         Ok(moved.map(|moved| LogStartMove { log_bytes: self.size_bytes(), ..moved }))
     }
 
-    /// Removes the files of deleted segments whose time has come. Returns when the next ones are due.
+    /// Removes the files of deleted segments whose time has come. Returns when the next ones are
+    /// due.
     pub fn remove_deleted_files(&mut self, now: Time) -> io::Result<Option<Time>> {
         while let Some(index) = self.deleted_files.iter().position(|file| file.due <= now) {
             remove_if_exists(&self.disk, &self.deleted_files.swap_remove(index).path)?;

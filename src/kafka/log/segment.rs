@@ -1,5 +1,5 @@
-//! One segment of a log (Kafka's `LogSegment`): the `.log` file, its two index files, and the list of its
-//! batches in memory, which reads, truncation and lookups by time use.
+//! One segment of a log (Kafka's `LogSegment`): the `.log` file, its two index files, and the list
+//! of its batches in memory, which reads, truncation and lookups by time use.
 
 use std::io;
 use std::ops::Range;
@@ -19,7 +19,8 @@ use super::{invalid_data, remove_if_exists};
 const RELATIVE_MAX: i64 = i32::MAX as i64;
 /// The read size for scanning a file. It is large enough to be sequential on a real disk.
 const SCAN_BYTES: usize = 1 << 20;
-/// A segment's files, by extension; the log first. The last one exists only where transactions were aborted.
+/// A segment's files, by extension; the log first. The last one exists only where transactions were
+/// aborted.
 pub const EXTENSIONS: [&str; 4] = ["log", "index", "timeindex", TRANSACTION_INDEX];
 pub const TRANSACTION_INDEX: &str = "txnindex";
 /// Suffix of files that are about to be deleted (`LogFileUtils.DELETED_FILE_SUFFIX`).
@@ -70,10 +71,11 @@ pub struct Segment {
     batches: Vec<Stored>,
     size_bytes: u64,
     max_timestamp: TimestampOffset,
-    /// The largest timestamp of the segment's first append: rolling by time counts from it. Negative: none.
+    /// The largest timestamp of the segment's first append: rolling by time counts from it.
+    /// Negative: none.
     first_timestamp: i64,
-    /// The wall-clock times of the first and last append since the segment was created or loaded. They are used when
-    /// records have no timestamps.
+    /// The wall-clock times of the first and last append since the segment was created or loaded.
+    /// They are used when records have no timestamps.
     created_ms: Option<i64>,
     modified_ms: Option<i64>,
     /// The log file has unsynced content.
@@ -82,7 +84,8 @@ pub struct Segment {
     has_producers: bool,
     /// A batch that was there when the segment was loaded ends a transaction.
     has_markers: bool,
-    /// This sealed segment has an unreadable header. Reads beyond `batches` fail, so that no data is skipped silently.
+    /// This sealed segment has an unreadable header. Reads beyond `batches` fail, so that no data
+    /// is skipped silently.
     is_broken: bool,
 }
 
@@ -105,7 +108,12 @@ impl Segment {
 
     /// Opens a segment's files; missing index files are created empty. Call [`Segment::scan`] next.
     /// `has_aborted`: it has an index of aborted transactions.
-    pub fn open(disk: &Disk, dir: &str, base_offset: Offset, has_aborted: bool) -> io::Result<Segment> {
+    pub fn open(
+        disk: &Disk,
+        dir: &str,
+        base_offset: Offset,
+        has_aborted: bool,
+    ) -> io::Result<Segment> {
         let path = path(dir, base_offset);
         let log = disk.open(&format!("{path}.log"))?;
         let indexes = Indexes::open(disk, &path, base_offset)?;
@@ -157,8 +165,9 @@ impl Segment {
         self.max_timestamp.timestamp
     }
 
-    /// The timestamp that retention uses: the largest one, or the modification time if the records have none
-    /// (`LogSegment.largestTimestamp`). A segment unmodified since loading takes the `wall_clock_ms` of the first call.
+    /// The timestamp that retention uses: the largest one, or the modification time if the records
+    /// have none (`LogSegment.largestTimestamp`). A segment unmodified since loading takes the
+    /// `wall_clock_ms` of the first call.
     pub fn largest_timestamp(&mut self, wall_clock_ms: i64) -> i64 {
         if self.max_timestamp.timestamp >= 0 {
             return self.max_timestamp.timestamp;
@@ -170,7 +179,8 @@ impl Segment {
         self.log_dirty || self.indexes.is_dirty() || self.aborted.is_dirty()
     }
 
-    /// Everything here is known to be durable: it lies below the recovery point, or the stop was clean.
+    /// Everything here is known to be durable: it lies below the recovery point, or the stop was
+    /// clean.
     pub fn set_durable(&mut self) {
         self.log_dirty = false;
         self.indexes.set_durable();
@@ -197,13 +207,21 @@ impl Segment {
     }
 
     /// Adds an aborted transaction to the index. Returns true if that created the file.
-    pub fn index_aborted(&mut self, disk: &Disk, transaction: &AbortedTransaction) -> io::Result<bool> {
+    pub fn index_aborted(
+        &mut self,
+        disk: &Disk,
+        transaction: &AbortedTransaction,
+    ) -> io::Result<bool> {
         let path = self.transaction_index();
         self.aborted.append(disk, &path, transaction)
     }
 
     /// Like [`Segment::index_aborted`], for a segment that the cleaner is writing.
-    pub fn index_aborted_cleaned(&mut self, disk: &Disk, transaction: &AbortedTransaction) -> io::Result<()> {
+    pub fn index_aborted_cleaned(
+        &mut self,
+        disk: &Disk,
+        transaction: &AbortedTransaction,
+    ) -> io::Result<()> {
         let path = self.transaction_index() + CLEANED_SUFFIX;
         self.aborted.append(disk, &path, transaction).map(|_| ())
     }
@@ -217,18 +235,28 @@ impl Segment {
         self.is_broken = true;
     }
 
-    /// Whether an append needs a new segment (`LogSegment.shouldRoll`). An empty segment accepts any size.
-    pub fn should_roll(&self, append: RollParams, segment_bytes: u64, segment_ms: u64, indexes: IndexConfig) -> bool {
+    /// Whether an append needs a new segment (`LogSegment.shouldRoll`). An empty segment accepts
+    /// any size.
+    pub fn should_roll(
+        &self,
+        append: RollParams,
+        segment_bytes: u64,
+        segment_ms: u64,
+        indexes: IndexConfig,
+    ) -> bool {
         let is_too_far = append.last_offset - self.base_offset > RELATIVE_MAX;
         if self.size_bytes == 0 {
             return is_too_far;
         }
         let is_full = self.size_bytes + append.bytes > segment_bytes.min(RELATIVE_MAX as u64);
-        is_full || is_too_far || self.is_old_enough(append, segment_ms) || self.indexes.is_full(indexes)
+        is_full
+            || is_too_far
+            || self.is_old_enough(append, segment_ms)
+            || self.indexes.is_full(indexes)
     }
 
-    /// Uses record timestamps if there are any (`timeWaitedForRoll`). So a timestamp far in the future rolls at once,
-    /// and one far in the past never does.
+    /// Uses record timestamps if there are any (`timeWaitedForRoll`). So a timestamp far in the
+    /// future rolls at once, and one far in the past never does.
     fn is_old_enough(&self, append: RollParams, segment_ms: u64) -> bool {
         let (since, until) = match self.first_timestamp {
             0.. => (self.first_timestamp, append.max_timestamp),
@@ -237,8 +265,8 @@ impl Segment {
         u64::try_from(until.saturating_sub(since)).is_ok_and(|waited| waited > segment_ms)
     }
 
-    /// Appends the `staged` batches, whose bytes are `data`, in one write. After a failure it tries to truncate the
-    /// partial write.
+    /// Appends the `staged` batches, whose bytes are `data`, in one write. After a failure it tries
+    /// to truncate the partial write.
     pub fn append(
         &mut self,
         data: [&[u8]; 2],
@@ -271,13 +299,14 @@ impl Segment {
         self.batches.push(batch);
     }
 
-    /// Gives the time index its last entry: the segment is sealed or closed (`onBecomeInactiveSegment`).
+    /// Gives the time index its last entry: the segment is sealed or closed
+    /// (`onBecomeInactiveSegment`).
     pub fn seal(&mut self) -> io::Result<()> {
         self.indexes.append_time(self.max_timestamp)
     }
 
-    /// The byte range of whole batches, from the first one that ends at or after `from`. `None` if there is no such
-    /// batch. See [`super::Log::read`] for the bounds.
+    /// The byte range of whole batches, from the first one that ends at or after `from`. `None` if
+    /// there is no such batch. See [`super::Log::read`] for the bounds.
     pub fn locate(
         &self,
         from: Offset,
@@ -287,16 +316,22 @@ impl Segment {
     ) -> io::Result<Option<Range<u64>>> {
         let first = match self.batches.last() {
             // Followers and consumers that keep up read the last batch.
-            Some(last) if last.info.base_offset <= from && from <= last.info.last_offset => self.batches.len() - 1,
+            Some(last) if last.info.base_offset <= from && from <= last.info.last_offset => {
+                self.batches.len() - 1
+            }
             Some(_) | None => self.batches.partition_point(|batch| batch.info.last_offset < from),
         };
-        let Some(candidates) = self.batches.get(first..).filter(|candidates| !candidates.is_empty()) else {
+        let Some(candidates) =
+            self.batches.get(first..).filter(|candidates| !candidates.is_empty())
+        else {
             return if self.is_broken { Err(self.broken()) } else { Ok(None) };
         };
         // No batch is smaller than its header, which bounds the number of candidates.
         let candidates = &candidates[..candidates.len().min(bytes_max / HEADER_BYTES + 1)];
         let start = u64::from(candidates[0].position);
-        let fits = |batch: &Stored| batch.info.last_offset < up_to && batch.end() - start <= bytes_max as u64;
+        let fits = |batch: &Stored| {
+            batch.info.last_offset < up_to && batch.end() - start <= bytes_max as u64
+        };
         let count = match candidates.last() {
             Some(last) if fits(last) => candidates.len(),
             Some(_) | None => candidates.partition_point(fits),
@@ -321,15 +356,27 @@ impl Segment {
         self.has_producers = true;
     }
 
-    /// Calls `note` with the header and marker of every batch from `from` on that has a producer id.
-    pub fn producers_from(&self, from: Offset, mut note: impl FnMut(&Header, Option<EndMarker>)) -> io::Result<()> {
+    /// Calls `note` with the header and marker of every batch from `from` on that has a producer
+    /// id.
+    pub fn producers_from(
+        &self,
+        from: Offset,
+        mut note: impl FnMut(&Header, Option<EndMarker>),
+    ) -> io::Result<()> {
         if !self.has_producers {
             return Ok(());
         }
         for batch in self.batches.iter().filter(|batch| batch.info.base_offset >= from) {
             let bytes = self.log.read_at(u64::from(batch.position), HEADER_BYTES)?;
-            let Some(header) = Header::parse(&bytes).ok().filter(|header| header.producer_id >= 0) else { continue };
-            let marker = if header.is_control() { EndMarker::read(&header, &self.read_batch(batch)?) } else { None };
+            let Some(header) = Header::parse(&bytes).ok().filter(|header| header.producer_id >= 0)
+            else {
+                continue;
+            };
+            let marker = if header.is_control() {
+                EndMarker::read(&header, &self.read_batch(batch)?)
+            } else {
+                None
+            };
             note(&header, marker);
         }
         Ok(())
@@ -340,16 +387,25 @@ impl Segment {
     }
 
     fn cut_short(&self) -> io::Error {
-        io::Error::new(io::ErrorKind::UnexpectedEof, format!("{}.log ends within a batch", self.path))
+        io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            format!("{}.log ends within a batch", self.path),
+        )
     }
 
     fn broken(&self) -> io::Error {
         invalid_data(format!("{}.log cannot be read from offset {}", self.path, self.next_offset()))
     }
 
-    /// Cuts at the start of the batch that holds `to`, or of the first one beyond it, durably if `is_durable`; rebuilds
-    /// the indexes. Returns where the log ends now: `to`, or the base offset of the batch that held it.
-    pub fn truncate_to(&mut self, to: Offset, indexes: IndexConfig, is_durable: bool) -> io::Result<Offset> {
+    /// Cuts at the start of the batch that holds `to`, or of the first one beyond it, durably if
+    /// `is_durable`; rebuilds the indexes. Returns where the log ends now: `to`, or the base offset
+    /// of the batch that held it.
+    pub fn truncate_to(
+        &mut self,
+        to: Offset,
+        indexes: IndexConfig,
+        is_durable: bool,
+    ) -> io::Result<Offset> {
         assert!(to >= self.base_offset);
         let kept = self.batches.partition_point(|batch| batch.info.last_offset < to);
         let mut end = to;
@@ -377,7 +433,8 @@ impl Segment {
         self.indexes.sync()
     }
 
-    /// Lists the batches from the file, see [`list_batches`]; returns how many bytes lie behind the last.
+    /// Lists the batches from the file, see [`list_batches`]; returns how many bytes lie behind the
+    /// last.
     pub fn scan(&mut self, check_crc: bool) -> io::Result<u64> {
         let Listed { batches, end: position, has_producers, has_markers } =
             list_batches(&self.log, self.base_offset, check_crc)?;
@@ -388,12 +445,13 @@ impl Segment {
         for batch in batches {
             self.note(batch);
         }
-        self.first_timestamp = self.batches.first().map_or(NO_TIMESTAMP, |batch| batch.max_timestamp);
+        self.first_timestamp =
+            self.batches.first().map_or(NO_TIMESTAMP, |batch| batch.max_timestamp);
         Ok(self.log.len() - position)
     }
 
-    /// Truncates the invalid bytes that [`Segment::scan`] found. This is synced, so that a power loss cannot restore
-    /// them after newer appends.
+    /// Truncates the invalid bytes that [`Segment::scan`] found. This is synced, so that a power
+    /// loss cannot restore them after newer appends.
     pub fn cut_tail(&mut self) -> io::Result<()> {
         self.cut_file(self.size_bytes)?;
         self.log.sync()
@@ -411,16 +469,17 @@ impl Segment {
         self.indexes.are_sane(self.next_offset(), self.size_bytes, self.max_timestamp)
     }
 
-    /// Continues after the last index entries that are there. Returns whether the time index ends with the segment's
-    /// largest timestamp.
+    /// Continues after the last index entries that are there. Returns whether the time index ends
+    /// with the segment's largest timestamp.
     pub fn keep_indexes(&mut self) -> io::Result<bool> {
         Ok(self.indexes.keep()? == Some(self.max_timestamp))
     }
 
-    /// With [`Defect::TrustTimeindexTail`](faultline_protocol::defect::Defect::TrustTimeindexTail): takes the largest
-    /// timestamp from the last entry of the time index.
+    /// With [`Defect::TrustTimeindexTail`](faultline_protocol::defect::Defect::TrustTimeindexTail):
+    /// takes the largest timestamp from the last entry of the time index.
     pub fn trust_time_index(&mut self) -> io::Result<()> {
-        self.max_timestamp = self.indexes.last_time()?.unwrap_or(TimestampOffset::none(self.base_offset));
+        self.max_timestamp =
+            self.indexes.last_time()?.unwrap_or(TimestampOffset::none(self.base_offset));
         Ok(())
     }
 
@@ -430,11 +489,13 @@ impl Segment {
         for batch in &self.batches {
             self.max_timestamp.note(batch);
         }
-        self.first_timestamp = self.batches.first().map_or(NO_TIMESTAMP, |batch| batch.max_timestamp);
+        self.first_timestamp =
+            self.batches.first().map_or(NO_TIMESTAMP, |batch| batch.max_timestamp);
         self.indexes.rebuild(indexes, &self.batches, self.size_bytes)
     }
 
-    /// Renames the files to `*.deleted`: they are no part of the log any more. Returns the new paths.
+    /// Renames the files to `*.deleted`: they are no part of the log any more. Returns the new
+    /// paths.
     pub fn mark_deleted(self, disk: &Disk) -> io::Result<Vec<String>> {
         let mut paths = Vec::with_capacity(EXTENSIONS.len());
         for extension in self.extensions() {
@@ -464,7 +525,9 @@ impl Segment {
     /// Removes the files of a segment whose cleaning failed.
     pub fn remove_cleaned(self, disk: &Disk) -> io::Result<()> {
         let mut extensions = self.extensions().iter();
-        extensions.try_for_each(|extension| disk.remove_file(&format!("{}.{extension}{CLEANED_SUFFIX}", self.path)))
+        extensions.try_for_each(|extension| {
+            disk.remove_file(&format!("{}.{extension}{CLEANED_SUFFIX}", self.path))
+        })
     }
 
     /// Removes the files.
@@ -484,8 +547,9 @@ pub struct Listed {
     pub has_markers: bool,
 }
 
-/// Lists a log file's batches up to the first that is incomplete, invalid or out of order. With `check_crc` the content
-/// is checked, as in Kafka's `LogSegment.recover`. Otherwise only the headers are.
+/// Lists a log file's batches up to the first that is incomplete, invalid or out of order. With
+/// `check_crc` the content is checked, as in Kafka's `LogSegment.recover`. Otherwise only the
+/// headers are.
 pub fn list_batches(file: &File, base_offset: Offset, check_crc: bool) -> io::Result<Listed> {
     let file_bytes = file.len();
     let mut batches = Vec::new();
@@ -494,7 +558,9 @@ pub fn list_batches(file: &File, base_offset: Offset, check_crc: bool) -> io::Re
     let mut next_offset = base_offset;
     while let Some(header) = window.batch(position, file_bytes, check_crc)? {
         let is_in_order = header.base_offset >= next_offset && header.last_offset_delta >= 0;
-        let Some(last_offset) = header.base_offset.0.checked_add(i64::from(header.last_offset_delta)) else {
+        let Some(last_offset) =
+            header.base_offset.0.checked_add(i64::from(header.last_offset_delta))
+        else {
             break;
         };
         let end = position + header.size_bytes as u64;
@@ -512,11 +578,17 @@ pub fn list_batches(file: &File, base_offset: Offset, check_crc: bool) -> io::Re
 
 /// Removes a segment's files, those that are there.
 pub fn remove(disk: &Disk, dir: &str, base_offset: Offset, has_aborted: bool) -> io::Result<()> {
-    remove_files(disk, &path(dir, base_offset), if has_aborted { &EXTENSIONS } else { &EXTENSIONS[..3] })
+    remove_files(
+        disk,
+        &path(dir, base_offset),
+        if has_aborted { &EXTENSIONS } else { &EXTENSIONS[..3] },
+    )
 }
 
 fn remove_files(disk: &Disk, path: &str, extensions: &[&str]) -> io::Result<()> {
-    extensions.iter().try_for_each(|extension| remove_if_exists(disk, &format!("{path}.{extension}")))
+    extensions
+        .iter()
+        .try_for_each(|extension| remove_if_exists(disk, &format!("{path}.{extension}")))
 }
 
 /// The base offset in the name of a segment's file with this extension, if it is one.
@@ -544,7 +616,12 @@ struct Window<'a> {
 
 impl Window<'_> {
     /// The header of the batch at `position`, `None` if there is no whole and valid one.
-    fn batch(&mut self, position: u64, file_bytes: u64, check_crc: bool) -> io::Result<Option<Header>> {
+    fn batch(
+        &mut self,
+        position: u64,
+        file_bytes: u64,
+        check_crc: bool,
+    ) -> io::Result<Option<Header>> {
         let Ok(header) = Header::parse(self.at(position, HEADER_BYTES)?) else { return Ok(None) };
         if position + header.size_bytes as u64 > file_bytes {
             return Ok(None);

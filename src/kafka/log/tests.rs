@@ -1,4 +1,5 @@
-//! A log and its directory on the simulated disk: layout, appends, reads, truncation, flush, recovery.
+//! A log and its directory on the simulated disk: layout, appends, reads, truncation, flush,
+//! recovery.
 
 use bytes::Bytes;
 use faultline_protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset};
@@ -32,8 +33,14 @@ fn a_leader_assigns_offsets_and_its_epoch() {
         assert_eq!(append(&mut log, 1, 4), (3, 3));
         assert_eq!(log.log_end(), Offset(4));
         assert_eq!(log.latest_epoch(), LeaderEpoch(4));
-        let expected = concat(&[stored(&batch_of(3, 100, 1_000), 0, 4), stored(&batch_of(1, 100, 1_000), 3, 4)]);
-        assert_eq!(log.read(Offset(0), log.log_end(), usize::MAX, false).unwrap().into_bytes(), expected);
+        let expected = concat(&[
+            stored(&batch_of(3, 100, 1_000), 0, 4),
+            stored(&batch_of(1, 100, 1_000), 3, 4),
+        ]);
+        assert_eq!(
+            log.read(Offset(0), log.log_end(), usize::MAX, false).unwrap().into_bytes(),
+            expected
+        );
         assert_eq!(read(&disk, SEGMENT_0), expected);
     });
 }
@@ -46,11 +53,16 @@ fn a_follower_keeps_offsets_and_epochs_skips_what_it_has_and_drops_a_partial_bat
         let (a, b, c) = (stored(&batch, 0, 1), stored(&batch, 2, 1), stored(&batch, 4, 3));
         log.append_as_follower(&a, 0).unwrap();
         let partial = c.slice(..c.len() - 5);
-        let appended = log.append_as_follower(&concat(&[a.clone(), b.clone(), c.clone(), partial]), 0).unwrap();
+        let appended = log
+            .append_as_follower(&concat(&[a.clone(), b.clone(), c.clone(), partial]), 0)
+            .unwrap();
         assert_eq!((appended.base_offset, appended.last_offset), (Offset(2), Offset(5)));
         assert_eq!(appended.batches.len(), 2);
         assert_eq!(read(&disk, SEGMENT_0), concat(&[a, b, c]));
-        assert_eq!(log.epochs().entries(), [(LeaderEpoch(1), Offset(0)), (LeaderEpoch(3), Offset(4))]);
+        assert_eq!(
+            log.epochs().entries(),
+            [(LeaderEpoch(1), Offset(0)), (LeaderEpoch(3), Offset(4))]
+        );
         assert_eq!(read(&disk, "data/orders-0/leader-epoch-checkpoint"), b"0\n2\n1 0\n3 4\n");
     });
 }
@@ -62,15 +74,26 @@ fn a_follower_refuses_what_does_not_continue_its_log() {
         let batch = batch_of(3, 10, 0);
         log.append_as_follower(&stored(&batch, 0, 1), 0).unwrap();
         let error = log.append_as_follower(&stored(&batch, 2, 1), 0).unwrap_err();
-        assert!(matches!(error, AppendError::OutOfOrder { got: Offset(2), log_end: Offset(3) }), "{error}");
-        let error = log.append_as_follower(&concat(&[stored(&batch, 5, 1), stored(&batch, 4, 1)]), 0).unwrap_err();
-        assert!(matches!(error, AppendError::OutOfOrder { got: Offset(4), log_end: Offset(8) }), "{error}");
+        assert!(
+            matches!(error, AppendError::OutOfOrder { got: Offset(2), log_end: Offset(3) }),
+            "{error}"
+        );
+        let error = log
+            .append_as_follower(&concat(&[stored(&batch, 5, 1), stored(&batch, 4, 1)]), 0)
+            .unwrap_err();
+        assert!(
+            matches!(error, AppendError::OutOfOrder { got: Offset(4), log_end: Offset(8) }),
+            "{error}"
+        );
         let mut corrupt = stored(&batch, 3, 1).to_vec();
         *corrupt.last_mut().unwrap() ^= 1;
         assert!(matches!(log.append_as_follower(&corrupt.into(), 0), Err(AppendError::Batch(_))));
         assert_eq!(log.log_end(), Offset(3));
         // A gap is what compaction leaves.
-        assert_eq!(log.append_as_follower(&stored(&batch, 10, 1), 0).unwrap().last_offset, Offset(12));
+        assert_eq!(
+            log.append_as_follower(&stored(&batch, 10, 1), 0).unwrap().last_offset,
+            Offset(12)
+        );
     });
 }
 
@@ -88,10 +111,13 @@ fn nothing_new_for_a_follower_is_no_error() {
 fn a_batch_beyond_max_message_bytes_is_refused_and_leaves_no_trace() {
     on_fresh_disk(|disk| {
         let batch = batch_of(1, 500, 0);
-        let config = LogConfig { max_message_bytes: batch.len() as u64 - 1, ..LogConfig::default() };
+        let config =
+            LogConfig { max_message_bytes: batch.len() as u64 - 1, ..LogConfig::default() };
         let (_, mut log) = create(&disk, &config);
         let error = log.append_from_client(&batch, LeaderEpoch(1), 0).unwrap_err();
-        assert!(matches!(error, AppendError::TooLarge { bytes, bytes_max } if bytes == bytes_max + 1));
+        assert!(
+            matches!(error, AppendError::TooLarge { bytes, bytes_max } if bytes == bytes_max + 1)
+        );
         assert_eq!((log.log_end(), log.latest_epoch()), (Offset(0), LeaderEpoch::NONE));
         // A follower takes what its leader accepted.
         log.append_as_follower(&stored(&batch, 0, 1), 0).unwrap();
@@ -102,9 +128,16 @@ fn a_batch_beyond_max_message_bytes_is_refused_and_leaves_no_trace() {
 fn a_batch_beyond_segment_bytes_is_refused() {
     on_fresh_disk(|disk| {
         let (batch, one) = (batch_of(3, 100, 0), batch_of(1, 100, 0));
-        let (_, mut log) = create(&disk, &LogConfig { segment_bytes: one.len() as u64, ..LogConfig::default() });
+        let (_, mut log) =
+            create(&disk, &LogConfig { segment_bytes: one.len() as u64, ..LogConfig::default() });
         let error = log.append_from_client(&batch, LeaderEpoch(1), 0).unwrap_err();
-        assert!(matches!(error, AppendError::BeyondSegment { bytes, .. } if bytes == batch.len() as u64), "{error}");
+        assert!(
+            matches!(
+                error,
+                AppendError::BeyondSegment { bytes, .. } if bytes == batch.len() as u64
+            ),
+            "{error}"
+        );
         log.append_from_client(&one, LeaderEpoch(1), 0).unwrap();
     });
 }
@@ -129,7 +162,10 @@ fn reads_whole_batches_within_bounds() {
         assert_eq!(read_offsets(&log, 0, 8, 1), [(0, 1)]);
         assert!(log.read(Offset(0), Offset(8), batch_bytes - 1, false).unwrap().is_empty());
         let error = log.read(Offset(9), Offset(9), 1, true).unwrap_err();
-        assert!(matches!(error, ReadError::OutOfRange { log_start: Offset(0), log_end: Offset(8), .. }), "{error}");
+        assert!(
+            matches!(error, ReadError::OutOfRange { log_start: Offset(0), log_end: Offset(8), .. }),
+            "{error}"
+        );
     });
 }
 
@@ -143,7 +179,10 @@ fn a_full_segment_is_rolled_and_reads_go_on_in_the_next() {
         // Two batches of about 170 bytes fit into 400.
         let names = disk.read_dir("data/orders-0").unwrap();
         let logs: Vec<_> = names.iter().filter(|name| name.ends_with(".log")).collect();
-        assert_eq!(logs, ["00000000000000000000.log", "00000000000000000002.log", "00000000000000000004.log"]);
+        assert_eq!(
+            logs,
+            ["00000000000000000000.log", "00000000000000000002.log", "00000000000000000004.log"]
+        );
         assert_eq!(log.recovery_point(), Offset(4), "rolled segments are flushed");
         let mut at = 0;
         let mut seen = Vec::new();
@@ -160,8 +199,11 @@ fn a_full_segment_is_rolled_and_reads_go_on_in_the_next() {
 fn a_roll_says_what_it_made_durable() {
     on_fresh_disk(|disk| {
         let (_, mut log) = create(&disk, &small_segments());
-        let flushed: Vec<_> =
-            (0..3).map(|_| log.append_as_leader(&batch_of(1, 100, 0), LeaderEpoch(1), 0).unwrap().flushed_to).collect();
+        let flushed: Vec<_> = (0..3)
+            .map(|_| {
+                log.append_as_leader(&batch_of(1, 100, 0), LeaderEpoch(1), 0).unwrap().flushed_to
+            })
+            .collect();
         assert_eq!(flushed, [None, None, Some(Offset(2))]);
     });
 }
@@ -171,11 +213,15 @@ fn indexes_have_kafkas_layout() {
     on_fresh_disk(|disk| {
         let (_, mut log) = create(&disk, &LogConfig::default());
         let batch_bytes = batch_of(2, 2_000, 0).len() as u32;
-        assert!((2_049..=4_096).contains(&batch_bytes), "two batches exceed index.interval.bytes, one does not");
+        assert!(
+            (2_049..=4_096).contains(&batch_bytes),
+            "two batches exceed index.interval.bytes, one does not"
+        );
         for at in 0..3 {
             log.append_from_client(&batch_of(2, 2_000, 100 * at), LeaderEpoch(1), 0).unwrap();
         }
-        // One entry, for the third batch: last offset 5, its position; largest timestamp so far, its offset.
+        // One entry, for the third batch: last offset 5, its position; largest timestamp so far,
+        // its offset.
         let index = [5_u32.to_be_bytes(), (2 * batch_bytes).to_be_bytes()].concat();
         let time_index = [&201_i64.to_be_bytes()[..], &5_u32.to_be_bytes()[..]].concat();
         assert_eq!(read(&disk, "data/orders-0/00000000000000000000.index"), index);
@@ -191,8 +237,10 @@ fn missing_and_mangled_indexes_are_rebuilt() {
             log.append_from_client(&batch_of(2, 1_000, 100 * at), LeaderEpoch(1), 0).unwrap();
         }
         directory.close([(&orders(), &mut log)].into_iter(), BrokerEpoch(1)).unwrap();
-        let (index, time_index) =
-            ("data/orders-0/00000000000000000000.index", "data/orders-0/00000000000000000000.timeindex");
+        let (index, time_index) = (
+            "data/orders-0/00000000000000000000.index",
+            "data/orders-0/00000000000000000000.timeindex",
+        );
         let before = (read(&disk, index), read(&disk, time_index));
         assert!(before.0.len() >= 16 && before.1.len() >= 24);
         disk.remove_file(index).unwrap();
@@ -238,8 +286,8 @@ fn truncation_removes_later_segments_and_epochs() {
     });
 }
 
-/// Interrupts an operation on six segments with a power loss at every disk call. Either one pending change survives, or
-/// all but one. Returns the remaining offsets for each case.
+/// Interrupts an operation on six segments with a power loss at every disk call. Either one pending
+/// change survives, or all but one. Returns the remaining offsets for each case.
 fn crashed_within(operation: impl Fn(&mut Log) -> std::io::Result<()>) -> Vec<Vec<i64>> {
     let mut left = Vec::new();
     for (calls, one) in (0..45).flat_map(|calls| (0..8).map(move |one| (calls, one))) {
@@ -255,9 +303,12 @@ fn crashed_within(operation: impl Fn(&mut Log) -> std::io::Result<()>) -> Vec<Ve
                 // The operation may finish before the crash.
                 let _ = operation(&mut log);
                 let choose = &mut |pending: &Pending| {
-                    (0..pending.changes.len()).map(|at| (at == one) == survives).collect::<Vec<bool>>()
+                    (0..pending.changes.len())
+                        .map(|at| (at == one) == survives)
+                        .collect::<Vec<bool>>()
                 };
-                let (_, log, _) = reopen(&machine.lose_power_choosing(choose).await, &small_segments());
+                let (_, log, _) =
+                    reopen(&machine.lose_power_choosing(choose).await, &small_segments());
                 log.batches().iter().map(|batch| batch.base_offset.0).collect::<Vec<i64>>()
             });
             left.push(found);
@@ -270,10 +321,17 @@ fn crashed_within(operation: impl Fn(&mut Log) -> std::io::Result<()>) -> Vec<Ve
 fn a_power_loss_within_a_truncation_leaves_no_gap() {
     let left = crashed_within(|log| log.truncate_to(Offset(1)));
     for found in &left {
-        assert_eq!(found[..], [0, 3, 6, 9, 12, 15][..found.len()], "a part of the log without what comes before it");
+        assert_eq!(
+            found[..],
+            [0, 3, 6, 9, 12, 15][..found.len()],
+            "a part of the log without what comes before it"
+        );
     }
     for length in [0, 1, 3, 5, 6] {
-        assert!(left.iter().any(|found| found.len() == length), "cut at every step, also at {length}");
+        assert!(
+            left.iter().any(|found| found.len() == length),
+            "cut at every step, also at {length}"
+        );
     }
 }
 
@@ -291,7 +349,10 @@ fn a_power_loss_within_retention_leaves_no_gap() {
         );
     }
     for length in [0, 1, 3, 5, 6] {
-        assert!(left.iter().any(|found| found.len() == length), "cut at every step, also at {length}");
+        assert!(
+            left.iter().any(|found| found.len() == length),
+            "cut at every step, also at {length}"
+        );
     }
 }
 
@@ -316,10 +377,16 @@ fn a_log_can_start_anew_at_another_offset() {
             append(&mut log, 1, 1);
         }
         log.truncate_fully_and_start_at(Offset(100)).unwrap();
-        assert_eq!((log.log_start(), log.log_end(), log.high_watermark()), (Offset(100), Offset(100), Offset(100)));
+        assert_eq!(
+            (log.log_start(), log.log_end(), log.high_watermark()),
+            (Offset(100), Offset(100), Offset(100))
+        );
         assert_eq!(log.latest_epoch(), LeaderEpoch::NONE);
         assert_eq!(append(&mut log, 2, 3), (100, 101));
-        assert!(matches!(log.read(Offset(99), Offset(102), 1, true), Err(ReadError::OutOfRange { .. })));
+        assert!(matches!(
+            log.read(Offset(99), Offset(102), 1, true),
+            Err(ReadError::OutOfRange { .. })
+        ));
         log.flush().unwrap();
         let (_, log, _) = reopen(&machine.lose_power().await, &small_segments());
         assert_eq!((log.log_start(), log.log_end()), (Offset(100), Offset(102)));
@@ -382,7 +449,11 @@ fn flush_messages_flushes_after_so_many_records() {
         let config = LogConfig { flush_messages: 3, ..LogConfig::default() };
         let (_, mut log) = create(&machine.disk(), &config);
         let flushed: Vec<_> = [2, 2, 1]
-            .map(|count| log.append_from_client(&batch_of(count, 10, 0), LeaderEpoch(1), 0).unwrap().flushed_to)
+            .map(|count| {
+                log.append_from_client(&batch_of(count, 10, 0), LeaderEpoch(1), 0)
+                    .unwrap()
+                    .flushed_to
+            })
             .into();
         assert_eq!(flushed, [None, Some(Offset(4)), None]);
         let (_, log, _) = reopen(&machine.lose_power().await, &config);
@@ -524,7 +595,10 @@ fn a_malformed_epoch_checkpoint_makes_the_directory_unusable() {
         append(&mut log, 1, 1);
         let disk = machine.kill().await;
         for content in ["0\n1\n1\n", "0\n2\n1 0\n", "1\n1\n1 0\n", "0\n1\nx 0\n", "0\n1\n-1 0\n"] {
-            disk.create("data/orders-0/leader-epoch-checkpoint").unwrap().append(content.as_bytes()).unwrap();
+            disk.create("data/orders-0/leader-epoch-checkpoint")
+                .unwrap()
+                .append(content.as_bytes())
+                .unwrap();
             let error = try_open_directory(&disk, &LogConfig::default()).err().expect(content);
             assert_eq!(error.kind(), std::io::ErrorKind::InvalidData, "{content:?}");
         }
@@ -540,12 +614,18 @@ fn an_orderly_stop_is_remembered_once() {
         append(&mut log, 3, 1);
         log.set_high_watermark(Offset(2));
         directory.close([(&orders(), &mut log)].into_iter(), BrokerEpoch(42)).unwrap();
-        assert_eq!(read(&machine.disk(), "data/.kafka_cleanshutdown"), br#"{"version":0,"brokerEpoch":42}"#);
+        assert_eq!(
+            read(&machine.disk(), "data/.kafka_cleanshutdown"),
+            br#"{"version":0,"brokerEpoch":42}"#
+        );
 
         let (directory, log, recovery) = reopen(&machine.lose_power().await, &config);
         assert_eq!(directory.previous_broker_epoch(), BrokerEpoch(42));
         assert!(recovery.clean);
-        assert_eq!((log.log_end(), log.high_watermark(), log.recovery_point()), (Offset(3), Offset(2), Offset(3)));
+        assert_eq!(
+            (log.log_end(), log.high_watermark(), log.recovery_point()),
+            (Offset(3), Offset(2), Offset(3))
+        );
 
         let (directory, _, recovery) = reopen(&machine.lose_power().await, &config);
         assert_eq!(directory.previous_broker_epoch(), BrokerEpoch::NONE);
@@ -598,7 +678,10 @@ fn unreadable_checkpoints_count_as_empty() {
             disk.create(&format!("data/{name}")).unwrap().append(b"0\n1\norders 0 x\n").unwrap();
         }
         let (_, log, _) = reopen(&disk, &config);
-        assert_eq!((log.log_end(), log.high_watermark(), log.recovery_point()), (Offset(2), Offset(0), Offset(0)));
+        assert_eq!(
+            (log.log_end(), log.high_watermark(), log.recovery_point()),
+            (Offset(2), Offset(0), Offset(0))
+        );
     });
 }
 
@@ -609,10 +692,22 @@ fn the_directory_keeps_its_id_and_its_logs_theirs() {
         let (directory, _) = create(&machine.disk(), &config);
         assert_eq!(directory.directory_id(), DIRECTORY_ID);
         let disk = machine.lose_power().await;
-        assert_eq!(read(&disk, "data/orders-0/partition.metadata"), b"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAABw");
-        assert_eq!(read(&disk, "data/meta.properties"), b"#\nversion=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAACA\n");
-        let (directory, _) =
-            LogDirectory::open(disk, "data", |_| config.clone(), || panic!("it has an id"), config.defects).unwrap();
+        assert_eq!(
+            read(&disk, "data/orders-0/partition.metadata"),
+            b"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAABw"
+        );
+        assert_eq!(
+            read(&disk, "data/meta.properties"),
+            b"#\nversion=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAACA\n"
+        );
+        let (directory, _) = LogDirectory::open(
+            disk,
+            "data",
+            |_| config.clone(),
+            || panic!("it has an id"),
+            config.defects,
+        )
+        .unwrap();
         assert_eq!(directory.directory_id(), DIRECTORY_ID);
     });
 }
@@ -624,20 +719,26 @@ fn a_deleted_log_stays_deleted() {
         let (mut directory, mut log) = create(&machine.disk(), &config);
         append(&mut log, 2, 1);
         log.flush().unwrap();
-        let error = directory.create_log(&orders(), TOPIC_ID, config.clone()).err().expect("it exists");
+        let error =
+            directory.create_log(&orders(), TOPIC_ID, config.clone()).err().expect("it exists");
         assert_eq!(error.kind(), std::io::ErrorKind::AlreadyExists);
         directory.delete_log(&orders()).unwrap();
         let disk = machine.lose_power().await;
         let (mut directory, logs) = open_directory(&disk, &config);
         assert!(logs.is_empty());
-        assert!(!disk.read_dir("data").unwrap().iter().any(|name| name.contains("orders")), "leftovers are removed");
+        assert!(
+            !disk.read_dir("data").unwrap().iter().any(|name| name.contains("orders")),
+            "leftovers are removed"
+        );
         assert_eq!(directory.create_log(&orders(), TOPIC_ID, config).unwrap().log_end(), Offset(0));
     });
 }
 
 /// Bytes of `read` that lie in the memory of `cached`.
 fn bytes_shared(read: &BytesList, cached: &BytesList) -> usize {
-    let is_cached = |piece: &&Bytes| cached.pieces().any(|memory| memory.as_ptr_range().contains(&piece.as_ptr()));
+    let is_cached = |piece: &&Bytes| {
+        cached.pieces().any(|memory| memory.as_ptr_range().contains(&piece.as_ptr()))
+    };
     read.pieces().filter(is_cached).map(Bytes::len).sum()
 }
 
@@ -645,7 +746,8 @@ fn bytes_shared(read: &BytesList, cached: &BytesList) -> usize {
 fn what_is_read_is_the_page_caches_own_memory() {
     on_fresh_disk(|disk| {
         let (_, mut log) = create(&disk, &LogConfig::default());
-        let set: Vec<Bytes> = (0..3).map(|at| stored(&batch_of(2, 100, 1_000), 2 * at, 1)).collect();
+        let set: Vec<Bytes> =
+            (0..3).map(|at| stored(&batch_of(2, 100, 1_000), 2 * at, 1)).collect();
         log.append_as_follower(&concat(&set), 0).unwrap();
         let file = disk.open(SEGMENT_0).unwrap();
         let cached = file.read_pieces(0, file.len() as usize).unwrap();
@@ -653,7 +755,11 @@ fn what_is_read_is_the_page_caches_own_memory() {
         assert_eq!((all.len(), bytes_shared(&all, &cached)), (cached.len(), cached.len()));
         let one = log.read(Offset(3), Offset(6), 1, true).unwrap();
         assert_eq!(bytes_shared(&one, &cached), one.len(), "the batch in the middle");
-        assert_eq!(bytes_shared(&all.into_bytes().to_vec().into(), &cached), 0, "a copy would be noticed");
+        assert_eq!(
+            bytes_shared(&all.into_bytes().to_vec().into(), &cached),
+            0,
+            "a copy would be noticed"
+        );
     });
 }
 
@@ -686,7 +792,9 @@ fn finds_offsets_by_timestamp() {
             log.append_from_client(&batch_at(&timestamps, 60), LeaderEpoch(1), 0).unwrap();
         }
         let at = |timestamp: i64, up_to: i64| {
-            log.offset_for_timestamp(timestamp, Offset(up_to)).unwrap().map(|(offset, found)| (offset.0, found))
+            log.offset_for_timestamp(timestamp, Offset(up_to))
+                .unwrap()
+                .map(|(offset, found)| (offset.0, found))
         };
         assert_eq!(at(0, 8), Some((0, 10)));
         assert_eq!(at(11, 8), Some((1, 30)));
@@ -739,8 +847,10 @@ fn refusals_have_kafkas_error_codes() {
         let one = batch_of(1, 10, 0);
         let mut corrupt = one.to_vec();
         *corrupt.last_mut().unwrap() ^= 1;
-        let refused =
-            [(concat(&[one.clone(), one]), ErrorCode::InvalidRecord), (corrupt.into(), ErrorCode::CorruptMessage)];
+        let refused = [
+            (concat(&[one.clone(), one]), ErrorCode::InvalidRecord),
+            (corrupt.into(), ErrorCode::CorruptMessage),
+        ];
         for (records, code) in refused {
             match log.append_from_client(&records, LeaderEpoch(1), 0) {
                 Err(AppendError::Batch(error)) => assert_eq!(error.error_code(), code),

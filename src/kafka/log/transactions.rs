@@ -1,4 +1,5 @@
-//! The transaction state of one log (KIP-98): end markers, open transactions, and each segment's index of aborted ones.
+//! The transaction state of one log (KIP-98): end markers, open transactions, and each segment's
+//! index of aborted ones.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,7 +36,13 @@ impl EndMarker {
         let mut records = Vec::with_capacity(17);
         // Attributes, two deltas, two lengths and the number of headers take a byte each.
         let body_bytes = 6 + key.len() + value.len();
-        record::put_record(&mut records, body_bytes, (0, 0), (Some(&key), Some(&value)), std::iter::empty());
+        record::put_record(
+            &mut records,
+            body_bytes,
+            (0, 0),
+            (Some(&key), Some(&value)),
+            std::iter::empty(),
+        );
         let header = Header {
             base_offset: Offset::ZERO,
             size_bytes: 0,
@@ -53,8 +60,8 @@ impl EndMarker {
         batch::encode(&header, &records)
     }
 
-    /// The marker in a control batch that carries a producer id. `None`: it is no such batch, or compaction has emptied
-    /// it.
+    /// The marker in a control batch that carries a producer id. `None`: it is no such batch, or
+    /// compaction has emptied it.
     pub fn read(header: &Header, batch: &[u8]) -> Option<EndMarker> {
         if !header.is_control() || header.producer_id < 0 {
             return None;
@@ -62,10 +69,12 @@ impl EndMarker {
         let batch = Bytes::copy_from_slice(batch.get(..header.size_bytes)?);
         let mut records = Records::open(header, &batch).ok()?;
         let record = records.next()?.ok()?;
-        let (mut key, mut value) = (records.bytes().get(record.key?)?, records.bytes().get(record.value?)?);
+        let (mut key, mut value) =
+            (records.bytes().get(record.key?)?, records.bytes().get(record.value?)?);
         let (_version, kind) = (key.try_get_i16().ok()?, key.try_get_i16().ok()?);
         let (_version, coordinator_epoch) = (value.try_get_i16().ok()?, value.try_get_i32().ok()?);
-        matches!(kind, ABORT | COMMIT).then_some(EndMarker { is_commit: kind == COMMIT, coordinator_epoch })
+        matches!(kind, ABORT | COMMIT)
+            .then_some(EndMarker { is_commit: kind == COMMIT, coordinator_epoch })
     }
 }
 
@@ -76,7 +85,8 @@ pub struct AbortedTransaction {
     pub first_offset: Offset,
     /// The offset of its marker.
     pub last_offset: Offset,
-    /// The last stable offset after the abort. A read that ends at or below it can skip all later entries.
+    /// The last stable offset after the abort. A read that ends at or below it can skip all later
+    /// entries.
     pub last_stable_offset: Offset,
 }
 
@@ -119,8 +129,8 @@ impl OpenTransactions {
         self.ongoing.insert(first_offset, producer_id);
     }
 
-    /// Ends the transaction that began at `first_offset` with a marker at `last_offset`. Returns the last stable offset
-    /// once that is committed (`ProducerStateManager.lastStableOffset`).
+    /// Ends the transaction that began at `first_offset` with a marker at `last_offset`. Returns
+    /// the last stable offset once that is committed (`ProducerStateManager.lastStableOffset`).
     pub fn end(&mut self, first_offset: Offset, last_offset: Offset) -> Offset {
         self.ongoing.remove(&first_offset);
         self.unreplicated.insert(first_offset, last_offset);
@@ -139,13 +149,14 @@ impl OpenTransactions {
             return None;
         }
         let first = |(offset, _): (&Offset, _)| *offset;
-        let (ongoing, unreplicated) = (self.ongoing.first_key_value(), self.unreplicated.first_key_value());
+        let (ongoing, unreplicated) =
+            (self.ongoing.first_key_value(), self.unreplicated.first_key_value());
         ongoing.map(first).into_iter().chain(unreplicated.map(|(offset, _)| *offset)).min()
     }
 }
 
-/// The aborted transactions whose markers a segment holds (`TransactionIndex`): in memory, and in a file that exists
-/// once there is one.
+/// The aborted transactions whose markers a segment holds (`TransactionIndex`): in memory, and in a
+/// file that exists once there is one.
 #[derive(Default)]
 pub(super) struct TransactionIndex {
     file: Option<File>,
@@ -158,7 +169,8 @@ impl TransactionIndex {
     pub fn open(disk: &Disk, path: &str) -> io::Result<TransactionIndex> {
         let file = disk.open(path)?;
         let bytes = file.read_at(0, file.len() as usize)?;
-        let entries = bytes.chunks_exact(AbortedTransaction::BYTES).map(AbortedTransaction::decode).collect();
+        let entries =
+            bytes.chunks_exact(AbortedTransaction::BYTES).map(AbortedTransaction::decode).collect();
         Ok(TransactionIndex { file: Some(file), entries, is_dirty: false })
     }
 
@@ -171,7 +183,12 @@ impl TransactionIndex {
     }
 
     /// Adds a transaction. Returns true if that created the file at `path`.
-    pub fn append(&mut self, disk: &Disk, path: &str, transaction: &AbortedTransaction) -> io::Result<bool> {
+    pub fn append(
+        &mut self,
+        disk: &Disk,
+        path: &str,
+        transaction: &AbortedTransaction,
+    ) -> io::Result<bool> {
         assert!(self.entries.last().is_none_or(|last| last.last_offset < transaction.last_offset));
         let is_new = self.file.is_none();
         let file = match &mut self.file {
@@ -187,7 +204,9 @@ impl TransactionIndex {
     /// Forgets the transactions whose markers lie at `offset` or beyond it.
     pub fn truncate_to(&mut self, offset: Offset) -> io::Result<()> {
         let kept = self.entries.partition_point(|entry| entry.last_offset < offset);
-        let Some(file) = self.file.as_mut().filter(|_| kept < self.entries.len()) else { return Ok(()) };
+        let Some(file) = self.file.as_mut().filter(|_| kept < self.entries.len()) else {
+            return Ok(());
+        };
         self.entries.truncate(kept);
         self.is_dirty = true;
         file.truncate((kept * AbortedTransaction::BYTES) as u64)
@@ -221,7 +240,8 @@ mod tests {
         let header = batch::checked(&bytes, true).expect("a whole batch");
         assert_eq!((header.producer_id, header.producer_epoch, header.base_sequence), (42, 3, -1));
         assert!(header.is_control() && header.is_transactional());
-        // Length 16, attributes, deltas, key (version 0, type 1), value (version 0, epoch 7), no headers.
+        // Length 16, attributes, deltas, key (version 0, type 1), value (version 0, epoch 7), no
+        // headers.
         let record = [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 7, 0];
         assert_eq!(bytes[batch::HEADER_BYTES..], record);
         assert_eq!(EndMarker::read(&header, &bytes), Some(marker));

@@ -20,7 +20,8 @@ pub fn decode(text: &str) -> Option<Uuid> {
     let mut bits: u128 = 0;
     for (at, byte) in text.bytes().enumerate() {
         let sextet = ALPHABET.iter().position(|&letter| letter == byte)? as u128;
-        bits = if at as u32 + 1 == CHARACTERS { bits << 2 | sextet >> 4 } else { bits << 6 | sextet };
+        bits =
+            if at as u32 + 1 == CHARACTERS { bits << 2 | sextet >> 4 } else { bits << 6 | sextet };
     }
     Some(Uuid::from_u128(bits))
 }

@@ -1,5 +1,6 @@
-//! Validates the records inside a batch, and recompresses it to the topic's `compression.type` (Kafka's
-//! `LogValidator`). [`super::batch::check_append`] has already checked the header and the CRC.
+//! Validates the records inside a batch, and recompresses it to the topic's `compression.type`
+//! (Kafka's `LogValidator`). [`super::batch::check_append`] has already checked the header and the
+//! CRC.
 
 use bytes::Bytes;
 
@@ -19,28 +20,36 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Whether the batch's records must be decoded. An uncompressed batch that stays uncompressed is trusted, including
-    /// its header's timestamps. Kafka always iterates over the records, to count them and check each timestamp.
+    /// Whether the batch's records must be decoded. An uncompressed batch that stays uncompressed
+    /// is trusted, including its header's timestamps. Kafka always iterates over the records, to
+    /// count them and check each timestamp.
     pub fn must_decode(self, header: &Header) -> bool {
-        let (first, last) = (header.base_timestamp, header.max_timestamp.max(header.base_timestamp));
+        let (first, last) =
+            (header.base_timestamp, header.max_timestamp.max(header.base_timestamp));
         self.is_compacted
             || self.timestamps.is_some_and(|(earliest, latest)| first < earliest || latest < last)
             || header.is_compressed()
-            || !matches!(self.compression, StoredCompression::Producer | StoredCompression::Fixed(Compression::None))
+            || !matches!(
+                self.compression,
+                StoredCompression::Producer | StoredCompression::Fixed(Compression::None)
+            )
     }
 }
 
-/// The most records in a batch that is decoded. A decoded record takes more memory than a compressed one.
+/// The most records in a batch that is decoded. A decoded record takes more memory than a
+/// compressed one.
 const RECORDS_MAX: i32 = 1_000_000;
 
-/// Checks a batch's records. Returns a new batch if it needs recompressing, renumbering or a new max timestamp.
+/// Checks a batch's records. Returns a new batch if it needs recompressing, renumbering or a new
+/// max timestamp.
 pub fn validate(header: &Header, batch: &Bytes, rules: Rules) -> Result<Option<Bytes>, BatchError> {
     let source = compression::of_attributes(header.attributes)?;
     if header.records_count > RECORDS_MAX {
         return Err(BatchError::Unpacked);
     }
     let mut opened = Records::open(header, batch)?;
-    let mut records = Vec::with_capacity(usize::try_from(header.records_count).unwrap_or(0).min(batch.len()));
+    let mut records =
+        Vec::with_capacity(usize::try_from(header.records_count).unwrap_or(0).min(batch.len()));
     let mut max_timestamp = batch::NO_TIMESTAMP;
     let mut is_numbered = true;
     while let Some(record) = opened.next() {
@@ -86,12 +95,16 @@ mod tests {
     use crate::compression::ALL;
     use crate::testing::{batch_of, keyed_batch};
 
-    const AS_IT_CAME: Rules = Rules { compression: StoredCompression::Producer, is_compacted: false, timestamps: None };
+    const AS_IT_CAME: Rules =
+        Rules { compression: StoredCompression::Producer, is_compacted: false, timestamps: None };
 
     /// The batch under another compression type, as a producer would have sent it.
     fn compressed(batch: &Bytes, compression: Compression) -> Bytes {
         let header = Header::parse(batch).unwrap();
-        let header = Header { attributes: compression::in_attributes(header.attributes, compression), ..header };
+        let header = Header {
+            attributes: compression::in_attributes(header.attributes, compression),
+            ..header
+        };
         batch::encode(&header, &compression::compress(compression, &batch[HEADER_BYTES..]))
     }
 
@@ -106,7 +119,9 @@ mod tests {
         let mut content = Vec::new();
         while let Some(record) = records.next() {
             let record = record.unwrap();
-            let field = |places: &Option<std::ops::Range<usize>>| places.clone().map(|at| records.bytes().slice(at));
+            let field = |places: &Option<std::ops::Range<usize>>| {
+                places.clone().map(|at| records.bytes().slice(at))
+            };
             let (key, value) = (field(&record.key), field(&record.value));
             content.push((header.offset_of(&record), header.timestamp_of(&record), key, value));
         }
@@ -128,7 +143,11 @@ mod tests {
                 let came = compressed(&plain, source);
                 let stored = check(
                     &came,
-                    Rules { compression: StoredCompression::Fixed(target), is_compacted: true, ..AS_IT_CAME },
+                    Rules {
+                        compression: StoredCompression::Fixed(target),
+                        is_compacted: true,
+                        ..AS_IT_CAME
+                    },
                 )
                 .unwrap();
                 assert_eq!(stored.is_none(), source == target, "{source:?} to {target:?}");
@@ -147,11 +166,18 @@ mod tests {
         for compression in ALL {
             for count in [2, 4] {
                 let batch = compressed(&batch_of(3, 20, 0), compression);
-                let header =
-                    Header { records_count: count, last_offset_delta: count - 1, ..Header::parse(&batch).unwrap() };
+                let header = Header {
+                    records_count: count,
+                    last_offset_delta: count - 1,
+                    ..Header::parse(&batch).unwrap()
+                };
                 let forged = batch::encode(&header, &batch[HEADER_BYTES..]);
                 let error = validate(&header, &forged, AS_IT_CAME).unwrap_err();
-                assert_eq!(error.error_code(), ErrorCode::InvalidRecord, "{compression:?} {count}: {error}");
+                assert_eq!(
+                    error.error_code(),
+                    ErrorCode::InvalidRecord,
+                    "{compression:?} {count}: {error}"
+                );
             }
         }
     }
@@ -171,7 +197,8 @@ mod tests {
     fn the_largest_timestamp_is_the_records_not_the_headers_word() {
         let batch = compressed(&batch_of(3, 20, 50), Compression::Lz4);
         let header = Header { max_timestamp: 9_999, ..Header::parse(&batch).unwrap() };
-        let stored = check(&batch::encode(&header, &batch[HEADER_BYTES..]), AS_IT_CAME).unwrap().unwrap();
+        let stored =
+            check(&batch::encode(&header, &batch[HEADER_BYTES..]), AS_IT_CAME).unwrap().unwrap();
         assert_eq!(stored, batch);
     }
 
@@ -180,10 +207,13 @@ mod tests {
         let plain = batch_of(3, 20, 50);
         let header = Header::parse(&plain).unwrap();
         let mut opened = Records::open(&header, &plain).unwrap();
-        let mut records: Vec<_> = std::iter::from_fn(|| opened.next()).map(Result::unwrap).collect();
+        let mut records: Vec<_> =
+            std::iter::from_fn(|| opened.next()).map(Result::unwrap).collect();
         records[2].offset_delta = 7;
-        let keep = Rewrite { compression: Compression::Gzip, delete_horizon_ms: None, renumber: false };
-        let stored = check(&record::rewrite(&header, &opened, &records, keep), AS_IT_CAME).unwrap().unwrap();
+        let keep =
+            Rewrite { compression: Compression::Gzip, delete_horizon_ms: None, renumber: false };
+        let stored =
+            check(&record::rewrite(&header, &opened, &records, keep), AS_IT_CAME).unwrap().unwrap();
         assert_eq!(content(&stored), content(&plain));
     }
 
@@ -192,10 +222,14 @@ mod tests {
         for compression in ALL {
             let batch = compressed(&batch_of(3, 20, 50), compression);
             let within = |earliest, latest| {
-                check(&batch, Rules { timestamps: Some((earliest, latest)), ..AS_IT_CAME }).map(|_| ())
+                check(&batch, Rules { timestamps: Some((earliest, latest)), ..AS_IT_CAME })
+                    .map(|_| ())
             };
             assert_eq!(within(50, 52), Ok(()));
-            assert_eq!(within(51, 52), Err(BatchError::Timestamp { timestamp: 50, earliest: 51, latest: 52 }));
+            assert_eq!(
+                within(51, 52),
+                Err(BatchError::Timestamp { timestamp: 50, earliest: 51, latest: 52 })
+            );
             let error = within(50, 51).unwrap_err();
             assert_eq!(error.error_code(), ErrorCode::InvalidTimestamp);
         }
@@ -207,7 +241,10 @@ mod tests {
         for compression in ALL {
             let error = check(&compressed(&batch_of(1, 20, 0), compression), rules).unwrap_err();
             assert_eq!(error.error_code(), ErrorCode::InvalidRecord);
-            assert_eq!(check(&compressed(&keyed_batch(&[("k", None)], 0), compression), rules), Ok(None));
+            assert_eq!(
+                check(&compressed(&keyed_batch(&[("k", None)], 0), compression), rules),
+                Ok(None)
+            );
         }
     }
 }

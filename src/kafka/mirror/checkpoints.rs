@@ -54,7 +54,13 @@ impl Checkpointer {
             refresh,
             emit: options.timer(world, "checkpoints", config.checkpoint_interval),
             commit: options.timer(world, "commits", config.group_sync_interval),
-            groups: options.known_groups.iter().flatten().filter(|group| config.copies_group(group)).cloned().collect(),
+            groups: options
+                .known_groups
+                .iter()
+                .flatten()
+                .filter(|group| config.copies_group(group))
+                .cloned()
+                .collect(),
             syncs: Store::default(),
             checkpoints: BTreeMap::new(),
             options,
@@ -70,7 +76,9 @@ impl Checkpointer {
         for Checkpoint { group, copy, offsets } in loaded.iter().filter_map(Checkpoint::parse) {
             self.checkpoints.entry(group).or_default().insert(copy, offsets);
         }
-        for Entry { partition, offsets } in self.sync_reader.read(now, net).iter().filter_map(Entry::parse) {
+        for Entry { partition, offsets } in
+            self.sync_reader.read(now, net).iter().filter_map(Entry::parse)
+        {
             self.syncs.add(partition, offsets);
             steps.push(Step::SyncRead { partition, offset: offsets.source });
         }
@@ -86,12 +94,14 @@ impl Checkpointer {
         let is_loaded = self.sync_reader.is_loaded && self.checkpoint_reader.is_loaded;
         if self.emit.fires(now) && is_loaded && self.source_calls.is_empty() {
             for group in &self.groups {
-                self.source_calls.insert(self.source.list_offsets_of(now, group, net), group.clone());
+                self.source_calls
+                    .insert(self.source.list_offsets_of(now, group, net), group.clone());
             }
         }
         if self.commit.fires(now) && is_loaded && self.target_calls.is_empty() {
             for group in self.checkpoints.keys() {
-                self.target_calls.insert(self.target.list_offsets_of(now, group, net), group.clone());
+                self.target_calls
+                    .insert(self.target.list_offsets_of(now, group, net), group.clone());
             }
         }
     }
@@ -101,15 +111,23 @@ impl Checkpointer {
         for result in Vec::from_iter(self.source.take_results()) {
             match (self.source_calls.remove(&result.id), result.outcome) {
                 (_, Ok(AdminOutcome::GroupsListed(groups))) => {
-                    let wanted = groups.into_iter().filter(|group| self.options.config.copies_group(group));
+                    let wanted =
+                        groups.into_iter().filter(|group| self.options.config.copies_group(group));
                     let new = wanted.filter(|group| self.groups.insert(group.clone()));
                     steps.extend(new.map(|group| Step::Found { group }));
                 }
                 (Some(group), Ok(AdminOutcome::OffsetsListed(mut offsets))) => {
-                    offsets.retain(|(partition, _)| self.options.config.copies_topic(&partition.topic));
+                    offsets.retain(|(partition, _)| {
+                        self.options.config.copies_topic(&partition.topic)
+                    });
                     for (partition, offset) in offsets {
                         let to = self.checkpoint(now, &group, partition, offset, net);
-                        steps.push(Step::Translated { group: group.clone(), partition, offset, to });
+                        steps.push(Step::Translated {
+                            group: group.clone(),
+                            partition,
+                            offset,
+                            to,
+                        });
                     }
                 }
                 _ => {}
@@ -117,7 +135,8 @@ impl Checkpointer {
         }
     }
 
-    /// Returns the translation. It becomes a checkpoint if it is further than the last, or if the group went back.
+    /// Returns the translation. It becomes a checkpoint if it is further than the last, or if the
+    /// group went back.
     fn checkpoint(
         &mut self,
         now: Time,
@@ -130,16 +149,21 @@ impl Checkpointer {
         if target == Offset::ZERO && self.options.defects.has(Defect::MirrorDropsZero) {
             return None;
         }
-        let (known, copy) = (self.checkpoints.entry(group.to_owned()).or_default(), self.options.copy_of(partition));
+        let (known, copy) = (
+            self.checkpoints.entry(group.to_owned()).or_default(),
+            self.options.copy_of(partition),
+        );
         if known.get(&copy).is_none_or(|last| target > last.target || source < last.source) {
-            let entry = Checkpoint { group: group.to_owned(), copy, offsets: Pair { source, target } };
+            let entry =
+                Checkpoint { group: group.to_owned(), copy, offsets: Pair { source, target } };
             known.insert(copy, entry.offsets);
             self.producer.send(now, entry.record(&self.options.config.checkpoints_topic()), net);
         }
         Some(target)
     }
 
-    /// Offsets on the target only move forward. Its coordinator rejects them while the group has members there.
+    /// Offsets on the target only move forward. Its coordinator rejects them while the group has
+    /// members there.
     fn take_target_results(&mut self, now: Time, steps: &mut Vec<Step>, net: &mut Endpoint) {
         for result in Vec::from_iter(self.target.take_results()) {
             let group = self.target_calls.remove(&result.id).expect("every call is for a group");
@@ -148,13 +172,20 @@ impl Checkpointer {
                 Ok(AdminOutcome::OffsetsListed(stored)) => {
                     let stored = BTreeMap::from_iter(stored);
                     let wanted = checkpoints.iter().map(|(copy, offsets)| (*copy, offsets.target));
-                    let further = Vec::from_iter(wanted.filter(|(copy, offset)| stored.get(copy) < Some(offset)));
+                    let further = Vec::from_iter(
+                        wanted.filter(|(copy, offset)| stored.get(copy) < Some(offset)),
+                    );
                     if !further.is_empty() {
-                        self.target_calls.insert(self.target.alter_offsets(now, &group, further, net), group);
+                        self.target_calls
+                            .insert(self.target.alter_offsets(now, &group, further, net), group);
                     }
                 }
                 Ok(AdminOutcome::OffsetsReset(stored)) => {
-                    steps.extend(stored.into_iter().map(|(copy, to)| Step::Synced { group: group.clone(), copy, to }));
+                    steps.extend(stored.into_iter().map(|(copy, to)| Step::Synced {
+                        group: group.clone(),
+                        copy,
+                        to,
+                    }));
                 }
                 _ => {}
             }

@@ -1,11 +1,12 @@
-//! Copies records (`MirrorSourceTask`), and saves how far it has come (`WorkerSourceTask`). With exactly-once, the
-//! records of a poll and their positions are one transaction (KIP-618).
+//! Copies records (`MirrorSourceTask`), and saves how far it has come (`WorkerSourceTask`). With
+//! exactly-once, the records of a poll and their positions are one transaction (KIP-618).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use faultline_client::{
-    ClientError, Consumer, ConsumerRecord, Outcome, Producer, ProducerRecord, RecordId, TransactionState,
+    ClientError, Consumer, ConsumerRecord, Outcome, Producer, ProducerRecord, RecordId,
+    TransactionState,
 };
 use faultline_config::ProducerConfig;
 use faultline_protocol::defect::Release;
@@ -51,13 +52,18 @@ impl Copier {
         if let Some(id) = options.transactional_id() {
             (of_copies.enable_idempotence, of_copies.transactional_id) = (true, id);
         }
-        let of_syncs = ProducerConfig { client_id: CLIENT_ID.to_owned(), ..ProducerConfig::default() };
+        let of_syncs =
+            ProducerConfig { client_id: CLIENT_ID.to_owned(), ..ProducerConfig::default() };
         Copier {
             consumer: internal::consumer(world, config.isolation, &options.source),
             producer: Producer::new(world, of_copies, options.target.clone()),
             sync_producer: Producer::new(world, of_syncs, options.source.clone()),
             positions: Reader::new(world, &config.positions_topic(), &options.target),
-            flush: options.timer(world, "flush", Some(config.flush_interval).filter(|_| !config.is_exactly_once)),
+            flush: options.timer(
+                world,
+                "flush",
+                Some(config.flush_interval).filter(|_| !config.is_exactly_once),
+            ),
             options,
             has_started: false,
             has_failed: false,
@@ -77,10 +83,22 @@ impl Copier {
 
     pub fn resting_at(&self) -> Option<Positions> {
         self.assigned.filter(|_| self.in_flight.is_empty() && self.may_poll())?;
-        Some(self.consumer.assignment().into_iter().map(|of| (of, self.consumer.position(&of))).collect())
+        Some(
+            self.consumer
+                .assignment()
+                .into_iter()
+                .map(|of| (of, self.consumer.position(&of)))
+                .collect(),
+        )
     }
 
-    pub fn step(&mut self, now: Time, partitions: &[TopicPartition], steps: &mut Vec<Step>, net: &mut Endpoint) {
+    pub fn step(
+        &mut self,
+        now: Time,
+        partitions: &[TopicPartition],
+        steps: &mut Vec<Step>,
+        net: &mut Endpoint,
+    ) {
         if !self.has_failed
             && let Err(error) = self.work(now, partitions, steps, net)
         {
@@ -105,19 +123,26 @@ impl Copier {
         match self.producer.transaction() {
             // The positions are final only when the transaction of the previous process has ended.
             Some(TransactionState::Initializing) => return Ok(()),
-            Some(TransactionState::AbortableError(error) | TransactionState::FatalError(error)) => return Err(error),
+            Some(TransactionState::AbortableError(error) | TransactionState::FatalError(error)) => {
+                return Err(error);
+            }
             Some(TransactionState::Open) if self.in_flight.is_empty() => {
                 self.save(now, net);
                 self.producer.end_transaction(now, true, net);
             }
-            Some(TransactionState::Open | TransactionState::SendingOffsets | TransactionState::Ending) => {}
+            Some(
+                TransactionState::Open
+                | TransactionState::SendingOffsets
+                | TransactionState::Ending,
+            ) => {}
             Some(TransactionState::Ready) | None => {
                 for (partition, copy) in self.uncommitted.drain(..) {
                     self.syncs.copied(partition, copy, self.options.config.offset_lag_max);
                 }
                 if self.flush.fires(now) || self.options.config.is_exactly_once {
                     self.save(now, net);
-                    // Earlier releases give the last records of a quiet partition no sync (KAFKA-15906).
+                    // Earlier releases give the last records of a quiet partition no sync
+                    // (KAFKA-15906).
                     if self.options.release.is_none_or(|release| release >= Release(3, 7)) {
                         self.syncs.release_delayed();
                     }
@@ -126,7 +151,9 @@ impl Copier {
         }
         self.write_syncs(now, net);
         let saved = self.positions.load(now, net);
-        self.saved.extend(saved.iter().filter_map(Entry::parse).map(|it| (it.partition, it.offsets.source)));
+        self.saved.extend(
+            saved.iter().filter_map(Entry::parse).map(|it| (it.partition, it.offsets.source)),
+        );
         if self.positions.is_loaded {
             self.assign(partitions, net);
             self.copy(now, steps, net);
@@ -147,7 +174,8 @@ impl Copier {
     }
 
     fn may_poll(&self) -> bool {
-        self.blocked == 0 && matches!(self.producer.transaction(), None | Some(TransactionState::Ready))
+        self.blocked == 0
+            && matches!(self.producer.transaction(), None | Some(TransactionState::Ready))
     }
 
     fn copy(&mut self, now: Time, steps: &mut Vec<Step>, net: &mut Endpoint) {
@@ -175,7 +203,8 @@ impl Copier {
         for (partition, step) in self.consumer.take_steps() {
             let (offset, by) = match step {
                 PositionStep::Placed { offset, by, .. } => (offset, by),
-                // The source was truncated, and the consumer has gone back to where its log diverges (KIP-320).
+                // The source was truncated, and the consumer has gone back to where its log
+                // diverges (KIP-320).
                 PositionStep::Validated { position, next: Some(next), .. } if next != position => {
                     (next, Placement::Reset)
                 }
@@ -205,7 +234,9 @@ impl Copier {
                 Outcome::Ok { offset } => offset,
                 Outcome::Failed { error } | Outcome::Unknown { error } => return Err(error),
             };
-            let Some((record, to)) = self.in_flight.remove(&report.id).zip(offset) else { continue };
+            let Some((record, to)) = self.in_flight.remove(&report.id).zip(offset) else {
+                continue;
+            };
             let copy = Pair { source: record.offset, target: to };
             self.unsaved.insert(record.partition, copy);
             self.uncommitted.push((record.partition, copy));
@@ -216,7 +247,11 @@ impl Copier {
 
     fn save(&mut self, now: Time, net: &mut Endpoint) {
         for (partition, offsets) in std::mem::take(&mut self.unsaved) {
-            self.send(now, Entry { partition, offsets }.record(&self.options.config.positions_topic()), net);
+            self.send(
+                now,
+                Entry { partition, offsets }.record(&self.options.config.positions_topic()),
+                net,
+            );
         }
     }
 

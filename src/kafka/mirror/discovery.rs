@@ -1,4 +1,5 @@
-//! Finds the topics to copy, and gives the target their partitions and settings (`MirrorSourceConnector`).
+//! Finds the topics to copy, and gives the target their partitions and settings
+//! (`MirrorSourceConnector`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -35,7 +36,8 @@ pub struct Discovery {
     has_failed: bool,
     /// The copies that this round wants, by their names on the source.
     wanted: BTreeMap<TopicName, NewTopic>,
-    /// The partitions that have a copy, in the order in which they were found. `None` until a round has succeeded.
+    /// The partitions that have a copy, in the order in which they were found. `None` until a round
+    /// has succeeded.
     pub partitions: Option<Vec<TopicPartition>>,
 }
 
@@ -65,13 +67,24 @@ impl Discovery {
         for result in Vec::from_iter(self.source.take_results().chain(self.target.take_results())) {
             match result.outcome {
                 Ok(AdminOutcome::Described(cluster)) => {
-                    for topic in cluster.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
+                    for topic in
+                        cluster.topics.into_iter().filter(|topic| !topic.partitions.is_empty())
+                    {
                         let config = &self.options.config;
-                        let Some(name) = topic.name.filter(|name| config.copies_topic(name)) else { continue };
+                        let Some(name) = topic.name.filter(|name| config.copies_topic(name)) else {
+                            continue;
+                        };
                         let copy = new_topic(config.copy_of(&name), config.replication_factor);
-                        self.wanted.insert(name, NewTopic { partitions: topic.partitions.len() as i32, ..copy });
+                        self.wanted.insert(
+                            name,
+                            NewTopic { partitions: topic.partitions.len() as i32, ..copy },
+                        );
                     }
-                    self.source.describe_configs(now, &Vec::from_iter(self.wanted.keys().cloned()), net);
+                    self.source.describe_configs(
+                        now,
+                        &Vec::from_iter(self.wanted.keys().cloned()),
+                        net,
+                    );
                 }
                 Ok(AdminOutcome::ConfigsDescribed(response)) => self.note_settings(response),
                 outcome => self.has_failed |= !outcome.is_ok_and(|outcome| outcome.check().is_ok()),
@@ -81,7 +94,8 @@ impl Discovery {
             return;
         }
         if std::mem::take(&mut self.has_failed) {
-            (self.stage, self.start_at) = (Stage::Idle, self.partitions.is_none().then(|| now + RETRY));
+            (self.stage, self.start_at) =
+                (Stage::Idle, self.partitions.is_none().then(|| now + RETRY));
         }
         self.stage = match self.stage {
             Stage::Idle if !is_due => Stage::Idle,
@@ -102,7 +116,8 @@ impl Discovery {
             let Some(copy) = self.wanted.get_mut(&TopicName(topic.resource_name)) else { continue };
             let own = topic.configs.into_iter().filter(|it| it.config_source == SET_ON_TOPIC);
             let copied = own.filter(|it| self.options.config.copies_property(&it.name));
-            copy.configs.extend(copied.filter_map(|it| Some((it.name.to_string(), it.value?.to_string()))));
+            copy.configs
+                .extend(copied.filter_map(|it| Some((it.name.to_string(), it.value?.to_string()))));
         }
     }
 
@@ -112,12 +127,20 @@ impl Discovery {
             configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
             ..new_topic(name, replicas)
         };
-        self.source.create_topics(now, &[compacted(config.syncs_topic(), config.syncs_replication_factor)], net);
+        self.source.create_topics(
+            now,
+            &[compacted(config.syncs_topic(), config.syncs_replication_factor)],
+            net,
+        );
         let own = [
             compacted(config.positions_topic(), config.positions_replication_factor),
             compacted(config.checkpoints_topic(), config.checkpoints_replication_factor),
         ];
-        self.target.create_topics(now, &Vec::from_iter(self.wanted.values().cloned().chain(own)), net);
+        self.target.create_topics(
+            now,
+            &Vec::from_iter(self.wanted.values().cloned().chain(own)),
+            net,
+        );
         Stage::Creating
     }
 
@@ -127,7 +150,8 @@ impl Discovery {
         for copy in self.wanted.values() {
             let name = TopicName(copy.name.clone().into());
             if !copy.configs.is_empty() {
-                let configs = copy.configs.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+                let configs =
+                    copy.configs.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
                 self.target.alter_configs(now, Some(&name), &configs.collect(), net);
             }
             counts.insert(name, copy.partitions);
@@ -150,5 +174,11 @@ impl Discovery {
 }
 
 fn new_topic(name: String, replication_factor: i16) -> NewTopic {
-    NewTopic { name, partitions: 1, replication_factor, assignments: Vec::new(), configs: BTreeMap::new() }
+    NewTopic {
+        name,
+        partitions: 1,
+        replication_factor,
+        assignments: Vec::new(),
+        configs: BTreeMap::new(),
+    }
 }

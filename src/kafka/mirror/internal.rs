@@ -1,4 +1,5 @@
-//! The mirror's own topics. Checkpoints have MirrorMaker's format, because the operator reads them. The rest is text.
+//! The mirror's own topics. Checkpoints have MirrorMaker's format, because the operator reads them.
+//! The rest is text.
 
 use std::time::Duration;
 
@@ -31,13 +32,14 @@ impl Entry {
     pub fn parse(record: &ConsumerRecord) -> Option<Entry> {
         let partition = TopicPartition::parse(str::from_utf8(record.key.as_ref()?).ok()?)?;
         let (source, target) = str::from_utf8(record.value.as_ref()?).ok()?.split_once(' ')?;
-        let offsets = Pair { source: Offset(source.parse().ok()?), target: Offset(target.parse().ok()?) };
+        let offsets =
+            Pair { source: Offset(source.parse().ok()?), target: Offset(target.parse().ok()?) };
         Some(Entry { partition, offsets })
     }
 }
 
-/// A translated offset of a group. The key has the group, the copy's topic and the partition. The value has the
-/// version 0, both offsets, and the metadata of the commit.
+/// A translated offset of a group. The key has the group, the copy's topic and the partition. The
+/// value has the version 0, both offsets, and the metadata of the commit.
 pub struct Checkpoint {
     pub group: String,
     pub copy: TopicPartition,
@@ -48,9 +50,15 @@ impl Checkpoint {
     const VERSION: [u8; 2] = [0, 0];
 
     pub fn record(&self, topic: &str) -> ProducerRecord {
-        let string = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
-        let key = [string(&self.group), string(&self.copy.topic), self.copy.partition.to_be_bytes().to_vec()];
-        let [source, target] = [self.offsets.source, self.offsets.target].map(|it| it.0.to_be_bytes().to_vec());
+        let string =
+            |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
+        let key = [
+            string(&self.group),
+            string(&self.copy.topic),
+            self.copy.partition.to_be_bytes().to_vec(),
+        ];
+        let [source, target] =
+            [self.offsets.source, self.offsets.target].map(|it| it.0.to_be_bytes().to_vec());
         record(topic, key.concat(), [Self::VERSION.to_vec(), source, target, string("")].concat())
     }
 
@@ -58,8 +66,10 @@ impl Checkpoint {
         let (group, rest) = split_string(record.key.as_ref()?)?;
         let (topic, rest) = split_string(rest)?;
         let copy = TopicPartition::new(topic, i32::from_be_bytes(*rest.first_chunk()?));
-        let (source, rest) = record.value.as_ref()?.strip_prefix(&Self::VERSION)?.split_first_chunk::<8>()?;
-        let [source, target] = [source, rest.first_chunk()?].map(|bytes| Offset(i64::from_be_bytes(*bytes)));
+        let (source, rest) =
+            record.value.as_ref()?.strip_prefix(&Self::VERSION)?.split_first_chunk::<8>()?;
+        let [source, target] =
+            [source, rest.first_chunk()?].map(|bytes| Offset(i64::from_be_bytes(*bytes)));
         Some(Checkpoint { group: group.to_owned(), copy, offsets: Pair { source, target } })
     }
 }
@@ -84,11 +94,17 @@ fn record(topic: &str, key: Vec<u8>, value: Vec<u8>) -> ProducerRecord {
 /// `MirrorConnectorConfig.sourceConsumerConfig`
 pub fn consumer(world: &World, isolation_level: Isolation, brokers: &[HostPort]) -> Consumer {
     let (client_id, auto_offset_reset) = (CLIENT_ID.to_owned(), OffsetReset::Earliest);
-    let config = ConsumerConfig { client_id, auto_offset_reset, isolation_level, ..ConsumerConfig::default() };
+    let config = ConsumerConfig {
+        client_id,
+        auto_offset_reset,
+        isolation_level,
+        ..ConsumerConfig::default()
+    };
     Consumer::new(world, config, brokers.to_vec())
 }
 
-/// Connect's producers never time out, and keep their order without idempotence (`Worker.baseProducerConfigs`).
+/// Connect's producers never time out, and keep their order without idempotence
+/// (`Worker.baseProducerConfigs`).
 pub fn connect_producer() -> ProducerConfig {
     let forever = Duration::from_millis(i32::MAX as u64);
     ProducerConfig {
@@ -124,7 +140,8 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(world: &World, topic: &str, brokers: &[HostPort]) -> Reader {
-        let (consumer, partition) = (consumer(world, Isolation::ReadCommitted, brokers), TopicPartition::new(topic, 0));
+        let (consumer, partition) =
+            (consumer(world, Isolation::ReadCommitted, brokers), TopicPartition::new(topic, 0));
         Reader { consumer, partition, asked_at: None, end: None, is_loaded: false }
     }
 
@@ -147,7 +164,8 @@ impl Reader {
         }
         self.consumer.take_steps();
         // A truncation may have moved the end. It resets no position unless it reaches below that.
-        let is_overdue = self.end.is_some() && self.asked_at.is_some_and(|at| now.since(at) > LOAD_TIMEOUT);
+        let is_overdue =
+            self.end.is_some() && self.asked_at.is_some_and(|at| now.since(at) > LOAD_TIMEOUT);
         if (self.consumer.take_resets().count() > 0 || is_overdue) && !self.is_loaded {
             self.asked_at = Some(now);
             self.consumer.end_offsets(now, &[self.partition], net);

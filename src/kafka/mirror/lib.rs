@@ -1,15 +1,22 @@
-//! One flow of MirrorMaker 2 (KIP-382) on one worker. Brokers know nothing of it, because it is made of plain clients.
+//! One flow of MirrorMaker 2 (KIP-382) on one worker. Brokers know nothing of it, because it is
+//! made of plain clients.
 //!
-//! `discovery` finds topics and creates their copies. `copier` copies records, saves its positions and writes offset
-//! syncs. `checkpoints` translates the offsets of groups with the `syncs`. All that survives a crash is in the three
-//! topics of `internal`. A [`Relocation`] is the operator's tool at a failover.
+//! `discovery` finds topics and creates their copies. `copier` copies records, saves its positions
+//! and writes offset syncs. `checkpoints` translates the offsets of groups with the `syncs`. All
+//! that survives a crash is in the three topics of `internal`. A [`Relocation`] is the operator's
+//! tool at a failover.
 //!
-//! Of Connect's own group, there is only the [`Session`] that delays a restart. The heartbeats topic is not modelled.
+//! Of Connect's own group, there is only the [`Session`] that delays a restart. The heartbeats
+//! topic is not modelled.
 
 /// Passes events and timers on to the clients in these fields.
 macro_rules! drives {
     ($($client:ident),+) => {
-        pub(crate) fn offer(&mut self, event: &mut faultline_world::Event, net: &mut Endpoint) -> bool {
+        pub(crate) fn offer(
+            &mut self,
+            event: &mut faultline_world::Event,
+            net: &mut Endpoint
+        ) -> bool {
             $(self.$client.on_event(event, net))||+
         }
 
@@ -60,8 +67,8 @@ pub struct Options {
     pub source: Vec<HostPort>,
     pub target: Vec<HostPort>,
     pub session: Session,
-    /// Set for a process that stands for one that has run for long. It knows these groups, and its timers are at any
-    /// point of their periods.
+    /// Set for a process that stands for one that has run for long. It knows these groups, and its
+    /// timers are at any point of their periods.
     pub known_groups: Option<Vec<String>>,
 }
 
@@ -73,12 +80,16 @@ impl Options {
 
     /// The id under which it writes to the target, if it has exactly-once.
     pub fn transactional_id(&self) -> Option<String> {
-        self.config.is_exactly_once.then(|| format!("{}-mm2-MirrorSourceConnector-0", self.config.source))
+        self.config
+            .is_exactly_once
+            .then(|| format!("{}-mm2-MirrorSourceConnector-0", self.config.source))
     }
 
     fn timer(&self, world: &World, name: &str, period: Option<Duration>) -> Timer {
         let first = |period: Duration| match self.known_groups {
-            Some(_) => Duration::from_millis(world.rng(name).random_range(1..=period.as_millis() as u64)),
+            Some(_) => {
+                Duration::from_millis(world.rng(name).random_range(1..=period.as_millis() as u64))
+            }
             None => period,
         };
         Timer { period, due: period.map(|period| world.now() + first(period)) }
@@ -149,7 +160,8 @@ impl Mirror {
         std::mem::take(&mut self.steps)
     }
 
-    /// The next offset to read in each partition, or `None` while it starts or has copies on their way.
+    /// The next offset to read in each partition, or `None` while it starts or has copies on their
+    /// way.
     pub fn resting_at(&self) -> Option<Positions> {
         self.tasks.as_ref()?.copier.resting_at()
     }
@@ -159,12 +171,13 @@ impl Mirror {
         if now < self.joined_at {
             return;
         }
-        let Tasks { heartbeat, discovery, copier, checkpointer } = self.tasks.get_or_insert_with(|| Tasks {
-            heartbeat: options.timer(world, "heartbeats", Some(HEARTBEAT_INTERVAL)),
-            discovery: Discovery::new(world, options.clone()),
-            copier: Copier::new(world, options.clone()),
-            checkpointer: Checkpointer::new(world, options.clone()),
-        });
+        let Tasks { heartbeat, discovery, copier, checkpointer } =
+            self.tasks.get_or_insert_with(|| Tasks {
+                heartbeat: options.timer(world, "heartbeats", Some(HEARTBEAT_INTERVAL)),
+                discovery: Discovery::new(world, options.clone()),
+                copier: Copier::new(world, options.clone()),
+                checkpointer: Checkpointer::new(world, options.clone()),
+            });
         if heartbeat.fires(now) {
             options.session.renew(now);
         }
@@ -184,7 +197,9 @@ impl Process for Mirror {
     fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
         if let Some(Tasks { discovery, copier, checkpointer, .. }) = &mut self.tasks {
             let event = &mut event;
-            _ = copier.offer(event, net) || checkpointer.offer(event, net) || discovery.offer(event, net);
+            _ = copier.offer(event, net)
+                || checkpointer.offer(event, net)
+                || discovery.offer(event, net);
         }
         self.step(net);
     }
@@ -205,6 +220,10 @@ impl Process for Mirror {
             return Some(self.joined_at);
         };
         let of_tasks = Time::earliest([copier.deadline(), checkpointer.deadline()]);
-        Time::earliest([heartbeat.due, discovery.deadline(), of_tasks.filter(|_| discovery.partitions.is_some())])
+        Time::earliest([
+            heartbeat.due,
+            discovery.deadline(),
+            of_tasks.filter(|_| discovery.partitions.is_some()),
+        ])
     }
 }

@@ -1,4 +1,5 @@
-//! The tool with which an operator sets the offsets of a group on the target, before its members start there.
+//! The tool with which an operator sets the offsets of a group on the target, before its members
+//! start there.
 
 use std::collections::BTreeMap;
 
@@ -58,10 +59,18 @@ impl Relocation {
         if !self.find_offsets(now, net) {
             return;
         }
-        let is_stored = self.admin.take_results().any(|it| matches!(it.outcome, Ok(AdminOutcome::OffsetsReset(_))));
+        let is_stored = self
+            .admin
+            .take_results()
+            .any(|it| matches!(it.outcome, Ok(AdminOutcome::OffsetsReset(_))));
         self.is_done = is_stored || self.offsets.is_empty();
         if !self.is_done && self.admin.pending() == 0 {
-            self.admin.alter_offsets(now, &self.group, self.offsets.clone().into_iter().collect(), net);
+            self.admin.alter_offsets(
+                now,
+                &self.group,
+                self.offsets.clone().into_iter().collect(),
+                net,
+            );
         }
     }
 
@@ -69,7 +78,8 @@ impl Relocation {
     fn find_offsets(&mut self, now: Time, net: &mut Endpoint) -> bool {
         let Origin::Timestamp(timestamp, partitions) = &mut self.origin else {
             let records = self.checkpoints.load(now, net);
-            let own = records.iter().filter_map(Checkpoint::parse).filter(|it| it.group == self.group);
+            let own =
+                records.iter().filter_map(Checkpoint::parse).filter(|it| it.group == self.group);
             self.offsets.extend(own.map(|it| (it.copy, it.offsets.target)));
             return self.checkpoints.is_loaded;
         };

@@ -1,7 +1,8 @@
 //! The worker's membership in Connect's group, as far as it delays a restart.
 //!
-//! The group rebalances only when the session of the crashed worker has expired. If it is empty by then, it waits for
-//! further members. These two times are modelled, and the requests to the coordinator are not.
+//! The group rebalances only when the session of the crashed worker has expired. If it is empty by
+//! then, it waits for further members. These two times are modelled, and the requests to the
+//! coordinator are not.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -26,7 +27,8 @@ impl Session {
         Session { initial_rebalance_delay, expires_at: Rc::default() }
     }
 
-    /// Returns the time at which a new process gets its tasks. The first one stands for a worker that has them already.
+    /// Returns the time at which a new process gets its tasks. The first one stands for a worker
+    /// that has them already.
     pub(crate) fn join(&self, now: Time) -> Time {
         let joined_at = match self.expires_at.get() {
             None => now,

@@ -1,4 +1,5 @@
-//! Offset syncs: which copies get one (`OffsetSyncWriter`), and which are kept for translation (`OffsetSyncStore`).
+//! Offset syncs: which copies get one (`OffsetSyncWriter`), and which are kept for translation
+//! (`OffsetSyncStore`).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,7 +23,9 @@ pub struct Outbox {
 impl Outbox {
     pub fn copied(&mut self, partition: TopicPartition, copy: Pair, lag_max: i64) {
         let good_enough = self.latest.get(&partition).filter(|(last, synced)| {
-            copy.source == last.source + 1 && copy.target >= last.target && copy.target - synced.target <= lag_max
+            copy.source == last.source + 1
+                && copy.target >= last.target
+                && copy.target - synced.target <= lag_max
         });
         let synced = good_enough.map(|(_, synced)| *synced);
         self.latest.insert(partition, (copy, synced.unwrap_or(copy)));
@@ -48,7 +51,8 @@ impl Outbox {
     }
 }
 
-/// The syncs of each partition, the newest first. Slot n + 1 repeats slot n, or is 2^(n-2) to 2^n offsets behind it.
+/// The syncs of each partition, the newest first. Slot n + 1 repeats slot n, or is 2^(n-2) to 2^n
+/// offsets behind it.
 #[derive(Default)]
 pub struct Store(BTreeMap<TopicPartition, [Pair; SLOTS]>);
 
@@ -65,13 +69,21 @@ impl Store {
             if newer.source - slots[slot].source <= widest {
                 break;
             }
-            let fits = |older: &&Pair| ((widest / 4).max(1)..=widest).contains(&(newer.source - older.source));
+            let fits = |older: &&Pair| {
+                ((widest / 4).max(1)..=widest).contains(&(newer.source - older.source))
+            };
             slots[slot] = before[..slot].iter().rfind(fits).copied().unwrap_or(newer);
         }
     }
 
-    /// Nobody knows how many offsets after a sync were copied, so the result is at most one beyond the sync.
-    pub fn translate(&self, partition: TopicPartition, offset: Offset, defects: Defects) -> Option<Offset> {
+    /// Nobody knows how many offsets after a sync were copied, so the result is at most one beyond
+    /// the sync.
+    pub fn translate(
+        &self,
+        partition: TopicPartition,
+        offset: Offset,
+        defects: Defects,
+    ) -> Option<Offset> {
         let Some(slots) = self.0.get(&partition) else {
             return defects.has(Defect::MirrorKeepsOffset).then_some(offset);
         };

@@ -1,18 +1,20 @@
-//! Facts that only the rules read: the inputs and outputs of single decisions. They never enter a trace, so they change
-//! no digest. None of them occurs for each record.
+//! Facts that only the rules read: the inputs and outputs of single decisions. They never enter a
+//! trace, so they change no digest. None of them occurs for each record.
 
 use faultline_world::name::Name;
 use uuid::Uuid;
 
 use crate::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, Placement, ReplicaKey, TopicPartition,
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, Placement, ReplicaKey,
+    TopicPartition,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Detail {
     /// One of several controllers took a step in the quorum.
     Raft(RaftStep),
-    /// The controller began to decide, with new sessions for the brokers unless it knows that they are dead.
+    /// The controller began to decide, with new sessions for the brokers unless it knows that they
+    /// are dead.
     Activated { are_brokers_dead: bool },
     /// The active controller decided. The records are not committed yet.
     Decided(Box<Decision>),
@@ -20,9 +22,11 @@ pub enum Detail {
     Published(Offset),
     /// A consumer did something with its position in this partition.
     Position(TopicPartition, PositionStep),
-    /// A coordinator began to end this epoch, for an InitProducerId without an epoch or for a timeout.
+    /// A coordinator began to end this epoch, for an InitProducerId without an epoch or for a
+    /// timeout.
     Fencing { transactional_id: Name, producer_id: i64, producer_epoch: i16 },
-    /// A coordinator began to store a new epoch for a producer that had named its old one (KIP-360).
+    /// A coordinator began to store a new epoch for a producer that had named its old one
+    /// (KIP-360).
     EpochBump { transactional_id: Name },
     /// A coordinator responded with PRODUCER_FENCED or INVALID_TXN_STATE.
     TransactionRejected { transactional_id: Name },
@@ -32,9 +36,11 @@ pub enum Detail {
     MemberStarted { group: Name, instance: Option<Name> },
     /// A coordinator gave a static member's place to a JoinGroup without a member id.
     MemberReplaced { group: Name, instance: Name },
-    /// A coordinator accepted offsets from `generation`, while the classic group was in the generation `current`.
+    /// A coordinator accepted offsets from `generation`, while the classic group was in the
+    /// generation `current`.
     StaleCommit { group: Name, generation: i32, current: i32 },
-    /// A broker heard of the deletion of a topic, so the groups that it coordinates lose their commits under that name.
+    /// A broker heard of the deletion of a topic, so the groups that it coordinates lose their
+    /// commits under that name.
     OffsetsDeleted { topic: Name },
     /// A member of a group stopped with a fatal error.
     MemberFailed { error: i16 },
@@ -93,7 +99,8 @@ pub struct Decision {
     pub log_end: Offset,
     pub brokers_before: Vec<Registration>,
     pub brokers_after: Vec<Registration>,
-    /// The partitions that change. If the broker's registration changes, its other partitions follow unchanged.
+    /// The partitions that change. If the broker's registration changes, its other partitions
+    /// follow unchanged.
     pub partitions: Vec<Transition>,
 }
 
@@ -137,7 +144,8 @@ pub struct Transition {
     pub offline: Vec<BrokerId>,
     /// `min.insync.replicas`, or `None` if the cluster has no eligible leader replicas.
     pub min_isr: Option<usize>,
-    /// The number of replicas of the topic's first partition, which Kafka takes as the replication factor.
+    /// The number of replicas of the topic's first partition, which Kafka takes as the replication
+    /// factor.
     pub replication_factor: usize,
     /// `unclean.leader.election.enable`
     pub allows_unclean: bool,
@@ -172,25 +180,43 @@ pub struct Assignment {
     pub partition_epoch: PartitionEpoch,
 }
 
-/// `epoch` is the leader epoch of the record before the position. `leader_epoch` is that of the leader that the
-/// consumer knows.
+/// `epoch` is the leader epoch of the record before the position. `leader_epoch` is that of the
+/// leader that the consumer knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum PositionStep {
     /// A seek, a reset or a committed offset set the position.
     Placed { epoch: LeaderEpoch, offset: Offset, by: Placement },
     /// The position passed records, and one of the two epochs is new.
     Read { epoch: LeaderEpoch, leader_epoch: LeaderEpoch },
-    /// The consumer sent its first Fetch in this leader epoch, or its first since the position was set.
+    /// The consumer sent its first Fetch in this leader epoch, or its first since the position was
+    /// set.
     Fetches { leader_epoch: LeaderEpoch },
-    /// The leader responded that `epoch` ends at `end`, and the consumer went from `position` to `next`.
-    Validated { epoch: LeaderEpoch, leader_epoch: LeaderEpoch, end: LogEnd, position: Offset, next: Option<Offset> },
-    /// A broker responded with OFFSET_OUT_OF_RANGE. `is_kept` is true if the consumer kept its position.
+    /// The leader responded that `epoch` ends at `end`, and the consumer went from `position` to
+    /// `next`.
+    Validated {
+        epoch: LeaderEpoch,
+        leader_epoch: LeaderEpoch,
+        end: LogEnd,
+        position: Offset,
+        next: Option<Offset>,
+    },
+    /// A broker responded with OFFSET_OUT_OF_RANGE. `is_kept` is true if the consumer kept its
+    /// position.
     OutOfRange { is_from_preferred_replica: bool, is_kept: bool },
 }
 
 impl Detail {
     /// The failure of a producer that has this id and epoch.
-    pub fn producer_failed(id: Name, (producer_id, producer_epoch): (i64, i16), error: ErrorCode) -> Detail {
-        Detail::ProducerFailed { transactional_id: id, producer_id, producer_epoch, error: error.code() }
+    pub fn producer_failed(
+        id: Name,
+        (producer_id, producer_epoch): (i64, i16),
+        error: ErrorCode,
+    ) -> Detail {
+        Detail::ProducerFailed {
+            transactional_id: id,
+            producer_id,
+            producer_epoch,
+            error: error.code(),
+        }
     }
 }

@@ -36,7 +36,10 @@ macro_rules! id {
 id!(/** A record's position in a partition. */ #[derive(Default)] Offset(i64));
 id!(/** How often leadership of the partition has changed. -1: none known. */ LeaderEpoch(i32));
 id!(/** Version of a partition's state at the controller (ISR, leader). */ PartitionEpoch(i32));
-id!(/** One registration of a broker: the metadata offset of its RegisterBrokerRecord. -1: none. */ BrokerEpoch(i64));
+id!(
+    /// One registration of a broker: the metadata offset of its RegisterBrokerRecord. -1: none.
+    BrokerEpoch(i64)
+);
 id!(/** `node.id` of a broker or controller. */ BrokerId(i32));
 
 impl Offset {
@@ -71,8 +74,8 @@ impl BrokerId {
     pub const NONE: BrokerId = BrokerId(-1);
 }
 
-/// A topic's name and a partition's index, printed `orders-0`. Kept once and as long as the process, as a [`Name`] is:
-/// much is told of partitions, and there are few.
+/// A topic's name and a partition's index, printed `orders-0`. Kept once and as long as the
+/// process, as a [`Name`] is: much is told of partitions, and there are few.
 #[derive(Clone, Copy)]
 pub struct TopicPartition(&'static TopicAndIndex);
 
@@ -80,8 +83,8 @@ pub struct TopicPartition(&'static TopicAndIndex);
 pub struct TopicAndIndex {
     pub topic: TopicName,
     pub partition: i32,
-    /// Which topic of this name, from 1 on. Only the laboratory counts: a scenario may delete a topic and create it
-    /// again.
+    /// Which topic of this name, from 1 on. Only the laboratory counts: a scenario may delete a
+    /// topic and create it again.
     pub nth: u32,
     /// `orders-0`, or `orders#2-0` for the second topic of this name. Kafka allows no `#` in names.
     pub name: Name,
@@ -146,7 +149,13 @@ impl TopicPartition {
                 };
                 let topic = TopicName(StrBytes::from_static_str(key.0.as_str()));
                 let hash = xxh3_64(name.as_bytes());
-                TopicPartition(Box::leak(Box::new(TopicAndIndex { topic, partition, nth, name, hash })))
+                TopicPartition(Box::leak(Box::new(TopicAndIndex {
+                    topic,
+                    partition,
+                    nth,
+                    name,
+                    hash,
+                })))
             })
         })
     }
@@ -154,7 +163,11 @@ impl TopicPartition {
     /// The partition with this index of the `nth` topic of the same name.
     #[must_use]
     pub fn of_nth(self, nth: u32) -> TopicPartition {
-        if self.nth == nth { self } else { TopicPartition::of_nth_topic(&self.topic, self.partition, nth) }
+        if self.nth == nth {
+            self
+        } else {
+            TopicPartition::of_nth_topic(&self.topic, self.partition, nth)
+        }
     }
 
     /// As clients and brokers know it: by its name only.
@@ -169,13 +182,16 @@ impl TopicPartition {
         let partition: i32 = partition.parse().ok()?;
         let nth = topic.rsplit_once('#').and_then(|(topic, nth)| Some((topic, nth.parse().ok()?)));
         let (topic, nth) = nth.unwrap_or((topic, 1));
-        (!topic.is_empty() && partition >= 0).then(|| TopicPartition::of_nth_topic(topic, partition, nth))
+        (!topic.is_empty() && partition >= 0)
+            .then(|| TopicPartition::of_nth_topic(topic, partition, nth))
     }
 
     /// Whether `name` means this partition: its topic (`orders`) or itself (`orders-0`).
     pub fn is_of(&self, name: &str) -> bool {
-        let index = name.strip_prefix(self.topic.0.as_str()).and_then(|rest| rest.strip_prefix('-'));
-        name == self.topic.0.as_str() || index.is_some_and(|index| index.parse() == Ok(self.partition))
+        let index =
+            name.strip_prefix(self.topic.0.as_str()).and_then(|rest| rest.strip_prefix('-'));
+        name == self.topic.0.as_str()
+            || index.is_some_and(|index| index.parse() == Ok(self.partition))
     }
 }
 
@@ -207,7 +223,8 @@ impl Serialize for TopicPartition {
 impl<'de> Deserialize<'de> for TopicPartition {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TopicPartition, D::Error> {
         let text = std::borrow::Cow::<str>::deserialize(deserializer)?;
-        TopicPartition::parse(&text).ok_or_else(|| D::Error::custom(format!("`{text}` is not a topic-partition")))
+        TopicPartition::parse(&text)
+            .ok_or_else(|| D::Error::custom(format!("`{text}` is not a topic-partition")))
     }
 }
 
@@ -225,7 +242,9 @@ mod tests {
         for name in ["orders-eu", "orders-eu-1"] {
             assert!(partition.is_of(name), "{name}");
         }
-        for name in ["orders", "orders-1", "orders-eu-2", "orders-eu-11", "orders-eu-", "orders-eu1", ""] {
+        for name in
+            ["orders", "orders-1", "orders-eu-2", "orders-eu-11", "orders-eu-", "orders-eu1", ""]
+        {
             assert!(!partition.is_of(name), "{name}");
         }
     }
@@ -237,7 +256,10 @@ mod tests {
         assert_eq!((first.name.as_str(), second.name.as_str()), ("orders-eu-1", "orders-eu#2-1"));
         assert_eq!(TopicPartition::parse("orders-eu#2-1"), Some(second));
         assert!(first < second && second.plain() == first && second.is_of("orders-eu-1"));
-        assert_eq!((topic_of("orders-eu-1"), topic_of("orders-eu#2-1")), ("orders-eu", "orders-eu"));
+        assert_eq!(
+            (topic_of("orders-eu-1"), topic_of("orders-eu#2-1")),
+            ("orders-eu", "orders-eu")
+        );
     }
 
     #[test]

@@ -1,8 +1,9 @@
-//! The vocabulary that all parts of a cluster share: ids, error codes and wire frames, over the `kafka-protocol` crate.
+//! The vocabulary that all parts of a cluster share: ids, error codes and wire frames, over the
+//! `kafka-protocol` crate.
 //!
-//! [`message!`] declares the messages and records that this library lacks. [`observe`] has the facts that a process
-//! reports about itself, and [`defect`] the known defects that a scenario can switch on. This crate knows nothing of
-//! brokers or logs.
+//! [`message!`] declares the messages and records that this library lacks. [`observe`] has the
+//! facts that a process reports about itself, and [`defect`] the known defects that a scenario can
+//! switch on. This crate knows nothing of brokers or logs.
 
 pub mod codec;
 pub mod coordinators;
@@ -26,7 +27,10 @@ pub mod wire;
 
 pub use codec::Few;
 pub use error_name::ErrorName;
-pub use ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicAndIndex, TopicPartition, topic_of};
+pub use ids::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicAndIndex, TopicPartition,
+    topic_of,
+};
 pub use kafka_protocol::error::ResponseError as ErrorCode;
 pub use machines::{controller_nodes, machine_of};
 pub use millis::{duration_of, millis_of};

@@ -7,11 +7,15 @@ pub fn machine_of(broker: BrokerId) -> String {
     format!("broker-{broker}")
 }
 
-/// Returns the node ids and machine names of `count` controllers: `controller`, or `controller-1` and so on.
+/// Returns the node ids and machine names of `count` controllers: `controller`, or `controller-1`
+/// and so on.
 pub fn controller_nodes(count: u32) -> Vec<(BrokerId, String)> {
     const ONLY: i32 = 3000;
     match count {
         1 => vec![(BrokerId(ONLY), "controller".to_owned())],
-        several => (1..).take(several as usize).map(|n| (BrokerId(ONLY + n), format!("controller-{n}"))).collect(),
+        several => (1..)
+            .take(several as usize)
+            .map(|n| (BrokerId(ONLY + n), format!("controller-{n}")))
+            .collect(),
     }
 }

@@ -1,5 +1,5 @@
-//! The WriteTxnMarkers request. The `kafka-protocol` crate lacks version 2, which adds the producer's
-//! `transaction.version` (KIP-1228). The response is the same as in version 1.
+//! The WriteTxnMarkers request. The `kafka-protocol` crate lacks version 2, which adds the
+//! producer's `transaction.version` (KIP-1228). The response is the same as in version 1.
 
 use std::ops::RangeInclusive;
 
@@ -57,7 +57,9 @@ impl EncodeRequest for WriteMarkers {
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::WriteTxnMarkersRequest;
-    use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+    use kafka_protocol::messages::write_txn_markers_request::{
+        WritableTxnMarker, WritableTxnMarkerTopic,
+    };
     use kafka_protocol::protocol::{Encodable, StrBytes};
 
     use super::*;
@@ -73,7 +75,8 @@ mod tests {
             coordinator_epoch: LeaderEpoch(5),
             transaction_version: 0,
         };
-        let topic = WritableTxnMarkerTopic::default().with_name(topic).with_partition_indexes(vec![0, 2]);
+        let topic =
+            WritableTxnMarkerTopic::default().with_name(topic).with_partition_indexes(vec![0, 2]);
         let in_library = WritableTxnMarker::default()
             .with_producer_id(7.into())
             .with_producer_epoch(3)
@@ -83,7 +86,10 @@ mod tests {
         let (mut written, mut expected) = (Vec::new(), Vec::new());
         let request = WriteMarkers { markers: vec![marker.clone()] };
         request.write(&mut written, 1);
-        WriteTxnMarkersRequest::default().with_markers(vec![in_library]).encode(&mut expected, 1).unwrap();
+        WriteTxnMarkersRequest::default()
+            .with_markers(vec![in_library])
+            .encode(&mut expected, 1)
+            .unwrap();
         assert_eq!(written, expected);
         assert_eq!(WriteMarkers::decode(&written.into(), 0, 1).unwrap(), request);
         let request = WriteMarkers { markers: vec![Marker { transaction_version: 2, ..marker }] };

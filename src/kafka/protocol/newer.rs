@@ -1,14 +1,18 @@
-//! Versions of messages that `kafka-protocol` does not have yet, as their difference from the newest version that it
-//! has. Requests are read into the library's types, and responses written from them.
+//! Versions of messages that `kafka-protocol` does not have yet, as their difference from the
+//! newest version that it has. Requests are read into the library's types, and responses written
+//! from them.
 
 use bytes::Bytes;
 use faultline_world::encode_pooled;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
 use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
 use kafka_protocol::messages::{
-    ApiKey, DeleteGroupsResponse, DescribeLogDirsResponse, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetFetchResponse, TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    ApiKey, DeleteGroupsResponse, DescribeLogDirsResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, TopicName,
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use uuid::Uuid;
@@ -78,12 +82,14 @@ impl ApiVersionsBody {
 /// The codec for topics by id, each with partitions of the library.
 type TopicsById = Vec<(Uuid, Vec<Library>)>;
 
-/// Returns the body of a request in a layout that the library can read. Version 1 of AddRaftVoter ends with
-/// `AckWhenCommitted` and no tagged fields. Only controllers that join by themselves clear that flag (KIP-1186), so it
-/// is dropped.
+/// Returns the body of a request in a layout that the library can read. Version 1 of AddRaftVoter
+/// ends with `AckWhenCommitted` and no tagged fields. Only controllers that join by themselves
+/// clear that flag (KIP-1186), so it is dropped.
 pub(super) fn in_older_layout(api_key: i16, version: i16, body: Bytes) -> Bytes {
     match &body[..] {
-        [fields @ .., _, 0] if api_key == ApiKey::AddRaftVoter as i16 && version == 1 => [fields, &[0]].concat().into(),
+        [fields @ .., _, 0] if api_key == ApiKey::AddRaftVoter as i16 && version == 1 => {
+            [fields, &[0]].concat().into()
+        }
         _ => body,
     }
 }
@@ -100,7 +106,9 @@ pub fn read_offset_commit(
         .with_generation_id_or_member_epoch(reader.get())
         .with_member_id(reader.get())
         .with_group_instance_id(reader.get());
-    let topic = |(id, partitions)| OffsetCommitRequestTopic::default().with_name(name(id)).with_partitions(partitions);
+    let topic = |(id, partitions)| {
+        OffsetCommitRequestTopic::default().with_name(name(id)).with_partitions(partitions)
+    };
     let topics: Vec<(Uuid, Vec<_>)> = TopicsById::read(&mut reader);
     reader.skip_tagged_fields();
     reader.end(request.with_topics(topics.into_iter().map(topic).collect()))
@@ -121,8 +129,9 @@ pub fn read_txn_offset_commit(
         .with_generation_id(reader.get())
         .with_member_id(reader.get())
         .with_group_instance_id(reader.get());
-    let topic =
-        |(id, partitions)| TxnOffsetCommitRequestTopic::default().with_name(name(id)).with_partitions(partitions);
+    let topic = |(id, partitions)| {
+        TxnOffsetCommitRequestTopic::default().with_name(name(id)).with_partitions(partitions)
+    };
     let topics: Vec<(Uuid, Vec<_>)> = TopicsById::read(&mut reader);
     reader.skip_tagged_fields();
     reader.end(request.with_topics(topics.into_iter().map(topic).collect()))
@@ -136,7 +145,9 @@ pub fn read_offset_fetch(
 ) -> Result<OffsetFetchRequest, DecodeError> {
     let (groups, require_stable): (Vec<OffsetFetchGroup>, bool) =
         Reader::new(frame, at, OFFSETS_WITH_NAMES, FLEXIBLE).decode()?;
-    let topic = |(id, indexes)| OffsetFetchRequestTopics::default().with_name(name(id)).with_partition_indexes(indexes);
+    let topic = |(id, indexes)| {
+        OffsetFetchRequestTopics::default().with_name(name(id)).with_partition_indexes(indexes)
+    };
     let groups = groups.into_iter().map(|group| {
         OffsetFetchRequestGroup::default()
             .with_group_id(group.group_id.into())
@@ -144,7 +155,9 @@ pub fn read_offset_fetch(
             .with_member_epoch(group.member_epoch)
             .with_topics(group.topics.map(|topics| topics.into_iter().map(topic).collect()))
     });
-    Ok(OffsetFetchRequest::default().with_groups(groups.collect()).with_require_stable(require_stable))
+    Ok(OffsetFetchRequest::default()
+        .with_groups(groups.collect())
+        .with_require_stable(require_stable))
 }
 
 /// Encodes a response with its header. `write` writes the body up to the tagged fields.
@@ -170,8 +183,13 @@ where
     });
 }
 
-/// Writes a struct of the library with one more field at its end. The struct must have no tagged fields.
-fn put_extended(out: &mut Writer<'_>, structure: &(impl Decodable + Encodable + Default), field: &impl Field) {
+/// Writes a struct of the library with one more field at its end. The struct must have no tagged
+/// fields.
+fn put_extended(
+    out: &mut Writer<'_>,
+    structure: &(impl Decodable + Encodable + Default),
+    field: &impl Field,
+) {
     Library::write(structure, out);
     let tagged_fields = out.buffer.pop();
     debug_assert_eq!(tagged_fields, Some(0));
@@ -221,8 +239,12 @@ pub fn offset_fetch_response(
     })
 }
 
-/// Encodes a DescribeLogDirs 5 response, which says whether a directory is cordoned (KIP-1066). Ours never are.
-pub fn describe_log_dirs_response(response: &DescribeLogDirsResponse, correlation_id: i32) -> Bytes {
+/// Encodes a DescribeLogDirs 5 response, which says whether a directory is cordoned (KIP-1066).
+/// Ours never are.
+pub fn describe_log_dirs_response(
+    response: &DescribeLogDirsResponse,
+    correlation_id: i32,
+) -> Bytes {
     frame(correlation_id, 4, |out| {
         out.put(&response.throttle_time_ms);
         out.put(&response.error_code);
@@ -230,10 +252,13 @@ pub fn describe_log_dirs_response(response: &DescribeLogDirsResponse, correlatio
     })
 }
 
-/// Encodes a DeleteGroups 3 response. Its error messages are null, because the error code says all we know.
+/// Encodes a DeleteGroups 3 response. Its error messages are null, because the error code says all
+/// we know.
 pub fn delete_groups_response(response: &DeleteGroupsResponse, correlation_id: i32) -> Bytes {
     frame(correlation_id, 2, |out| {
         out.put(&response.throttle_time_ms);
-        out.array(response.results.iter(), |result, out| put_extended(out, result, &None::<StrBytes>));
+        out.array(response.results.iter(), |result, out| {
+            put_extended(out, result, &None::<StrBytes>)
+        });
     })
 }

@@ -1,8 +1,9 @@
-//! The facts that a process reports about its own decisions. The process does not know its listeners: the trace and the
-//! checkers in a test, and none in `serve`.
+//! The facts that a process reports about its own decisions. The process does not know its
+//! listeners: the trace and the checkers in a test, and none in `serve`.
 //!
-//! Observations come in families. Code that matches on them lists the kinds of the families it cares about and skips
-//! the other families, so a new kind affects only its own family. This module also has the text of each kind.
+//! Observations come in families. Code that matches on them lists the kinds of the families it
+//! cares about and skips the other families, so a new kind affects only its own family. This module
+//! also has the text of each kind.
 
 use std::fmt;
 use std::rc::Rc;
@@ -14,12 +15,15 @@ use smallvec::SmallVec;
 use uuid::Uuid;
 
 use crate::detail::Detail;
-use crate::{BrokerEpoch, BrokerId, ErrorName, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
+use crate::{
+    BrokerEpoch, BrokerId, ErrorName, LeaderEpoch, Offset, PartitionEpoch, TopicPartition,
+};
 
 /// Receives each observation with its time and its machine.
 pub type Observer = Rc<dyn Fn(Time, Name, Observation)>;
 
-/// Receives a broker's reports on its clients, by client id. Only `faultline serve` needs them, so traces omit them.
+/// Receives a broker's reports on its clients, by client id. Only `faultline serve` needs them, so
+/// traces omit them.
 pub type ClientObserver = Box<dyn Fn(&str, ClientActivity<'_>)>;
 
 /// An action of one client, as a broker sees it.
@@ -29,7 +33,11 @@ pub enum ClientActivity<'a> {
     /// The broker sent the records in [from, to) to the client.
     Fetched { partition: TopicPartition, from: Offset, to: Offset },
     /// The next response on this connection acknowledges these records.
-    Acknowledged { broker: BrokerId, conn: ConnId, batches: Vec<(TopicPartition, std::ops::Range<Offset>)> },
+    Acknowledged {
+        broker: BrokerId,
+        conn: ConnId,
+        batches: Vec<(TopicPartition, std::ops::Range<Offset>)>,
+    },
 }
 
 /// The fields that identify one stored batch. Saved as `[base, last, epoch, crc]`.
@@ -50,7 +58,9 @@ impl From<BatchInfo> for (Offset, Offset, LeaderEpoch, u32) {
 }
 
 impl From<(Offset, Offset, LeaderEpoch, u32)> for BatchInfo {
-    fn from((base_offset, last_offset, leader_epoch, crc): (Offset, Offset, LeaderEpoch, u32)) -> Self {
+    fn from(
+        (base_offset, last_offset, leader_epoch, crc): (Offset, Offset, LeaderEpoch, u32),
+    ) -> Self {
         BatchInfo { base_offset, last_offset, leader_epoch, crc }
     }
 }
@@ -58,7 +68,8 @@ impl From<(Offset, Offset, LeaderEpoch, u32)> for BatchInfo {
 /// The batches of one append. There is usually one.
 pub type Batches = SmallVec<[BatchInfo; 1]>;
 
-/// The idempotent producer of a batch, and its sequences. Saved as `[producer id, epoch, first, last]`.
+/// The idempotent producer of a batch, and its sequences. Saved as `[producer id, epoch, first,
+/// last]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(into = "(i64, i16, i32, i32)", from = "(i64, i16, i32, i32)")]
 pub struct Sequences {
@@ -86,7 +97,8 @@ impl From<(i64, i16, i32, i32)> for Sequences {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TruncationReason {
-    /// The leader's log diverges from ours at the end of an epoch (KIP-101, KIP-279, KIP-595 truncation on fetch).
+    /// The leader's log diverges from ours at the end of an epoch (KIP-101, KIP-279, KIP-595
+    /// truncation on fetch).
     DivergingEpoch,
     /// Our log end is beyond or before the leader's whole log (OFFSET_OUT_OF_RANGE).
     OutOfRange,
@@ -94,7 +106,8 @@ pub enum TruncationReason {
     HighWatermark,
 }
 
-/// The reason for a higher log start offset (`LogStartOffsetIncrementReason`, with retention split in two).
+/// The reason for a higher log start offset (`LogStartOffsetIncrementReason`, with retention split
+/// in two).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum LogStartReason {
     /// A segment older than `retention.ms` was deleted.
@@ -135,7 +148,8 @@ pub enum Observation {
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LogEvent {
-    /// The log was loaded at start. `batches` is all of it; recovery dropped `dropped_bytes` from its end.
+    /// The log was loaded at start. `batches` is all of it; recovery dropped `dropped_bytes` from
+    /// its end.
     Loaded {
         log_start: Offset,
         log_end: Offset,
@@ -160,8 +174,8 @@ pub enum LogEvent {
     },
     /// The log was truncated, so that its log end is `to`.
     Truncated { from: Offset, to: Offset, reason: TruncationReason },
-    /// Compaction removed records from the segments between `from` and `to` (exclusive). They now hold `batches`: some
-    /// of the batches before, unchanged or with fewer records.
+    /// Compaction removed records from the segments between `from` and `to` (exclusive). They now
+    /// hold `batches`: some of the batches before, unchanged or with fewer records.
     Compacted {
         from: Offset,
         to: Offset,
@@ -171,11 +185,13 @@ pub enum LogEvent {
         /// Removed tombstones that were the latest records of their keys.
         tombstones: Vec<Offset>,
     },
-    /// The log now begins at `to`. Records below it are not served any more, and `log_bytes` are left.
+    /// The log now begins at `to`. Records below it are not served any more, and `log_bytes` are
+    /// left.
     StartMoved { from: Offset, to: Offset, reason: LogStartReason, log_bytes: u64 },
     /// Everything below `offset` is durable.
     Flushed { offset: Offset },
-    /// The leader appended a marker at `offset`, which commits or aborts the producer's transaction in this partition.
+    /// The leader appended a marker at `offset`, which commits or aborts the producer's transaction
+    /// in this partition.
     TransactionEnded { offset: Offset, producer_id: i64, is_commit: bool },
     /// These producers have been silent for `producer.id.expiration.ms`, so the log forgets them.
     ProducersExpired { producer_ids: Vec<i64> },
@@ -188,7 +204,8 @@ pub enum ReplicaEvent {
     HighWatermark {
         offset: Offset,
         as_leader: bool,
-        /// On a leader, the follower whose fetch moved the high watermark. The records waited for this follower last.
+        /// On a leader, the follower whose fetch moved the high watermark. The records waited for
+        /// this follower last.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         follower: Option<BrokerId>,
     },
@@ -202,8 +219,8 @@ pub enum ReplicaEvent {
         leader: BrokerId,
         log_end: Offset,
     },
-    /// The leader learned of another ISR, or proposed one. `pending` was sent to the controller and is not confirmed.
-    /// `refused` is true if the controller has just rejected a proposal.
+    /// The leader learned of another ISR, or proposed one. `pending` was sent to the controller and
+    /// is not confirmed. `refused` is true if the controller has just rejected a proposal.
     IsrView {
         isr: Vec<BrokerId>,
         maximal_isr: Vec<BrokerId>,
@@ -212,17 +229,20 @@ pub enum ReplicaEvent {
     },
     /// A follower stops fetching, because its leader sent more than a segment may hold.
     BeyondSegment,
-    /// A follower stops fetching, because its leader sent records that begin before the follower's log end.
+    /// A follower stops fetching, because its leader sent records that begin before the follower's
+    /// log end.
     BeforeLogEnd,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ResponseEvent {
-    /// Enough replicas for `required_acks` have the appended records. The producer gets its response once this is
-    /// settled for all partitions of its request. With `required_acks` 0 it gets none.
+    /// Enough replicas for `required_acks` have the appended records. The producer gets its
+    /// response once this is settled for all partitions of its request. With `required_acks` 0 it
+    /// gets none.
     Acknowledged { required_acks: i16, base_offset: Offset, last_offset: Offset },
-    /// A produce request, or an append by the group coordinator, was rejected with a Kafka error code.
+    /// A produce request, or an append by the group coordinator, was rejected with a Kafka error
+    /// code.
     Refused { error_code: i16 },
     /// The leader rejected a producer's batch with OUT_OF_ORDER_SEQUENCE_NUMBER.
     OutOfSequence {
@@ -233,7 +253,8 @@ pub enum ResponseEvent {
     Served { from: Offset, to: Offset },
     /// The leader told a consumer at `offset` to fetch from `replica` (KIP-392).
     ReferredTo { offset: Offset, replica: BrokerId },
-    /// A follower's fetch waited until its timeout, although the partition had enough records for it.
+    /// A follower's fetch waited until its timeout, although the partition had enough records for
+    /// it.
     NotWoken,
     /// A client learned that the partition ends there (ListOffsets -1).
     LatestOffset { offset: Offset },
@@ -259,8 +280,9 @@ pub enum ControllerEvent {
         /// The new leader was not in the ISR, not eligible, and not the last leader.
         unclean: bool,
     },
-    /// `min.insync.replicas` changed, so the controller forgot which replicas outside the ISR may lead: the eligible
-    /// ones, and the last leader (`ReplicationControlManager.replayClearTopicElrs`).
+    /// `min.insync.replicas` changed, so the controller forgot which replicas outside the ISR may
+    /// lead: the eligible ones, and the last leader
+    /// (`ReplicationControlManager.replayClearTopicElrs`).
     ElrCleared { partition: TopicPartition },
     /// The topic with this id was deleted, and this partition with it.
     PartitionDeleted {
@@ -277,16 +299,18 @@ pub enum ControllerEvent {
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum QuorumEvent {
-    /// The controller leads. At the election its log ended at `log_end`, with a record of `last_epoch`.
+    /// The controller leads. At the election its log ended at `log_end`, with a record of
+    /// `last_epoch`.
     Elected { leader_epoch: LeaderEpoch, log_end: Offset, last_epoch: LeaderEpoch },
     /// The controller no longer leads.
     Deposed { leader_epoch: LeaderEpoch },
     /// The controller's log is on disk and ends at `log_end`, with a record of `last_epoch`.
     Stored { log_end: Offset, last_epoch: LeaderEpoch },
-    /// The controller knows that the record at `offset` is committed. It reports that record's changes next.
+    /// The controller knows that the record at `offset` is committed. It reports that record's
+    /// changes next.
     Committed { offset: Offset, leader_epoch: LeaderEpoch, as_leader: bool },
-    /// The controller has a snapshot of the log before `offset`, whose last record is of `last_epoch`. `crc` covers the
-    /// content.
+    /// The controller has a snapshot of the log before `offset`, whose last record is of
+    /// `last_epoch`. `crc` covers the content.
     Snapshot { offset: Offset, last_epoch: LeaderEpoch, crc: u32 },
     /// The controller leads, and its log names these voters (`kraft.version` 1).
     Voters { machines: Vec<String> },
@@ -295,29 +319,36 @@ pub enum QuorumEvent {
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GroupEvent {
-    /// The coordinator deleted the group. The next member creates a new one, whose generations begin again.
+    /// The coordinator deleted the group. The next member creates a new one, whose generations
+    /// begin again.
     Deleted,
     /// A classic member still owes its SyncGroup, but the rebalance timeout no longer runs for it.
     UnawaitedSync,
-    /// A joining member of a consumer group was rejected with FENCED_MEMBER_EPOCH, which only tells it to join.
+    /// A joining member of a consumer group was rejected with FENCED_MEMBER_EPOCH, which only tells
+    /// it to join.
     RefusedJoin,
-    /// A member's session ended less than a session timeout after the coordinator had accepted its heartbeat.
+    /// A member's session ended less than a session timeout after the coordinator had accepted its
+    /// heartbeat.
     ExpiredEarly,
-    /// The last member of the consumer protocol (KIP-848) has left, so the group becomes a classic group of this
-    /// generation. Its members must rejoin, but the stored record does not say so.
+    /// The last member of the consumer protocol (KIP-848) has left, so the group becomes a classic
+    /// group of this generation. Its members must rejoin, but the stored record does not say so.
     Downgraded { generation: i32 },
-    /// The coordinator's wall clock is behind the time of the last target assignment (KIP-848). No new assignment is
-    /// made until the clock has caught up (`GroupMetadataManager.canComputeNextTargetAssignment`).
+    /// The coordinator's wall clock is behind the time of the last target assignment (KIP-848). No
+    /// new assignment is made until the clock has caught up
+    /// (`GroupMetadataManager.canComputeNextTargetAssignment`).
     AssignmentAwaitsClock,
-    /// The coordinator removed a commit that is older than `offsets.retention.minutes` (KIP-211). `is_rebalancing` is
-    /// true if the members of the classic group are joining, or wait for their assignments.
+    /// The coordinator removed a commit that is older than `offsets.retention.minutes` (KIP-211).
+    /// `is_rebalancing` is true if the members of the classic group are joining, or wait for their
+    /// assignments.
     OffsetExpired { partition: TopicPartition, offset: Offset, is_rebalancing: bool },
-    /// The coordinator of a consumer group (KIP-848) reassigned a partition before its old owner confirmed giving it
-    /// up.
+    /// The coordinator of a consumer group (KIP-848) reassigned a partition before its old owner
+    /// confirmed giving it up.
     Unclaimed { partition: TopicPartition },
-    /// A rebalance begins because of the member with this `client.id`. The id is empty if no member caused it.
+    /// A rebalance begins because of the member with this `client.id`. The id is empty if no member
+    /// caused it.
     Rebalance { client: String, reason: RebalanceReason },
-    /// The coordinator removed a member of a classic group while a rebalance was waiting for the members to rejoin.
+    /// The coordinator removed a member of a classic group while a rebalance was waiting for the
+    /// members to rejoin.
     Removed { client: String, reason: RebalanceReason },
 }
 
@@ -326,9 +357,11 @@ pub enum GroupEvent {
 #[serde(rename_all = "kebab-case")]
 pub enum RebalanceReason {
     Joined,
-    /// A known member sent JoinGroup again with the same subscription, as a leader does when its topics change.
+    /// A known member sent JoinGroup again with the same subscription, as a leader does when its
+    /// topics change.
     Rejoined,
-    /// A member's subscription changed. Under the classic protocol it includes the partitions that the member owns.
+    /// A member's subscription changed. Under the classic protocol it includes the partitions that
+    /// the member owns.
     Resubscribed,
     /// A static member restarted, and could not simply keep its assignment.
     Returned,
@@ -341,7 +374,8 @@ pub enum RebalanceReason {
     TopicsChanged,
     /// The record of the assignment could not be written.
     NotStored,
-    /// The group returned to the classic protocol, or was loaded with more than `group.max.size` members.
+    /// The group returned to the classic protocol, or was loaded with more than `group.max.size`
+    /// members.
     Reloaded,
 }
 
@@ -351,15 +385,23 @@ impl RebalanceReason {
         match self {
             Self::Joined => format!("{client} joined"),
             Self::Rejoined => format!("{client} asked to join again"),
-            Self::Resubscribed => format!("{client} joined with another subscription or other partitions"),
+            Self::Resubscribed => {
+                format!("{client} joined with another subscription or other partitions")
+            }
             Self::Returned => format!("the static member {client} came back"),
             Self::Left => format!("{client} left"),
-            Self::SessionExpired => format!("{client} sent no heartbeat within its session timeout"),
+            Self::SessionExpired => {
+                format!("{client} sent no heartbeat within its session timeout")
+            }
             Self::JoinOverdue => format!("{client} did not rejoin within the rebalance timeout"),
-            Self::RevocationOverdue => format!("{client} did not release its partitions within the rebalance timeout"),
+            Self::RevocationOverdue => {
+                format!("{client} did not release its partitions within the rebalance timeout")
+            }
             Self::TopicsChanged => "the subscribed topics changed".to_owned(),
             Self::NotStored => "the assignment could not be stored".to_owned(),
-            Self::Reloaded => "the group changed its protocol, or exceeded group.max.size".to_owned(),
+            Self::Reloaded => {
+                "the group changed its protocol, or exceeded group.max.size".to_owned()
+            }
         }
     }
 }
@@ -372,7 +414,8 @@ pub enum TransactionEvent {
     Initialized { producer_id: i64, producer_epoch: i16 },
     /// The transaction added these partitions. `begins` is true if they are its first.
     Added { producer_id: i64, producer_epoch: i16, partitions: Vec<TopicPartition>, begins: bool },
-    /// The coordinator's clock was set back to before the transaction began, so the timeout comes later.
+    /// The coordinator's clock was set back to before the transaction began, so the timeout comes
+    /// later.
     AwaitsClock { partitions: Vec<TopicPartition> },
     /// The outcome is certain, and markers are being written.
     Decided { is_commit: bool, by: EndedBy },
@@ -398,13 +441,14 @@ pub enum EndedBy {
 pub enum BrokerEvent {
     /// The broker registered with the controller under a new epoch.
     Registered { broker_epoch: BrokerEpoch },
-    /// The broker began to recover its logs, which takes this long at the disk's present speed. It stays fenced
-    /// meanwhile. A recovery of less than 100 ms is not reported.
+    /// The broker began to recover its logs, which takes this long at the disk's present speed. It
+    /// stays fenced meanwhile. A recovery of less than 100 ms is not reported.
     Recovering { needs_ms: u64 },
     /// A log directory failed, and all partitions in it.
     LogDirFailed { log_dir: String },
-    /// The controller rejected the broker's request to create an internal topic with `replicas` replicas. The broker
-    /// knows of `brokers` registered brokers. It reports only the first of its attempts.
+    /// The controller rejected the broker's request to create an internal topic with `replicas`
+    /// replicas. The broker knows of `brokers` registered brokers. It reports only the first of its
+    /// attempts.
     TopicRejected { topic: String, error_code: i16, replicas: i16, brokers: usize },
     /// The process shut down in an orderly way.
     CleanShutdown,
@@ -426,7 +470,9 @@ impl Observation {
                 _,
                 GroupEvent::OffsetExpired { partition, .. } | GroupEvent::Unclaimed { partition },
             ) => Some(*partition),
-            Observation::Controller(ControllerEvent::Fenced { .. } | ControllerEvent::Unregistered { .. })
+            Observation::Controller(
+                ControllerEvent::Fenced { .. } | ControllerEvent::Unregistered { .. },
+            )
             | Observation::Group(..)
             | Observation::Transaction(..)
             | Observation::Broker(_)
@@ -456,19 +502,38 @@ impl fmt::Display for Observation {
 impl LogEvent {
     fn describe(&self, partition: &TopicPartition, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LogEvent::Loaded { log_start, log_end, high_watermark, batches, dropped_bytes, clean } => {
+            LogEvent::Loaded {
+                log_start,
+                log_end,
+                high_watermark,
+                batches,
+                dropped_bytes,
+                clean,
+            } => {
                 let stop = if *clean { "clean" } else { "unclean" };
                 let batches = Range(batches);
-                write!(f, "loaded {partition} [{log_start}, {log_end}) high watermark {high_watermark}, {batches}")?;
+                write!(
+                    f,
+                    "loaded {partition} [{log_start}, {log_end}) high watermark {high_watermark}, \
+                     {batches}"
+                )?;
                 write!(f, ", {dropped_bytes} bytes dropped, after {stop} shutdown")
             }
             LogEvent::OfTopic { topic_id: _ } => write!(f, "found the topic of {partition}"),
             LogEvent::Appended { as_leader, leader_epoch, batches, sequences } => {
                 let role = role(*as_leader);
-                write!(f, "appended to {partition} as {role} in epoch {leader_epoch}: {}", Range(batches))?;
+                write!(
+                    f,
+                    "appended to {partition} as {role} in epoch {leader_epoch}: {}",
+                    Range(batches)
+                )?;
                 match sequences {
                     Some(Sequences { producer_id, producer_epoch, first, last }) => {
-                        write!(f, ", sequences {first} to {last} of producer {producer_id}, epoch {producer_epoch}")
+                        write!(
+                            f,
+                            ", sequences {first} to {last} of producer {producer_id}, epoch \
+                             {producer_epoch}"
+                        )
                     }
                     None => Ok(()),
                 }
@@ -477,7 +542,11 @@ impl LogEvent {
                 write!(f, "truncated {partition} from {from} to {to} ({reason})")
             }
             LogEvent::Compacted { from, to, batches, .. } => {
-                write!(f, "compacted {partition} from {from} to {to}, {} batches are left", batches.len())
+                write!(
+                    f,
+                    "compacted {partition} from {from} to {to}, {} batches are left",
+                    batches.len()
+                )
             }
             LogEvent::StartMoved { from, to, reason, log_bytes: _ } => {
                 write!(f, "moved the log start of {partition} from {from} to {to} ({reason})")
@@ -485,10 +554,18 @@ impl LogEvent {
             LogEvent::Flushed { offset } => write!(f, "flushed {partition} below {offset}"),
             LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
                 let verb = if *is_commit { "committed" } else { "aborted" };
-                write!(f, "{verb} the transaction of producer {producer_id} in {partition} with the marker at {offset}")
+                write!(
+                    f,
+                    "{verb} the transaction of producer {producer_id} in {partition} with the \
+                     marker at {offset}"
+                )
             }
             LogEvent::ProducersExpired { producer_ids } => {
-                write!(f, "forgot the producers {producer_ids:?} of {partition} after producer.id.expiration.ms")
+                write!(
+                    f,
+                    "forgot the producers {producer_ids:?} of {partition} after \
+                     producer.id.expiration.ms"
+                )
             }
         }
     }
@@ -498,14 +575,29 @@ impl ReplicaEvent {
     fn describe(&self, partition: &TopicPartition, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ReplicaEvent::HighWatermark { offset, as_leader, .. } => {
-                write!(f, "moved the high watermark of {partition} to {offset} as {}", role(*as_leader))
+                write!(
+                    f,
+                    "moved the high watermark of {partition} to {offset} as {}",
+                    role(*as_leader)
+                )
             }
             ReplicaEvent::BecameLeader { leader_epoch, log_end, isr } => {
-                write!(f, "leads {partition} in epoch {leader_epoch} from log end {log_end}, ISR {isr:?}")
+                write!(
+                    f,
+                    "leads {partition} in epoch {leader_epoch} from log end {log_end}, ISR {isr:?}"
+                )
             }
             ReplicaEvent::BecameFollower { leader_epoch, leader, log_end } => {
-                let leader = if *leader == BrokerId::NONE { "nobody".to_owned() } else { format!("broker-{leader}") };
-                write!(f, "follows {leader} for {partition} in epoch {leader_epoch} from log end {log_end}")
+                let leader = if *leader == BrokerId::NONE {
+                    "nobody".to_owned()
+                } else {
+                    format!("broker-{leader}")
+                };
+                write!(
+                    f,
+                    "follows {leader} for {partition} in epoch {leader_epoch} from log end \
+                     {log_end}"
+                )
             }
             ReplicaEvent::IsrView { isr, maximal_isr, pending, refused: _ } => {
                 let verb = if *pending { "asked for" } else { "knows" };
@@ -515,7 +607,11 @@ impl ReplicaEvent {
                 write!(f, "stopped fetching {partition}: its leader sent more than segment.bytes")
             }
             ReplicaEvent::BeforeLogEnd => {
-                write!(f, "stopped fetching {partition}: its leader sent records from before its own log end")
+                write!(
+                    f,
+                    "stopped fetching {partition}: its leader sent records from before its own log \
+                     end"
+                )
             }
         }
     }
@@ -525,7 +621,10 @@ impl ResponseEvent {
     fn describe(&self, partition: &TopicPartition, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ResponseEvent::Acknowledged { required_acks, base_offset, last_offset } => {
-                write!(f, "acknowledged {partition} {base_offset} to {last_offset} (acks={required_acks})")
+                write!(
+                    f,
+                    "acknowledged {partition} {base_offset} to {last_offset} (acks={required_acks})"
+                )
             }
             ResponseEvent::Refused { error_code } => {
                 write!(f, "refused to append to {partition}: {}", ErrorName::of(*error_code))
@@ -537,8 +636,12 @@ impl ResponseEvent {
             ResponseEvent::ReferredTo { offset, replica } => {
                 write!(f, "sent a consumer at offset {offset} of {partition} to broker-{replica}")
             }
-            ResponseEvent::NotWoken => write!(f, "let a fetch of {partition} wait although there were records"),
-            ResponseEvent::LatestOffset { offset } => write!(f, "said that {partition} ends at {offset}"),
+            ResponseEvent::NotWoken => {
+                write!(f, "let a fetch of {partition} wait although there were records")
+            }
+            ResponseEvent::LatestOffset { offset } => {
+                write!(f, "said that {partition} ends at {offset}")
+            }
         }
     }
 }
@@ -569,9 +672,15 @@ impl fmt::Display for ControllerEvent {
                 write!(f, ", partition epoch {partition_epoch}{unclean}")
             }
             ControllerEvent::ElrCleared { partition } => {
-                write!(f, "forgot who is eligible to lead {partition}, because min.insync.replicas changed")
+                write!(
+                    f,
+                    "forgot who is eligible to lead {partition}, because min.insync.replicas \
+                     changed"
+                )
             }
-            ControllerEvent::PartitionDeleted { partition, .. } => write!(f, "deleted {partition} with its topic"),
+            ControllerEvent::PartitionDeleted { partition, .. } => {
+                write!(f, "deleted {partition} with its topic")
+            }
             ControllerEvent::Unregistered { broker } => write!(f, "unregistered broker-{broker}"),
             ControllerEvent::Fenced { broker, broker_epoch, fenced } => {
                 let verb = if *fenced { "fenced" } else { "unfenced" };
@@ -585,15 +694,24 @@ impl fmt::Display for QuorumEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             QuorumEvent::Elected { leader_epoch, log_end, last_epoch: _ } => {
-                write!(f, "became the active controller in epoch {leader_epoch}, with log end {log_end}")
+                write!(
+                    f,
+                    "became the active controller in epoch {leader_epoch}, with log end {log_end}"
+                )
             }
             QuorumEvent::Deposed { leader_epoch } => {
                 write!(f, "is no longer the active controller of epoch {leader_epoch}")
             }
             QuorumEvent::Voters { machines } => write!(f, "has the voters {}", machines.join(", ")),
-            QuorumEvent::Stored { log_end, last_epoch: _ } => write!(f, "has the metadata log up to {log_end} on disk"),
-            QuorumEvent::Committed { offset, .. } => write!(f, "committed the metadata record at {offset}"),
-            QuorumEvent::Snapshot { offset, .. } => write!(f, "has a snapshot of the metadata before {offset}"),
+            QuorumEvent::Stored { log_end, last_epoch: _ } => {
+                write!(f, "has the metadata log up to {log_end} on disk")
+            }
+            QuorumEvent::Committed { offset, .. } => {
+                write!(f, "committed the metadata record at {offset}")
+            }
+            QuorumEvent::Snapshot { offset, .. } => {
+                write!(f, "has a snapshot of the metadata before {offset}")
+            }
         }
     }
 }
@@ -603,24 +721,46 @@ impl GroupEvent {
         match self {
             GroupEvent::Deleted => write!(f, "deleted group {group}"),
             GroupEvent::UnawaitedSync => {
-                write!(f, "stopped the rebalance timeout of group {group}, although a SyncGroup is missing")
+                write!(
+                    f,
+                    "stopped the rebalance timeout of group {group}, although a SyncGroup is \
+                     missing"
+                )
             }
-            GroupEvent::RefusedJoin => write!(f, "refused a joining member of group {group} by telling it to join"),
+            GroupEvent::RefusedJoin => {
+                write!(f, "refused a joining member of group {group} by telling it to join")
+            }
             GroupEvent::ExpiredEarly => {
                 write!(f, "ended the session of a member of group {group} that sent heartbeats")
             }
             GroupEvent::AssignmentAwaitsClock => {
-                write!(f, "postponed a new assignment of group {group}, because its clock is behind the last one")
+                write!(
+                    f,
+                    "postponed a new assignment of group {group}, because its clock is behind the \
+                     last one"
+                )
             }
             GroupEvent::Downgraded { generation } => {
-                write!(f, "made {group} a classic group in generation {generation}, whose members are to join again")
+                write!(
+                    f,
+                    "made {group} a classic group in generation {generation}, whose members are to \
+                     join again"
+                )
             }
             GroupEvent::OffsetExpired { partition, offset, is_rebalancing } => {
                 let rebalancing = if *is_rebalancing { " during a rebalance" } else { "" };
-                write!(f, "removed the expired commit {offset} of group {group} in {partition}{rebalancing}")
+                write!(
+                    f,
+                    "removed the expired commit {offset} of group {group} in \
+                     {partition}{rebalancing}"
+                )
             }
             GroupEvent::Unclaimed { partition } => {
-                write!(f, "reassigned {partition} in group {group} before its old owner confirmed giving it up")
+                write!(
+                    f,
+                    "reassigned {partition} in group {group} before its old owner confirmed giving \
+                     it up"
+                )
             }
             GroupEvent::Rebalance { client, reason } => {
                 write!(f, "began a rebalance of group {group}, because {}", reason.text(client))
@@ -645,7 +785,8 @@ impl TransactionEvent {
             TransactionEvent::AwaitsClock { .. } => {
                 write!(
                     f,
-                    "waits with the timeout of {id}, because its clock is behind the beginning of the transaction"
+                    "waits with the timeout of {id}, because its clock is behind the beginning of \
+                     the transaction"
                 )
             }
             TransactionEvent::Decided { is_commit, by } => {
@@ -683,12 +824,19 @@ impl fmt::Display for Names<'_> {
 impl fmt::Display for BrokerEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            BrokerEvent::Registered { broker_epoch } => write!(f, "registered with broker epoch {broker_epoch}"),
-            BrokerEvent::Recovering { needs_ms } => write!(f, "began to recover its logs, which needs {needs_ms} ms"),
+            BrokerEvent::Registered { broker_epoch } => {
+                write!(f, "registered with broker epoch {broker_epoch}")
+            }
+            BrokerEvent::Recovering { needs_ms } => {
+                write!(f, "began to recover its logs, which needs {needs_ms} ms")
+            }
             BrokerEvent::LogDirFailed { log_dir } => write!(f, "log directory {log_dir} failed"),
             BrokerEvent::TopicRejected { topic, error_code, replicas, brokers } => {
                 let error = ErrorName::of(*error_code);
-                write!(f, "could not create {topic}: {error} (replicas: {replicas}, brokers: {brokers})")
+                write!(
+                    f,
+                    "could not create {topic}: {error} (replicas: {replicas}, brokers: {brokers})"
+                )
             }
             BrokerEvent::CleanShutdown => f.write_str("shut down cleanly"),
         }
@@ -720,7 +868,8 @@ impl fmt::Display for LogStartReason {
     }
 }
 
-/// Prints batches briefly: their offset range, and the CRC of a single batch or the number of several.
+/// Prints batches briefly: their offset range, and the CRC of a single batch or the number of
+/// several.
 struct Range<'a>(&'a [BatchInfo]);
 
 impl fmt::Display for Range<'_> {
@@ -729,7 +878,13 @@ impl fmt::Display for Range<'_> {
             [] => f.write_str("no batch"),
             [one] => write!(f, "{} to {} (crc {:08x})", one.base_offset, one.last_offset, one.crc),
             [first, .., last] => {
-                write!(f, "{} to {} in {} batches", first.base_offset, last.last_offset, self.0.len())
+                write!(
+                    f,
+                    "{} to {} in {} batches",
+                    first.base_offset,
+                    last.last_offset,
+                    self.0.len()
+                )
             }
         }
     }

@@ -1,5 +1,6 @@
-//! The Produce request and response. With Fetch they make up nearly all traffic of a cluster, so they have cheaper
-//! types than those of `kafka-protocol`. Tests compare their bytes with that crate's in every version.
+//! The Produce request and response. With Fetch they make up nearly all traffic of a cluster, so
+//! they have cheaper types than those of `kafka-protocol`. Tests compare their bytes with that
+//! crate's in every version.
 
 use std::ops::RangeInclusive;
 
@@ -135,7 +136,9 @@ impl ProduceResponse {
             out.put(&correlation_id);
             out.no_tagged_fields();
             out.length(self.topics.len());
-            for (topic_at, TopicResponse { topic, id, partitions }) in self.topics.iter().enumerate() {
+            for (topic_at, TopicResponse { topic, id, partitions }) in
+                self.topics.iter().enumerate()
+            {
                 if version <= 12 {
                     out.put(topic)
                 } else {
@@ -144,7 +147,10 @@ impl ProduceResponse {
                 out.length(partitions.len());
                 for (partition_at, partition) in partitions.iter().enumerate() {
                     let at = (topic_at, partition_at);
-                    partition.encode(&mut out, self.rejections.iter().find(|rejection| rejection.at == at));
+                    partition.encode(
+                        &mut out,
+                        self.rejections.iter().find(|rejection| rejection.at == at),
+                    );
                 }
                 out.no_tagged_fields();
             }
@@ -178,7 +184,14 @@ impl Field for PartitionResponse {
                 current_leader = Some((field.get(), field.get()));
             }
         });
-        PartitionResponse { index, error, base_offset, log_append_time_ms, log_start, current_leader }
+        PartitionResponse {
+            index,
+            error,
+            base_offset,
+            log_append_time_ms,
+            log_start,
+            current_leader,
+        }
     }
 }
 
@@ -234,13 +247,15 @@ mod tests {
     }
 
     fn request() -> impl Strategy<Value = ProduceRequest> {
-        let records = proptest::option::of(proptest::collection::vec(any::<u8>(), 0..300).prop_map(Bytes::from));
-        let partition = (any::<i32>(), records).prop_map(|(index, records)| PartitionData { index, records });
-        let topic = (name(), proptest::collection::vec(partition, 0..3)).prop_map(|(topic, partitions)| TopicData {
-            topic,
-            id: Uuid::nil(),
-            partitions: partitions.into(),
-        });
+        let records = proptest::option::of(
+            proptest::collection::vec(any::<u8>(), 0..300).prop_map(Bytes::from),
+        );
+        let partition =
+            (any::<i32>(), records).prop_map(|(index, records)| PartitionData { index, records });
+        let topic =
+            (name(), proptest::collection::vec(partition, 0..3)).prop_map(|(topic, partitions)| {
+                TopicData { topic, id: Uuid::nil(), partitions: partitions.into() }
+            });
         let id = proptest::option::of("[a-z]{0,20}");
         (id, -1..=1i16, any::<i32>(), proptest::collection::vec(topic, 0..3)).prop_map(
             |(id, acks, timeout_ms, topics)| {
@@ -252,34 +267,44 @@ mod tests {
 
     fn response() -> impl Strategy<Value = ProduceResponse> {
         let leader = proptest::option::of((0..9i32, 0..9i32));
-        let partition = (any::<i32>(), any::<bool>(), any::<i64>(), any::<i64>(), any::<i64>(), leader).prop_map(
-            |(index, is_error, base_offset, log_append_time_ms, log_start, leader)| PartitionResponse {
-                index,
-                error: is_error.then_some(ErrorCode::NotLeaderOrFollower),
-                base_offset: Offset(base_offset),
-                log_append_time_ms,
-                log_start: Offset(log_start),
-                current_leader: leader.map(|(id, epoch)| (BrokerId(id), LeaderEpoch(epoch))),
-            },
-        );
-        let topic = (name(), proptest::collection::vec(partition, 0..3))
-            .prop_map(|(topic, partitions)| TopicResponse { topic, id: Uuid::nil(), partitions: partitions.into() });
+        let partition =
+            (any::<i32>(), any::<bool>(), any::<i64>(), any::<i64>(), any::<i64>(), leader)
+                .prop_map(
+                    |(index, is_error, base_offset, log_append_time_ms, log_start, leader)| {
+                        PartitionResponse {
+                            index,
+                            error: is_error.then_some(ErrorCode::NotLeaderOrFollower),
+                            base_offset: Offset(base_offset),
+                            log_append_time_ms,
+                            log_start: Offset(log_start),
+                            current_leader: leader
+                                .map(|(id, epoch)| (BrokerId(id), LeaderEpoch(epoch))),
+                        }
+                    },
+                );
+        let topic =
+            (name(), proptest::collection::vec(partition, 0..3)).prop_map(|(topic, partitions)| {
+                TopicResponse { topic, id: Uuid::nil(), partitions: partitions.into() }
+            });
         let endpoint = (0..9i32, "[a-z]{1,9}").prop_map(|(id, host)| {
-            NodeEndpoint::default().with_node_id(id.into()).with_host(StrBytes::from_string(host)).with_port(9092)
+            NodeEndpoint::default()
+                .with_node_id(id.into())
+                .with_host(StrBytes::from_string(host))
+                .with_port(9092)
         });
-        (proptest::collection::vec(topic, 0..3), proptest::collection::vec(endpoint, 0..3)).prop_map(
-            |(topics, node_endpoints)| ProduceResponse {
+        (proptest::collection::vec(topic, 0..3), proptest::collection::vec(endpoint, 0..3))
+            .prop_map(|(topics, node_endpoints)| ProduceResponse {
                 topics: topics.into(),
                 throttle_ms: 0,
                 node_endpoints,
                 rejections: Vec::new(),
-            },
-        )
+            })
     }
 
     fn request_in_library(request: &ProduceRequest) -> LibraryProduceRequest {
-        let partition =
-            |p: &PartitionData| PartitionProduceData::default().with_index(p.index).with_records(p.records.clone());
+        let partition = |p: &PartitionData| {
+            PartitionProduceData::default().with_index(p.index).with_records(p.records.clone())
+        };
         let topics = request.topics.iter().map(|t| {
             TopicProduceData::default()
                 .with_name(t.topic.clone())
@@ -302,8 +327,9 @@ mod tests {
                 .with_log_append_time_ms(p.log_append_time_ms)
                 .with_log_start_offset(p.log_start.0);
             if let Some((id, epoch)) = p.current_leader.filter(|_| version >= 10) {
-                partition.current_leader =
-                    LeaderIdAndEpoch::default().with_leader_id(id.0.into()).with_leader_epoch(epoch.0);
+                partition.current_leader = LeaderIdAndEpoch::default()
+                    .with_leader_id(id.0.into())
+                    .with_leader_epoch(epoch.0);
             }
             partition
         };
@@ -314,7 +340,9 @@ mod tests {
                 .with_partition_responses(t.partitions.iter().map(partition).collect())
         });
         let endpoints = if version >= 10 { response.node_endpoints.clone() } else { Vec::new() };
-        LibraryProduceResponse::default().with_responses(topics.collect()).with_node_endpoints(endpoints)
+        LibraryProduceResponse::default()
+            .with_responses(topics.collect())
+            .with_node_endpoints(endpoints)
     }
 
     /// Keeps only the topic's name or only its id, as this version does.
@@ -357,7 +385,8 @@ mod tests {
             // The decoder skips the fields that we do not use.
             if version >= 8 {
                 let error = BatchIndexAndErrorMessage::default().with_batch_index(1);
-                for partition in in_library.responses.iter_mut().flat_map(|t| &mut t.partition_responses) {
+                for partition in in_library.responses.iter_mut()
+                    .flat_map(|t| &mut t.partition_responses) {
                     partition.record_errors = vec![error.clone()];
                     partition.error_message = Some(StrBytes::from_static_str("no"));
                 }
@@ -371,8 +400,12 @@ mod tests {
             request in request(), response in response(), version in VERSIONS, at: usize, byte: u8,
         ) {
             let (asked, returned) = (written(&request, version), response.encode(version, 7));
-            prop_assert!(ProduceRequest::decode(&asked.slice(..at % asked.len()), 0, version).is_err());
-            prop_assert!(ProduceResponse::decode(&returned.slice(..at % returned.len()), version).is_err());
+            prop_assert!(
+                ProduceRequest::decode(&asked.slice(..at % asked.len()), 0, version).is_err()
+            );
+            prop_assert!(
+                ProduceResponse::decode(&returned.slice(..at % returned.len()), version).is_err()
+            );
             let garbled = |bytes: &Bytes| {
                 let mut bytes = bytes.to_vec();
                 let at = at % bytes.len();

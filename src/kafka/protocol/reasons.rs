@@ -1,4 +1,5 @@
-//! The reasons that processes give for their decisions and their waits. Traces and explanations both name them.
+//! The reasons that processes give for their decisions and their waits. Traces and explanations
+//! both name them.
 
 use serde::{Deserialize, Serialize};
 

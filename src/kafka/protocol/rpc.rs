@@ -2,7 +2,8 @@
 //!
 //! One [`RpcClient`] owns the outgoing connections of one part of a process (a producer, a broker's
 //! replica fetchers, its channel to the controller). It connects on demand with backoff, negotiates
-//! versions, matches responses to requests, and turns silence into timeouts. Used by brokers and clients.
+//! versions, matches responses to requests, and turns silence into timeouts. Used by brokers and
+//! clients.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -10,7 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_world::{ConnId, Endpoint, Event, HostPort, Rng, Time};
-use kafka_protocol::messages::{ApiVersionsRequest, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
 use kafka_protocol::protocol::{Request, StrBytes};
 use rand::RngExt;
 
@@ -28,7 +31,8 @@ pub struct PeerId(usize);
 pub struct RpcConfig {
     /// `client.id` in every request header.
     pub client_id: StrBytes,
-    /// `reconnect.backoff.ms`, doubled per failure up to `reconnect.backoff.max.ms`, with 20 % jitter.
+    /// `reconnect.backoff.ms`, doubled per failure up to `reconnect.backoff.max.ms`, with 20 %
+    /// jitter.
     pub reconnect_backoff: Duration,
     pub reconnect_backoff_max: Duration,
     /// `socket.connection.setup.timeout.ms`, doubled per attempt that failed up to
@@ -42,7 +46,8 @@ pub struct RpcConfig {
     pub discover_versions: bool,
 }
 
-/// Reads `connections.max.idle.ms`. Java writes -1 for no limit, librdkafka 0, and many users a huge number.
+/// Reads `connections.max.idle.ms`. Java writes -1 for no limit, librdkafka 0, and many users a
+/// huge number.
 pub fn idle_limit(ms: i64) -> Option<Duration> {
     u32::try_from(ms).ok().filter(|ms| *ms > 0).map(|ms| Duration::from_millis(ms.into()))
 }
@@ -50,10 +55,12 @@ pub fn idle_limit(ms: i64) -> Option<Duration> {
 /// The reason why a request got no response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RpcError {
-    /// The connection failed before a response came. The request may have been processed, unless `sent` is false.
+    /// The connection failed before a response came. The request may have been processed, unless
+    /// `sent` is false.
     #[error("disconnected")]
     Disconnected { sent: bool },
-    /// No response within the request's timeout. The request may have been processed, unless `sent` is false.
+    /// No response within the request's timeout. The request may have been processed, unless `sent`
+    /// is false.
     #[error("timed out")]
     TimedOut { sent: bool },
     /// The peer does not serve this version of the API.
@@ -165,18 +172,23 @@ impl<T> Peer<T> {
     fn conn(&self) -> Option<ConnId> {
         match self.link {
             Link::Down => None,
-            Link::Connecting { conn, .. } | Link::Negotiating { conn, .. } | Link::Ready { conn } => Some(conn),
+            Link::Connecting { conn, .. }
+            | Link::Negotiating { conn, .. }
+            | Link::Ready { conn } => Some(conn),
         }
     }
 
-    /// The time at which a ready connection is closed, even if a request waits (`Selector.maybeCloseOldestConnection`).
+    /// The time at which a ready connection is closed, even if a request waits
+    /// (`Selector.maybeCloseOldestConnection`).
     fn idle_at(&self, config: &RpcConfig) -> Option<Time> {
         config.max_idle.map(|limit| self.used_at + limit)
     }
 
     fn deadline(&self, config: &RpcConfig) -> Option<Time> {
         let link = match self.link {
-            Link::Connecting { deadline, .. } | Link::Negotiating { deadline, .. } => Some(deadline),
+            Link::Connecting { deadline, .. } | Link::Negotiating { deadline, .. } => {
+                Some(deadline)
+            }
             Link::Down if !self.queued.is_empty() => Some(self.retry_at),
             Link::Ready { .. } => self.idle_at(config),
             Link::Down => None,
@@ -195,11 +207,15 @@ impl<T> Peer<T> {
         Time::earliest([queued, in_flight])
     }
 
-    /// Makes the connection ready with the server's ApiVersions response. Returns false if that is malformed.
+    /// Makes the connection ready with the server's ApiVersions response. Returns false if that is
+    /// malformed.
     #[cold]
     fn on_versions(&mut self, conn: ConnId, frame: &Bytes) -> bool {
-        let Ok(response) = wire::decode_response::<ApiVersionsRequest>(frame, 3) else { return false };
-        self.versions = response.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
+        let Ok(response) = wire::decode_response::<ApiVersionsRequest>(frame, 3) else {
+            return false;
+        };
+        self.versions =
+            response.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
         let mut features = response.finalized_features.iter();
         let feature = features.find(|feature| feature.name.as_str() == "transaction.version");
         self.transaction_version = feature.map_or(0, |feature| feature.max_version_level);
@@ -210,18 +226,30 @@ impl<T> Peer<T> {
 
     /// Sends a request whose response is awaited.
     fn transmit(&mut self, conn: ConnId, request: Pending<T>, net: &mut Endpoint) {
-        let Pending { correlation_id, api_key: _, api_version, frame, deadline, expects_response: _, tag } = request;
+        let Pending {
+            correlation_id,
+            api_key: _,
+            api_version,
+            frame,
+            deadline,
+            expects_response: _,
+            tag,
+        } = request;
         net.send(conn, frame);
         self.in_flight.push_back(InFlight { correlation_id, api_version, deadline, tag });
     }
 
     fn serves(&self, api_key: i16, version: i16) -> bool {
         self.versions.is_empty()
-            || self.versions.iter().any(|&(key, min, max)| key == api_key && (min..=max).contains(&version))
+            || self
+                .versions
+                .iter()
+                .any(|&(key, min, max)| key == api_key && (min..=max).contains(&version))
     }
 }
 
-/// `first`, doubled with every failure up to `max`, then up to 20 % more or less (`ExponentialBackoff`).
+/// `first`, doubled with every failure up to `max`, then up to 20 % more or less
+/// (`ExponentialBackoff`).
 fn backoff(first: Duration, max: Duration, failures: u32, rng: &mut Rng) -> Duration {
     first.saturating_mul(1 << failures.min(16)).min(max) * rng.random_range(800..=1200) / 1000
 }
@@ -235,7 +263,8 @@ pub struct RpcClient<T> {
     disconnects: u64,
     /// Requests whose version the peer does not serve. The next timer completes them.
     refused: Vec<Completion<T>>,
-    /// Caches [`RpcClient::deadline`] until something changes, because a process asks for it after every event.
+    /// Caches [`RpcClient::deadline`] until something changes, because a process asks for it after
+    /// every event.
     deadline: Cell<Option<Option<Time>>>,
 }
 
@@ -266,7 +295,8 @@ impl<T> RpcClient<T> {
         PeerId(self.peers.len() - 1)
     }
 
-    /// `wanted`, or the newest version that `peer` serves if that is older (`NodeApiVersions.latestUsableVersion`).
+    /// `wanted`, or the newest version that `peer` serves if that is older
+    /// (`NodeApiVersions.latestUsableVersion`).
     pub fn usable_version<R: EncodeRequest>(&self, peer: PeerId, wanted: i16) -> i16 {
         let served = self.peers[peer.0].versions.iter().find(|(key, ..)| *key == R::KEY);
         served.map_or(wanted, |(.., newest)| wanted.min(*newest))
@@ -291,13 +321,14 @@ impl<T> RpcClient<T> {
         self.peers.iter().map(|peer| peer.transaction_version).max().unwrap_or(0)
     }
 
-    /// Counts the connections and connection attempts that failed (`MetadataUpdater.handleServerDisconnect`).
+    /// Counts the connections and connection attempts that failed
+    /// (`MetadataUpdater.handleServerDisconnect`).
     pub fn disconnects(&self) -> u64 {
         self.disconnects
     }
 
-    /// Starts a connection ahead of the first request (`NetworkClient.ready`). No-op unless it is down and its
-    /// backoff has ended.
+    /// Starts a connection ahead of the first request (`NetworkClient.ready`). No-op unless it is
+    /// down and its backoff has ended.
     pub fn connect(&mut self, now: Time, peer: PeerId, net: &mut Endpoint) {
         self.deadline.set(None);
         if matches!(self.peers[peer.0].link, Link::Down) && self.peers[peer.0].retry_at <= now {
@@ -306,8 +337,10 @@ impl<T> RpcClient<T> {
     }
 
     fn begin_connect(&mut self, now: Time, index: usize, net: &mut Endpoint) {
-        let (first, max) = (self.config.connection_setup_timeout, self.config.connection_setup_timeout_max);
-        let timeout = backoff(first, max, self.peers[index].failed_connects, &mut self.rng).min(max);
+        let (first, max) =
+            (self.config.connection_setup_timeout, self.config.connection_setup_timeout_max);
+        let timeout =
+            backoff(first, max, self.peers[index].failed_connects, &mut self.rng).min(max);
         let conn = net.connect(&self.peers[index].address);
         self.peers[index].link = Link::Connecting { conn, deadline: now + timeout };
     }
@@ -327,17 +360,27 @@ impl<T> RpcClient<T> {
         let correlation_id = self.correlation_id();
         let frame = wire::encode_request(body, api_version, correlation_id, &self.config.client_id);
         let (api_key, deadline, expects_response) = (R::KEY, now + timeout, true);
-        let request = Pending { correlation_id, api_key, api_version, frame, deadline, expects_response, tag };
+        let request = Pending {
+            correlation_id,
+            api_key,
+            api_version,
+            frame,
+            deadline,
+            expects_response,
+            tag,
+        };
         self.enqueue(now, peer, request, net);
     }
 
-    /// Gives the requests queued for `peer` a full `timeout` once it is ready (`NetworkClientUtils.awaitReady`).
+    /// Gives the requests queued for `peer` a full `timeout` once it is ready
+    /// (`NetworkClientUtils.awaitReady`).
     pub fn await_ready(&mut self, peer: PeerId, timeout: Duration) {
         let peer = &mut self.peers[peer.0];
         peer.timeout_once_ready = (!peer.queued.is_empty()).then_some(timeout);
     }
 
-    /// Sends a request that has no response (Produce with acks=0). It completes when it is handed to the network.
+    /// Sends a request that has no response (Produce with acks=0). It completes when it is handed
+    /// to the network.
     #[allow(clippy::too_many_arguments)] // what a request is made of
     pub fn send_oneway<R: EncodeRequest>(
         &mut self,
@@ -353,7 +396,15 @@ impl<T> RpcClient<T> {
         let correlation_id = self.correlation_id();
         let frame = wire::encode_request(body, api_version, correlation_id, &self.config.client_id);
         let (api_key, deadline, expects_response) = (R::KEY, now + timeout, false);
-        let request = Pending { correlation_id, api_key, api_version, frame, deadline, expects_response, tag };
+        let request = Pending {
+            correlation_id,
+            api_key,
+            api_version,
+            frame,
+            deadline,
+            expects_response,
+            tag,
+        };
         self.deadline.set(None);
         self.peers[peer.0].queued.push_back(request);
         self.advance(now, peer.0, net, out);
@@ -369,7 +420,10 @@ impl<T> RpcClient<T> {
                 peer.used_at = now;
                 peer.transmit(conn, request, net);
             }
-            Link::Down | Link::Connecting { .. } | Link::Negotiating { .. } | Link::Ready { .. } => {
+            Link::Down
+            | Link::Connecting { .. }
+            | Link::Negotiating { .. }
+            | Link::Ready { .. } => {
                 peer.queued.push_back(request);
                 let mut refused = std::mem::take(&mut self.refused);
                 self.advance(now, to.0, net, &mut refused);
@@ -388,8 +442,15 @@ impl<T> RpcClient<T> {
         self.fail_all(peer.0, out);
     }
 
-    /// Handles an event if it concerns one of our connections, and takes its frame; false if it does not.
-    pub fn on_event(&mut self, now: Time, event: &mut Event, net: &mut Endpoint, out: &mut Vec<Completion<T>>) -> bool {
+    /// Handles an event if it concerns one of our connections, and takes its frame; false if it
+    /// does not.
+    pub fn on_event(
+        &mut self,
+        now: Time,
+        event: &mut Event,
+        net: &mut Endpoint,
+        out: &mut Vec<Completion<T>>,
+    ) -> bool {
         let conn = match event {
             Event::Connected(conn) | Event::Closed(conn) | Event::Frame(conn, _) => *conn,
             Event::Accepted(_) | Event::IoReady | Event::Terminate => return false,
@@ -400,10 +461,14 @@ impl<T> RpcClient<T> {
         self.deadline.set(None);
         self.peers[index].used_at = now;
         match event {
-            Event::Frame(_, frame) => self.on_frame(now, index, std::mem::take(frame).into_bytes(), net, out),
+            Event::Frame(_, frame) => {
+                self.on_frame(now, index, std::mem::take(frame).into_bytes(), net, out)
+            }
             Event::Connected(_) => self.on_connected(now, index, conn, net),
             Event::Closed(_) => self.on_closed(now, index, out),
-            Event::Accepted(_) | Event::IoReady | Event::Terminate => unreachable!("returned above"),
+            Event::Accepted(_) | Event::IoReady | Event::Terminate => {
+                unreachable!("returned above")
+            }
         }
         if !self.peers[index].queued.is_empty() {
             self.advance(now, index, net, out);
@@ -466,7 +531,14 @@ impl<T> RpcClient<T> {
         self.fail_all(index, out);
     }
 
-    fn on_frame(&mut self, now: Time, index: usize, frame: Bytes, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
+    fn on_frame(
+        &mut self,
+        now: Time,
+        index: usize,
+        frame: Bytes,
+        net: &mut Endpoint,
+        out: &mut Vec<Completion<T>>,
+    ) {
         let peer = &mut self.peers[index];
         let received = wire::response_correlation_id(&frame).ok();
         if let Link::Negotiating { conn, correlation_id, .. } = peer.link {
@@ -491,10 +563,18 @@ impl<T> RpcClient<T> {
 
     /// Connects to the peer if requests are queued, and sends them if the connection is ready.
     #[inline(never)]
-    fn advance(&mut self, now: Time, index: usize, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
+    fn advance(
+        &mut self,
+        now: Time,
+        index: usize,
+        net: &mut Endpoint,
+        out: &mut Vec<Completion<T>>,
+    ) {
         let peer = &mut self.peers[index];
         match peer.link {
-            Link::Down if !peer.queued.is_empty() && peer.retry_at <= now => self.begin_connect(now, index, net),
+            Link::Down if !peer.queued.is_empty() && peer.retry_at <= now => {
+                self.begin_connect(now, index, net)
+            }
             Link::Ready { conn } => {
                 if let Some(timeout) = peer.timeout_once_ready.take() {
                     for pending in &mut peer.queued {
@@ -521,11 +601,19 @@ impl<T> RpcClient<T> {
 
     /// Closes the connection if it is idle, or if a response or its setup is overdue
     /// (`NetworkClient.handleTimedOutRequests`, `handleTimedOutConnections`).
-    fn expire(&mut self, now: Time, index: usize, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
+    fn expire(
+        &mut self,
+        now: Time,
+        index: usize,
+        net: &mut Endpoint,
+        out: &mut Vec<Completion<T>>,
+    ) {
         let id = PeerId(index);
         let peer = &mut self.peers[index];
         let has_expired = match peer.link {
-            Link::Connecting { deadline, .. } | Link::Negotiating { deadline, .. } => deadline <= now,
+            Link::Connecting { deadline, .. } | Link::Negotiating { deadline, .. } => {
+                deadline <= now
+            }
             Link::Ready { .. } => peer.idle_at(&self.config).is_some_and(|at| at <= now),
             Link::Down => false,
         };
@@ -552,7 +640,13 @@ impl<T> RpcClient<T> {
     }
 
     #[cold]
-    fn drop_link(&mut self, now: Time, index: usize, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
+    fn drop_link(
+        &mut self,
+        now: Time,
+        index: usize,
+        net: &mut Endpoint,
+        out: &mut Vec<Completion<T>>,
+    ) {
         if let Some(conn) = self.peers[index].conn() {
             net.close(conn);
         }

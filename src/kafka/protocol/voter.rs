@@ -9,8 +9,8 @@ use super::BrokerId;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Voter {
     pub id: BrokerId,
-    /// The id of its metadata log directory. It is nil for statically configured voters (`kraft.version` 0), and then
-    /// matches any directory.
+    /// The id of its metadata log directory. It is nil for statically configured voters
+    /// (`kraft.version` 0), and then matches any directory.
     pub directory: Uuid,
     pub endpoint: HostPort,
 }

@@ -1,4 +1,5 @@
-//! Requests and responses as frames: header and body in Kafka's wire protocol, without the length prefix.
+//! Requests and responses as frames: header and body in Kafka's wire protocol, without the length
+//! prefix.
 
 use bytes::{Buf, BufMut, Bytes};
 use faultline_world::encode_pooled;
@@ -39,15 +40,17 @@ pub struct RequestFrame {
 const CLIENT_ID_AT: usize = 10;
 
 impl RequestFrame {
-    /// Reads the header of a request. An unknown API key is an error, and the caller then closes the connection.
+    /// Reads the header of a request. An unknown API key is an error, and the caller then closes
+    /// the connection.
     pub fn decode(frame: Bytes) -> Result<RequestFrame, WireError> {
         let what = "request header";
         let Some(mut header) = frame.get(..8) else {
             return Err(WireError { what, reason: format!("{} bytes", frame.len()) });
         };
-        let (api_key, api_version, correlation_id) = (header.get_i16(), header.get_i16(), header.get_i32());
-        let key =
-            ApiKey::try_from(api_key).map_err(|()| WireError { what, reason: format!("unknown API key {api_key}") })?;
+        let (api_key, api_version, correlation_id) =
+            (header.get_i16(), header.get_i16(), header.get_i32());
+        let key = ApiKey::try_from(api_key)
+            .map_err(|()| WireError { what, reason: format!("unknown API key {api_key}") })?;
         let version = key.request_header_version(api_version);
         let (client_id_bytes, body_at) = match plain_header(&frame, version) {
             Some(places) => places,
@@ -58,7 +61,10 @@ impl RequestFrame {
 
     pub fn client_id(&self) -> Option<StrBytes> {
         let end = CLIENT_ID_AT + self.client_id_bytes?;
-        Some(StrBytes::try_from(self.frame.slice(CLIENT_ID_AT..end)).expect("checked when it was read"))
+        Some(
+            StrBytes::try_from(self.frame.slice(CLIENT_ID_AT..end))
+                .expect("checked when it was read"),
+        )
     }
 
     /// Decodes the body as the request type that belongs to `api_key`.
@@ -70,8 +76,8 @@ impl RequestFrame {
     }
 }
 
-/// Returns the length of the client id and the position of the body, for a header without tagged fields. No known
-/// client sends any, so the library reads the other headers.
+/// Returns the length of the client id and the position of the body, for a header without tagged
+/// fields. No known client sends any, so the library reads the other headers.
 fn plain_header(frame: &[u8], version: i16) -> Option<(Option<usize>, usize)> {
     let length = i16::from_be_bytes([*frame.get(8)?, *frame.get(9)?]);
     let client_id_bytes = usize::try_from(length).ok();
@@ -102,7 +108,8 @@ pub trait EncodeRequest {
 
     fn version_of_header(version: i16) -> i16;
 
-    /// Writes the body. `out` is a `Vec` because its writes are inlined, and cost a third of those of `BytesMut`.
+    /// Writes the body. `out` is a `Vec` because its writes are inlined, and cost a third of those
+    /// of `BytesMut`.
     fn write(&self, out: &mut Vec<u8>, version: i16);
 }
 
@@ -144,8 +151,8 @@ pub fn encode_request<R: EncodeRequest>(
 
 /// Encodes a response with its header. The ApiVersions response always has header v0 (KIP-511).
 ///
-/// Fails if the version cannot hold the response, for example a long group name in an old version of ListGroups. Kafka
-/// then closes the connection, and so must the caller.
+/// Fails if the version cannot hold the response, for example a long group name in an old version
+/// of ListGroups. Kafka then closes the connection, and so must the caller.
 pub fn encode_response<R: Request>(
     body: &R::Response,
     api_version: i16,
@@ -157,12 +164,15 @@ pub fn encode_response<R: Request>(
         if <R::Response as HeaderVersion>::header_version(api_version) >= 1 {
             buffer.push(0);
         }
-        encoded = body.encode(buffer, same_fields(R::KEY, api_version)).map_err(malformed("response body"));
+        encoded = body
+            .encode(buffer, same_fields(R::KEY, api_version))
+            .map_err(malformed("response body"));
     });
     encoded.map(|()| frame)
 }
 
-/// Truncates an error message to a length that fits every version. The message may repeat a client's input.
+/// Truncates an error message to a length that fits every version. The message may repeat a
+/// client's input.
 pub fn error_message(mut text: String) -> StrBytes {
     const BYTES_MAX: usize = i16::MAX as usize;
     text.truncate(text.floor_char_boundary(BYTES_MAX));
@@ -173,13 +183,15 @@ pub fn error_message(mut text: String) -> StrBytes {
 pub fn message_of(error: ErrorCode) -> String {
     let message = match error {
         ErrorCode::InvalidRequest => {
-            "This most likely occurs because of a request being malformed by the client library or the message was \
-             sent to an incompatible broker. See the broker logs for more details."
+            "This most likely occurs because of a request being malformed by the client library or \
+             the message was sent to an incompatible broker. See the broker logs for more details."
         }
         ErrorCode::UnknownTopicOrPartition => "This server does not host this topic-partition.",
         ErrorCode::ElectionNotNeeded => "Leader election not needed for topic partition.",
         ErrorCode::PreferredLeaderNotAvailable => "The preferred leader was not available.",
-        ErrorCode::EligibleLeadersNotAvailable => "Eligible topic partition leaders are not available.",
+        ErrorCode::EligibleLeadersNotAvailable => {
+            "Eligible topic partition leaders are not available."
+        }
         ErrorCode::CoordinatorNotAvailable => "The coordinator is not available.",
         other => return other.to_string(),
     };
@@ -190,22 +202,30 @@ pub fn message_of(error: ErrorCode) -> String {
 pub fn response_correlation_id(frame: &Bytes) -> Result<i32, WireError> {
     match frame.get(..4) {
         Some(b) => Ok(i32::from_be_bytes([b[0], b[1], b[2], b[3]])),
-        None => Err(WireError { what: "response header", reason: format!("{} bytes", frame.len()) }),
+        None => {
+            Err(WireError { what: "response header", reason: format!("{} bytes", frame.len()) })
+        }
     }
 }
 
 /// Decodes a response frame, header included.
-pub fn decode_response<R: Request>(frame: &Bytes, api_version: i16) -> Result<R::Response, WireError> {
+pub fn decode_response<R: Request>(
+    frame: &Bytes,
+    api_version: i16,
+) -> Result<R::Response, WireError> {
     let mut frame = frame.clone();
     ResponseHeader::decode(&mut frame, <R::Response as HeaderVersion>::header_version(api_version))
         .map_err(malformed("response header"))?;
-    R::Response::decode(&mut frame, same_fields(R::KEY, api_version)).map_err(malformed("response body"))
+    R::Response::decode(&mut frame, same_fields(R::KEY, api_version))
+        .map_err(malformed("response body"))
 }
 
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::list_groups_response::ListedGroup;
-    use kafka_protocol::messages::{ApiVersionsRequest, ListGroupsRequest, ListGroupsResponse, MetadataRequest};
+    use kafka_protocol::messages::{
+        ApiVersionsRequest, ListGroupsRequest, ListGroupsResponse, MetadataRequest,
+    };
 
     use super::*;
 
@@ -241,7 +261,8 @@ mod tests {
 
     #[test]
     fn a_response_that_its_version_cannot_carry_is_an_error() {
-        let group = ListedGroup::default().with_group_id(StrBytes::from_string("g".repeat(40_000)).into());
+        let group =
+            ListedGroup::default().with_group_id(StrBytes::from_string("g".repeat(40_000)).into());
         let response = ListGroupsResponse::default().with_groups(vec![group]);
         assert!(encode_response::<ListGroupsRequest>(&response, 0, 1).is_err());
         assert!(encode_response::<ListGroupsRequest>(&response, 3, 1).is_ok());
@@ -249,7 +270,8 @@ mod tests {
 
     #[test]
     fn a_header_without_a_client_id_or_with_tagged_fields_is_read_too() {
-        let mut header = RequestHeader::default().with_request_api_key(18).with_request_api_version(3);
+        let mut header =
+            RequestHeader::default().with_request_api_key(18).with_request_api_version(3);
         header.unknown_tagged_fields.insert(5, Bytes::from_static(b"new"));
         for client_id in [None, Some(StrBytes::from_static_str("c"))] {
             header.client_id = client_id.clone();
@@ -259,7 +281,12 @@ mod tests {
             let read = RequestFrame::decode(frame.into()).unwrap();
             assert_eq!((read.client_id(), &read.frame[read.body_at..]), (client_id, &b"body"[..]));
         }
-        let whole = encode_request(&ApiVersionsRequest::default(), 3, 1, &StrBytes::from_static_str("client"));
+        let whole = encode_request(
+            &ApiVersionsRequest::default(),
+            3,
+            1,
+            &StrBytes::from_static_str("client"),
+        );
         assert!((0..16).all(|len| RequestFrame::decode(whole.slice(..len)).is_err()));
     }
 }

@@ -7,10 +7,13 @@ use faultline_protocol::{BrokerId, ErrorCode};
 use faultline_world::HostPort;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
-    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
+    DescribeConfigsSynonym,
 };
 use kafka_protocol::messages::list_config_resources_response::ConfigResource;
-use kafka_protocol::messages::{DescribeConfigsRequest, ListConfigResourcesRequest, ListConfigResourcesResponse};
+use kafka_protocol::messages::{
+    DescribeConfigsRequest, ListConfigResourcesRequest, ListConfigResourcesResponse,
+};
 use kafka_protocol::protocol::StrBytes;
 
 use super::Node;
@@ -23,7 +26,16 @@ const CLIENT_METRICS_RESOURCE: i8 = 16;
 /// The resource types that each version of ListConfigResources can list.
 const LISTED: [(i16, &[i8]); 2] = [
     (0, &[CLIENT_METRICS_RESOURCE]),
-    (1, &[TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE]),
+    (
+        1,
+        &[
+            TOPIC_RESOURCE,
+            BROKER_RESOURCE,
+            LOGGER_RESOURCE,
+            CLIENT_METRICS_RESOURCE,
+            GROUP_RESOURCE,
+        ],
+    ),
 ];
 
 /// The error code and the message for a resource that cannot be described.
@@ -35,12 +47,18 @@ fn invalid<T>(message: impl Into<String>) -> Result<T, Refusal> {
 
 /// The settings that say which node this is, and where its controllers are.
 pub fn identity(id: BrokerId, controllers: &[(BrokerId, HostPort)]) -> Vec<(&'static str, String)> {
-    let voters: Vec<String> = controllers.iter().map(|(id, at)| format!("{id}@{}:{}", at.host, at.port)).collect();
-    vec![("node.id", id.to_string()), ("broker.id", id.to_string()), ("controller.quorum.voters", voters.join(","))]
+    let voters: Vec<String> =
+        controllers.iter().map(|(id, at)| format!("{id}@{}:{}", at.host, at.port)).collect();
+    vec![
+        ("node.id", id.to_string()),
+        ("broker.id", id.to_string()),
+        ("controller.quorum.voters", voters.join(",")),
+    ]
 }
 
 impl Node<'_> {
-    /// Responds to DescribeConfigs. `identity` has the settings outside of `BrokerConfig`, such as the node's id.
+    /// Responds to DescribeConfigs. `identity` has the settings outside of `BrokerConfig`, such as
+    /// the node's id.
     pub fn describe_configs(
         &self,
         request: &DescribeConfigsRequest,
@@ -55,12 +73,13 @@ impl Node<'_> {
                 .with_resource_name(resource.resource_name.clone());
             match self.describe_resource(&settings, resource, request) {
                 Ok(configs) => result.with_configs(configs),
-                Err((error, message)) => {
-                    result.with_error_code(error.code()).with_error_message(Some(error_message(message)))
-                }
+                Err((error, message)) => result
+                    .with_error_code(error.code())
+                    .with_error_message(Some(error_message(message))),
             }
         };
-        DescribeConfigsResponse::default().with_results(request.resources.iter().map(describe).collect())
+        DescribeConfigsResponse::default()
+            .with_results(request.resources.iter().map(describe).collect())
     }
 
     fn describe_resource(
@@ -90,7 +109,9 @@ impl Node<'_> {
             }
             CLIENT_METRICS_RESOURCE => reference::of_client_metrics(),
             GROUP_RESOURCE if name.is_empty() => return invalid("Group name must not be empty"),
-            GROUP_RESOURCE => settings.of_group(self.image.group_configs.get(name).unwrap_or(&Default::default())),
+            GROUP_RESOURCE => {
+                settings.of_group(self.image.group_configs.get(name).unwrap_or(&Default::default()))
+            }
             _ => return invalid(message_of(ErrorCode::InvalidRequest)),
         };
         let is_broker = resource.resource_type == BROKER_RESOURCE;
@@ -102,12 +123,15 @@ impl Node<'_> {
         Ok(results)
     }
 
-    /// Rejects other brokers' names, because a broker knows only its own configuration. `or` adds to the error message.
+    /// Rejects other brokers' names, because a broker knows only its own configuration. `or` adds
+    /// to the error message.
     fn check_broker_name(&self, name: &str, or: &str) -> Result<(), Refusal> {
         let own = self.id;
         match name.parse::<i32>() {
             Err(_) => invalid(format!("Broker id must be an integer, but it is: {name}")),
-            Ok(id) if id != own.0 => invalid(format!("Unexpected broker id, expected {own}{or} but received {name}")),
+            Ok(id) if id != own.0 => {
+                invalid(format!("Unexpected broker id, expected {own}{or} but received {name}"))
+            }
             Ok(_) => Ok(()),
         }
     }
@@ -132,12 +156,16 @@ impl Node<'_> {
         for kind in kinds {
             let names: Vec<String> = match kind {
                 TOPIC_RESOURCE => image.topic_ids.keys().cloned().collect(),
-                BROKER_RESOURCE | LOGGER_RESOURCE => image.brokers.keys().map(ToString::to_string).collect(),
+                BROKER_RESOURCE | LOGGER_RESOURCE => {
+                    image.brokers.keys().map(ToString::to_string).collect()
+                }
                 GROUP_RESOURCE => image.group_configs.keys().cloned().collect(),
                 _ => Vec::new(),
             };
             response.config_resources.extend(names.into_iter().map(|name| {
-                ConfigResource::default().with_resource_name(StrBytes::from_string(name)).with_resource_type(kind)
+                ConfigResource::default()
+                    .with_resource_name(StrBytes::from_string(name))
+                    .with_resource_type(kind)
             }));
         }
         response
@@ -149,10 +177,15 @@ fn is_wanted(resource: &DescribeConfigsResource, name: &str) -> bool {
     keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == name))
 }
 
-fn result(config: Described, is_broker: bool, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
+fn result(
+    config: Described,
+    is_broker: bool,
+    request: &DescribeConfigsRequest,
+) -> DescribeConfigsResourceResult {
     let source = config.source();
     let Described { key, value, synonyms } = config;
-    let visible = |value: String| Some(StrBytes::from_string(value)).filter(|_| !key.is_sensitive());
+    let visible =
+        |value: String| Some(StrBytes::from_string(value)).filter(|_| !key.is_sensitive());
     let synonym = |synonym: reference::Synonym| {
         DescribeConfigsSynonym::default()
             .with_name(StrBytes::from_static_str(synonym.name))
@@ -160,7 +193,8 @@ fn result(config: Described, is_broker: bool, request: &DescribeConfigsRequest) 
             .with_source(synonym.source as i8)
     };
     let synonyms = synonyms.into_iter().filter(|_| request.include_synonyms).map(synonym).collect();
-    let documentation = request.include_documentation.then(|| StrBytes::from_string(key.documentation()));
+    let documentation =
+        request.include_documentation.then(|| StrBytes::from_string(key.documentation()));
     DescribeConfigsResourceResult::default()
         .with_name(StrBytes::from_static_str(key.name))
         .with_value(value.and_then(visible))
@@ -172,8 +206,9 @@ fn result(config: Described, is_broker: bool, request: &DescribeConfigsRequest) 
         .with_documentation(documentation)
 }
 
-/// Keys that are set at run time and are not in Kafka's table: throttles, and keys of listeners or plugins. A value of
-/// unknown type may be a password, so it is hidden (`KafkaConfig.maybeSensitive`).
+/// Keys that are set at run time and are not in Kafka's table: throttles, and keys of listeners or
+/// plugins. A value of unknown type may be a password, so it is hidden
+/// (`KafkaConfig.maybeSensitive`).
 fn unlisted(
     settings: &Settings<'_>,
     resource: &DescribeConfigsResource,
@@ -184,14 +219,19 @@ fn unlisted(
     for (source, set) in [(Source::Broker, own), (Source::AllBrokers, settings.all_brokers)] {
         for (name, value) in set.into_iter().flatten() {
             let is_listed = reference::find(Subject::Broker, name).is_some();
-            if is_listed || !is_wanted(resource, name) || results.iter().any(|known| known.name.as_str() == name) {
+            if is_listed
+                || !is_wanted(resource, name)
+                || results.iter().any(|known| known.name.as_str() == name)
+            {
                 continue;
             }
             let is_modelled = || faultline_config::scopes_of(name).contains(&Scope::Broker);
-            let is_sensitive = reference::of_listener(name).map_or_else(|| !is_modelled(), ConfigKey::is_sensitive);
+            let is_sensitive = reference::of_listener(name)
+                .map_or_else(|| !is_modelled(), ConfigKey::is_sensitive);
             let name = StrBytes::from_string(name.clone());
             let value = (!is_sensitive).then(|| StrBytes::from_string(value.clone()));
-            let synonym = DescribeConfigsSynonym::default().with_name(name.clone()).with_value(value.clone());
+            let synonym =
+                DescribeConfigsSynonym::default().with_name(name.clone()).with_value(value.clone());
             let synonyms = request.include_synonyms.then(|| synonym.with_source(source as i8));
             let result = DescribeConfigsResourceResult::default()
                 .with_name(name)

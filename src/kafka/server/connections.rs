@@ -1,8 +1,9 @@
-//! Connections that clients and brokers opened to us: one request of each is processed at a time (`SocketServer`: a
-//! channel is muted until its response is sent).
+//! Connections that clients and brokers opened to us: one request of each is processed at a time
+//! (`SocketServer`: a channel is muted until its response is sent).
 //!
-//! The time of the disk belongs to the request that the server is working for ([`Connections::work_for`]), and
-//! delays only that request's response. Disk calls without an owner delay no response.
+//! The time of the disk belongs to the request that the server is working for
+//! ([`Connections::work_for`]), and delays only that request's response. Disk calls without an
+//! owner delay no response.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,8 +14,8 @@ use faultline_world::{BytesList, ConnId, Disk, Endpoint, IoWait, Time, World};
 use kafka_protocol::protocol::{Request, StrBytes};
 use rustc_hash::FxHashMap;
 
-/// The most requests that may wait on one connection. Clients keep only a few in flight, so more is abuse. A real
-/// broker would stop reading from the socket.
+/// The most requests that may wait on one connection. Clients keep only a few in flight, so more is
+/// abuse. A real broker would stop reading from the socket.
 const WAITING_MAX: usize = 1_000;
 
 /// The destination of a response.
@@ -66,7 +67,8 @@ pub struct Connections {
     by_id: FxHashMap<ConnId, Connection>,
     /// The connections that have waiting requests and are not muted.
     runnable: VecDeque<ConnId>,
-    /// Requests are processed only after the broker was first unfenced (`SocketServer.enableRequestProcessing`).
+    /// Requests are processed only after the broker was first unfenced
+    /// (`SocketServer.enableRequestProcessing`).
     is_enabled: bool,
     /// When this many requests are blocked on the disk, no other request is served.
     io_threads: usize,
@@ -104,9 +106,12 @@ impl Connections {
         &self.disk
     }
 
-    /// From now on, disk calls are made for the request of `owner`. Those so far belong to the previous owner.
+    /// From now on, disk calls are made for the request of `owner`. Those so far belong to the
+    /// previous owner.
     pub fn work_for(&mut self, owner: Option<ConnId>) {
-        if let (Some(previous), wait @ Some(_)) = (std::mem::replace(&mut self.owner, owner), self.disk.take_wait()) {
+        if let (Some(previous), wait @ Some(_)) =
+            (std::mem::replace(&mut self.owner, owner), self.disk.take_wait())
+        {
             self.delay(previous, wait);
         }
     }
@@ -123,9 +128,14 @@ impl Connections {
         self.held.iter().rfind(|held| self.owns(held.conn)).map(|held| held.wait)
     }
 
-    /// Returns when [`Connections::release`] has work. A response that waits for a stall to end has no deadline.
+    /// Returns when [`Connections::release`] has work. A response that waits for a stall to end has
+    /// no deadline.
     pub fn deadline(&self) -> Option<Time> {
-        if self.held.is_empty() && self.throttled.is_empty() { self.idle_check_at } else { self.deadline_of_held() }
+        if self.held.is_empty() && self.throttled.is_empty() {
+            self.idle_check_at
+        } else {
+            self.deadline_of_held()
+        }
     }
 
     #[cold]
@@ -134,10 +144,13 @@ impl Connections {
         held.chain(self.throttled.iter().map(|(until, _)| *until)).chain(self.idle_check_at).min()
     }
 
-    /// Closes idle connections, even those with a request in progress (`Selector.maybeCloseOldestConnection`).
+    /// Closes idle connections, even those with a request in progress
+    /// (`Selector.maybeCloseOldestConnection`).
     #[cold]
     fn close_idle(&mut self, now: Time, limit: Duration, net: &mut Endpoint) {
-        let mut idle = Vec::from_iter(self.by_id.extract_if(|_, it| it.used_at + limit <= now).map(|(conn, _)| conn));
+        let mut idle = Vec::from_iter(
+            self.by_id.extract_if(|_, it| it.used_at + limit <= now).map(|(conn, _)| conn),
+        );
         // The order of a hash map must not reach the network.
         idle.sort_unstable();
         for conn in idle {
@@ -146,9 +159,12 @@ impl Connections {
         self.idle_check_at = self.by_id.values().map(|it| it.used_at + limit).min();
     }
 
-    /// Sends the responses that the disk has released, ends throttling that is over, and closes idle connections.
+    /// Sends the responses that the disk has released, ends throttling that is over, and closes
+    /// idle connections.
     pub fn release(&mut self, now: Time, net: &mut Endpoint) {
-        if let Some(limit) = self.max_idle.filter(|_| self.idle_check_at.is_some_and(|at| at <= now)) {
+        if let Some(limit) =
+            self.max_idle.filter(|_| self.idle_check_at.is_some_and(|at| at <= now))
+        {
             self.close_idle(now, limit, net);
         }
         if !self.throttled.is_empty() {
@@ -160,8 +176,9 @@ impl Connections {
         if self.held.is_empty() {
             return;
         }
-        let (over, held): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.held).into_iter().partition(|held| self.disk.is_over(now, held.wait));
+        let (over, held): (Vec<_>, Vec<_>) = std::mem::take(&mut self.held)
+            .into_iter()
+            .partition(|held| self.disk.is_over(now, held.wait));
         self.held = held;
         for Held { conn, frame, .. } in over {
             self.complete(conn, frame, net);
@@ -222,7 +239,8 @@ impl Connections {
             is_closing: false,
             used_at: self.world.now(),
         };
-        self.idle_check_at = self.idle_check_at.or(self.max_idle.map(|limit| connection.used_at + limit));
+        self.idle_check_at =
+            self.idle_check_at.or(self.max_idle.map(|limit| connection.used_at + limit));
         self.by_id.insert(conn, connection);
     }
 
@@ -252,11 +270,14 @@ impl Connections {
         self.by_id.contains_key(&conn)
     }
 
-    /// The client has closed a connection. A producer with acks=0 does that without waiting for anything, so its
-    /// requests are still processed (`Selector.maybeReadFromClosingChannel`). The first response ends that.
+    /// The client has closed a connection. A producer with acks=0 does that without waiting for
+    /// anything, so its requests are still processed (`Selector.maybeReadFromClosingChannel`). The
+    /// first response ends that.
     pub fn on_closed(&mut self, conn: ConnId) {
         match self.by_id.get_mut(&conn) {
-            Some(connection) if connection.was_silent && !connection.waiting.is_empty() => connection.is_closing = true,
+            Some(connection) if connection.was_silent && !connection.waiting.is_empty() => {
+                connection.is_closing = true
+            }
             _ => self.forget(conn),
         }
     }

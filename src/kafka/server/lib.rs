@@ -1,6 +1,7 @@
-//! The server code that brokers and controllers share (`SocketServer`, `ApiVersionManager`). It has connections with
-//! one request at a time, responses that wait for the disk, and the requests that describe a node: ApiVersions,
-//! DescribeCluster and DescribeConfigs. It does not know what the other requests mean.
+//! The server code that brokers and controllers share (`SocketServer`, `ApiVersionManager`). It has
+//! connections with one request at a time, responses that wait for the disk, and the requests that
+//! describe a node: ApiVersions, DescribeCluster and DescribeConfigs. It does not know what the
+//! other requests mean.
 
 mod configs;
 mod connections;
@@ -14,10 +15,13 @@ use faultline_config::features::FEATURES;
 use faultline_protocol::newer::ApiVersionsBody;
 use faultline_protocol::wire::{RequestFrame, WireError, encode_response, error_message};
 use faultline_protocol::{BrokerId, ErrorCode};
-use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use kafka_protocol::messages::api_versions_response::{
+    ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeClusterResponse,
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest,
+    DescribeClusterResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -29,7 +33,8 @@ use crate::metadata::MetadataImage;
 /// An API that is served, with its lowest and highest version.
 type Api = (ApiKey, i16, i16);
 
-/// All operations on a cluster, with one bit for each `AclOperation` (`AclEntry.supportedOperations`).
+/// All operations on a cluster, with one bit for each `AclOperation`
+/// (`AclEntry.supportedOperations`).
 pub const CLUSTER_OPERATIONS: i32 = 8_096;
 /// The value of the operations if the client did not ask for them.
 pub const NOT_ASKED: i32 = i32::MIN;
@@ -51,39 +56,56 @@ pub struct Node<'a> {
     pub config: &'a BrokerConfig,
 }
 
-/// The API of a request, if it is served in that version. ApiVersions gets a response in every version.
+/// The API of a request, if it is served in that version. ApiVersions gets a response in every
+/// version.
 #[inline]
 pub fn api_of(served: &[Api], request: &RequestFrame) -> Option<ApiKey> {
     let &(key, min, max) = served.iter().find(|(key, ..)| *key as i16 == request.api_key)?;
     ((min..=max).contains(&request.api_version) || key == ApiKey::ApiVersions).then_some(key)
 }
 
-/// Adds a request to the log lines that are written while it is handled. A server that logs only warnings skips this.
+/// Adds a request to the log lines that are written while it is handled. A server that logs only
+/// warnings skips this.
 #[inline]
 pub fn enter_request(api: ApiKey, request: &RequestFrame) -> Option<tracing::span::EnteredSpan> {
     #[cold]
     fn enter(api: ApiKey, request: &RequestFrame) -> tracing::span::EnteredSpan {
         let client = request.client_id().unwrap_or_default();
-        let span = tracing::info_span!("request", ?api, client = &*client, id = request.correlation_id).entered();
-        tracing::trace!("received {} bytes in version {}", request.frame.len(), request.api_version);
+        let span =
+            tracing::info_span!("request", ?api, client = &*client, id = request.correlation_id)
+                .entered();
+        tracing::trace!(
+            "received {} bytes in version {}",
+            request.frame.len(),
+            request.api_version
+        );
         span
     }
-    (tracing::Level::INFO <= tracing::level_filters::LevelFilter::current()).then(|| enter(api, request))
+    (tracing::Level::INFO <= tracing::level_filters::LevelFilter::current())
+        .then(|| enter(api, request))
 }
 
 impl Node<'_> {
     pub fn api_versions(&self, request: &RequestFrame) -> Result<Bytes, WireError> {
-        let rejected = |error: ErrorCode| ApiVersionsResponse::default().with_error_code(error.code());
-        let own = self.served.iter().find(|(key, ..)| *key == ApiKey::ApiVersions).expect("every server has it");
+        let rejected =
+            |error: ErrorCode| ApiVersionsResponse::default().with_error_code(error.code());
+        let own = self
+            .served
+            .iter()
+            .find(|(key, ..)| *key == ApiKey::ApiVersions)
+            .expect("every server has it");
         let version = request.api_version;
         if !(own.1..=own.2).contains(&version) {
             // A newer client learns from this which versions we support (KIP-511).
-            let response = rejected(ErrorCode::UnsupportedVersion).with_api_keys(vec![api_version(own)]);
+            let response =
+                rejected(ErrorCode::UnsupportedVersion).with_api_keys(vec![api_version(own)]);
             return encode_response::<ApiVersionsRequest>(&response, 0, request.correlation_id);
         }
         let body = ApiVersionsBody::decode(&request.frame, request.body_at, version)
             .map_err(|error| WireError { what: "request body", reason: error.to_string() })?;
-        let response = if version >= 3 && !(is_software(&body.software_name) && is_software(&body.software_version)) {
+        let response = if version >= 3
+            && !(is_software(&body.software_name) && is_software(&body.software_version))
+        {
             rejected(ErrorCode::InvalidRequest)
         } else if body
             .cluster_id
@@ -108,7 +130,11 @@ impl Node<'_> {
     ) -> DescribeClusterResponse {
         let response = DescribeClusterResponse::default();
         if request.endpoint_type == own as i8 {
-            let operations = if request.include_cluster_authorized_operations { CLUSTER_OPERATIONS } else { NOT_ASKED };
+            let operations = if request.include_cluster_authorized_operations {
+                CLUSTER_OPERATIONS
+            } else {
+                NOT_ASKED
+            };
             return response
                 .with_endpoint_type(own as i8)
                 .with_cluster_id(StrBytes::from_string(self.cluster_id.to_owned()))
@@ -116,17 +142,21 @@ impl Node<'_> {
                 .with_cluster_authorized_operations(operations)
                 .with_controller_id(controller.0.into());
         }
-        let name = |number: i8| ["BROKER", "CONTROLLER"].get(usize::try_from(number).ok()?.checked_sub(1)?).copied();
+        let name = |number: i8| {
+            ["BROKER", "CONTROLLER"].get(usize::try_from(number).ok()?.checked_sub(1)?).copied()
+        };
         let (error, message) = match name(own as i8).zip(name(request.endpoint_type)) {
             Some((own, wanted)) => (
                 ErrorCode::MismatchedEndpointType,
                 format!(
-                    "The request was sent to an endpoint of type {own}, but we wanted an endpoint of type {wanted}"
+                    "The request was sent to an endpoint of type {own}, but we wanted an endpoint \
+                     of type {wanted}"
                 ),
             ),
-            None => {
-                (ErrorCode::UnsupportedEndpointType, format!("Unsupported endpoint type {}", request.endpoint_type))
-            }
+            None => (
+                ErrorCode::UnsupportedEndpointType,
+                format!("Unsupported endpoint type {}", request.endpoint_type),
+            ),
         };
         response
             .with_error_code(error.code())
@@ -142,7 +172,8 @@ impl Node<'_> {
             feature.with_min_version(*min).with_max_version(*max)
         });
         let level = |name| self.image.level_of(name, self.config);
-        let finalized = FEATURES.iter().map(|(name, ..)| (*name, level(name))).filter(|(_, level)| *level > 0);
+        let finalized =
+            FEATURES.iter().map(|(name, ..)| (*name, level(name))).filter(|(_, level)| *level > 0);
         let finalized = finalized.map(|(name, level)| {
             let feature = FinalizedFeatureKey::default().with_name(StrBytes::from_static_str(name));
             feature.with_min_version_level(level).with_max_version_level(level)
@@ -155,7 +186,8 @@ impl Node<'_> {
     }
 }
 
-/// Kafka says that it serves Produce from version 0 on, because older clients of librdkafka need that (KAFKA-18659).
+/// Kafka says that it serves Produce from version 0 on, because older clients of librdkafka need
+/// that (KAFKA-18659).
 fn api_version(&(key, min, max): &Api) -> ApiVersion {
     let min = if key == ApiKey::Produce { 0 } else { min };
     ApiVersion::default().with_api_key(key as i16).with_min_version(min).with_max_version(max)

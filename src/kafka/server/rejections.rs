@@ -6,16 +6,18 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddRaftVoterRequest, AllocateProducerIdsRequest, AlterClientQuotasRequest,
-    AlterClientQuotasResponse, AlterConfigsRequest, AlterConfigsResponse, AlterPartitionReassignmentsRequest,
-    AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,
-    CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
-    DeleteTopicsResponse, DescribeQuorumRequest, ElectLeadersRequest, ElectLeadersResponse, EndTxnRequest,
-    HeartbeatRequest, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, InitProducerIdRequest,
-    JoinGroupRequest, LeaveGroupRequest, ListPartitionReassignmentsRequest, RemoveRaftVoterRequest, SyncGroupRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest, alter_client_quotas_response, alter_configs_response,
-    incremental_alter_configs_response,
+    AddOffsetsToTxnRequest, AddRaftVoterRequest, AllocateProducerIdsRequest,
+    AlterClientQuotasRequest, AlterClientQuotasResponse, AlterConfigsRequest, AlterConfigsResponse,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest, CreatePartitionsRequest,
+    CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
+    DeleteTopicsResponse, DescribeQuorumRequest, ElectLeadersRequest, ElectLeadersResponse,
+    EndTxnRequest, HeartbeatRequest, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    ListPartitionReassignmentsRequest, RemoveRaftVoterRequest, SyncGroupRequest,
+    UnregisterBrokerRequest, UpdateFeaturesRequest, alter_client_quotas_response,
+    alter_configs_response, incremental_alter_configs_response,
 };
 use kafka_protocol::protocol::Request;
 
@@ -61,7 +63,8 @@ with_one_error! {
 
 impl Rejectable for CreateTopicsRequest {
     fn rejected(&self, error: ErrorCode, _: i16) -> CreateTopicsResponse {
-        let failed = CreatableTopicResult::default().with_error_code(error.code()).with_configs(None);
+        let failed =
+            CreatableTopicResult::default().with_error_code(error.code()).with_configs(None);
         let topics = self.topics.iter().map(|topic| failed.clone().with_name(topic.name.clone()));
         CreateTopicsResponse::default().with_topics(topics.collect())
     }
@@ -70,15 +73,21 @@ impl Rejectable for CreateTopicsRequest {
 impl Rejectable for DeleteTopicsRequest {
     fn rejected(&self, error: ErrorCode, _: i16) -> DeleteTopicsResponse {
         let failed = DeletableTopicResult::default().with_error_code(error.code());
-        let by_name = self.topic_names.iter().map(|name| failed.clone().with_name(Some(name.clone())));
-        let by_state = self.topics.iter().map(|t| failed.clone().with_name(t.name.clone()).with_topic_id(t.topic_id));
+        let by_name =
+            self.topic_names.iter().map(|name| failed.clone().with_name(Some(name.clone())));
+        let by_state = self
+            .topics
+            .iter()
+            .map(|t| failed.clone().with_name(t.name.clone()).with_topic_id(t.topic_id));
         DeleteTopicsResponse::default().with_responses(by_name.chain(by_state).collect())
     }
 }
 
 impl Rejectable for CreatePartitionsRequest {
     fn rejected(&self, error: ErrorCode, _: i16) -> CreatePartitionsResponse {
-        let failed = CreatePartitionsTopicResult::default().with_error_code(error.code()).with_error_message(None);
+        let failed = CreatePartitionsTopicResult::default()
+            .with_error_code(error.code())
+            .with_error_message(None);
         let topics = self.topics.iter().map(|topic| failed.clone().with_name(topic.name.clone()));
         CreatePartitionsResponse::default().with_results(topics.collect())
     }
@@ -110,7 +119,11 @@ impl Rejectable for IncrementalAlterConfigsRequest {
 
 impl Rejectable for ElectLeadersRequest {
     fn rejected(&self, error: ErrorCode, api_version: i16) -> ElectLeadersResponse {
-        ElectLeadersResponse::default().with_error_code(if api_version >= 1 { error.code() } else { 0 })
+        ElectLeadersResponse::default().with_error_code(if api_version >= 1 {
+            error.code()
+        } else {
+            0
+        })
     }
 }
 
@@ -122,7 +135,8 @@ impl Rejectable for AlterClientQuotasRequest {
                     .with_entity_type(part.entity_type.clone())
                     .with_entity_name(part.entity_name.clone())
             });
-            let failed = alter_client_quotas_response::EntryData::default().with_error_code(error.code());
+            let failed =
+                alter_client_quotas_response::EntryData::default().with_error_code(error.code());
             failed.with_entity(entity.collect())
         });
         AlterClientQuotasResponse::default().with_entries(entries.collect())

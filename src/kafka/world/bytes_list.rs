@@ -4,17 +4,19 @@ use bytes::Bytes;
 
 /// A byte sequence stored in several pieces. Creating, cloning and appending copy no bytes.
 ///
-/// A file read yields pieces of the page cache, and a frame puts its envelope around them. So stored records reach the
-/// socket without a copy, like Kafka's `FileRecords` in a `MultiRecordsSend`.
+/// A file read yields pieces of the page cache, and a frame puts its envelope around them. So
+/// stored records reach the socket without a copy, like Kafka's `FileRecords` in a
+/// `MultiRecordsSend`.
 ///
-/// The pieces are a snapshot: truncating or overwriting a file does not change lists that were read earlier. Large
-/// reads of a real file are the exception. As with Kafka's `FileRecords.writeTo`, the connection closes if the file is
-/// truncated before they are sent.
+/// The pieces are a snapshot: truncating or overwriting a file does not change lists that were read
+/// earlier. Large reads of a real file are the exception. As with Kafka's `FileRecords.writeTo`,
+/// the connection closes if the file is truncated before they are sent.
 #[derive(Clone, Default, Debug)]
 pub struct BytesList {
     /// The first piece, which is usually the only one.
     first: Bytes,
-    /// The other pieces, none of them empty. They are boxed because most lists have none and are moved often.
+    /// The other pieces, none of them empty. They are boxed because most lists have none and are
+    /// moved often.
     rest: Option<Box<Rest>>,
 }
 
@@ -91,7 +93,8 @@ impl BytesList {
         BytesListReader { piece: &self.first, rest: self.rest().iter() }
     }
 
-    /// Returns contiguous bytes, copying only if there are several pieces. Kafka's `NetworkReceive` also copies once.
+    /// Returns contiguous bytes, copying only if there are several pieces. Kafka's `NetworkReceive`
+    /// also copies once.
     pub fn to_bytes(&self) -> Bytes {
         if self.rest.is_none() {
             return self.first.clone();
@@ -122,7 +125,8 @@ pub struct BytesListReader<'a> {
 }
 
 impl BytesListReader<'_> {
-    /// Fills `buffer` with the next bytes. Returns false, and stops at the end, if too few are left.
+    /// Fills `buffer` with the next bytes. Returns false, and stops at the end, if too few are
+    /// left.
     #[inline]
     pub fn read(&mut self, mut buffer: &mut [u8]) -> bool {
         loop {

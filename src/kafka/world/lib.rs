@@ -1,10 +1,12 @@
 //! The interface to everything outside a process: time, network, disk and randomness.
 //!
-//! The log, brokers, controllers and clients reach the outside only through a [`World`] and an [`Endpoint`]. So the
-//! same code runs in the simulator ([`sim`]) and on tokio, `std::fs` and the system clock ([`real`]).
+//! The log, brokers, controllers and clients reach the outside only through a [`World`] and an
+//! [`Endpoint`]. So the same code runs in the simulator ([`sim`]) and on tokio, `std::fs` and the
+//! system clock ([`real`]).
 //!
-//! A [`Process`] is a synchronous state machine that owns its state and handles one [`Event`] at a time. [`run`] drives
-//! it. This crate knows nothing about Kafka, except that messages are length-prefixed frames.
+//! A [`Process`] is a synchronous state machine that owns its state and handles one [`Event`] at a
+//! time. [`run`] drives it. This crate knows nothing about Kafka, except that messages are
+//! length-prefixed frames.
 
 mod buffer_pool;
 mod bytes_list;
@@ -30,16 +32,19 @@ use bytes::Bytes;
 pub use bytes_list::BytesList;
 pub use time::Time;
 
-/// A named random stream. Streams are forked by name from the root seed, so that a draw in one never moves another.
+/// A named random stream. Streams are forked by name from the root seed, so that a draw in one
+/// never moves another.
 pub type Rng = rand_xoshiro::Xoshiro256PlusPlus;
 
-/// Whether a subscriber of `tracing` wants anything. Code that runs for each record asks this before it builds a span.
+/// Whether a subscriber of `tracing` wants anything. Code that runs for each record asks this
+/// before it builds a span.
 #[inline]
 pub fn is_logging() -> bool {
     tracing::level_filters::LevelFilter::current() != tracing::level_filters::LevelFilter::OFF
 }
 
-/// Where a process listens: host name and port. In the simulated world the host is the machine's name.
+/// Where a process listens: host name and port. In the simulated world the host is the machine's
+/// name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostPort {
     pub host: String,
@@ -58,7 +63,8 @@ impl FromStr for HostPort {
     fn from_str(text: &str) -> Result<HostPort, String> {
         let parts = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
         let address = parts.and_then(|(host, port)| Some(HostPort::new(host, port.parse().ok()?)));
-        address.ok_or_else(|| format!("expected HOST:PORT, for example 127.0.0.1:9092, not `{text}`"))
+        address
+            .ok_or_else(|| format!("expected HOST:PORT, for example 127.0.0.1:9092, not `{text}`"))
     }
 }
 
@@ -130,22 +136,27 @@ impl World {
         either!(self, world => world.rng(stream))
     }
 
-    /// Like [`World::rng`], but every call returns a different stream, so two parts of a process never draw alike.
+    /// Like [`World::rng`], but every call returns a different stream, so two parts of a process
+    /// never draw alike.
     pub fn fresh_rng(&self, stream: &str) -> Rng {
         let before = either!(self, world => world.fresh_streams());
         if before == 0 { self.rng(stream) } else { self.rng(&format!("{stream}-{before}")) }
     }
 
-    /// The first wait of a periodic timer. The first process of a machine that has been up for long is at any point of
-    /// each period, which the seed decides. Every other process waits a whole `period`.
+    /// The first wait of a periodic timer. The first process of a machine that has been up for long
+    /// is at any point of each period, which the seed decides. Every other process waits a whole
+    /// `period`.
     pub fn first_wait(&self, timer: &str, period: Duration) -> Duration {
         match self {
-            World::Sim(w) if w.has_been_up() => period - writeback::below(period, &mut w.rng(timer)),
+            World::Sim(w) if w.has_been_up() => {
+                period - writeback::below(period, &mut w.rng(timer))
+            }
             World::Sim(_) | World::Real(_) => period,
         }
     }
 
-    /// This machine's disk. Paths are relative to the machine's root (real world: the data directory).
+    /// This machine's disk. Paths are relative to the machine's root (real world: the data
+    /// directory).
     #[cfg_attr(target_family = "wasm", expect(unreachable_code, reason = "no world is real there"))]
     pub fn disk(&self) -> Disk {
         match self {
@@ -162,8 +173,9 @@ pub enum Endpoint {
 }
 
 impl Endpoint {
-    /// Starts a connection; [`Event::Connected`] or [`Event::Closed`] follows, or nothing at all while
-    /// the peer's machine is silent. Callers bound the wait (`socket.connection.setup.timeout.ms`).
+    /// Starts a connection; [`Event::Connected`] or [`Event::Closed`] follows, or nothing at all
+    /// while the peer's machine is silent. Callers bound the wait
+    /// (`socket.connection.setup.timeout.ms`).
     pub fn connect(&mut self, to: &HostPort) -> ConnId {
         either!(self, endpoint => endpoint.connect(to))
     }
@@ -175,8 +187,8 @@ impl Endpoint {
         either!(self, endpoint => endpoint.send(conn, frame.into()))
     }
 
-    /// Allows the next frame of an accepted connection. A real connection is muted after each frame, so that a peer
-    /// cannot fill our memory. Simulated connections are never muted.
+    /// Allows the next frame of an accepted connection. A real connection is muted after each
+    /// frame, so that a peer cannot fill our memory. Simulated connections are never muted.
     #[inline]
     pub fn unmute(&mut self, conn: ConnId) {
         match self {
@@ -185,18 +197,20 @@ impl Endpoint {
         }
     }
 
-    /// Closes our side. No further event for this id is delivered to us; the peer sees `Closed` after
-    /// the frames already sent.
+    /// Closes our side. No further event for this id is delivered to us; the peer sees `Closed`
+    /// after the frames already sent.
     pub fn close(&mut self, conn: ConnId) {
         either!(self, endpoint => endpoint.close(conn))
     }
 
-    /// The peer of an accepted connection: its IP address (empty once closed), or its machine's name in a simulation.
+    /// The peer of an accepted connection: its IP address (empty once closed), or its machine's
+    /// name in a simulation.
     pub fn peer_host(&self, conn: ConnId) -> String {
         either!(self, endpoint => endpoint.peer_host(conn))
     }
 
-    /// The next event, or `None` once `deadline` is reached. Events that are due come before an expired deadline.
+    /// The next event, or `None` once `deadline` is reached. Events that are due come before an
+    /// expired deadline.
     pub async fn next(&mut self, deadline: Option<Time>) -> Option<Event> {
         either!(self, endpoint => endpoint.next(deadline).await)
     }
@@ -208,7 +222,8 @@ pub trait Process {
     fn start(&mut self, net: &mut Endpoint);
     /// Handles one event.
     fn on_event(&mut self, event: Event, net: &mut Endpoint);
-    /// [`Process::deadline`] was reached. May be called early or more often; it looks at the clock itself.
+    /// [`Process::deadline`] was reached. May be called early or more often; it looks at the clock
+    /// itself.
     fn on_timer(&mut self, net: &mut Endpoint);
     /// The time at which [`Process::on_timer`] should be called next.
     fn deadline(&self) -> Option<Time>;
@@ -233,10 +248,15 @@ pub async fn run(process: &mut impl Process, net: &mut Endpoint) {
     }
 }
 
-/// Runs the loop of [`run`] in a simulation until the process must wait. It is not async, because a future per event
-/// would add half to the network's cost. `deadline` caches [`Process::deadline`] between calls.
+/// Runs the loop of [`run`] in a simulation until the process must wait. It is not async, because a
+/// future per event would add half to the network's cost. `deadline` caches [`Process::deadline`]
+/// between calls.
 #[inline]
-pub fn poll_process(process: &mut impl Process, net: &mut Endpoint, deadline: &mut Option<Time>) -> Poll<()> {
+pub fn poll_process(
+    process: &mut impl Process,
+    net: &mut Endpoint,
+    deadline: &mut Option<Time>,
+) -> Poll<()> {
     while !process.is_finished() {
         let Endpoint::Sim(simulated) = net else { unreachable!("an endpoint stays in its world") };
         match ready!(simulated.poll_next(*deadline)) {
@@ -248,8 +268,8 @@ pub fn poll_process(process: &mut impl Process, net: &mut Endpoint, deadline: &m
     Poll::Ready(())
 }
 
-/// The delay that completed I/O would have caused. Disk calls take effect and return at once. The caller then holds
-/// back its response until the wait is over, as a blocked thread would.
+/// The delay that completed I/O would have caused. Disk calls take effect and return at once. The
+/// caller then holds back its response until the wait is over, as a blocked thread would.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct IoWait {
     /// The wait lasts until this time, unless the disk stops being slow first.
@@ -269,8 +289,8 @@ impl IoWait {
     }
 }
 
-/// A disk. All calls are synchronous and act on the page cache. Only [`File::sync`] and [`Disk::sync_dir`] make sure
-/// that anything is durable. Paths are `/`-separated and relative.
+/// A disk. All calls are synchronous and act on the page cache. Only [`File::sync`] and
+/// [`Disk::sync_dir`] make sure that anything is durable. Paths are `/`-separated and relative.
 #[derive(Clone)]
 pub enum Disk {
     Sim(sim::SimDisk),
@@ -318,8 +338,8 @@ impl Disk {
         either!(self, disk => disk.remove_dir_all(path))
     }
 
-    /// Renames a file or directory, replacing an existing file at `to`. Atomic in the page cache; durable
-    /// once the parent directory is synced.
+    /// Renames a file or directory, replacing an existing file at `to`. Atomic in the page cache;
+    /// durable once the parent directory is synced.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         either!(self, disk => disk.rename(from, to))
     }
@@ -338,8 +358,8 @@ impl Disk {
         done
     }
 
-    /// Adds the time for reading `bytes` from the medium to the wait. Other reads come from the page cache. A real disk
-    /// has taken its time already.
+    /// Adds the time for reading `bytes` from the medium to the wait. Other reads come from the
+    /// page cache. A real disk has taken its time already.
     pub fn wait_for_medium(&self, bytes: u64) {
         match self {
             Disk::Sim(d) => d.wait_for_medium(bytes),
@@ -347,7 +367,8 @@ impl Disk {
         }
     }
 
-    /// Whether `wait` is over at `now`. It ends early once no fault slows the disk, which [`Event::IoReady`] announces.
+    /// Whether `wait` is over at `now`. It ends early once no fault slows the disk, which
+    /// [`Event::IoReady`] announces.
     pub fn is_over(&self, now: Time, wait: IoWait) -> bool {
         self.over_at(wait).is_some_and(|at| at <= now)
     }
@@ -358,7 +379,11 @@ impl Disk {
             Disk::Sim(d) => (d.is_slow(), d.is_stalled()),
             Disk::Real(d) => (d.is_slow(), false),
         };
-        (!(wait.is_stalled && is_stalled)).then_some(if is_slow { wait.until } else { wait.healthy_until })
+        (!(wait.is_stalled && is_stalled)).then_some(if is_slow {
+            wait.until
+        } else {
+            wait.healthy_until
+        })
     }
 
     /// Makes the directory's entries (creations, renames, removals) durable.
@@ -401,7 +426,8 @@ impl File {
         self.len() == 0
     }
 
-    /// Reads up to `bytes_max` bytes from `position`, fewer at the end of the file. The result may be a copy.
+    /// Reads up to `bytes_max` bytes from `position`, fewer at the end of the file. The result may
+    /// be a copy.
     pub fn read_at(&self, position: u64, bytes_max: usize) -> io::Result<Bytes> {
         match self {
             File::Sim(f) => f.read_pieces(position, bytes_max).map(BytesList::into_bytes),
@@ -409,8 +435,9 @@ impl File {
         }
     }
 
-    /// Like [`File::read_at`], but without copying (except for real reads below 64 KiB). Use or send the bytes at once:
-    /// they may be memory-mapped, and reading them after the file was truncated kills the process.
+    /// Like [`File::read_at`], but without copying (except for real reads below 64 KiB). Use or
+    /// send the bytes at once: they may be memory-mapped, and reading them after the file was
+    /// truncated kills the process.
     #[inline]
     pub fn read_pieces(&self, position: u64, bytes_max: usize) -> io::Result<BytesList> {
         match self {
@@ -443,7 +470,8 @@ impl File {
         either!(self, file => file.truncate(len))
     }
 
-    /// Makes the file's content and length durable (fsync): a barrier for everything written before.
+    /// Makes the file's content and length durable (fsync): a barrier for everything written
+    /// before.
     pub fn sync(&mut self) -> io::Result<()> {
         either!(self, file => file.sync())
     }

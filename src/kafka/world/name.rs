@@ -10,8 +10,8 @@ use std::sync::{PoisonError, RwLock};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// An interned name, as cheap to copy as a number. It is never freed, so a server must not intern names from its
-/// clients without a limit.
+/// An interned name, as cheap to copy as a number. It is never freed, so a server must not intern
+/// names from its clients without a limit.
 #[derive(Clone, Copy)]
 pub struct Name(&'static String);
 

@@ -2,12 +2,15 @@
 
 use std::io;
 
-/// The names along `path`. Empty components and `.` are skipped, so `""` is the root; `InvalidInput` if the path
-/// is absolute or holds `..`.
+/// The names along `path`. Empty components and `.` are skipped, so `""` is the root;
+/// `InvalidInput` if the path is absolute or holds `..`.
 pub(super) fn components(path: &str) -> io::Result<Vec<&str>> {
     let is_inside = !path.starts_with('/') && path.split('/').all(|name| name != "..");
     if !is_inside {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("path '{path}' leaves the disk's root")));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            format!("path '{path}' leaves the disk's root"),
+        ));
     }
     Ok(path.split('/').filter(|name| !name.is_empty() && *name != ".").collect())
 }

@@ -5,8 +5,8 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::Rng;
 
-/// Derives a stream from `seed` and `names`. Each name is hashed with its length, so that ("ab", "c") and ("a", "bc")
-/// differ.
+/// Derives a stream from `seed` and `names`. Each name is hashed with its length, so that ("ab",
+/// "c") and ("a", "bc") differ.
 pub(super) fn fork(seed: u64, names: &[&str]) -> Rng {
     let mut hash = Xxh3Default::new();
     hash.update(&seed.to_le_bytes());

@@ -42,7 +42,8 @@ impl Process for EchoServer {
     }
 }
 
-/// Keeps `window` frames in flight until `rounds` have come back, in order; then closes, or waits for the server to.
+/// Keeps `window` frames in flight until `rounds` have come back, in order; then closes, or waits
+/// for the server to.
 pub(super) struct EchoClient {
     pub(super) server: HostPort,
     pub(super) rounds: u64,
@@ -57,12 +58,23 @@ pub(super) struct EchoClient {
 impl EchoClient {
     pub(super) fn new(server: HostPort, rounds: u64) -> EchoClient {
         let completed = Arc::default();
-        EchoClient { server, rounds, window: 1, frame_bytes: 64, completed, sent: 0, conn: None, is_closed: false }
+        EchoClient {
+            server,
+            rounds,
+            window: 1,
+            frame_bytes: 64,
+            completed,
+            sent: 0,
+            conn: None,
+            is_closed: false,
+        }
     }
 
     fn fill_window(&mut self, net: &mut Endpoint) {
         let conn = self.conn.expect("connected");
-        while self.sent < self.rounds && self.sent - self.completed.load(Ordering::Relaxed) < self.window {
+        while self.sent < self.rounds
+            && self.sent - self.completed.load(Ordering::Relaxed) < self.window
+        {
             net.send(conn, self.frame(self.sent));
             self.sent += 1;
         }
@@ -110,7 +122,8 @@ impl Process for EchoClient {
     }
 }
 
-/// Runs a client against a server in the simulated world, and returns the number of frames delivered.
+/// Runs a client against a server in the simulated world, and returns the number of frames
+/// delivered.
 fn run_simulated(make_client: impl Fn(HostPort) -> EchoClient + Send + Sync + 'static) -> u64 {
     std::thread::spawn(move || {
         Simulation::block_on(1, SimConfig::default(), |sim| async move {
@@ -134,7 +147,10 @@ fn run_simulated(make_client: impl Fn(HostPort) -> EchoClient + Send + Sync + 's
 /// Runs `client` against a server over loopback.
 fn run_real(make_client: impl Fn(HostPort) -> EchoClient) {
     on_tokio(async {
-        let server_net = RealEndpoint::bind(&HostPort::new("127.0.0.1", 0), RequestLimits::default()).await.unwrap();
+        let server_net =
+            RealEndpoint::bind(&HostPort::new("127.0.0.1", 0), RequestLimits::default())
+                .await
+                .unwrap();
         let address = server_net.local_addr().unwrap();
         let terminate = server_net.terminate_handle();
         let (mut server, mut server_net) = (EchoServer::default(), Endpoint::Real(server_net));
@@ -190,7 +206,10 @@ fn check_disk(disk: &Disk) -> io::Result<()> {
     assert_eq!(disk.open("missing").map(|_| ()).unwrap_err().kind(), io::ErrorKind::NotFound);
     assert_eq!(disk.read_dir("missing").unwrap_err().kind(), io::ErrorKind::NotFound);
     assert_eq!(disk.remove_file("missing").unwrap_err().kind(), io::ErrorKind::NotFound);
-    assert_eq!(disk.create("missing/file").map(|_| ()).unwrap_err().kind(), io::ErrorKind::NotFound);
+    assert_eq!(
+        disk.create("missing/file").map(|_| ()).unwrap_err().kind(),
+        io::ErrorKind::NotFound
+    );
     assert_eq!(disk.create("../file").map(|_| ()).unwrap_err().kind(), io::ErrorKind::InvalidInput);
 
     disk.create_dir_all("topic-0/inner")?;
@@ -220,7 +239,11 @@ fn check_disk(disk: &Disk) -> io::Result<()> {
     disk.rename("topic-0/b.log", "topic-0/a.log")?;
     disk.sync_dir("topic-0")?;
     file.append(b"!")?;
-    assert_eq!(&disk.open("topic-0/a.log")?.read_at(0, 9)?[..], b"hello!", "a handle follows its file");
+    assert_eq!(
+        &disk.open("topic-0/a.log")?.read_at(0, 9)?[..],
+        b"hello!",
+        "a handle follows its file"
+    );
     assert!(!disk.exists("topic-0/b.log"));
     assert_eq!(disk.create("topic-0/a.log")?.len(), 0, "create truncates");
 
@@ -286,7 +309,9 @@ mod real_network {
     use super::*;
 
     async fn listening() -> (RealEndpoint, HostPort) {
-        let net = RealEndpoint::bind(&HostPort::new("127.0.0.1", 0), RequestLimits::default()).await.unwrap();
+        let net = RealEndpoint::bind(&HostPort::new("127.0.0.1", 0), RequestLimits::default())
+            .await
+            .unwrap();
         let port = net.local_addr().unwrap().port();
         (net, HostPort::new("127.0.0.1", port))
     }
@@ -308,10 +333,15 @@ mod real_network {
         on_tokio(async {
             for length in [FRAME_BYTES_MAX + 1, u32::MAX] {
                 let (mut net, address) = listening().await;
-                let mut client = TcpStream::connect((address.host.as_str(), address.port)).await.unwrap();
+                let mut client =
+                    TcpStream::connect((address.host.as_str(), address.port)).await.unwrap();
                 client.write_u32(length).await.unwrap();
-                let Some(Event::Accepted(conn)) = net.next(None).await else { panic!("not accepted") };
-                assert!(matches!(net.next(None).await, Some(Event::Closed(closed)) if closed == conn));
+                let Some(Event::Accepted(conn)) = net.next(None).await else {
+                    panic!("not accepted")
+                };
+                assert!(
+                    matches!(net.next(None).await, Some(Event::Closed(closed)) if closed == conn)
+                );
                 assert_eq!(client.read(&mut [0; 1]).await.unwrap_or(0), 0, "the socket is closed");
             }
         });
@@ -329,13 +359,19 @@ mod real_network {
             assert!(matches!(client.next(None).await, Some(Event::Connected(_))));
             client.send(conn, Bytes::from_static(b"late").into());
             client.close(conn);
-            let Some(Event::Accepted(accepted)) = server.next(None).await else { panic!("not accepted") };
+            let Some(Event::Accepted(accepted)) = server.next(None).await else {
+                panic!("not accepted")
+            };
             for expected in ["early", "late"] {
-                let Some(Event::Frame(_, frame)) = server.next(None).await else { panic!("no frame") };
+                let Some(Event::Frame(_, frame)) = server.next(None).await else {
+                    panic!("no frame")
+                };
                 assert_eq!(frame.into_bytes(), expected);
                 server.unmute(accepted);
             }
-            assert!(matches!(server.next(None).await, Some(Event::Closed(closed)) if closed == accepted));
+            assert!(
+                matches!(server.next(None).await, Some(Event::Closed(closed)) if closed == accepted)
+            );
             server.send(accepted, Bytes::from_static(b"to nobody").into());
         });
     }
@@ -355,8 +391,11 @@ mod real_network {
     fn dropping_the_endpoint_closes_connections_and_listener() {
         on_tokio(async {
             let (mut server, address) = listening().await;
-            let mut client = TcpStream::connect((address.host.as_str(), address.port)).await.unwrap();
-            let Some(Event::Accepted(conn)) = server.next(None).await else { panic!("not accepted") };
+            let mut client =
+                TcpStream::connect((address.host.as_str(), address.port)).await.unwrap();
+            let Some(Event::Accepted(conn)) = server.next(None).await else {
+                panic!("not accepted")
+            };
             server.send(conn, Bytes::from_static(b"bye").into());
             drop(server);
             let mut received = Vec::new();
@@ -370,14 +409,25 @@ mod real_network {
     fn an_accepted_connection_is_muted_after_each_frame() {
         on_tokio(async {
             let (mut server, address) = listening().await;
-            let mut client = TcpStream::connect((address.host.as_str(), address.port)).await.unwrap();
+            let mut client =
+                TcpStream::connect((address.host.as_str(), address.port)).await.unwrap();
             client.write_all(b"\0\0\0\x01a\0\0\0\x01b").await.unwrap();
-            let Some(Event::Accepted(conn)) = server.next(None).await else { panic!("not accepted") };
-            assert!(matches!(server.next(None).await, Some(Event::Frame(_, frame)) if frame.front() == b"a"));
-            let muted = tokio::time::timeout(std::time::Duration::from_millis(100), server.next(None)).await;
+            let Some(Event::Accepted(conn)) = server.next(None).await else {
+                panic!("not accepted")
+            };
+            assert!(matches!(
+                server.next(None).await,
+                Some(Event::Frame(_, frame)) if frame.front() == b"a"
+            ));
+            let muted =
+                tokio::time::timeout(std::time::Duration::from_millis(100), server.next(None))
+                    .await;
             assert!(muted.is_err(), "the second frame came too early");
             server.unmute(conn);
-            assert!(matches!(server.next(None).await, Some(Event::Frame(_, frame)) if frame.front() == b"b"));
+            assert!(matches!(
+                server.next(None).await,
+                Some(Event::Frame(_, frame)) if frame.front() == b"b"
+            ));
         });
     }
 
@@ -386,12 +436,16 @@ mod real_network {
         on_tokio(async {
             let (mut server, address) = listening().await;
             let _client = TcpStream::connect((address.host.as_str(), address.port)).await.unwrap();
-            let Some(Event::Accepted(conn)) = server.next(None).await else { panic!("not accepted") };
+            let Some(Event::Accepted(conn)) = server.next(None).await else {
+                panic!("not accepted")
+            };
             let frame = Bytes::from(vec![0; 64 * 1024]);
             for _ in 0..2_000 {
                 server.send(conn, frame.clone().into());
             }
-            assert!(matches!(server.next(None).await, Some(Event::Closed(closed)) if closed == conn));
+            assert!(
+                matches!(server.next(None).await, Some(Event::Closed(closed)) if closed == conn)
+            );
         });
     }
 }

@@ -30,11 +30,12 @@ impl Time {
         self.0 / 1_000_000
     }
 
-    /// The earliest of the given times. Processes call this after every event, and the fold takes a few instructions
-    /// where `flatten().min()` takes a few dozen.
+    /// The earliest of the given times. Processes call this after every event, and the fold takes a
+    /// few instructions where `flatten().min()` takes a few dozen.
     pub fn earliest<const N: usize>(times: [Option<Time>; N]) -> Option<Time> {
         const NEVER: Time = Time(u64::MAX);
-        let earliest = times.into_iter().fold(NEVER, |earliest, time| earliest.min(time.unwrap_or(NEVER)));
+        let earliest =
+            times.into_iter().fold(NEVER, |earliest, time| earliest.min(time.unwrap_or(NEVER)));
         (earliest != NEVER).then_some(earliest)
     }
 
@@ -49,7 +50,8 @@ impl Add<Duration> for Time {
     #[inline]
     fn add(self, d: Duration) -> Time {
         // This hot path avoids the 128-bit arithmetic of `as_nanos`.
-        let nanos = d.as_secs().saturating_mul(1_000_000_000).saturating_add(u64::from(d.subsec_nanos()));
+        let nanos =
+            d.as_secs().saturating_mul(1_000_000_000).saturating_add(u64::from(d.subsec_nanos()));
         Time(self.0.saturating_add(nanos))
     }
 }

@@ -1,5 +1,5 @@
-//! Replaces `real` in WebAssembly, which has neither sockets nor files. These types have no values, so the match arms
-//! for the real world are unreachable.
+//! Replaces `real` in WebAssembly, which has neither sockets nor files. These types have no values,
+//! so the match arms for the real world are unreachable.
 
 use std::io;
 

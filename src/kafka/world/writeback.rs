@@ -1,11 +1,13 @@
 //! When Linux makes data durable that nobody has synced.
 //!
-//! The flusher thread wakes at intervals, and writes back each file that has been dirty for long enough. The file's new
-//! length then waits for the next commit of the journal, as do creations, renames, removals and truncations. So a file
-//! that grows steadily lacks between 0 and 40 s of its data at any moment, in a sawtooth. Linux 6.1 was measured to
-//! lack 3.9 to 33.6 s on ext4, and 1.3 to 38.5 s on XFS (docs/differences.md).
+//! The flusher thread wakes at intervals, and writes back each file that has been dirty for long
+//! enough. The file's new length then waits for the next commit of the journal, as do creations,
+//! renames, removals and truncations. So a file that grows steadily lacks between 0 and 40 s of its
+//! data at any moment, in a sawtooth. Linux 6.1 was measured to lack 3.9 to 33.6 s on ext4, and 1.3
+//! to 38.5 s on XFS (docs/differences.md).
 //!
-//! This module only computes times. Simulated disks, `faultline serve` and runs on real Kafka all lose power by it.
+//! This module only computes times. Simulated disks, `faultline serve` and runs on real Kafka all
+//! lose power by it.
 
 use std::time::Duration;
 
@@ -20,15 +22,16 @@ pub struct Writeback {
     pub expire: Duration,
     /// The flusher thread wakes this often (`vm.dirty_writeback_centisecs`).
     pub interval: Duration,
-    /// All files are written back when they have this many dirty bytes together (`vm.dirty_background_bytes`).
+    /// All files are written back when they have this many dirty bytes together
+    /// (`vm.dirty_background_bytes`).
     pub background_bytes: u64,
     /// The journal commits this often (ext4's mount option `commit`).
     pub commit: Duration,
 }
 
 impl Writeback {
-    /// The defaults of Linux and ext4. The amount is `vm.dirty_background_ratio`, a tenth, of 16 GB of available
-    /// memory.
+    /// The defaults of Linux and ext4. The amount is `vm.dirty_background_ratio`, a tenth, of 16 GB
+    /// of available memory.
     pub const LINUX: Writeback = Writeback {
         expire: Duration::from_secs(30),
         interval: Duration::from_secs(5),
@@ -54,7 +57,11 @@ pub struct Flusher {
 impl Flusher {
     /// Draws the phases of both timers from `rng`.
     pub fn new(settings: Writeback, rng: &mut Rng) -> Flusher {
-        Flusher { settings, wake_phase: below(settings.interval, rng), commit_phase: below(settings.commit, rng) }
+        Flusher {
+            settings,
+            wake_phase: below(settings.interval, rng),
+            commit_phase: below(settings.commit, rng),
+        }
     }
 
     /// The time at which a change of metadata that happens at `at` becomes durable.
@@ -84,8 +91,9 @@ fn tick_after(at: Time, period: Duration, phase: Duration) -> Time {
 
 /// The progress of one file's writeback. The default is a clean file.
 ///
-/// Nothing runs in the background. The owner calls [`DirtyFile::advance`] before each change of the file and before a
-/// power loss, so the file is still as it was at each moment that the call passes.
+/// Nothing runs in the background. The owner calls [`DirtyFile::advance`] before each change of the
+/// file and before a power loss, so the file is still as it was at each moment that the call
+/// passes.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct DirtyFile {
     /// The time at which the flusher writes the dirty pages. `None` if there are none.
@@ -106,9 +114,13 @@ impl DirtyFile {
         self.due.get_or_insert_with(|| flusher.wake_after(now + flusher.settings.expire));
     }
 
-    /// Treats a clean file as one that has been written to for a long time, so that its timer is at any point.
+    /// Treats a clean file as one that has been written to for a long time, so that its timer is at
+    /// any point.
     pub fn draw_age(&mut self, flusher: &Flusher, now: Time, rng: &mut Rng) {
-        self.due = Some(flusher.wake_after(now + below(flusher.settings.expire + flusher.settings.interval, rng)));
+        self.due = Some(
+            flusher
+                .wake_after(now + below(flusher.settings.expire + flusher.settings.interval, rng)),
+        );
     }
 
     /// Brings the writeback forward to `now`, because too much is dirty.
@@ -116,9 +128,12 @@ impl DirtyFile {
         self.due = self.due.map(|due| due.min(now));
     }
 
-    /// Advances to `now`. Returns the length that has become durable since the last call, if one has.
+    /// Advances to `now`. Returns the length that has become durable since the last call, if one
+    /// has.
     pub fn advance(&mut self, flusher: &Flusher, now: Time, len: u64) -> Option<u64> {
-        let committed = |file: &mut DirtyFile| file.in_journal.take_if(|(_, at)| *at <= now).map(|(len, _)| len);
+        let committed = |file: &mut DirtyFile| {
+            file.in_journal.take_if(|(_, at)| *at <= now).map(|(len, _)| len)
+        };
         let earlier = committed(self);
         if let Some(due) = self.due.take_if(|due| *due <= now) {
             self.in_journal = Some((len, flusher.commit_after(due)));

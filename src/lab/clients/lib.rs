@@ -1,6 +1,6 @@
-//! `faultline clients`: what the defaults of each client library lose in four common incidents, and which of its
-//! settings mends that. Each incident is a shipped scenario with the libraries as its matrix, and each remedy was tried
-//! on it.
+//! `faultline clients`: what the defaults of each client library lose in four common incidents, and
+//! which of its settings mends that. Each incident is a shipped scenario with the libraries as its
+//! matrix, and each remedy was tried on it.
 
 use std::fmt::Write as _;
 
@@ -21,8 +21,10 @@ pub const INCIDENTS: [(&str, &str); 4] = [
     ("Each record takes 40 s", "defaults-slow-handler"),
 ];
 
-/// The kinds of damage that a cell tells, the worst first. A record is missing after the first three.
-const HARMS: [Harm; 6] = [Harm::Gone, Harm::Skipped, Harm::Unprocessed, Harm::Failed, Harm::Repeated, Harm::Reordered];
+/// The kinds of damage that a cell tells, the worst first. A record is missing after the first
+/// three.
+const HARMS: [Harm; 6] =
+    [Harm::Gone, Harm::Skipped, Harm::Unprocessed, Harm::Failed, Harm::Repeated, Harm::Reordered];
 
 /// The scenario of an incident with the text of its file, and the variant of one library.
 pub struct Case<'a> {
@@ -57,12 +59,16 @@ impl Cell {
     /// Runs each case on `seeds` seeds, and experiments on its damage.
     pub fn all(cases: &[Case<'_>], seeds: u64, pool: Pool<'_>) -> Vec<Cell> {
         let cells = cases.iter().map(|case| (case.scenario, case.variant));
-        let runs =
-            table::measure(pool, cells, seeds, |nth, run| RunReport::of(cases[nth].scenario, cases[nth].variant, run));
+        let runs = table::measure(pool, cells, seeds, |nth, run| {
+            RunReport::of(cases[nth].scenario, cases[nth].variant, run)
+        });
         table::map(pool, cases.len(), |nth| Cell::of(&cases[nth], &runs[nth]))
     }
 
-    fn of(&Case { scenario, text, variant }: &Case<'_>, Runs { finished: runs, unfinished }: &Runs<RunReport>) -> Cell {
+    fn of(
+        &Case { scenario, text, variant }: &Case<'_>,
+        Runs { finished: runs, unfinished }: &Runs<RunReport>,
+    ) -> Cell {
         let own = &scenario.variants[variant];
         let is_of_client = |remedy: &Remedy| {
             let changed = parse("", "", &remedy.scenario).expect("it has run").variants.remove(0);
@@ -71,20 +77,38 @@ impl Cell {
         };
         let mut tried: Vec<RunReport> = Vec::new();
         let damage = HARMS.into_iter().filter_map(|kind| {
-            let worst = runs.iter().rev().max_by_key(|run| kind.amount(run)).filter(|run| kind.amount(run) > 0)?;
+            let worst = runs
+                .iter()
+                .rev()
+                .max_by_key(|run| kind.amount(run))
+                .filter(|run| kind.amount(run) > 0)?;
             if tried.iter().all(|run| kind.amount(run) == 0) {
-                investigate(scenario, variant, text, tried.push_mut(worst.clone()), Budget::EXPLAIN.part(1, 4));
+                investigate(
+                    scenario,
+                    variant,
+                    text,
+                    tried.push_mut(worst.clone()),
+                    Budget::EXPLAIN.part(1, 4),
+                );
             }
-            let remedies = tried.iter().flat_map(|run| &run.remedies).filter(|remedy| remedy.effect.damage == kind);
+            let remedies = tried
+                .iter()
+                .flat_map(|run| &run.remedies)
+                .filter(|remedy| remedy.effect.damage == kind);
             // A setting is one line, and another way to commit is a change of the program.
-            let rank = |remedy: &&Remedy| (remedy.effect.after > 0, remedy.change.starts_with("commit="));
+            let rank =
+                |remedy: &&Remedy| (remedy.effect.after > 0, remedy.change.starts_with("commit="));
             let remedy = remedies.filter(|remedy| is_of_client(remedy)).min_by_key(rank).cloned();
             let hit = runs.iter().filter(|run| kind.amount(run) > 0).count() as u64;
             Some(Damage { kind, runs: hit, most: kind.amount(worst), remedy })
         });
         let damage = damage.collect();
         let is_broken = |run: &&RunReport| run.findings.iter().any(|it| it.ruling.is_bug());
-        let client = own.point.first().and_then(|(_, name)| ClientProfile::named(name)).expect("clients are the axis");
+        let client = own
+            .point
+            .first()
+            .and_then(|(_, name)| ClientProfile::named(name))
+            .expect("clients are the axis");
         let broken = unfinished + runs.iter().filter(is_broken).count() as u64;
         Cell {
             client: client.name,
@@ -107,11 +131,18 @@ impl Cell {
     fn lines(&self) -> Vec<[String; 2]> {
         let line = |Damage { kind, runs, most, remedy }: &Damage| {
             let what = kind.text(*most).replace(" records", "").replace(" record", "");
-            let how_often = if *runs < self.runs { format!(", {runs} of {} runs", self.runs) } else { String::new() };
-            let remedy = remedy.as_ref().map_or("no setting found".to_owned(), |remedy| match remedy.effect.after {
-                0 => remedy.change.clone(),
-                _ => format!("fewer with {}", remedy.change),
-            });
+            let how_often = if *runs < self.runs {
+                format!(", {runs} of {} runs", self.runs)
+            } else {
+                String::new()
+            };
+            let remedy =
+                remedy.as_ref().map_or("no setting found".to_owned(), |remedy| {
+                    match remedy.effect.after {
+                        0 => remedy.change.clone(),
+                        _ => format!("fewer with {}", remedy.change),
+                    }
+                });
             [format!("{}{what}{how_often}", if *most > 1 { "up to " } else { "" }), remedy]
         };
         self.damage.iter().map(line).collect()
@@ -136,7 +167,10 @@ impl Table {
     }
 
     fn title(&self) -> String {
-        let losing = self.rows().filter(|(_, cells)| cells.iter().any(|cell| cell.level() == Level::Bad)).count();
+        let losing = self
+            .rows()
+            .filter(|(_, cells)| cells.iter().any(|cell| cell.level() == Level::Bad))
+            .count();
         format!(
             "With their defaults, {losing} of {} lose records or never process them.",
             counted(self.rows().count() as u64, "Kafka client version")
@@ -145,8 +179,9 @@ impl Table {
 
     fn subtitle(&self) -> String {
         format!(
-            "Simulated on three brokers with min.insync.replicas=2. Damage occurred in every run, unless a share is \
-             given. Below it is the change of the client that ended it. Made by: {}",
+            "Simulated on three brokers with min.insync.replicas=2. Damage occurred in every run, \
+             unless a share is given. Below it is the change of the client that ended it. Made by: \
+             {}",
             self.command
         )
     }
@@ -154,7 +189,10 @@ impl Table {
     pub fn picture(&self) -> Picture {
         let cell = |cell: &Cell| Some((cell.level(), cell.lines()));
         let row = |(client, cells): (&ClientProfile, Vec<&Cell>)| {
-            ([client.name.to_owned(), client.version.to_owned()], cells.into_iter().map(cell).collect())
+            (
+                [client.name.to_owned(), client.version.to_owned()],
+                cells.into_iter().map(cell).collect(),
+            )
         };
         Matrix {
             title: self.title(),
@@ -176,8 +214,11 @@ impl Table {
         for (client, cells) in self.rows() {
             let _ = writeln!(text, "\n{} (read in {})", client.name, client.version);
             for ((heading, _), cell) in INCIDENTS.iter().zip(cells) {
-                let lines = Vec::from_iter(cell.lines().into_iter().map(|[what, remedy]| format!("{what} ({remedy})")));
-                let told = if lines.is_empty() { "no damage seen".to_owned() } else { lines.join("; ") };
+                let lines = Vec::from_iter(
+                    cell.lines().into_iter().map(|[what, remedy]| format!("{what} ({remedy})")),
+                );
+                let told =
+                    if lines.is_empty() { "no damage seen".to_owned() } else { lines.join("; ") };
                 wrap(&mut text, &format!("{heading}: {told}."), "  - ", look);
             }
         }
@@ -190,23 +231,22 @@ impl Table {
             self.title(),
             self.subtitle()
         );
-        text += "\nEach remedy was tried alone, against one kind of damage. `commit=after` means that the program \
-            commits after its work.\n";
+        text += "\nEach remedy was tried alone, against one kind of damage. `commit=after` means \
+            that the program commits after its work.\n";
         for (heading, name) in INCIDENTS {
             let _ = writeln!(
                 text,
-                "\n## {heading}\n\n`faultline run {name}`\n\n| Client | Damage | Remedy |\n|---|---|---|"
+                "\n## {heading}\n\n`faultline run {name}`\n\n| Client | Damage | Remedy |\n\
+                 |---|---|---|"
             );
             for cell in self.cells.iter().filter(|cell| cell.scenario == name) {
                 for (damage, [what, otherwise]) in cell.damage.iter().zip(cell.lines()) {
                     let remedy = damage.remedy.as_ref().map_or(otherwise, Remedy::sentence);
                     let _ = writeln!(text, "| {} | {what} | {remedy} |", cell.client);
                 }
-                text.extend(
-                    cell.damage
-                        .is_empty()
-                        .then(|| format!("| {} | none in {} | |\n", cell.client, counted(cell.runs, "run"))),
-                );
+                text.extend(cell.damage.is_empty().then(|| {
+                    format!("| {} | none in {} | |\n", cell.client, counted(cell.runs, "run"))
+                }));
             }
         }
         text
@@ -244,13 +284,17 @@ pub fn profiles() -> String {
         ("Out of range, it", |it| it.out_of_range.means().to_owned()),
         ("Detects truncation", |it| it.is(Trait::DetectsTruncation).to_string()),
         ("Isolation", |it| of_consumer(it, "isolation.level")),
-        ("Assignor", |it| it.consumer().partition_assignment_strategy.assignors()[0].name().to_owned()),
+        ("Assignor", |it| {
+            it.consumer().partition_assignment_strategy.assignors()[0].name().to_owned()
+        }),
     ];
     let table = |role: &str, columns: &[Column]| {
-        let line = |first: &str, cells: Vec<String>| format!("| {first} | {} |\n", cells.join(" | "));
+        let line =
+            |first: &str, cells: Vec<String>| format!("| {first} | {} |\n", cells.join(" | "));
         let head = line(role, columns.iter().map(|column| column.0.to_owned()).collect());
-        let rows =
-            ClientProfile::all().iter().map(|it| line(it.name, columns.iter().map(|column| column.1(it)).collect()));
+        let rows = ClientProfile::all()
+            .iter()
+            .map(|it| line(it.name, columns.iter().map(|column| column.1(it)).collect()));
         format!("{head}{}|\n{}", "|---".repeat(columns.len() + 1), rows.collect::<String>())
     };
     format!("{}\n{}", table("Producer", producers), table("Consumer", consumers))

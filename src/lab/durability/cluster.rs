@@ -53,14 +53,17 @@ impl Cluster<'_> {
             }
         }
         if let (Some(path), Some(workloads)) = (self.producer, document.get_mut("workload")) {
-            for workload in workloads.as_array_of_tables_mut().into_iter().flat_map(|tables| tables.iter_mut()) {
+            for workload in
+                workloads.as_array_of_tables_mut().into_iter().flat_map(|tables| tables.iter_mut())
+            {
                 if workload.get("kind").and_then(Item::as_str) == Some("produce") {
                     workload.insert("properties", value(absolute(path)));
                 }
             }
         }
         // The claim may have been attached to a key that was removed above.
-        let mut base = faultline_scenario::parse("assess", &file, &format!("# The cluster.\n{document}"))?;
+        let mut base =
+            faultline_scenario::parse("assess", &file, &format!("# The cluster.\n{document}"))?;
         base.variants.truncate(1);
         let variant = &mut base.variants[0];
         // Kafka's default is 1, which nobody wants for records that matter.
@@ -73,7 +76,8 @@ impl Cluster<'_> {
     }
 }
 
-/// A relative path in a scenario starts at the scenario's folder, so paths from the command line are made absolute.
+/// A relative path in a scenario starts at the scenario's folder, so paths from the command line
+/// are made absolute.
 fn absolute(path: &Path) -> String {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }
@@ -99,14 +103,21 @@ impl Setting {
         }
         for topic in &mut variant.topics {
             topic.config.insert("min.insync.replicas".to_owned(), self.min_isr.to_string());
-            topic.config.insert("flush.messages".to_owned(), if self.flushes { 1 } else { i64::MAX }.to_string());
+            topic.config.insert(
+                "flush.messages".to_owned(),
+                if self.flushes { 1 } else { i64::MAX }.to_string(),
+            );
         }
     }
 }
 
-/// Builds the scenario of one incident under some settings. It is rendered and parsed again, so that its file gives the
-/// same runs.
-pub(super) fn incident_scenario(base: &Scenario, of: &Incident, setting: &Setting) -> Result<Scenario, ScenarioError> {
+/// Builds the scenario of one incident under some settings. It is rendered and parsed again, so
+/// that its file gives the same runs.
+pub(super) fn incident_scenario(
+    base: &Scenario,
+    of: &Incident,
+    setting: &Setting,
+) -> Result<Scenario, ScenarioError> {
     let mut scenario = base.clone();
     let variant = &mut scenario.variants[0];
     setting.apply(variant);

@@ -1,4 +1,5 @@
-//! The rows of the table: incidents that happen to clusters. Their times are ranges, so every seed hits another moment.
+//! The rows of the table: incidents that happen to clusters. Their times are ranges, so every seed
+//! hits another moment.
 
 use faultline_scenario::fault_table;
 
@@ -18,13 +19,21 @@ pub struct Incident {
 
 /// The day without an incident, and then the incidents from the most common one to the rarest.
 pub const INCIDENTS: [Incident; 12] = [
-    Incident { name: "ordinary-day", title: "nothing happens", load_s: 10, milder: &[], faults: |_| String::new() },
+    Incident {
+        name: "ordinary-day",
+        title: "nothing happens",
+        load_s: 10,
+        milder: &[],
+        faults: |_| String::new(),
+    },
     Incident {
         name: "leader-restart",
         title: "the leader is restarted cleanly",
         load_s: 6,
         milder: &[],
-        faults: |partition| once("1s..3s", "controlled-shutdown", &format!("leader({partition})"), "12s..13s"),
+        faults: |partition| {
+            once("1s..3s", "controlled-shutdown", &format!("leader({partition})"), "12s..13s")
+        },
     },
     Incident {
         name: "process-killed",
@@ -45,7 +54,9 @@ pub const INCIDENTS: [Incident; 12] = [
         title: "the leader's disk dies",
         load_s: 14,
         milder: &["power-lost"],
-        faults: |partition| once("1s..3s", "disk-replace", &format!("disk(leader({partition}))"), "5s..15s"),
+        faults: |partition| {
+            once("1s..3s", "disk-replace", &format!("disk(leader({partition}))"), "5s..15s")
+        },
     },
     Incident {
         name: "network-split",
@@ -53,13 +64,22 @@ pub const INCIDENTS: [Incident; 12] = [
         load_s: 20,
         milder: &[],
         faults: |partition| {
-            let groups = format!("[['leader({partition})'], ['follower({partition})', 'controllers']]");
-            format!("\n[[fault]]\nat = '1s..3s'\ndo = 'partition'\ngroups = {groups}\nfor = '2s..20s'\n")
+            let groups =
+                format!("[['leader({partition})'], ['follower({partition})', 'controllers']]");
+            format!(
+                "\n[[fault]]\nat = '1s..3s'\ndo = 'partition'\ngroups = {groups}\nfor = '2s..20s'\n"
+            )
         },
     },
-    Incident { name: "two-away", title: "both followers are away", load_s: 30, milder: &[], faults: two_away },
-    // The power fails at a time, because the moment at which the ISR shrinks differs between settings. With Kafka's
-    // default session of 9 s, the leader is alone by then.
+    Incident {
+        name: "two-away",
+        title: "both followers are away",
+        load_s: 30,
+        milder: &[],
+        faults: two_away,
+    },
+    // The power fails at a time, because the moment at which the ISR shrinks differs between
+    // settings. With Kafka's default session of 9 s, the leader is alone by then.
     Incident {
         name: "last-replica",
         title: "both followers are away, then the leader loses power",
@@ -82,7 +102,8 @@ pub const INCIDENTS: [Incident; 12] = [
                 )
         },
     },
-    // The loss is what the disks have not yet written, so the moments cover one whole cycle of Linux's writeback.
+    // The loss is what the disks have not yet written, so the moments cover one whole cycle of
+    // Linux's writeback.
     Incident {
         name: "all-dark",
         title: "all brokers lose power",
@@ -90,7 +111,8 @@ pub const INCIDENTS: [Incident; 12] = [
         milder: &["rack-dark"],
         faults: |_| once("5s..40s", "power-loss", "brokers", "5s..15s"),
     },
-    // No incident counts as milder, because this one loses all that was written, which depends only on the load.
+    // No incident counts as milder, because this one loses all that was written, which depends only
+    // on the load.
     Incident {
         name: "cluster-lost",
         title: "the whole cluster is lost",
@@ -98,7 +120,8 @@ pub const INCIDENTS: [Incident; 12] = [
         milder: &[],
         faults: |_| once(CLUSTER_LOST_AT, "disk-replace", "disk(brokers)", "5s..15s"),
     },
-    // Only the records on the target count, so it does not matter that the source returns after the failover.
+    // Only the records on the target count, so it does not matter that the source returns after the
+    // failover.
     Incident {
         name: MIRRORED,
         title: "the whole cluster is lost, but it has a mirror",
@@ -112,11 +135,13 @@ pub const INCIDENTS: [Incident; 12] = [
 ];
 
 const CLUSTER_LOST_AT: &str = "4s..5s";
-/// The incident that needs a second cluster. It comes last, because not every load can be simulated with a mirror.
+/// The incident that needs a second cluster. It comes last, because not every load can be simulated
+/// with a mirror.
 pub const MIRRORED: &str = "mirror-failover";
 /// The name of the user's cluster in that incident.
 pub const SOURCE: &str = "source";
-/// The latency between the two sites, in each direction. It is about that between the coasts of a continent.
+/// The latency between the two sites, in each direction. It is about that between the coasts of a
+/// continent.
 pub const MIRROR_LATENCY: &str = "40ms";
 
 fn once(at: &str, action: &str, target: &str, lasts: &str) -> String {
@@ -129,6 +154,7 @@ fn leader_loses_power(at: &str, partition: &str) -> String {
 
 /// One follower is stopped for maintenance, and the network cuts off another.
 fn two_away(partition: &str) -> String {
-    let stopped = once("0s..1s", "controlled-shutdown", &format!("follower({partition}, 1)"), "25s..30s");
+    let stopped =
+        once("0s..1s", "controlled-shutdown", &format!("follower({partition}, 1)"), "25s..30s");
     stopped + &once("1s..2s", "isolate", &format!("follower({partition}, 2)"), "25s..30s")
 }

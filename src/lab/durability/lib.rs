@@ -1,8 +1,9 @@
 //! The durability report: what each value of `acks` risks, and what it costs.
 //!
-//! It answers two questions for each setting. *How many failures lose a record?* [`faultline_explore`] searches a run of
-//! three records. *How often?* Each incident runs under the full load, with many seeds. [`Plan`] makes the runs, and
-//! [`Durability`] turns their [`Results`] into files.
+//! It answers two questions for each setting. *How many failures lose a record?*
+//! [`faultline_explore`] searches a run of three records. *How often?* Each incident runs under the
+//! full load, with many seeds. [`Plan`] makes the runs, and [`Durability`] turns their [`Results`]
+//! into files.
 
 mod cluster;
 mod incidents;
@@ -32,8 +33,20 @@ const SETTINGS: [Setting; 5] = [
     Setting { name: "acks-0", heading: "acks=0", acks: "0", min_isr: 1, flushes: false },
     Setting { name: "acks-1", heading: "acks=1", acks: "1", min_isr: 1, flushes: false },
     Setting { name: "acks-all", heading: "acks=all", acks: "all", min_isr: 1, flushes: false },
-    Setting { name: "min-isr-2", heading: "+ min.insync.replicas=2", acks: "all", min_isr: 2, flushes: false },
-    Setting { name: "flush", heading: "+ flush.messages=1", acks: "all", min_isr: 2, flushes: true },
+    Setting {
+        name: "min-isr-2",
+        heading: "+ min.insync.replicas=2",
+        acks: "all",
+        min_isr: 2,
+        flushes: false,
+    },
+    Setting {
+        name: "flush",
+        heading: "+ flush.messages=1",
+        acks: "all",
+        min_isr: 2,
+        flushes: true,
+    },
 ];
 
 /// No setting survives the loss of all three replicas, so the search ends there.
@@ -53,9 +66,11 @@ pub struct Depth {
 
 impl Depth {
     /// Enough for all schedules with one failure.
-    pub const QUICK: Depth = Depth { seeds: 4, schedules: 4_000, samples: 192, varies_timing: false };
+    pub const QUICK: Depth =
+        Depth { seeds: 4, schedules: 4_000, samples: 192, varies_timing: false };
     /// Enough for all schedules with two.
-    pub const DEEP: Depth = Depth { seeds: 20, schedules: 400_000, samples: 5_000, varies_timing: true };
+    pub const DEEP: Depth =
+        Depth { seeds: 20, schedules: 400_000, samples: 5_000, varies_timing: true };
 }
 
 /// The records that the logs hold on disk when a run begins.
@@ -71,7 +86,8 @@ pub enum Timing {
     Busy,
 }
 
-/// The figures of [`Timing::Calm`] and [`Timing::Busy`]. They span one rack to several zones, and a thirtyfold load.
+/// The figures of [`Timing::Calm`] and [`Timing::Busy`]. They span one rack to several zones, and a
+/// thirtyfold load.
 const CALM_LINKS_US: (u64, u64) = (100, 300);
 const BUSY_LINKS_US: (u64, u64) = (1_000, 5_000);
 const BUSY_EVENT_COST: Duration = Duration::from_micros(100);
@@ -90,7 +106,8 @@ pub struct Plan {
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     #[error(
-        "the first producer needs a rate, and a topic with three replicas; `faultline assess` takes other clusters"
+        "the first producer needs a rate, and a topic with three replicas; `faultline assess` \
+         takes other clusters"
     )]
     Unfit,
     #[error("the files have mistakes")]
@@ -117,7 +134,8 @@ pub struct Cell {
     /// The runs that finished.
     pub runs: Vec<Run>,
     pub unfinished: u64,
-    /// The records that are gone in each run under other timings. Those are tried only where the share can move.
+    /// The records that are gone in each run under other timings. Those are tried only where the
+    /// share can move.
     pub calm: Vec<u64>,
     pub busy: Vec<u64>,
 }
@@ -126,19 +144,21 @@ pub struct Cell {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Run {
     pub seed: u64,
-    /// Acknowledged records that are gone although nobody deleted them. With acks=0, the records that are missing.
-    /// After a failover, those that the target lacks.
+    /// Acknowledged records that are gone although nobody deleted them. With acks=0, the records
+    /// that are missing. After a failover, those that the target lacks.
     pub lost: u64,
     /// Whether Kafka should have kept the lost records with these settings.
     pub is_bug: bool,
-    /// The median time from the application's send to the acknowledgement. `None` if there was none.
+    /// The median time from the application's send to the acknowledgement. `None` if there was
+    /// none.
     pub p50_us: Option<u64>,
 }
 
 impl Run {
     fn of(scenario: &Scenario, outcome: &RunOutcome) -> Run {
         let (counts, loss) = faultline_report::counts(outcome);
-        let p50_us = faultline_report::produce_latency(outcome).map(|ms| (ms.p50 * 1_000.0).round() as u64);
+        let p50_us =
+            faultline_report::produce_latency(outcome).map(|ms| (ms.p50 * 1_000.0).round() as u64);
         let missing = || RunReport::figures(scenario, 0, outcome).figure(Figure::MirrorMissing);
         let lost = match scenario.variants[0].failover() {
             Some(_) => missing().expect("a finished run compares its clusters"),
@@ -161,8 +181,11 @@ impl Plan {
         if !workloads.iter().any(Workload::is_past) {
             workloads.push(in_the_past(producer));
         }
-        let own = cluster.scenario.and_then(|path| std::fs::read_to_string(path).ok()?.parse::<DocumentMut>().ok());
-        let assumes = |key: &str| own.as_ref().and_then(|own| own.get("cluster")?.get(key)).is_none();
+        let own = cluster
+            .scenario
+            .and_then(|path| std::fs::read_to_string(path).ok()?.parse::<DocumentMut>().ok());
+        let assumes =
+            |key: &str| own.as_ref().and_then(|own| own.get("cluster")?.get(key)).is_none();
         Ok(Plan {
             assumes_latency: assumes("latency"),
             assumes_event_cost: assumes("event-cost"),
@@ -179,7 +202,9 @@ impl Plan {
 
     /// Says why the last row is left out, if this cluster cannot be simulated with a mirror.
     fn why_no_mirror(&self) -> Option<String> {
-        let error = incident_scenario(&self.base, incident(Plan::CELLS - 1), setting(Plan::CELLS - 1)).err()?;
+        let error =
+            incident_scenario(&self.base, incident(Plan::CELLS - 1), setting(Plan::CELLS - 1))
+                .err()?;
         Some(error.diagnostics[0].message.clone())
     }
 
@@ -220,7 +245,10 @@ impl Plan {
         let (schedules, samples) = (Some(depth.schedules), Some(depth.samples));
         let options = Options { schedules, samples, ..Options::up_to(REPLICAS as usize) };
         let space = Space::of(&self.three_records(setting), 0, options);
-        space.conclude(&space.search_for(&Outcome::Gone, pool), &format!("losses/{}-", SETTINGS[setting].name))
+        space.conclude(
+            &space.search_for(&Outcome::Gone, pool),
+            &format!("losses/{}-", SETTINGS[setting].name),
+        )
     }
 
     /// The cluster under one setting, with one partition to which one producer sends three records.
@@ -261,43 +289,61 @@ impl Plan {
         }
         for workload in variant.workloads.iter_mut().filter(|_| self.assumes_rate) {
             if let Workload::Produce { load, .. } = workload {
-                load.rate = load.rate.map(|rate| Rate::new(rate.records_per_second() as u64 * factor, divisor));
+                load.rate = load
+                    .rate
+                    .map(|rate| Rate::new(rate.records_per_second() as u64 * factor, divisor));
             }
         }
-        incident_scenario(&base, incident(cell), setting(cell)).expect("the incident fits the cluster")
+        incident_scenario(&base, incident(cell), setting(cell))
+            .expect("the incident fits the cluster")
     }
 
     /// Describes [`Timing::Calm`] and [`Timing::Busy`].
     fn other_timings(&self) -> [String; 2] {
-        let links = |(min, max): (u64, u64)| format!("links of {} to {} ms", min as f64 / 1e3, max as f64 / 1e3);
+        let links = |(min, max): (u64, u64)| {
+            format!("links of {} to {} ms", min as f64 / 1e3, max as f64 / 1e3)
+        };
         let calm = [
             self.assumes_latency.then(|| links(CALM_LINKS_US)),
             self.assumes_rate.then(|| format!("1/{CALM_RATE_DIVISOR} of the load")),
         ];
         let busy = [
             self.assumes_latency.then(|| links(BUSY_LINKS_US)),
-            self.assumes_event_cost.then(|| format!("{} ms per event", BUSY_EVENT_COST.as_micros() as f64 / 1e3)),
+            self.assumes_event_cost
+                .then(|| format!("{} ms per event", BUSY_EVENT_COST.as_micros() as f64 / 1e3)),
             self.assumes_rate.then(|| format!("{BUSY_RATE_FACTOR} times the load")),
         ];
-        [&calm[..], &busy[..]].map(|parts| match parts.iter().flatten().cloned().collect::<Vec<_>>() {
-            parts if parts.is_empty() => "the same timings".to_owned(),
-            parts => parts.join(", "),
+        [&calm[..], &busy[..]].map(|parts| {
+            match parts.iter().flatten().cloned().collect::<Vec<_>>() {
+                parts if parts.is_empty() => "the same timings".to_owned(),
+                parts => parts.join(", "),
+            }
         })
     }
 }
 
-/// A copy of a producer that writes old records. A real broker does not return from a power loss with an empty log.
+/// A copy of a producer that writes old records. A real broker does not return from a power loss
+/// with an empty log.
 fn in_the_past(mut producer: Workload) -> Workload {
     if let Workload::Produce { name, load, start, .. } = &mut producer {
         (*name, *start) = ("producer-past".to_owned(), Duration::ZERO);
-        *load = ProduceLoad { is_past: true, keys: load.keys, ..ProduceLoad::plain(PAST_RECORDS, None) };
+        *load = ProduceLoad {
+            is_past: true,
+            keys: load.keys,
+            ..ProduceLoad::plain(PAST_RECORDS, None)
+        };
     }
     producer
 }
 
 /// The first producer with a rate, if its topic has three replicas.
 fn producer(variant: &Variant) -> Option<&Workload> {
-    let has_rate = |workload: &&Workload| matches!(workload, Workload::Produce { load, .. } if load.rate.is_some());
+    let has_rate = |workload: &&Workload| {
+        matches!(
+            workload,
+            Workload::Produce { load, .. } if load.rate.is_some()
+        )
+    };
     let producer = variant.workloads.iter().find(has_rate)?;
     let topic = variant.topics.iter().find(|topic| topic.name == producer.topic())?;
     (topic.replication_factor == REPLICAS).then_some(producer)

@@ -1,16 +1,18 @@
-//! The one table of changes that may be remedies. A row says only when a change is worth a run, and takes its value
-//! from the run. Whether it helps is for the trials.
+//! The one table of changes that may be remedies. A row says only when a change is worth a run, and
+//! takes its value from the run. Whether it helps is for the trials.
 
 use std::time::Duration;
 
 use faultline_config::{
-    Acks, BrokerConfig, ConsumerConfig, EffectiveTopicConfig, Heartbeats, Partitioner, ProducerConfig, Scope, modelled,
+    Acks, BrokerConfig, ConsumerConfig, EffectiveTopicConfig, Heartbeats, Partitioner,
+    ProducerConfig, Scope, modelled,
 };
 use faultline_judge::Damage;
 use faultline_judge::check::Anomaly;
 use faultline_report::{Harm, MirrorHarm, RunReport};
 use faultline_scenario::{
-    CommitStyle, FailoverOffsets, Membership, OnError, OnSendError, ProduceLoad, Topic, Variant, Workload,
+    CommitStyle, FailoverOffsets, Membership, OnError, OnSendError, ProduceLoad, Topic, Variant,
+    Workload,
 };
 
 use super::edit::{Change, Edit, Place};
@@ -41,7 +43,12 @@ struct Row {
     caveat: Option<&'static str>,
 }
 
-const fn row(harms: &'static [Harm], place: Place, key: &'static str, value: fn(&Seen<'_>) -> Option<String>) -> Row {
+const fn row(
+    harms: &'static [Harm],
+    place: Place,
+    key: &'static str,
+    value: fn(&Seen<'_>) -> Option<String>,
+) -> Row {
     Row { rank: Rank::Usual, harms, place, key, value, caveat: None }
 }
 
@@ -62,136 +69,307 @@ fn when(condition: bool, value: impl ToString) -> Option<String> {
 /// A consumer read records of a transaction that was not committed.
 pub const ABORTED_READ: Harm = Harm::Rule(Damage::Anomaly(Anomaly::AbortedRead), None);
 
-#[rustfmt::skip]
 const ROWS: &[Row] = {
     use Harm::*;
     use Place::*;
     const STALLS: &[Harm] = &[Paused, Failed];
     const GROUP_STALLS: &[Harm] = &[Repeated, Unprocessed, Late, Failed, Aborted];
     &[
-        row(&[Gone, Skipped, MISSING], Producer, "acks", |it| when(it.producer()?.acks != Acks::All, "all")),
+        row(&[Gone, Skipped, MISSING], Producer, "acks", |it| {
+            when(it.producer()?.acks != Acks::All, "all")
+        }),
         // More replicas would fill more disks, which the faults of the scenario do not say.
-        row(&[Gone, Paused, Failed, Unprocessed, Late], Topic, "replication-factor", |it| when(it.topic.replication_factor < 3 && !it.does("disk-full"), 3))
-            .but("replica-cost"),
-        row(&[Gone, EXTRA], Topic, "min.insync.replicas", |it| when(it.config.min_insync_replicas < 2 && it.topic.replication_factor > 1, 2)),
-        row(&[Gone, Skipped, Repeated, MISSING, EXTRA], Topic, "unclean.leader.election.enable", |it| when(it.config.unclean_leader_election_enable, false))
-            .but("stays-offline"),
-        row(&[Gone, Paused, Failed], Cluster, "rack-aware", |it| when(!it.variant.cluster.rack_aware, true)),
+        row(&[Gone, Paused, Failed, Unprocessed, Late], Topic, "replication-factor", |it| {
+            when(it.topic.replication_factor < 3 && !it.does("disk-full"), 3)
+        })
+        .but("replica-cost"),
+        row(&[Gone, EXTRA], Topic, "min.insync.replicas", |it| {
+            when(it.config.min_insync_replicas < 2 && it.topic.replication_factor > 1, 2)
+        }),
+        row(
+            &[Gone, Skipped, Repeated, MISSING, EXTRA],
+            Topic,
+            "unclean.leader.election.enable",
+            |it| when(it.config.unclean_leader_election_enable, false),
+        )
+        .but("stays-offline"),
+        row(&[Gone, Paused, Failed], Cluster, "rack-aware", |it| {
+            when(!it.variant.cluster.rack_aware, true)
+        }),
         row(STALLS, Topic, "min.insync.replicas", |it| {
-            when(it.config.min_insync_replicas >= it.topic.replication_factor.into() && it.topic.replication_factor > 2, it.topic.replication_factor - 1)
+            when(
+                it.config.min_insync_replicas >= it.topic.replication_factor.into()
+                    && it.topic.replication_factor > 2,
+                it.topic.replication_factor - 1,
+            )
         }),
-        row(STALLS, Cluster, "controllers", |it| when(it.variant.cluster.controllers < 3 && it.hits("controller"), 3)),
-        row(&[Unprocessed, Late, Skipped, Repeated], Cluster, "offsets.topic.replication.factor", |it| {
-            it.internal_replicas(it.broker().groups.offsets_topic_replication_factor).filter(|_| it.member().is_some())
+        row(STALLS, Cluster, "controllers", |it| {
+            when(it.variant.cluster.controllers < 3 && it.hits("controller"), 3)
         }),
+        row(
+            &[Unprocessed, Late, Skipped, Repeated],
+            Cluster,
+            "offsets.topic.replication.factor",
+            |it| {
+                it.internal_replicas(it.broker().groups.offsets_topic_replication_factor)
+                    .filter(|_| it.member().is_some())
+            },
+        ),
         row(&[Failed, Unprocessed], Cluster, "transaction.state.log.replication.factor", |it| {
-            it.internal_replicas(it.broker().transactions.topic_replication_factor).filter(|_| it.variant.has_transactions())
+            it.internal_replicas(it.broker().transactions.topic_replication_factor)
+                .filter(|_| it.variant.has_transactions())
         }),
-        row(&[Failed, Unprocessed], Cluster, "transaction.state.log.min.isr", |it| when(it.variant.has_transactions() && it.variant.cluster.brokers == 1, 1)),
-        row(&[Repeated, Reordered], Producer, "enable.idempotence", |it| when(!it.producer()?.enable_idempotence, true)),
-        row(&[Repeated, Reordered], Producer, "acks", |it| when(it.producer()?.acks == Acks::One && it.producer()?.client.producer().enable_idempotence, "all"))
-            .but("idempotence-default"),
-        row(&[Reordered], Producer, "partitioner.class", |it| when(it.producer()?.partitioner != Partitioner::Default, "null"))
-            .but("keys-move"),
-        row(&[Reordered], Producer, "max.in.flight.requests.per.connection", |it| when(!it.producer()?.enable_idempotence, 1))
-            .but("one-in-flight"),
-        row(&[Failed], Producer, "retries", |it| when(it.producer()?.retries < i32::MAX as u32, i32::MAX))
-            .but("retry-repeats"),
-        row(&[Failed], Producer, "delivery.timeout.ms", |it| above(it.outage(), it.producer()?.delivery_timeout))
-            .but("still-waits"),
+        row(&[Failed, Unprocessed], Cluster, "transaction.state.log.min.isr", |it| {
+            when(it.variant.has_transactions() && it.variant.cluster.brokers == 1, 1)
+        }),
+        row(&[Repeated, Reordered], Producer, "enable.idempotence", |it| {
+            when(!it.producer()?.enable_idempotence, true)
+        }),
+        row(&[Repeated, Reordered], Producer, "acks", |it| {
+            when(
+                it.producer()?.acks == Acks::One
+                    && it.producer()?.client.producer().enable_idempotence,
+                "all",
+            )
+        })
+        .but("idempotence-default"),
+        row(&[Reordered], Producer, "partitioner.class", |it| {
+            when(it.producer()?.partitioner != Partitioner::Default, "null")
+        })
+        .but("keys-move"),
+        row(&[Reordered], Producer, "max.in.flight.requests.per.connection", |it| {
+            when(!it.producer()?.enable_idempotence, 1)
+        })
+        .but("one-in-flight"),
+        row(&[Failed], Producer, "retries", |it| {
+            when(it.producer()?.retries < i32::MAX as u32, i32::MAX)
+        })
+        .but("retry-repeats"),
+        row(&[Failed], Producer, "delivery.timeout.ms", |it| {
+            above(it.outage(), it.producer()?.delivery_timeout)
+        })
+        .but("still-waits"),
         row(&[Failed], Producer, "max.block.ms", |it| above(it.outage(), it.producer()?.max_block))
             .but("send-blocks"),
-        row(&[Failed, Unprocessed], Producer, "exit-after", |it| it.load()?.exits_after.map(|_| "never".to_owned()))
-            .but("means-flush"),
-        row(&[Failed], Producer, "buffer.memory", |it| roomier(it.load()?.records * it.record_bytes()?, it.producer()?.buffer_memory as u64)),
-        row(&[Failed, Gone], Producer, "max.request.size", |it| roomier(it.record_bytes()?, it.producer()?.max_request_size as u64)),
-        row(&[Failed, Gone], Topic, "max.message.bytes", |it| roomier(it.record_bytes()?, it.config.log.max_message_bytes)),
-        row(&[Failed, Gone], Topic, "segment.bytes", |it| roomier(it.record_bytes()?.max(it.producer()?.batch_size as u64), it.config.log.segment_bytes)),
-        row(&[Failed, Aborted], Producer, "transaction.timeout.ms", |it| above(it.length(), it.transactional()?.transaction_timeout))
-            .but("hanging-transaction"),
-        row(&[Late], Producer, "transaction.timeout.ms", |it| below(10, it.transactional()?.transaction_timeout))
-            .but("long-transaction"),
-        row(STALLS, Cluster, "broker.session.timeout.ms", |it| below(4, it.broker().broker_session_timeout).filter(|_| it.hits("broker")))
-            .but("broker-pause"),
-        row(STALLS, Producer, "request.timeout.ms", |it| below(5, it.producer()?.request_timeout).filter(|_| it.has_faults()))
-            .but("slow-broker"),
-        row(STALLS, Cluster, "replica.lag.time.max.ms", |it| below(10, it.broker().replica_lag_time_max).filter(|_| it.hits("broker")))
-            .but("isr-shrinks"),
-        row(STALLS, Producer, "socket.connection.setup.timeout.ms", |it| below(2, it.producer()?.socket_connection_setup_timeout).filter(|_| it.has_faults())),
+        row(&[Failed, Unprocessed], Producer, "exit-after", |it| {
+            it.load()?.exits_after.map(|_| "never".to_owned())
+        })
+        .but("means-flush"),
+        row(&[Failed], Producer, "buffer.memory", |it| {
+            roomier(it.load()?.records * it.record_bytes()?, it.producer()?.buffer_memory as u64)
+        }),
+        row(&[Failed, Gone], Producer, "max.request.size", |it| {
+            roomier(it.record_bytes()?, it.producer()?.max_request_size as u64)
+        }),
+        row(&[Failed, Gone], Topic, "max.message.bytes", |it| {
+            roomier(it.record_bytes()?, it.config.log.max_message_bytes)
+        }),
+        row(&[Failed, Gone], Topic, "segment.bytes", |it| {
+            roomier(
+                it.record_bytes()?.max(it.producer()?.batch_size as u64),
+                it.config.log.segment_bytes,
+            )
+        }),
+        row(&[Failed, Aborted], Producer, "transaction.timeout.ms", |it| {
+            above(it.length(), it.transactional()?.transaction_timeout)
+        })
+        .but("hanging-transaction"),
+        row(&[Late], Producer, "transaction.timeout.ms", |it| {
+            below(10, it.transactional()?.transaction_timeout)
+        })
+        .but("long-transaction"),
+        row(STALLS, Cluster, "broker.session.timeout.ms", |it| {
+            below(4, it.broker().broker_session_timeout).filter(|_| it.hits("broker"))
+        })
+        .but("broker-pause"),
+        row(STALLS, Producer, "request.timeout.ms", |it| {
+            below(5, it.producer()?.request_timeout).filter(|_| it.has_faults())
+        })
+        .but("slow-broker"),
+        row(STALLS, Cluster, "replica.lag.time.max.ms", |it| {
+            below(10, it.broker().replica_lag_time_max).filter(|_| it.hits("broker"))
+        })
+        .but("isr-shrinks"),
+        row(STALLS, Producer, "socket.connection.setup.timeout.ms", |it| {
+            below(2, it.producer()?.socket_connection_setup_timeout).filter(|_| it.has_faults())
+        }),
         row(STALLS, Producer, "connections.max.idle.ms", |it| it.below_idle_limit()),
-        row(&[Paused, Failed, Late], Cluster, "connections.max.idle.ms", |it| it.below_idle_limit())
-            .but("all-clients"),
+        row(&[Paused, Failed, Late], Cluster, "connections.max.idle.ms", |it| {
+            it.below_idle_limit()
+        })
+        .but("all-clients"),
         row(STALLS, Producer, "metadata.max.age.ms", |it| it.below_idle_limit()),
-        row(STALLS, Producer, "reconnect.backoff.ms", |it| when(it.producer()?.reconnect_backoff_max < it.producer()?.retry_backoff, 2000)),
-        row(STALLS, Producer, "metadata.recovery.rebootstrap.trigger.ms", |it| when(it.does("change-address"), 10_000)),
-        row(STALLS, Producer, "metadata.recovery.strategy", |it| when(it.does("change-address"), "rebootstrap")),
-        row(&[Skipped], Consumer, "enable.auto.offset.store", |it| when(it.consumer()?.client.has("enable.auto.offset.store"), false)),
-        row(&[Skipped, Repeated, SKIPPED, REPEATED], Consumer, "commit", |it| when(matches!(it.member()?.commit, CommitStyle::Before | CommitStyle::Automatic), "after")),
-        row(&[Skipped, Reordered, Repeated], Consumer, "workers", |it| when(it.member()?.workers > 1, 1))
-            .but("pool-by-key"),
-        row(&[Skipped, Unprocessed, SKIPPED, UNREACHED], Consumer, "auto.offset.reset", |it| it.consumer().map(|_| "earliest".to_owned())),
+        row(STALLS, Producer, "reconnect.backoff.ms", |it| {
+            when(it.producer()?.reconnect_backoff_max < it.producer()?.retry_backoff, 2000)
+        }),
+        row(STALLS, Producer, "metadata.recovery.rebootstrap.trigger.ms", |it| {
+            when(it.does("change-address"), 10_000)
+        }),
+        row(STALLS, Producer, "metadata.recovery.strategy", |it| {
+            when(it.does("change-address"), "rebootstrap")
+        }),
+        row(&[Skipped], Consumer, "enable.auto.offset.store", |it| {
+            when(it.consumer()?.client.has("enable.auto.offset.store"), false)
+        }),
+        row(&[Skipped, Repeated, SKIPPED, REPEATED], Consumer, "commit", |it| {
+            when(
+                matches!(it.member()?.commit, CommitStyle::Before | CommitStyle::Automatic),
+                "after",
+            )
+        }),
+        row(&[Skipped, Reordered, Repeated], Consumer, "workers", |it| {
+            when(it.member()?.workers > 1, 1)
+        })
+        .but("pool-by-key"),
+        row(&[Skipped, Unprocessed, SKIPPED, UNREACHED], Consumer, "auto.offset.reset", |it| {
+            it.consumer().map(|_| "earliest".to_owned())
+        }),
         row(&[Skipped, Repeated], Cluster, "offsets.retention.minutes", |it| {
-            when(it.member().is_some() && u64::from(it.broker().groups.offsets_retention_minutes) * 60 < it.length().as_secs(), 10_080)
-        }).but("offsets-still-expire"),
-        row(&[Late, Skipped, Unprocessed], Consumer, "metadata.max.age.ms", |it| below(5, it.consumer()?.metadata_max_age).filter(|_| it.does("create-partitions")))
-            .but("next-refresh"),
-        row(&[Deleted, Skipped, Failed], Topic, "message.timestamp.type", |it| when(it.load()?.timestamp_offset_ms != 0, "LogAppendTime"))
-            .but("broker-time"),
+            when(
+                it.member().is_some()
+                    && u64::from(it.broker().groups.offsets_retention_minutes) * 60
+                        < it.length().as_secs(),
+                10_080,
+            )
+        })
+        .but("offsets-still-expire"),
+        row(&[Late, Skipped, Unprocessed], Consumer, "metadata.max.age.ms", |it| {
+            below(5, it.consumer()?.metadata_max_age).filter(|_| it.does("create-partitions"))
+        })
+        .but("next-refresh"),
+        row(&[Deleted, Skipped, Failed], Topic, "message.timestamp.type", |it| {
+            when(it.load()?.timestamp_offset_ms != 0, "LogAppendTime")
+        })
+        .but("broker-time"),
         row(&[ABORTED_READ], Consumer, "isolation.level", |_| Some("read_committed".to_owned())),
         row(&[Skipped, Unprocessed, Deleted, MISSING], Topic, "retention.ms", |it| {
-            above(it.length() * 2, Duration::from_millis(it.config.log.retention_ms.try_into().ok()?)).filter(|_| it.run.counts.deleted > 0)
-        }).but("falls-behind"),
-        row(&[Skipped], Topic, "retention.ms", |it| when(it.does("clock-step") && it.run.counts.deleted > 0, -1))
-            .but("unbounded-log"),
+            above(
+                it.length() * 2,
+                Duration::from_millis(it.config.log.retention_ms.try_into().ok()?),
+            )
+            .filter(|_| it.run.counts.deleted > 0)
+        })
+        .but("falls-behind"),
+        row(&[Skipped], Topic, "retention.ms", |it| {
+            when(it.does("clock-step") && it.run.counts.deleted > 0, -1)
+        })
+        .but("unbounded-log"),
         row(&[Skipped], Topic, "delete.retention.ms", |it| {
-            above(it.length(), it.config.log.compaction.delete_retention).filter(|_| it.run.counts.compacted > 0)
-        }).but("tombstones-still-expire"),
-        row(&[Skipped, Unprocessed, Deleted, MISSING], Topic, "retention.bytes", |it| when(it.config.log.retention_bytes >= 0 && it.run.counts.deleted > 0, -1)),
-        row(GROUP_STALLS, Consumer, "max.poll.records", |it| {
-            let fitting = it.consumer()?.max_poll_interval.as_millis() / 2 / it.processing()?.as_millis().max(1);
-            when(fitting > 0 && fitting < it.consumer()?.max_poll_records as u128 / 2, 10_u128.pow(fitting.max(1).ilog10()))
+            above(it.length(), it.config.log.compaction.delete_retention)
+                .filter(|_| it.run.counts.compacted > 0)
+        })
+        .but("tombstones-still-expire"),
+        row(&[Skipped, Unprocessed, Deleted, MISSING], Topic, "retention.bytes", |it| {
+            when(it.config.log.retention_bytes >= 0 && it.run.counts.deleted > 0, -1)
         }),
-        row(GROUP_STALLS, Consumer, "max.poll.interval.ms", |it| above(it.poll_time()?.max(it.outage()), it.consumer()?.max_poll_interval)),
-        row(&[Repeated, Failed], Consumer, "session.timeout.ms", |it| above(it.outage(), it.consumer()?.session_timeout).filter(|_| it.hits("consumer")))
-            .but("slow-takeover"),
+        row(GROUP_STALLS, Consumer, "max.poll.records", |it| {
+            let fitting = it.consumer()?.max_poll_interval.as_millis()
+                / 2
+                / it.processing()?.as_millis().max(1);
+            when(
+                fitting > 0 && fitting < it.consumer()?.max_poll_records as u128 / 2,
+                10_u128.pow(fitting.max(1).ilog10()),
+            )
+        }),
+        row(GROUP_STALLS, Consumer, "max.poll.interval.ms", |it| {
+            above(it.poll_time()?.max(it.outage()), it.consumer()?.max_poll_interval)
+        }),
+        row(&[Repeated, Failed], Consumer, "session.timeout.ms", |it| {
+            above(it.outage(), it.consumer()?.session_timeout).filter(|_| it.hits("consumer"))
+        })
+        .but("slow-takeover"),
         row(GROUP_STALLS, Consumer, "session.timeout.ms", |it| {
-            above(it.processing()?, it.consumer().filter(|it| it.client.heartbeats == Heartbeats::BetweenRecords)?.session_timeout)
-        }).but("heartbeat-in-handler"),
-        row(&[Late], Consumer, "session.timeout.ms", |it| below(10, it.consumer()?.session_timeout).filter(|_| it.hits("consumer") || it.member().is_some_and(|it| it.ending.is_some())))
-            .but("member-pause"),
-        row(&[Repeated], Consumer, "auto.commit.interval.ms", |it| below(1, it.consumer().filter(|it| it.enable_auto_commit)?.auto_commit_interval)),
-        row(&[Repeated], Consumer, "max.poll.records", |it| when(it.member()?.commit == CommitStyle::After && it.consumer()?.max_poll_records > 10, 10)),
-        row(&[Late, Skipped, Unprocessed], Consumer, "clients", |it| when(it.processing().is_some() && it.members() < it.topic.partitions as usize, it.topic.partitions)),
-        row(&[Late, Skipped, Unprocessed], Producer, "keys", |it| when(it.processing().is_some() && it.topic.partitions > 1 && it.load()?.keys < Some(10 * it.topic.partitions as u64), 1000))
-            .but("order-by-key"),
+            above(
+                it.processing()?,
+                it.consumer()
+                    .filter(|it| it.client.heartbeats == Heartbeats::BetweenRecords)?
+                    .session_timeout,
+            )
+        })
+        .but("heartbeat-in-handler"),
+        row(&[Late], Consumer, "session.timeout.ms", |it| {
+            below(10, it.consumer()?.session_timeout).filter(|_| {
+                it.hits("consumer") || it.member().is_some_and(|it| it.ending.is_some())
+            })
+        })
+        .but("member-pause"),
+        row(&[Repeated], Consumer, "auto.commit.interval.ms", |it| {
+            below(1, it.consumer().filter(|it| it.enable_auto_commit)?.auto_commit_interval)
+        }),
+        row(&[Repeated], Consumer, "max.poll.records", |it| {
+            when(
+                it.member()?.commit == CommitStyle::After && it.consumer()?.max_poll_records > 10,
+                10,
+            )
+        }),
+        row(&[Late, Skipped, Unprocessed], Consumer, "clients", |it| {
+            when(
+                it.processing().is_some() && it.members() < it.topic.partitions as usize,
+                it.topic.partitions,
+            )
+        }),
+        row(&[Late, Skipped, Unprocessed], Producer, "keys", |it| {
+            when(
+                it.processing().is_some()
+                    && it.topic.partitions > 1
+                    && it.load()?.keys < Some(10 * it.topic.partitions as u64),
+                1000,
+            )
+        })
+        .but("order-by-key"),
         row(&[Late, Repeated], Consumer, "group.protocol", |it| when(it.members() > 1, "consumer")),
-        row(&[Skipped, Repeated, Reordered, DeadLettered, Late], Consumer, "on-error", |it| when(it.on_error()? != OnError::Retry, "retry"))
-            .but("retry-blocks"),
+        row(&[Skipped, Repeated, Reordered, DeadLettered, Late], Consumer, "on-error", |it| {
+            when(it.on_error()? != OnError::Retry, "retry")
+        })
+        .but("retry-blocks"),
         row(&[Skipped, DeadLettered], Consumer, "attempts", |it| {
             let errors = &it.member().filter(|_| it.on_error().is_some())?.errors;
-            errors.attempts.map(|_| (it.outage().as_millis() / errors.backoff.as_millis().max(1) + 2).to_string())
+            errors.attempts.map(|_| {
+                (it.outage().as_millis() / errors.backoff.as_millis().max(1) + 2).to_string()
+            })
         }),
-        row(&[Skipped, Unprocessed, Repeated], Consumer, "on-error", |it| when(it.on_error()? != OnError::DeadLetter, "dead-letter"))
-            .but("read-dead-letters"),
-        row(&[Repeated], Consumer, "checkpoint-interval", |it| when(it.member()?.commit == CommitStyle::Checkpoint, "1s")),
+        row(&[Skipped, Unprocessed, Repeated], Consumer, "on-error", |it| {
+            when(it.on_error()? != OnError::DeadLetter, "dead-letter")
+        })
+        .but("read-dead-letters"),
+        row(&[Repeated], Consumer, "checkpoint-interval", |it| {
+            when(it.member()?.commit == CommitStyle::Checkpoint, "1s")
+        }),
         row(&[Repeated], Producer, "checkpoint-interval", |it| {
             below(1, it.load()?.resumption?.checkpoint_interval).map(|_| "1s".to_owned())
-        }).but("still-repeats"),
-        row(&[Gone], Producer, "on-error", |it| when(it.load()?.on_error == OnSendError::Ignore, "resend"))
-            .but("resend-repeats"),
+        })
+        .but("still-repeats"),
+        row(&[Gone], Producer, "on-error", |it| {
+            when(it.load()?.on_error == OnSendError::Ignore, "resend")
+        })
+        .but("resend-repeats"),
         row(&[Gone, Repeated, Reordered], Producer, "delivery.timeout.ms", |it| {
-            above(it.outage(), it.producer()?.delivery_timeout).filter(|_| it.load().is_some_and(|load| load.on_error != OnSendError::Log))
-        }).but("producer-retries"),
-        row(&[Reordered], Producer, "keys", |it| when(it.load()?.keys.is_none() && it.topic.partitions > 1, 1))
-            .but("one-key"),
-        row(&[Late, Skipped, Unprocessed], Consumer, "workers", |it| when(it.processing().is_some() && it.member()?.workers == 1, 8)).last()
-            .but("workers-reorder"),
-        row(&[Gone], Topic, "flush.messages", |it| when(it.config.log.flush_messages > 1, 1)).last()
+            above(it.outage(), it.producer()?.delivery_timeout)
+                .filter(|_| it.load().is_some_and(|load| load.on_error != OnSendError::Log))
+        })
+        .but("producer-retries"),
+        row(&[Reordered], Producer, "keys", |it| {
+            when(it.load()?.keys.is_none() && it.topic.partitions > 1, 1)
+        })
+        .but("one-key"),
+        row(&[Late, Skipped, Unprocessed], Consumer, "workers", |it| {
+            when(it.processing().is_some() && it.member()?.workers == 1, 8)
+        })
+        .last()
+        .but("workers-reorder"),
+        row(&[Gone], Topic, "flush.messages", |it| when(it.config.log.flush_messages > 1, 1))
+            .last()
             .but("fsync-cost"),
-        row(&[Paused, Failed, Late], Topic, "min.insync.replicas", |it| when(it.config.min_insync_replicas > 1 && it.run.under_replicated_ms > 0, 1)).last()
-            .but("single-copy"),
-        row(&[Paused, Failed, Unprocessed], Topic, "unclean.leader.election.enable", |it| when(it.topic.replication_factor > 1 && it.run.under_replicated_ms > 0, true)).last()
-            .but("unclean-loss"),
+        row(&[Paused, Failed, Late], Topic, "min.insync.replicas", |it| {
+            when(it.config.min_insync_replicas > 1 && it.run.under_replicated_ms > 0, 1)
+        })
+        .last()
+        .but("single-copy"),
+        row(&[Paused, Failed, Unprocessed], Topic, "unclean.leader.election.enable", |it| {
+            when(it.topic.replication_factor > 1 && it.run.under_replicated_ms > 0, true)
+        })
+        .last()
+        .but("unclean-loss"),
     ]
 };
 
@@ -218,41 +396,54 @@ const MIRROR_ROWS: &[Row] = {
             it.lowers("sync.group.offsets.interval.seconds", 1).filter(|_| it.resumes_synced())
         }).but("mirror-polls"),
         row(POSITIONS, Mirror, "refresh.groups.interval.seconds", |it| {
-            let has_late_start = it.variant.workloads.iter().any(|workload| !workload.start().is_zero());
-            it.lowers("refresh.groups.interval.seconds", 5).filter(|_| it.translates() && has_late_start)
+            let has_late_start = it.variant.workloads.iter()
+                .any(|workload| !workload.start().is_zero());
+            it.lowers("refresh.groups.interval.seconds", 5)
+                .filter(|_| it.translates() && has_late_start)
         }),
-        row(&[REPEATED], Mirror, "offset.lag.max", |it| it.lowers("offset.lag.max", 0).filter(|_| it.translates()))
+        row(&[REPEATED], Mirror, "offset.lag.max", |it| it.lowers("offset.lag.max", 0)
+            .filter(|_| it.translates()))
             .but("more-syncs"),
         row(POSITIONS, Mirror, "refresh.groups.enabled", |it| when(it.translates(), true)),
-        row(&[MISSING], Mirror, "refresh.topics.enabled", |it| when(it.does("create-partitions"), true)),
+        row(&[MISSING], Mirror, "refresh.topics.enabled",
+            |it| when(it.does("create-partitions"), true)),
         row(&[MISSING], Mirror, "refresh.topics.interval.seconds", |it| {
             it.lowers("refresh.topics.interval.seconds", 5).filter(|_| it.does("create-partitions"))
         }),
-        row(&[MISSING], Mirror, "replication.factor", |it| when(it.hits_target(), 3)).but("replica-cost"),
+        row(&[MISSING], Mirror, "replication.factor", |it| when(it.hits_target(), 3))
+            .but("replica-cost"),
         row(&[MISSING], Remote, "min.insync.replicas", |it| when(it.hits_target(), 2)),
-        row(&[MISSING], Remote, "unclean.leader.election.enable", |it| when(it.hits_target(), false))
+        row(&[MISSING], Remote, "unclean.leader.election.enable",
+            |it| when(it.hits_target(), false))
             .but("stays-offline"),
         row(&[MISSING], Mirror, "producer.max.request.size", |it| {
-            roomier(it.record_bytes()?, it.variant.mirror.as_ref()?.config().max_request_size as u64)
+            roomier(it.record_bytes()?, it.variant.mirror.as_ref()?.config()
+                .max_request_size as u64)
         }),
         row(&[MISSING], Remote, "message.max.bytes", |it| {
-            let limit = it.topic.effective_config(&it.variant.mirror.as_ref()?.target.config).log.max_message_bytes;
+            let limit = it.topic.effective_config(&it.variant.mirror.as_ref()?.target.config)
+                .log.max_message_bytes;
             when(limit < it.config.log.max_message_bytes, it.config.log.max_message_bytes)
         }),
-        row(&[MISSING], Remote, "log.flush.interval.messages", |it| when(it.hits_target(), 1)).last().but("fsync-cost"),
-        row(TRANSACTIONS, Mirror, "consumer.isolation.level", |_| when(true, "read_committed")).but("mirror-waits"),
-        row(&[DUPLICATED], Mirror, EXACTLY_ONCE, |_| when(true, "enabled")).but("target-transactions"),
-        row(&[DUPLICATED], Mirror, "offset.flush.interval.ms", |it| it.lowers("offset.flush.interval.ms", 1_000)),
+        row(&[MISSING], Remote, "log.flush.interval.messages", |it| when(it.hits_target(), 1))
+            .last().but("fsync-cost"),
+        row(TRANSACTIONS, Mirror, "consumer.isolation.level", |_| when(true, "read_committed"))
+            .but("mirror-waits"),
+        row(&[DUPLICATED], Mirror, EXACTLY_ONCE, |_| when(true, "enabled"))
+            .but("target-transactions"),
+        row(&[DUPLICATED], Mirror, "offset.flush.interval.ms",
+            |it| it.lowers("offset.flush.interval.ms", 1_000)),
     ]
 };
 
 const EXACTLY_ONCE: &str = "exactly.once.source.support";
 
 /// The settings that make up the usual advice for durability.
-const PACKAGE: [&str; 4] = ["acks", "replication-factor", "min.insync.replicas", "unclean.leader.election.enable"];
+const PACKAGE: [&str; 4] =
+    ["acks", "replication-factor", "min.insync.replicas", "unclean.leader.election.enable"];
 
-/// Keys with one of these parts are not returned to their defaults. They choose what the scenario is about, or only
-/// make some housekeeping happen within a short run.
+/// Keys with one of these parts are not returned to their defaults. They choose what the scenario
+/// is about, or only make some housekeeping happen within a short run.
 const NO_DEFAULT: &[&str] = &[
     "acks",
     "auto.offset.reset",
@@ -281,9 +472,14 @@ const NO_DEFAULT: &[&str] = &[
 /// The candidates for the damage of a survey, in the order of the table.
 pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Change)> {
     let (variant, run, harm) = (lab.variant(), &survey.damaged[0].report, survey.gauge.harm);
-    let is_harmed = |topic: &&Topic| run.topics.get(&topic.name).and_then(|it| harm.is_in(it)).unwrap_or(true);
-    let seen: Vec<Seen<'_>> =
-        variant.topics.iter().filter(is_harmed).flat_map(|topic| Seen::all(variant, run, topic)).collect();
+    let is_harmed =
+        |topic: &&Topic| run.topics.get(&topic.name).and_then(|it| harm.is_in(it)).unwrap_or(true);
+    let seen: Vec<Seen<'_>> = variant
+        .topics
+        .iter()
+        .filter(is_harmed)
+        .flat_map(|topic| Seen::all(variant, run, topic))
+        .collect();
     let topics = Vec::from_iter(seen.iter().map(|it| it.topic.name.clone()));
     let edit = |place, key: &str, value: &str| Edit {
         place,
@@ -301,19 +497,25 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
     }
     // The changes that help a late record can also end a stall.
     let remedied = if harm == Harm::Stalled { Harm::Late } else { harm };
-    let is_of_rule = matches!(harm, Harm::Rule(..)) && !run.findings.iter().any(|finding| finding.ruling.is_bug());
-    for row in MIRROR_ROWS
-        .iter()
-        .chain(ROWS)
-        .filter(|row| row.harms.contains(&remedied) || (is_of_rule && row.harms.contains(&Harm::Unprocessed)))
-    {
-        let values: Vec<_> = seen.iter().filter_map(|it| Some((it.topic.name.clone(), (row.value)(it)?))).collect();
+    let is_of_rule = matches!(harm, Harm::Rule(..))
+        && !run.findings.iter().any(|finding| finding.ruling.is_bug());
+    for row in MIRROR_ROWS.iter().chain(ROWS).filter(|row| {
+        row.harms.contains(&remedied) || (is_of_rule && row.harms.contains(&Harm::Unprocessed))
+    }) {
+        let values: Vec<_> =
+            seen.iter().filter_map(|it| Some((it.topic.name.clone(), (row.value)(it)?))).collect();
         let Some((_, value)) = values.first() else { continue };
         let topics = values.iter().map(|(topic, _)| topic.clone()).collect();
-        let mut change = one(Edit { topics, caveat: row.caveat, ..edit(row.place, row.key, value) });
-        if value == "dead-letter" && seen.iter().filter_map(Seen::member).all(|it| it.errors.dead_letters.is_none()) {
+        let mut change =
+            one(Edit { topics, caveat: row.caveat, ..edit(row.place, row.key, value) });
+        if value == "dead-letter"
+            && seen.iter().filter_map(Seen::member).all(|it| it.errors.dead_letters.is_none())
+        {
             let topics = change.edits[0].topics.clone();
-            change.edits.push(Edit { topics, ..edit(row.place, "dead-letters", &format!("{}-dead", values[0].0)) });
+            change.edits.push(Edit {
+                topics,
+                ..edit(row.place, "dead-letters", &format!("{}-dead", values[0].0))
+            });
         }
         if row.key == "replication-factor" && variant.cluster.brokers < 3 {
             change.edits.insert(0, edit(Place::Cluster, "brokers", "3"));
@@ -321,29 +523,39 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
         if row.key == EXACTLY_ONCE {
             change.edits.push(edit(Place::Mirror, "consumer.isolation.level", "read_committed"));
         }
-        let property =
-            |edit: &Edit| variant.mirror.as_ref().filter(|_| edit.place == Place::Mirror)?.property(&edit.key);
+        let property = |edit: &Edit| {
+            variant.mirror.as_ref().filter(|_| edit.place == Place::Mirror)?.property(&edit.key)
+        };
         change.edits.retain(|edit| property(edit) != Some(&edit.value));
         all.extend((!change.edits.is_empty()).then_some((row.rank, change)));
     }
     // An offset reaches the target only if all of its steps are switched on and quick.
-    let edits = Vec::from_iter(all.iter().flat_map(|it| &it.1.edits).filter(|it| it.place == Place::Mirror).cloned());
+    let edits = Vec::from_iter(
+        all.iter().flat_map(|it| &it.1.edits).filter(|it| it.place == Place::Mirror).cloned(),
+    );
     if [SKIPPED, REPEATED].contains(&harm) && edits.len() > 2 {
         all.push((Rank::Usual, Change { parts: edits.len(), edits, procedure: None }));
     }
     if variant.cluster.release.is_some() && !has_defect {
         // Newer releases cap `min.insync.replicas` at the replication factor (KIP-966).
-        let is_capped = seen.iter().any(|it| it.topic.replication_factor == 1 && it.config.min_insync_replicas > 1);
+        let is_capped = seen
+            .iter()
+            .any(|it| it.topic.replication_factor == 1 && it.config.min_insync_replicas > 1);
         let caveat = is_capped.then_some("single-copy");
         all.push((Rank::Usual, one(Edit { caveat, ..edit(Place::Cluster, "kafka", "4.4") })));
     }
     if harm == Harm::Gone {
-        let parts = all.iter().filter(|(_, it)| it.edits.iter().any(|edit| PACKAGE.contains(&edit.key.as_str())));
+        let parts = all
+            .iter()
+            .filter(|(_, it)| it.edits.iter().any(|edit| PACKAGE.contains(&edit.key.as_str())));
         let mut edits: Vec<Edit> = parts.flat_map(|(_, change)| change.edits.clone()).collect();
         if seen.iter().any(|it| it.topic.replication_factor == 1) {
             edits.push(edit(Place::Topic, "min.insync.replicas", "2"));
         }
-        all.extend((edits.len() > 2).then_some((Rank::Package, Change { parts: edits.len(), edits, procedure: None })));
+        all.extend(
+            (edits.len() > 2)
+                .then_some((Rank::Package, Change { parts: edits.len(), edits, procedure: None })),
+        );
     }
     // A default of the source can only keep records away from a mirror that still has its gap.
     if matches!(harm, Harm::Across(_)) {
@@ -351,8 +563,11 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
     }
     // A producer that hears of new partitions later moves its keys all the same.
     let postpones = |key: &str| harm == Harm::Reordered && key == "metadata.max.age.ms";
-    for (place, key, value) in defaults(variant, &seen).into_iter().filter(|(_, key, _)| !postpones(key)) {
-        let outlasts_run = key.ends_with(".ms") && value.parse().is_ok_and(|ms: u64| ms > run.sim_ms);
+    for (place, key, value) in
+        defaults(variant, &seen).into_iter().filter(|(_, key, _)| !postpones(key))
+    {
+        let outlasts_run =
+            key.ends_with(".ms") && value.parse().is_ok_and(|ms: u64| ms > run.sim_ms);
         let caveat = outlasts_run.then_some("outlasts-run");
         all.push((Rank::Default, one(Edit { caveat, ..edit(place, key, &value) })));
     }
@@ -361,12 +576,23 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
 
 /// The keys that the scenario sets to something else than Kafka's default, each with that default.
 fn defaults(variant: &Variant, seen: &[Seen<'_>]) -> Vec<(Place, &'static str, String)> {
-    let mut sets = vec![(Place::Cluster, variant.cluster.config.entries(), variant.cluster.defaults().entries())];
+    let mut sets = vec![(
+        Place::Cluster,
+        variant.cluster.config.entries(),
+        variant.cluster.defaults().entries(),
+    )];
     let mut all = Vec::new();
     for it in seen {
-        sets.extend(it.producer().map(|own| (Place::Producer, own.entries(), own.client.producer().entries())));
-        sets.extend(it.consumer().map(|own| (Place::Consumer, own.entries(), own.client.consumer().entries())));
-        let own = modelled(Scope::Topic).into_iter().filter(|key| it.topic.config.contains_key(key.name));
+        sets.extend(
+            it.producer()
+                .map(|own| (Place::Producer, own.entries(), own.client.producer().entries())),
+        );
+        sets.extend(
+            it.consumer()
+                .map(|own| (Place::Consumer, own.entries(), own.client.consumer().entries())),
+        );
+        let own =
+            modelled(Scope::Topic).into_iter().filter(|key| it.topic.config.contains_key(key.name));
         all.extend(own.map(|key| (Place::Topic, key.name, key.default.to_owned())));
     }
     for (place, own, defaults) in sets {
@@ -378,7 +604,9 @@ fn defaults(variant: &Variant, seen: &[Seen<'_>]) -> Vec<(Place, &'static str, S
         );
     }
     let mut known = std::collections::BTreeSet::new();
-    let is_wanted = |key: &str| key.ends_with("expiration.ms") || !NO_DEFAULT.iter().any(|part| key.contains(part));
+    let is_wanted = |key: &str| {
+        key.ends_with("expiration.ms") || !NO_DEFAULT.iter().any(|part| key.contains(part))
+    };
     all.retain(|(_, key, _)| is_wanted(key) && known.insert(*key));
     all
 }
@@ -399,19 +627,32 @@ impl<'a> Seen<'a> {
         let (mut producers, mut members) = (Vec::new(), Vec::new());
         for workload in &variant.workloads {
             match workload {
-                Workload::Produce { topic: of, load, config, .. } if *of == topic.name && !load.is_past => {
+                Workload::Produce { topic: of, load, config, .. }
+                    if *of == topic.name && !load.is_past =>
+                {
                     producers.push((load, config))
                 }
-                Workload::Consume { topic: of, membership: Some(it), config, .. } if *of == topic.name => {
+                Workload::Consume { topic: of, membership: Some(it), config, .. }
+                    if *of == topic.name =>
+                {
                     members.push((it, config))
                 }
                 Workload::Produce { .. } | Workload::Consume { .. } => {}
             }
         }
         let see = |nth: usize| {
-            let (producer, member) =
-                (producers.iter().cycle().nth(nth).copied(), members.iter().cycle().nth(nth).copied());
-            Seen { variant, run, topic, config: topic.effective_config(&variant.cluster.config), producer, member }
+            let (producer, member) = (
+                producers.iter().cycle().nth(nth).copied(),
+                members.iter().cycle().nth(nth).copied(),
+            );
+            Seen {
+                variant,
+                run,
+                topic,
+                config: topic.effective_config(&variant.cluster.config),
+                producer,
+                member,
+            }
         };
         (0..producers.len().max(members.len()).max(1)).map(see).collect()
     }
@@ -453,30 +694,42 @@ impl<'a> Seen<'a> {
     /// The size of the member's group.
     fn members(&self) -> usize {
         let group = self.member().map(|member| &member.group);
-        self.run.settings.consumers.values().filter(|it| group.is_some() && it.group_id.as_ref() == group).count()
+        self.run
+            .settings
+            .consumers
+            .values()
+            .filter(|it| group.is_some() && it.group_id.as_ref() == group)
+            .count()
     }
 
     /// The longest time for one record, if it takes any.
     fn processing(&self) -> Option<Duration> {
-        self.member().map(|member| member.processing + member.processing_spread).filter(|time| !time.is_zero())
+        self.member()
+            .map(|member| member.processing + member.processing_spread)
+            .filter(|time| !time.is_zero())
     }
 
     /// The longest time for the records of one poll.
     fn poll_time(&self) -> Option<Duration> {
         let records = (self.consumer()?.max_poll_records as u64).min(self.run.counts.acked);
         let errors = &self.member()?.errors;
-        let retries = if errors.on_error == OnError::Retry { errors.attempts.unwrap_or(2) - 1 } else { 0 };
+        let retries =
+            if errors.on_error == OnError::Retry { errors.attempts.unwrap_or(2) - 1 } else { 0 };
         Some(self.processing().unwrap_or_default() * records as u32 + errors.backoff * retries)
     }
 
-    /// A time in milliseconds that is safely shorter than that after which the network forgets a connection.
+    /// A time in milliseconds that is safely shorter than that after which the network forgets a
+    /// connection.
     fn below_idle_limit(&self) -> Option<String> {
         self.run.settings.forgets_idle_ms.map(|idle| (idle * 3 / 4).to_string())
     }
 
     /// A lower value for a property of the mirror.
     fn lowers(&self, key: &str, value: u64) -> Option<String> {
-        when(self.variant.mirror.as_ref()?.property(key)?.trim().parse::<u64>().ok()? > value, value)
+        when(
+            self.variant.mirror.as_ref()?.property(key)?.trim().parse::<u64>().ok()? > value,
+            value,
+        )
     }
 
     fn resumes_synced(&self) -> bool {
@@ -504,12 +757,14 @@ impl<'a> Seen<'a> {
         self.run.faults.iter().any(|fault| fault.action == action)
     }
 
-    /// The longest fault, or the longest time without writes. Without either, a client is overloaded for the whole run.
+    /// The longest fault, or the longest time without writes. Without either, a client is
+    /// overloaded for the whole run.
     fn outage(&self) -> Duration {
         if self.run.faults.is_empty() && self.run.counts.failed_or_unconfirmed() > 0 {
             return self.length();
         }
-        let faults = self.run.faults.iter().filter_map(|fault| Some(fault.ended_ms? - fault.at_ms?));
+        let faults =
+            self.run.faults.iter().filter_map(|fault| Some(fault.ended_ms? - fault.at_ms?));
         Duration::from_millis(faults.fold(self.run.unavailable_ms, u64::max))
     }
 
@@ -527,7 +782,8 @@ impl<'a> Seen<'a> {
 /// A round timeout in milliseconds that is well above a wait, unless the timeout is that already.
 fn above(wait: Duration, now: Duration) -> Option<String> {
     const SECONDS: [u64; 12] = [5, 10, 20, 30, 60, 120, 300, 600, 1_800, 3_600, 21_600, 86_400];
-    let round = SECONDS.map(Duration::from_secs).into_iter().find(|round| *round >= wait * 3 / 2)?;
+    let round =
+        SECONDS.map(Duration::from_secs).into_iter().find(|round| *round >= wait * 3 / 2)?;
     when(round > now, round.as_millis())
 }
 
@@ -544,6 +800,9 @@ fn roomier(bytes: u64, now: u64) -> Option<String> {
 #[test]
 fn every_caveat_has_words() {
     for caveat in ROWS.iter().chain(MIRROR_ROWS).filter_map(|row| row.caveat) {
-        assert!(faultline_report::Language::English.listed("caveats", caveat).is_some(), "{caveat}");
+        assert!(
+            faultline_report::Language::English.listed("caveats", caveat).is_some(),
+            "{caveat}"
+        );
     }
 }

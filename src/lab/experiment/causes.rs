@@ -29,7 +29,12 @@ pub fn find(
     asked: &Asked,
 ) -> Result<(Causes, Vec<Factor>), Spent> {
     let all = factors(lab, survey, asked);
-    let is_linked = |factor: &Factor| !matches!(factor, Factor::Fault(number) if !linked.contains(&(number - 1)));
+    let is_linked = |factor: &Factor| {
+        !matches!(
+            factor,
+            Factor::Fault(number) if !linked.contains(&(number - 1))
+        )
+    };
     let suspects: Factors = all.iter().copied().filter(is_linked).collect();
     let mut search = Search { lab, survey, all: &all, rest_min: REST_MIN };
     if search.does_damage(&Factors::new())? {
@@ -41,7 +46,9 @@ pub fn find(
     let mut sets = vec![search.smallest(suspects.clone(), &Factors::new())?];
     // Another set that is enough lacks a member of each set that is known.
     let mut spared = Factors::new();
-    while let Some(member) = sets.iter().flatten().copied().find(|it| sets.len() < SETS_MAX && !spared.contains(it)) {
+    while let Some(member) =
+        sets.iter().flatten().copied().find(|it| sets.len() < SETS_MAX && !spared.contains(it))
+    {
         spared.insert(member);
         let mut rest = suspects.clone();
         rest.remove(&member);
@@ -51,10 +58,12 @@ pub fn find(
             }
         }
         if search.does_damage(&rest)? {
-            // A part of a known set may do the damage now and then by a race, which any further fault would seem to
-            // cause.
+            // A part of a known set may do the damage now and then by a race, which any further
+            // fault would seem to cause.
             let other = search.smallest(rest, &Factors::new())?;
-            if sets.iter().all(|known| known.is_disjoint(&other)) || search.does_damage_on(&other, 0.9)? {
+            if sets.iter().all(|known| known.is_disjoint(&other))
+                || search.does_damage_on(&other, 0.9)?
+            {
                 sets.push(other);
             }
         }
@@ -65,7 +74,12 @@ pub fn find(
 }
 
 /// The mean damage of each set alone, beside that of all factors together.
-pub fn alone(lab: &mut Lab<'_>, survey: &Survey, sets: &[Vec<Factor>], asked: &Asked) -> Result<Vec<Effect>, Spent> {
+pub fn alone(
+    lab: &mut Lab<'_>,
+    survey: &Survey,
+    sets: &[Vec<Factor>],
+    asked: &Asked,
+) -> Result<Vec<Effect>, Spent> {
     let (all, gauge) = (factors(lab, survey, asked), survey.gauge);
     let mut search = Search { lab, survey, all: &all, rest_min: REST_MIN };
     let mean = |trials: &[Rc<Trial>]| {
@@ -73,7 +87,11 @@ pub fn alone(lab: &mut Lab<'_>, survey: &Survey, sets: &[Vec<Factor>], asked: &A
     };
     let of_set = |set: &Vec<Factor>| {
         let set = set.iter().copied().collect();
-        let trials = survey.damaged.iter().map(|before| search.trial(&set, before)).collect::<Result<Vec<_>, _>>()?;
+        let trials = survey
+            .damaged
+            .iter()
+            .map(|before| search.trial(&set, before))
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(Effect { damage: gauge.harm, before: mean(&survey.damaged), after: mean(&trials) })
     };
     sets.iter().map(of_set).collect()
@@ -95,7 +113,8 @@ struct Search<'s, 'a> {
 }
 
 impl Search<'_, '_> {
-    /// The suspects that, beyond its causes, the damage needs to be more than half as large as it was.
+    /// The suspects that, beyond its causes, the damage needs to be more than half as large as it
+    /// was.
     fn worsening(&mut self, suspects: &Factors, causes: &Factors) -> Result<Vec<Factor>, Spent> {
         self.rest_min = 2;
         if suspects == causes || self.does_damage(causes)? || !self.does_damage(suspects)? {
@@ -104,8 +123,8 @@ impl Search<'_, '_> {
         Ok(Vec::from_iter(&self.smallest(suspects.clone(), causes)? - causes))
     }
 
-    /// Leaves out every member that the damage does not need, except those that are `fixed`. Halves go first, so that
-    /// many members cost few runs.
+    /// Leaves out every member that the damage does not need, except those that are `fixed`. Halves
+    /// go first, so that many members cost few runs.
     fn smallest(&mut self, mut set: Factors, fixed: &Factors) -> Result<Factors, Spent> {
         let mut size = set.len().div_ceil(2).max(1);
         loop {
@@ -122,8 +141,9 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Whether the damage occurs with only these factors. It does not if it is absent on all seeds on which it recurs.
-    /// If it remains on only a few, its share has fallen further than chance explains, and it does not either.
+    /// Whether the damage occurs with only these factors. It does not if it is absent on all seeds
+    /// on which it recurs. If it remains on only a few, its share has fallen further than chance
+    /// explains, and it does not either.
     fn does_damage(&mut self, kept: &Factors) -> Result<bool, Spent> {
         self.does_damage_on(kept, 1.0 / 3.0)
     }
@@ -146,31 +166,43 @@ impl Search<'_, '_> {
         Ok(stays >= needed)
     }
 
-    /// Repeats a run with only some factors. The faults hit the same machines as before. A fault whose condition no
-    /// longer comes true begins at the same time as before.
+    /// Repeats a run with only some factors. The faults hit the same machines as before. A fault
+    /// whose condition no longer comes true begins at the same time as before.
     fn trial(&mut self, kept: &Factors, before: &Trial) -> Result<Rc<Trial>, Spent> {
         let (mut scenario, seed): (Scenario, u64) = (self.lab.scenario.clone(), before.report.seed);
         let variant = &mut scenario.variants[0];
         let is_left_out = |factor: Factor| self.all.contains(&factor) && !kept.contains(&factor);
-        let defects = variant.cluster.defects.iter().filter(|defect| !is_left_out(Factor::Defect(defect.name())));
+        let defects = variant
+            .cluster
+            .defects
+            .iter()
+            .filter(|defect| !is_left_out(Factor::Defect(defect.name())));
         variant.cluster.defects = defects.collect();
         for (index, fault) in &before.pinned {
             variant.faults[*index] = fault.clone();
         }
-        let is_kept = |index: &usize| kept.contains(&Factor::Fault(index + 1)) && before.pinned.contains_key(index);
+        let is_kept = |index: &usize| {
+            kept.contains(&Factor::Fault(index + 1)) && before.pinned.contains_key(index)
+        };
         let (stay, gone): (Vec<usize>, Vec<usize>) = (0..variant.faults.len()).partition(is_kept);
         variant.faults = without(&variant.faults, &gone, &before.fired);
         let trial = self.lab.trial(&format!("{kept:?}"), seed, &scenario)?;
         let mut is_late = false;
         for (place, fault) in scenario.variants[0].faults.iter_mut().enumerate() {
-            let fired = stay.get(place).and_then(|index| before.fired.iter().find(|fired| fired.index == *index));
-            if let Some(fired) =
-                fired.filter(|_| !trial.pinned.contains_key(&place) && !matches!(fault.when, When::At(_)))
-            {
+            let fired = stay
+                .get(place)
+                .and_then(|index| before.fired.iter().find(|fired| fired.index == *index));
+            if let Some(fired) = fired.filter(|_| {
+                !trial.pinned.contains_key(&place) && !matches!(fault.when, When::At(_))
+            }) {
                 (fault.when, fault.after, is_late) =
                     (When::At(Duration::from_nanos(fired.at.as_nanos())), Duration::ZERO, true);
             }
         }
-        if is_late { self.lab.trial(&format!("{kept:?} at fixed times"), seed, &scenario) } else { Ok(trial) }
+        if is_late {
+            self.lab.trial(&format!("{kept:?} at fixed times"), seed, &scenario)
+        } else {
+            Ok(trial)
+        }
     }
 }

@@ -1,5 +1,5 @@
-//! Applies a change to the text of a scenario, as its author would. The reader of scenarios then checks the result, and
-//! settles the defaults that depend on the changed key.
+//! Applies a change to the text of a scenario, as its author would. The reader of scenarios then
+//! checks the result, and settles the defaults that depend on the changed key.
 
 use faultline_config::{ClientProfile, Scope, canonical_name};
 use faultline_scenario::{Scenario, Variant, Workload};
@@ -26,7 +26,8 @@ impl Place {
     }
 }
 
-/// Sets one key. A key with a dot is a property of Kafka, and any other key is one of scenario files.
+/// Sets one key. A key with a dot is a property of Kafka, and any other key is one of scenario
+/// files.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Edit {
     pub place: Place,
@@ -50,10 +51,9 @@ impl Change {
     /// Combines two changes, unless they set the same key.
     pub fn and(&self, other: &Change) -> Option<Change> {
         let is_apart = self.edits.iter().all(|edit| {
-            other
-                .edits
-                .iter()
-                .all(|other| other.key != edit.key || other.place.is_of_source() != edit.place.is_of_source())
+            other.edits.iter().all(|other| {
+                other.key != edit.key || other.place.is_of_source() != edit.place.is_of_source()
+            })
         });
         let procedure = self.procedure.iter().chain(&other.procedure).at_most_one().ok()?.cloned();
         is_apart.then(|| Change {
@@ -70,13 +70,21 @@ impl Change {
     /// `acks=all and replication.factor=3`. A client's key has the name that its library gives it.
     pub fn name(&self, variant: &Variant) -> String {
         let name = |edit: &Edit| {
-            let mut names = Vec::from_iter(edit.clients(variant).map(|client| client.spell(&edit.key, &edit.value)));
+            let mut names = Vec::from_iter(
+                edit.clients(variant).map(|client| client.spell(&edit.key, &edit.value)),
+            );
             names.sort();
             names.dedup();
             match names.is_empty() || !edit.is_property() {
                 _ if edit.place == Place::Mirror => format!("mirror.{}={}", edit.key, edit.value),
-                _ if edit.place == Place::Remote => format!("{}={} on the target", edit.key, edit.value),
-                true => format!("{}={}", edit.key.replace("replication-factor", "replication.factor"), edit.value),
+                _ if edit.place == Place::Remote => {
+                    format!("{}={} on the target", edit.key, edit.value)
+                }
+                true => format!(
+                    "{}={}",
+                    edit.key.replace("replication-factor", "replication.factor"),
+                    edit.value
+                ),
                 false => names.join(" and "),
             }
         };
@@ -96,16 +104,17 @@ impl Change {
     /// The changed topics, or nothing if the change concerns all.
     pub fn topics(&self, variant: &Variant) -> Vec<String> {
         let is_changed = |name: &&String| {
-            self.edits
-                .iter()
-                .any(|it| it.place != Place::Cluster && it.place.is_of_source() && it.topics.contains(name))
+            self.edits.iter().any(|it| {
+                it.place != Place::Cluster && it.place.is_of_source() && it.topics.contains(name)
+            })
         };
-        let changed: Vec<String> = variant.topics.iter().map(|topic| &topic.name).filter(is_changed).cloned().collect();
+        let changed: Vec<String> =
+            variant.topics.iter().map(|topic| &topic.name).filter(is_changed).cloned().collect();
         if changed.len() < variant.topics.len() { changed } else { Vec::new() }
     }
 
-    /// Returns the changed text and its scenario. `original` has one variant of `text`, and so has the result. Returns
-    /// `None` if the result is invalid or the same.
+    /// Returns the changed text and its scenario. `original` has one variant of `text`, and so has
+    /// the result. Returns `None` if the result is invalid or the same.
     pub fn apply(&self, text: &str, original: &Scenario) -> Option<(String, Scenario)> {
         let mut document: DocumentMut = text.parse().ok()?;
         document.remove("expect");
@@ -113,14 +122,15 @@ impl Change {
         for (axis, point) in &original.variants[0].point {
             matrix.insert(axis, value(Array::from_iter([point.as_str()])));
         }
-        // The implicit axis `acks` concerns only the producers without their own value, and a written axis may not do
-        // that.
+        // The implicit axis `acks` concerns only the producers without their own value, and a
+        // written axis may not do that.
         if tables(&mut document, "workload").iter().any(|workload| workload.contains_key("acks"))
             && let Some(acks) = matrix.remove("acks")
         {
             let acks = acks.as_array()?.get(0)?.as_str()?;
             for workload in tables(&mut document, "workload") {
-                let is_transactional = workload.get("config").is_some_and(|it| it.get("transactional.id").is_some());
+                let is_transactional =
+                    workload.get("config").is_some_and(|it| it.get("transactional.id").is_some());
                 let has_default = is_transactional || workload.contains_key("client");
                 if workload.get("kind").and_then(Item::as_str) == Some("produce") && !has_default {
                     workload.entry("acks").or_insert(value(acks));
@@ -137,9 +147,11 @@ impl Change {
         let text = document.to_string();
         let scenario = faultline_scenario::parse(&original.name, &original.file, &text).ok()?;
         let (new, old) = (&scenario.variants[0], &original.variants[0]);
-        let is_same = (&new.cluster, &new.topics, &new.workloads) == (&old.cluster, &old.topics, &old.workloads)
+        let is_same = (&new.cluster, &new.topics, &new.workloads)
+            == (&old.cluster, &old.topics, &old.workloads)
             && new.mirror == old.mirror;
-        (!is_same || (self.procedure.is_some() && self.edits.is_empty())).then_some((text, scenario))
+        (!is_same || (self.procedure.is_some() && self.edits.is_empty()))
+            .then_some((text, scenario))
     }
 }
 
@@ -161,9 +173,16 @@ impl Edit {
     }
 
     /// The libraries of the clients whose setting this changes.
-    fn clients<'a>(&'a self, variant: &'a Variant) -> impl Iterator<Item = &'static ClientProfile> + 'a {
+    fn clients<'a>(
+        &'a self,
+        variant: &'a Variant,
+    ) -> impl Iterator<Item = &'static ClientProfile> + 'a {
         let is_changed = |workload: &&Workload| {
-            let place = if let Workload::Produce { .. } = workload { Place::Producer } else { Place::Consumer };
+            let place = if let Workload::Produce { .. } = workload {
+                Place::Producer
+            } else {
+                Place::Consumer
+            };
             let [own, _] = workload.entries(None);
             place == self.place
                 && self.topics.iter().any(|topic| topic == workload.topic())
@@ -188,25 +207,43 @@ impl Edit {
             *values = value(Array::from_iter([self.value.as_str()]));
             return Some(());
         }
-        let pinned = matrix.get("client").and_then(|values| Some(values.as_array()?.get(0)?.as_str()?.to_owned()));
+        let pinned = matrix
+            .get("client")
+            .and_then(|values| Some(values.as_array()?.get(0)?.as_str()?.to_owned()));
         let (name, kind, subject) = match self.place {
             Place::Cluster => {
-                return self
-                    .set(document.entry("cluster").or_insert(Item::Table(Table::new())).as_table_like_mut()?, is_same);
+                return self.set(
+                    document
+                        .entry("cluster")
+                        .or_insert(Item::Table(Table::new()))
+                        .as_table_like_mut()?,
+                    is_same,
+                );
             }
-            Place::Mirror => return self.set(document.get_mut("mirror")?.as_table_like_mut()?, |key| key == self.key),
-            Place::Remote => return self.set(document.get_mut("remote")?.as_table_like_mut()?, is_same),
+            Place::Mirror => {
+                return self
+                    .set(document.get_mut("mirror")?.as_table_like_mut()?, |key| key == self.key);
+            }
+            Place::Remote => {
+                return self.set(document.get_mut("remote")?.as_table_like_mut()?, is_same);
+            }
             Place::Topic => ("topic", None, "name"),
             Place::Producer => ("workload", Some("produce"), "topic"),
             Place::Consumer => ("workload", Some("consume"), "topic"),
         };
         for table in tables(document, name) {
             let text = |key: &str| table.get(key).and_then(Item::as_str);
-            let is_meant = text("kind") == kind && self.topics.iter().any(|topic| text(subject) == Some(topic));
+            let is_meant = text("kind") == kind
+                && self.topics.iter().any(|topic| text(subject) == Some(topic));
             let client = text("client").or(pinned.as_deref()).and_then(ClientProfile::named);
-            let is_meant = is_meant && client.is_none_or(|client| client.has(&self.key) || !self.is_property());
+            let is_meant = is_meant
+                && client.is_none_or(|client| client.has(&self.key) || !self.is_property());
             // A consumer without a group has no keys of members.
-            if is_meant && (self.place != Place::Consumer || self.key.contains('.') || table.contains_key("group")) {
+            if is_meant
+                && (self.place != Place::Consumer
+                    || self.key.contains('.')
+                    || table.contains_key("group"))
+            {
                 self.set(table, is_same)?;
             }
         }
@@ -215,7 +252,9 @@ impl Edit {
 
     fn set(&self, table: &mut dyn TableLike, is_same: impl Fn(&str) -> bool) -> Option<()> {
         if self.key == "replication-factor" {
-            let partitions = table.remove("replicas").and_then(|replicas| Some(replicas.as_array()?.len() as i64));
+            let partitions = table
+                .remove("replicas")
+                .and_then(|replicas| Some(replicas.as_array()?.len() as i64));
             if let Some(partitions) = partitions {
                 table.insert("partitions", value(partitions));
             }
@@ -224,10 +263,13 @@ impl Edit {
             table.remove(&self.key);
             return Some(());
         }
-        let config = table.entry("config").or_insert(value(InlineTable::new())).as_table_like_mut()?;
+        let config =
+            table.entry("config").or_insert(value(InlineTable::new())).as_table_like_mut()?;
         // An application that commits by hand switches automatic commits off.
         let is_same = |key: &str| {
-            is_same(key) || (self.key == "commit" && canonical_name(Scope::Consumer, key) == "enable.auto.commit")
+            is_same(key)
+                || (self.key == "commit"
+                    && canonical_name(Scope::Consumer, key) == "enable.auto.commit")
         };
         remove_all(config, "", &is_same);
         let typed = match self.value.parse::<Value>() {
@@ -243,7 +285,8 @@ impl Edit {
     }
 }
 
-/// Removes the properties that match. TOML reads a name with dots and without quotes as nested tables.
+/// Removes the properties that match. TOML reads a name with dots and without quotes as nested
+/// tables.
 fn remove_all(config: &mut dyn TableLike, prefix: &str, matches: &dyn Fn(&str) -> bool) {
     for key in Vec::from_iter(config.iter().map(|(key, _)| key.to_owned())) {
         match config.get_mut(&key).and_then(Item::as_table_like_mut) {

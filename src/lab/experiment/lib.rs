@@ -1,8 +1,9 @@
 //! Finds causes and remedies by running a scenario again with one thing changed.
 //!
-//! Any change shifts all later timing, so one run with one change proves nothing. `Survey` first runs the unchanged
-//! scenario on further seeds. That shows how often the damage falls by chance, and so on how many seeds a change has to
-//! lower it. `causes` then leaves out faults and defects, and `remedies` tries the changes of `candidates`.
+//! Any change shifts all later timing, so one run with one change proves nothing. `Survey` first
+//! runs the unchanged scenario on further seeds. That shows how often the damage falls by chance,
+//! and so on how many seeds a change has to lower it. `causes` then leaves out faults and defects,
+//! and `remedies` tries the changes of `candidates`.
 //!
 //! A [`Budget`] counts runs and events, so the result is the same on every machine.
 
@@ -27,7 +28,8 @@ use faultline_world::sim::DiskFault;
 /// The probability with which a change without any effect may pass for one that has an effect.
 const CHANCE_MAX: f64 = 0.005;
 
-/// A change is tried on at least this many seeds, so that a remedy that helps only sometimes is seldom printed.
+/// A change is tried on at least this many seeds, so that a remedy that helps only sometimes is
+/// seldom printed.
 const SEEDS_MIN: usize = 5;
 
 /// The most work for the experiments on one run.
@@ -47,11 +49,17 @@ impl Budget {
     /// The part `numerator / denominator` of the budget.
     #[must_use]
     pub fn part(self, numerator: u64, denominator: u64) -> Budget {
-        Budget { runs: self.runs * numerator / denominator, events: self.events * numerator / denominator }
+        Budget {
+            runs: self.runs * numerator / denominator,
+            events: self.events * numerator / denominator,
+        }
     }
 
     fn minus(self, other: Budget) -> Budget {
-        Budget { runs: self.runs.saturating_sub(other.runs), events: self.events.saturating_sub(other.events) }
+        Budget {
+            runs: self.runs.saturating_sub(other.runs),
+            events: self.events.saturating_sub(other.events),
+        }
     }
 }
 
@@ -80,17 +88,22 @@ impl Trial {
         }
     }
 
-    /// Whether the run reached its end, and every fault took effect that had taken effect in `other`.
+    /// Whether the run reached its end, and every fault took effect that had taken effect in
+    /// `other`.
     fn is_like(&self, other: &Trial) -> bool {
         // A limit of space holds also if nothing reaches it.
         let is_limit = |fault: &Fault| {
-            matches!(fault.action, Action::Disk { what: DiskAction::Fault(DiskFault::Full { .. }), .. })
+            matches!(
+                fault.action,
+                Action::Disk { what: DiskAction::Fault(DiskFault::Full { .. }), .. }
+            )
         };
         let has_fired = |wanted: &FiredFault| {
             self.fired.iter().any(|it| it.index == wanted.index && it.refused.is_none())
                 || self.pinned.get(&wanted.index).is_some_and(is_limit)
         };
-        self.report.verdict < Verdict::Unfinished && other.fired.iter().filter(|it| it.refused.is_none()).all(has_fired)
+        self.report.verdict < Verdict::Unfinished
+            && other.fired.iter().filter(|it| it.refused.is_none()).all(has_fired)
     }
 }
 
@@ -149,11 +162,13 @@ struct Gauge {
 
 impl Gauge {
     fn amount(self, trial: &Trial) -> u64 {
-        self.harm.amount(&trial.report) + if self.counts_overtaken { trial.report.shown(Figure::Overtaken) } else { 0 }
+        self.harm.amount(&trial.report)
+            + if self.counts_overtaken { trial.report.shown(Figure::Overtaken) } else { 0 }
     }
 
-    /// The amount in a changed run, for a comparison with the run `before` the change. A backlog that was still
-    /// shrinking is compared at the same time, because a change can also make a run last longer.
+    /// The amount in a changed run, for a comparison with the run `before` the change. A backlog
+    /// that was still shrinking is compared at the same time, because a change can also make a run
+    /// last longer.
     fn amount_after(self, before: &Trial, changed: &Trial) -> u64 {
         let is_backlog = self.harm == Harm::Unprocessed && before.report.consumers.is_cut_short();
         let overtime = changed.processed.iter().filter(|at| is_backlog && before.ended_at < **at);
@@ -164,7 +179,9 @@ impl Gauge {
     fn is_told_by(self, story: &Explanation) -> bool {
         match self.harm {
             Harm::Rule(rule, _) => {
-                story.kind == Kind::Found(rule) || story.also.contains(&Kind::Found(rule)) || story.severity().is_some()
+                story.kind == Kind::Found(rule)
+                    || story.also.contains(&Kind::Found(rule))
+                    || story.severity().is_some()
             }
             harm => harm.is_told_by(story.kind),
         }
@@ -191,12 +208,13 @@ impl Survey {
             self.seeds += 1;
             others.push(amount);
             self.damaged.extend((amount > 0).then_some(trial));
-            // One imagined run without damage keeps the estimate from being zero. The run under test was chosen for its
-            // damage, so it is no sample.
-            let falls =
-                |trial: &Rc<Trial>| 1 + others.iter().filter(|other| **other * 2 <= self.gauge.amount(trial)).count();
-            self.chance =
-                self.damaged.iter().map(falls).sum::<usize>() as f64 / (self.damaged.len() * self.seeds) as f64;
+            // One imagined run without damage keeps the estimate from being zero. The run under
+            // test was chosen for its damage, so it is no sample.
+            let falls = |trial: &Rc<Trial>| {
+                1 + others.iter().filter(|other| **other * 2 <= self.gauge.amount(trial)).count()
+            };
+            self.chance = self.damaged.iter().map(falls).sum::<usize>() as f64
+                / (self.damaged.len() * self.seeds) as f64;
         }
         Ok(())
     }
@@ -212,8 +230,10 @@ impl Survey {
 fn gauges(report: &RunReport) -> Vec<Gauge> {
     let gauge = |harm| Gauge { harm, counts_overtaken: false };
     let mut harms: Vec<Harm> = report.harms.iter().map(|harm| harm.kind).collect();
-    // All other damage may follow from a bug, so it has an experiment only if the claim is about it.
-    if let Some(&bug @ Harm::Rule(rule, _)) = harms.iter().find(|harm| matches!(harm, Harm::Rule(_, Some(Class::Bug))))
+    // All other damage may follow from a bug, so it has an experiment only if the claim is about
+    // it.
+    if let Some(&bug @ Harm::Rule(rule, _)) =
+        harms.iter().find(|harm| matches!(harm, Harm::Rule(_, Some(Class::Bug))))
     {
         let claimed = Some(harms[0]).filter(|first| !first.is_told_by(Kind::Found(rule)));
         return claimed.into_iter().chain([bug]).map(gauge).collect();
@@ -235,9 +255,15 @@ pub fn has_damage(report: &RunReport) -> bool {
     report.verdict < Verdict::Unfinished && !gauges(report).is_empty()
 }
 
-/// Experiments on each kind of damage of a run, and adds the causes and remedies to its `report`. `text` is the file
-/// from which `scenario` was read.
-pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut RunReport, budget: Budget) {
+/// Experiments on each kind of damage of a run, and adds the causes and remedies to its `report`.
+/// `text` is the file from which `scenario` was read.
+pub fn investigate(
+    scenario: &Scenario,
+    variant: usize,
+    text: &str,
+    report: &mut RunReport,
+    budget: Budget,
+) {
     if !has_damage(report) {
         return;
     }
@@ -246,8 +272,11 @@ pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut
         variants: vec![Variant { expect: Vec::new(), ..scenario.variants[variant].clone() }],
         ..scenario.clone()
     };
-    let keeps_endings = scenario.variants[0].producers().any(|(_, load, _)| load.exits_after.is_some())
-        || scenario.variants[0].consumers().any(|(.., member)| member.is_some_and(|it| it.ending.is_some()));
+    let keeps_endings =
+        scenario.variants[0].producers().any(|(_, load, _)| load.exits_after.is_some())
+            || scenario.variants[0]
+                .consumers()
+                .any(|(.., member)| member.is_some_and(|it| it.ending.is_some()));
     let unseen = |gauge: &Gauge, amount| Experiment {
         damage: gauge.harm,
         amount,
@@ -264,11 +293,13 @@ pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut
     };
     // A survey and one remedy take ten runs.
     if (report.events + report.messages) * 2 * SEEDS_MIN as u64 > budget.events {
-        let experiments = gauges.iter().map(|gauge| unseen(gauge, gauge.harm.amount(report))).collect();
+        let experiments =
+            gauges.iter().map(|gauge| unseen(gauge, gauge.harm.amount(report))).collect();
         return report.add_experiments(experiments, Vec::new());
     }
     let (seed, outcome) = (report.seed, run_one(&scenario, 0, report.seed));
-    let stories = explain(&scenario.variants[0], &outcome, &Wanted::All).expect("no record or transaction was named");
+    let stories = explain(&scenario.variants[0], &outcome, &Wanted::All)
+        .expect("no record or transaction was named");
     let own = Rc::new(Trial::of(&scenario, &outcome));
     let mut lab = Lab {
         scenario,
@@ -287,14 +318,23 @@ pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut
         // The worst damage gets the largest share, and what it does not need goes to the next.
         lab.allow(budget.part(0, 1), 2, (gauges.len() - nth + 1) as u64);
         let reserved = lab.reserved;
-        let mut survey = Survey { gauge: *gauge, damaged: vec![own.clone()], seeds: 1, chance: 1.0 };
+        let mut survey =
+            Survey { gauge: *gauge, damaged: vec![own.clone()], seeds: 1, chance: 1.0 };
         let is_cut_short = survey.extend(&mut lab).is_err();
         let (seeds, recurs, is_testable) = (survey.seeds, survey.damaged.len(), survey.is_enough());
-        let mut experiment =
-            Experiment { seeds, recurs, is_testable, is_cut_short, ..unseen(gauge, gauge.amount(&own)) };
+        let mut experiment = Experiment {
+            seeds,
+            recurs,
+            is_testable,
+            is_cut_short,
+            ..unseen(gauge, gauge.amount(&own))
+        };
         if is_testable {
             lab.allow(reserved, 1, 2);
-            let linked = stories.iter().filter(|story| gauge.is_told_by(story)).flat_map(|story| story.linked.clone());
+            let linked = stories
+                .iter()
+                .filter(|story| gauge.is_told_by(story))
+                .flat_map(|story| story.linked.clone());
             let causes = causes::find(&mut lab, &survey, &linked.collect(), &asked);
             experiment.is_cut_short = causes.is_err();
             (experiment.causes, experiment.worsened_by) = causes.unwrap_or_default();

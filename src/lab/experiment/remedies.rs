@@ -17,15 +17,18 @@ const PAIRED_MAX: usize = 6;
 
 const AT_LEAST_ONCE: &str = "at-least-once";
 
-/// Returns the remedies for the damage of `survey`, the best first. Notes in `experiment` what did not help.
+/// Returns the remedies for the damage of `survey`, the best first. Notes in `experiment` what did
+/// not help.
 pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> Vec<Remedy> {
     let is_defect = |factor: &Factor| matches!(factor, Factor::Defect(_));
-    let has_defect = matches!(&experiment.causes, Causes::Sets(sets) if sets.iter().flatten().any(is_defect));
+    let has_defect =
+        matches!(&experiment.causes, Causes::Sets(sets) if sets.iter().flatten().any(is_defect));
     let mut all = candidates::all(lab, survey, has_defect);
     let is_refusal = |factor: &Factor| match factor {
-        Factor::Fault(number) => {
-            lab.variant().faults[number - 1].action.rejection().is_some_and(|of| !of.error.is_retriable())
-        }
+        Factor::Fault(number) => lab.variant().faults[number - 1]
+            .action
+            .rejection()
+            .is_some_and(|of| !of.error.is_retriable()),
         Factor::Defect(_) => false,
     };
     // No client retries after a refused permission, so no timeout can help.
@@ -35,24 +38,38 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
         all.retain(|(_, change)| {
             !change.edits.iter().any(|edit| {
                 edit.key.ends_with("timeout.ms")
-                    || ["retries", "max.block.ms", "replica.lag.time.max.ms"].contains(&edit.key.as_str())
+                    || ["retries", "max.block.ms", "replica.lag.time.max.ms"]
+                        .contains(&edit.key.as_str())
             })
         });
     }
-    let of = |rank: Rank| Vec::from_iter(all.iter().filter(|(own, _)| *own == rank).map(|(_, change)| change.clone()));
+    let of = |rank: Rank| {
+        Vec::from_iter(all.iter().filter(|(own, _)| *own == rank).map(|(_, change)| change.clone()))
+    };
     let (usual, defaults, last) = (of(Rank::Usual), of(Rank::Default), of(Rank::LastResort));
     let paired = &usual[..usual.len().min(PAIRED_MAX)];
-    let pairs =
-        paired.iter().enumerate().flat_map(|(nth, one)| paired[nth + 1..].iter().filter_map(|other| one.and(other)));
-    let last_pairs = last.iter().flat_map(|last| paired.iter().filter_map(|one| one.and(last))).collect();
-    let stages =
-        [of(Rank::Fix), usual.clone(), pairs.collect(), of(Rank::Package), defaults.clone(), last.clone(), last_pairs];
+    let pairs = paired
+        .iter()
+        .enumerate()
+        .flat_map(|(nth, one)| paired[nth + 1..].iter().filter_map(|other| one.and(other)));
+    let last_pairs =
+        last.iter().flat_map(|last| paired.iter().filter_map(|one| one.and(last))).collect();
+    let stages = [
+        of(Rank::Fix),
+        usual.clone(),
+        pairs.collect(),
+        of(Rank::Package),
+        defaults.clone(),
+        last.clone(),
+        last_pairs,
+    ];
     let mut found: Vec<Remedy> = Vec::new();
     for stage in stages {
         for change in stage {
             match test(lab, survey, &change) {
                 // A combination is worth naming only if it does better than its parts.
-                Ok(Tested::Helps(remedy)) if change.is_combined() && !is_enough(&remedy) && !found.is_empty() => {}
+                Ok(Tested::Helps(remedy))
+                    if change.is_combined() && !is_enough(&remedy) && !found.is_empty() => {}
                 Ok(Tested::Helps(remedy)) => found.push(*remedy),
                 Ok(Tested::InVain) if change.is_combined() || defaults.contains(&change) => {
                     experiment.others_in_vain += 1
@@ -74,9 +91,12 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
     if found.iter().any(is_enough) {
         found.retain(is_fair);
     }
-    found.sort_by_key(|remedy| (!is_enough(remedy), !remedy.costs.is_empty() || !remedy.caveats.is_empty()));
+    found.sort_by_key(|remedy| {
+        (!is_enough(remedy), !remedy.costs.is_empty() || !remedy.caveats.is_empty())
+    });
     found.truncate(REMEDIES_MAX);
-    // No setting closes the window between the processing of a record and its commit. Only a transaction does.
+    // No setting closes the window between the processing of a record and its commit. Only a
+    // transaction does.
     let mut members = lab.variant().consumers().filter_map(|(.., member)| member);
     if survey.gauge.harm == Harm::Repeated
         && survey.damaged[0].report.shown(Figure::Reprocessed) > 0
@@ -97,8 +117,8 @@ fn is_enough(remedy: &Remedy) -> bool {
     (after == 0 || damage.is_time() || is_nearly_all) && is_fair(remedy)
 }
 
-/// Whether a remedy harms no other records. A send that fails or is repeated is a fair price for one that would be
-/// missed.
+/// Whether a remedy harms no other records. A send that fails or is repeated is a fair price for
+/// one that would be missed.
 fn is_fair(remedy: &Remedy) -> bool {
     let is_smaller = |cost: Harm| misses_records(remedy.effect.damage) && !misses_records(cost);
     remedy.costs.iter().all(|cost| cost.damage.is_time() || is_smaller(cost.damage))
@@ -106,7 +126,13 @@ fn is_fair(remedy: &Remedy) -> bool {
 
 fn misses_records(harm: Harm) -> bool {
     use MirrorHarm::{Missing, Skipped, Unprocessed};
-    matches!(harm, Harm::Gone | Harm::Skipped | Harm::Unprocessed | Harm::Across(Missing | Skipped | Unprocessed))
+    matches!(
+        harm,
+        Harm::Gone
+            | Harm::Skipped
+            | Harm::Unprocessed
+            | Harm::Across(Missing | Skipped | Unprocessed)
+    )
 }
 
 enum Tested {
@@ -118,13 +144,16 @@ enum Tested {
 
 /// Runs a change on the damaged seeds, until it fails to halve the damage on one.
 fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, Spent> {
-    let Some((text, scenario)) = change.apply(lab.text, &lab.scenario) else { return Ok(Tested::NotPossible) };
+    let Some((text, scenario)) = change.apply(lab.text, &lab.scenario) else {
+        return Ok(Tested::NotPossible);
+    };
     let (gauge, mut pairs) = (survey.gauge, Vec::new());
     for before in &survey.damaged {
         let after = lab.trial(&text, before.report.seed, &scenario)?;
         // A fault that was postponed beyond all work would seem harmless.
-        let is_too_late =
-            change.procedure.is_some() && after.report.warning.is_some() && before.report.warning.is_none();
+        let is_too_late = change.procedure.is_some()
+            && after.report.warning.is_some()
+            && before.report.warning.is_none();
         if !after.is_like(before) || is_too_late {
             return Ok(Tested::NotPossible);
         }
@@ -133,7 +162,8 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
         }
         pairs.push([before.clone(), after]);
     }
-    // A record that is never processed has no wait to measure, and is neither repeated nor out of order.
+    // A record that is never processed has no wait to measure, and is neither repeated nor out of
+    // order.
     if matches!(gauge.harm, Harm::Late | Harm::Stalled | Harm::Repeated | Harm::Reordered)
         && has_risen(&pairs, Harm::Unprocessed)
     {
@@ -141,19 +171,26 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
     }
     let effect = |damage: Harm, amount: &dyn Fn(&Trial, &Trial) -> u64| {
         let mean = |side: usize| {
-            pairs.iter().map(|pair| amount(&pair[0], &pair[side])).sum::<u64>().div_ceil(pairs.len() as u64)
+            pairs
+                .iter()
+                .map(|pair| amount(&pair[0], &pair[side]))
+                .sum::<u64>()
+                .div_ceil(pairs.len() as u64)
         };
         Effect { damage, before: mean(0), after: mean(1) }
     };
     // Records that were not processed at all had no delay to compare with.
-    let was_missed = pairs
-        .iter()
-        .any(|[before, _]| Harm::Skipped.amount(&before.report) + Harm::Unprocessed.amount(&before.report) > 0);
+    let was_missed = pairs.iter().any(|[before, _]| {
+        Harm::Skipped.amount(&before.report) + Harm::Unprocessed.amount(&before.report) > 0
+    });
     // A new stall already shows as late or unprocessed records.
-    let is_cost = |harm: &Harm| *harm != gauge.harm && *harm != Harm::Stalled && !(*harm == Harm::Late && was_missed);
+    let is_cost = |harm: &Harm| {
+        *harm != gauge.harm && *harm != Harm::Stalled && !(*harm == Harm::Late && was_missed)
+    };
     let others = Harm::all_in(&survey.damaged[0].report).filter(is_cost);
-    let costs =
-        others.filter(|harm| has_risen(&pairs, *harm)).map(|harm| effect(harm, &|_, it| harm.amount(&it.report)));
+    let costs = others
+        .filter(|harm| has_risen(&pairs, *harm))
+        .map(|harm| effect(harm, &|_, it| harm.amount(&it.report)));
     let remedy = Remedy {
         change: change.name(lab.variant()),
         topics: change.topics(lab.variant()),
@@ -167,24 +204,32 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
     Ok(Tested::Helps(Box::new(remedy)))
 }
 
-/// Whether some damage rose by more than a quarter on most seeds. Records that are gone count on a single seed.
+/// Whether some damage rose by more than a quarter on most seeds. Records that are gone count on a
+/// single seed.
 fn has_risen(pairs: &[[Rc<Trial>; 2]], harm: Harm) -> bool {
-    let amounts = || pairs.iter().map(|pair| pair.each_ref().map(|trial| harm.amount(&trial.report)));
-    let is_new =
-        harm == Harm::Gone && amounts().all(|[before, _]| before == 0) && amounts().any(|[_, after]| after > 0);
+    let amounts =
+        || pairs.iter().map(|pair| pair.each_ref().map(|trial| harm.amount(&trial.report)));
+    let is_new = harm == Harm::Gone
+        && amounts().all(|[before, _]| before == 0)
+        && amounts().any(|[_, after]| after > 0);
     is_new || amounts().filter(|[before, after]| after * 4 > before * 5).count() * 2 > pairs.len()
 }
 
-/// The rise of the producers' p99 latency on an ordinary day, in milliseconds. A twentieth more counts as noise.
+/// The rise of the producers' p99 latency on an ordinary day, in milliseconds. A twentieth more
+/// counts as noise.
 fn p99_rise(lab: &mut Lab<'_>, name: &str, changed: Scenario) -> Result<u64, Spent> {
     let mut p99 = Vec::new();
     for (name, mut scenario) in [("", lab.scenario.clone()), (name, changed)] {
         let has_faults = !std::mem::take(&mut scenario.variants[0].faults).is_empty();
-        let trial =
-            lab.trial(&format!("{name}{}", if has_faults { " without faults" } else { "" }), lab.seed, &scenario)?;
+        let trial = lab.trial(
+            &format!("{name}{}", if has_faults { " without faults" } else { "" }),
+            lab.seed,
+            &scenario,
+        )?;
         p99.push(trial.report.produce_latency_ms.map(|latency| latency.p99));
     }
-    // A producer with acks=0 waits for nothing. One whose sends all fail has no latency to compare with.
+    // A producer with acks=0 waits for nothing. One whose sends all fail has no latency to compare
+    // with.
     let waits_for_none = lab.trials.values().any(|trial| !trial.report.unavailable_measured);
     Ok(match (p99[0].or(waits_for_none.then_some(0.0)), p99[1]) {
         (Some(before), Some(after)) if after > before * 1.05 => (after - before).ceil() as u64,

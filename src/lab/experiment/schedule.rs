@@ -1,16 +1,20 @@
-//! The remedies that are actions of an operator, and not settings. Each changes the schedule of faults.
+//! The remedies that are actions of an operator, and not settings. Each changes the schedule of
+//! faults.
 
 use std::time::Duration;
 
 use faultline_report::RunReport;
-use faultline_scenario::{Action, DiskAction, Fault, ProcessAction, Variant, When, format_duration};
+use faultline_scenario::{
+    Action, DiskAction, Fault, ProcessAction, Variant, When, format_duration,
+};
 use faultline_trace::broker_of;
 use itertools::Itertools as _;
 use toml_edit::{DocumentMut, Item, Table, value};
 
 use super::edit::tables;
 
-/// The time between the return of one broker and the stop of the next. A replica of a scenario catches up within it.
+/// The time between the return of one broker and the stop of the next. A replica of a scenario
+/// catches up within it.
 const GAP: Duration = Duration::from_secs(15);
 
 /// A change of the schedule. Faults are named by their indexes.
@@ -27,9 +31,11 @@ impl Procedure {
     pub fn all(variant: &Variant, run: &RunReport) -> Vec<Procedure> {
         let mut all = Vec::from_iter(one_at_a_time(variant));
         for (after, (fault, fired)) in variant.faults.iter().zip(&run.faults).enumerate() {
-            let is_repaired =
-                matches!(fault.action, Action::Disk { .. }) && fault.duration.is_some() && !is_planned(fault);
-            let broker = fired.resolved.split(':').next().and_then(broker_of).filter(|_| is_repaired);
+            let is_repaired = matches!(fault.action, Action::Disk { .. })
+                && fault.duration.is_some()
+                && !is_planned(fault);
+            let broker =
+                fired.resolved.split(':').next().and_then(broker_of).filter(|_| is_repaired);
             all.extend(broker.map(|broker| Procedure::Restart { broker: broker.0, after }));
         }
         all
@@ -37,7 +43,9 @@ impl Procedure {
 
     pub fn name(&self) -> String {
         match self {
-            Procedure::OneAtATime(_) => format!("one machine at a time, {} apart", format_duration(GAP)),
+            Procedure::OneAtATime(_) => {
+                format!("one machine at a time, {} apart", format_duration(GAP))
+            }
             Procedure::Restart { broker, after } => {
                 format!("restart broker-{broker} when fault {} has ended", after + 1)
             }
@@ -80,17 +88,20 @@ impl Procedure {
 fn is_planned(fault: &Fault) -> bool {
     matches!(
         fault.action,
-        Action::Disk { what: DiskAction::Replace, .. } | Action::Process(ProcessAction::ControlledShutdown)
+        Action::Disk { what: DiskAction::Replace, .. }
+            | Action::Process(ProcessAction::ControlledShutdown)
     )
 }
 
 /// Postpones each planned stop that begins before the previous machine has been back for [`GAP`].
 fn one_at_a_time(variant: &Variant) -> Option<Procedure> {
     let stops =
-        variant.faults.iter().enumerate().filter(|(_, fault)| is_planned(fault)).filter_map(|(index, fault)| {
-            let When::At(at) = fault.when else { return None };
-            Some((at, index, fault.duration? + fault.leeway.start + fault.leeway.duration))
-        });
+        variant.faults.iter().enumerate().filter(|(_, fault)| is_planned(fault)).filter_map(
+            |(index, fault)| {
+                let When::At(at) = fault.when else { return None };
+                Some((at, index, fault.duration? + fault.leeway.start + fault.leeway.duration))
+            },
+        );
     let (mut free_at, mut postponed) = (Duration::ZERO, Vec::new());
     for (at, index, lasts) in stops.sorted() {
         if at < free_at {

@@ -20,23 +20,34 @@ acks = "all"
 "#;
 
 fn fault(at: &str, action: &str, target: &str, lasts: &str) -> String {
-    format!("[[fault]]\nat = \"{at}\"\ndo = \"{action}\"\ntarget = \"{target}\"\nfor = \"{lasts}\"\n")
+    format!(
+        "[[fault]]\nat = \"{at}\"\ndo = \"{action}\"\ntarget = \"{target}\"\nfor = \"{lasts}\"\n"
+    )
 }
 
 fn investigated(text: &str, budget: Budget) -> RunReport {
-    let scenario =
-        faultline_scenario::parse("test", "test.toml", text).unwrap_or_else(|it| panic!("{}", it.render(false, 100)));
+    let scenario = faultline_scenario::parse("test", "test.toml", text)
+        .unwrap_or_else(|it| panic!("{}", it.render(false, 100)));
     let mut report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, 1));
     investigate(&scenario, 0, text, &mut report, budget);
     report
 }
 
 fn of(report: &RunReport, harm: Harm) -> &Experiment {
-    report.experiments.iter().find(|it| it.damage == harm).unwrap_or_else(|| panic!("{:?}", report.experiments))
+    report
+        .experiments
+        .iter()
+        .find(|it| it.damage == harm)
+        .unwrap_or_else(|| panic!("{:?}", report.experiments))
 }
 
 fn changes(report: &RunReport, harm: Harm) -> Vec<&str> {
-    report.remedies.iter().filter(|it| it.effect.damage == harm).map(|it| it.change.as_str()).collect()
+    report
+        .remedies
+        .iter()
+        .filter(|it| it.effect.damage == harm)
+        .map(|it| it.change.as_str())
+        .collect()
 }
 
 #[test]
@@ -51,10 +62,15 @@ fn two_faults_that_each_suffice_are_both_named_and_a_harmless_one_is_not() {
     let paused = of(&report, Harm::Paused);
     assert_eq!(paused.causes, Causes::Sets(vec![vec![Fault(1)], vec![Fault(3)]]));
     let cause = report.answer(Default::default()).cause.unwrap().to_lowercase();
-    assert_eq!(["fault 1", "fault 2", "fault 3"].map(|fault| cause.contains(fault)), [true, false, true], "{cause}");
+    assert_eq!(
+        ["fault 1", "fault 2", "fault 3"].map(|fault| cause.contains(fault)),
+        [true, false, true],
+        "{cause}"
+    );
     assert_eq!(changes(&report, Harm::Paused), [""; 0], "no setting reaches an isolated producer");
     assert!(
-        report.all_tried()[1].starts_with("- No remedy is known. Tried in vain: replication.factor=3"),
+        report.all_tried()[1]
+            .starts_with("- No remedy is known. Tried in vain: replication.factor=3"),
         "{:?}",
         report.all_tried()
     );
@@ -62,14 +78,17 @@ fn two_faults_that_each_suffice_are_both_named_and_a_harmless_one_is_not() {
 
 #[test]
 fn more_replicas_come_before_an_fsync_and_need_more_brokers() {
-    let text = SINGLE.replace("brokers = 3", "brokers = 1") + &fault("3s", "power-loss", "leader(orders-0)", "1s");
+    let text = SINGLE.replace("brokers = 3", "brokers = 1")
+        + &fault("3s", "power-loss", "leader(orders-0)", "1s");
     let report = investigated(&text, Budget::RUN);
     assert_eq!(changes(&report, Harm::Gone), ["brokers=3 and replication.factor=3"]);
 }
 
 #[test]
 fn an_fsync_is_the_last_resort_and_has_its_price() {
-    let text = SINGLE.replace("factor = 1", "factor = 3").replace("[cluster]", "[cluster]\ndisk = \"hdd\"");
+    let text = SINGLE
+        .replace("factor = 1", "factor = 3")
+        .replace("[cluster]", "[cluster]\ndisk = \"hdd\"");
     let report = investigated(&(text + &fault("3s", "power-loss", "brokers", "1s")), Budget::RUN);
     assert_eq!(changes(&report, Harm::Gone), ["flush.messages=1"]);
     assert!(of(&report, Harm::Gone).in_vain.contains(&"min.insync.replicas=2".to_owned()));
@@ -81,11 +100,24 @@ fn an_fsync_is_the_last_resort_and_has_its_price() {
 fn a_defect_is_named_first_and_its_removal_is_the_remedy() {
     let text = include_str!("../../../scenarios/replication/truncate-to-high-watermark.toml");
     let scenario = faultline_scenario::parse("test", "test.toml", text).expect("it is shipped");
-    let variant = scenario.variants.iter().position(|it| !it.cluster.defects.is_empty()).expect("one has the defect");
+    let variant = scenario
+        .variants
+        .iter()
+        .position(|it| !it.cluster.defects.is_empty())
+        .expect("one has the defect");
     let mut report = RunReport::of(&scenario, variant, &run_one(&scenario, variant, scenario.seed));
     investigate(&scenario, variant, text, &mut report, Budget::RUN);
-    assert!(matches!(&report.experiments[0].causes, Causes::Sets(sets) if sets[0][0] == Defect("truncate-to-hw")));
-    assert!(report.answer(Default::default()).cause.unwrap().starts_with("The defect truncate-to-hw caused this"));
+    assert!(matches!(
+        &report.experiments[0].causes,
+        Causes::Sets(sets) if sets[0][0] == Defect("truncate-to-hw")
+    ));
+    assert!(
+        report
+            .answer(Default::default())
+            .cause
+            .unwrap()
+            .starts_with("The defect truncate-to-hw caused this")
+    );
     assert_eq!(Vec::from_iter(report.remedies.iter().map(|it| &it.change)), ["defects=none"]);
 }
 
@@ -94,7 +126,10 @@ fn a_small_budget_gives_no_remedy_and_says_so() {
     let text = SINGLE.to_owned() + &fault("1s", "crash", "leader(orders-0)", "40s");
     for budget in [Budget { runs: 3, ..Budget::RUN }, Budget { events: 100, ..Budget::RUN }] {
         let report = investigated(&text, budget);
-        assert_eq!((report.remedies.len(), &of(&report, Harm::Paused).causes), (0, &Causes::NotKnown));
+        assert_eq!(
+            (report.remedies.len(), &of(&report, Harm::Paused).causes),
+            (0, &Causes::NotKnown)
+        );
         assert!(
             report.all_tried()[0].ends_with("`faultline explain` has a larger budget."),
             "{:?}",
@@ -110,8 +145,9 @@ fn rare_damage_needs_more_seeds() {
         Rc::new(Trial::of(&scenario, &run_one(&scenario, 0, 1)))
     };
     let gauge = Gauge { harm: Harm::Gone, counts_overtaken: false };
-    let is_enough =
-        |damaged: usize, chance| Survey { gauge, damaged: vec![trial.clone(); damaged], seeds: 0, chance }.is_enough();
+    let is_enough = |damaged: usize, chance| {
+        Survey { gauge, damaged: vec![trial.clone(); damaged], seeds: 0, chance }.is_enough()
+    };
     assert_eq!([is_enough(4, 0.2), is_enough(5, 0.2)], [false, true]);
     assert_eq!([is_enough(5, 0.5), is_enough(7, 0.5), is_enough(8, 0.5)], [false, false, true]);
 }
@@ -127,11 +163,17 @@ fn a_change_settles_the_defaults_that_depend_on_it() {
     };
     let is_idempotent = |text: &str| {
         let scenario = faultline_scenario::parse("test", "", text).expect("it is valid");
-        let (_, changed) =
-            edit::Change { edits: vec![acks.clone()], procedure: None, parts: 1 }.apply(text, &scenario)?;
-        Some(matches!(&changed.variants[0].workloads[0], Workload::Produce { config, .. } if config.enable_idempotence))
+        let (_, changed) = edit::Change { edits: vec![acks.clone()], procedure: None, parts: 1 }
+            .apply(text, &scenario)?;
+        Some(matches!(
+            &changed.variants[0].workloads[0],
+            Workload::Produce { config, .. } if config.enable_idempotence
+        ))
     };
-    assert_eq!(is_idempotent(&SINGLE.replace("acks = \"all\"", "config = { acks = 1 }")), Some(true));
+    assert_eq!(
+        is_idempotent(&SINGLE.replace("acks = \"all\"", "config = { acks = 1 }")),
+        Some(true)
+    );
     assert_eq!(
         is_idempotent(&SINGLE.replace("\"all\"", "1\nconfig = { \"enable.idempotence\" = false }")),
         Some(false)
@@ -157,14 +199,22 @@ fn records_that_are_skipped_in_two_ways_get_two_stories() {
         processing = "300ms"
         config = { "max.poll.records" = 10, "max.partition.fetch.bytes" = 1000 }
     "#;
-    let scenario =
-        faultline_scenario::parse("test", "test.toml", text).unwrap_or_else(|it| panic!("{}", it.render(false, 100)));
-    let stories = explain(&scenario.variants[0], &run_one(&scenario, 0, 1), &Wanted::All).expect("it has stories");
-    let skips = Vec::from_iter(stories.iter().filter(|it| Harm::of(it.kind) == Some(Harm::Skipped)));
+    let scenario = faultline_scenario::parse("test", "test.toml", text)
+        .unwrap_or_else(|it| panic!("{}", it.render(false, 100)));
+    let stories = explain(&scenario.variants[0], &run_one(&scenario, 0, 1), &Wanted::All)
+        .expect("it has stories");
+    let skips =
+        Vec::from_iter(stories.iter().filter(|it| Harm::of(it.kind) == Some(Harm::Skipped)));
     let tells = |nth: usize, cause: &str| {
-        skips[nth].statements.iter().any(|it| faultline_report::Language::English.sentence(it).contains(cause))
+        skips[nth]
+            .statements
+            .iter()
+            .any(|it| faultline_report::Language::English.sentence(it).contains(cause))
     };
-    assert!(skips.len() == 2 && tells(0, "(retention.ms)") && tells(1, "found no committed offset"), "{skips:#?}");
+    assert!(
+        skips.len() == 2 && tells(0, "(retention.ms)") && tells(1, "found no committed offset"),
+        "{skips:#?}"
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Chooses the stories of a run. Records are grouped by their fate first, and the first of each gets a story.
+//! Chooses the stories of a run. Records are grouped by their fate first, and the first of each
+//! gets a story.
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -56,11 +57,18 @@ struct Missing {
 ///
 /// # Errors
 /// The run has no such record or transaction. The error names the nearest.
-pub fn explain(variant: &Variant, outcome: &RunOutcome, wanted: &Wanted) -> Result<Vec<Explanation>, Unknown> {
-    let (anomalies, judge) = (check::analyze(&outcome.history), LazyCell::new(|| Judge::of(outcome)));
+pub fn explain(
+    variant: &Variant,
+    outcome: &RunOutcome,
+    wanted: &Wanted,
+) -> Result<Vec<Explanation>, Unknown> {
+    let (anomalies, judge) =
+        (check::analyze(&outcome.history), LazyCell::new(|| Judge::of(outcome)));
     let judge = || &*judge;
     let mut subject = subject_of_stories(variant, outcome, &anomalies);
-    if let (Subject::Partitions(partitions), Wanted::Record { partition, .. }) = (&mut subject, wanted) {
+    if let (Subject::Partitions(partitions), Wanted::Record { partition, .. }) =
+        (&mut subject, wanted)
+    {
         partitions.insert(Name::of(partition));
     }
     let trace = outcome.events_of(&subject);
@@ -73,9 +81,13 @@ pub fn explain(variant: &Variant, outcome: &RunOutcome, wanted: &Wanted) -> Resu
     }
 }
 
-/// The events that the stories of a run need. Of the partitions that only paused, a large run tells the worst of each
-/// topic.
-pub fn subject_of_stories(variant: &Variant, outcome: &RunOutcome, anomalies: &Anomalies) -> Subject {
+/// The events that the stories of a run need. Of the partitions that only paused, a large run tells
+/// the worst of each topic.
+pub fn subject_of_stories(
+    variant: &Variant,
+    outcome: &RunOutcome,
+    anomalies: &Anomalies,
+) -> Subject {
     if outcome.dropped.is_none() {
         return Subject::Everything;
     }
@@ -84,18 +96,34 @@ pub fn subject_of_stories(variant: &Variant, outcome: &RunOutcome, anomalies: &A
         outcome.violations.iter().filter_map(|it| Some(it.subject.partition()?.name)).collect();
     // The wait of a group, a transaction or a mirror can depend on any partition.
     if outcome.groups.is_some() || variant.has_transactions() || variant.mirror.is_some() {
-        partitions.extend(timeline.leaderships().iter().map(|it| it.partition.name).filter(|name| !is_internal(name)));
+        partitions.extend(
+            timeline
+                .leaderships()
+                .iter()
+                .map(|it| it.partition.name)
+                .filter(|name| !is_internal(name)),
+        );
     }
-    partitions.extend(timeline.records().filter(|record| !record.is_read_back).map(|record| record.partition));
-    partitions.extend(anomalies.iter().flat_map(|(_, cases)| cases).filter_map(Evidence::key).dedup().map(Name::of));
+    partitions.extend(
+        timeline.records().filter(|record| !record.is_read_back).map(|record| record.partition),
+    );
+    partitions.extend(
+        anomalies
+            .iter()
+            .flat_map(|(_, cases)| cases)
+            .filter_map(Evidence::key)
+            .dedup()
+            .map(Name::of),
+    );
     for failure in timeline.failures() {
         if let ClientFailure::Send(partition, _) = failure {
             partitions.insert(*partition);
         }
     }
     let mut topics = BTreeSet::new();
-    let worst =
-        longest_first(timeline).into_iter().filter(|pauses| topics.insert(topic_of(pauses[0].partition.as_str())));
+    let worst = longest_first(timeline)
+        .into_iter()
+        .filter(|pauses| topics.insert(topic_of(pauses[0].partition.as_str())));
     partitions.extend(worst.flatten().map(|pause| pause.partition));
     Subject::Partitions(partitions)
 }
@@ -110,7 +138,10 @@ pub fn first_of_each(explanations: Vec<Explanation>) -> Vec<Explanation> {
 pub(super) fn same_fate(offsets: impl Iterator<Item = Option<i64>>) -> SameFate {
     let all: Vec<Option<i64>> = offsets.collect();
     let known = Vec::from_iter(BTreeSet::from_iter(all.iter().flatten().copied()));
-    let offsets = known.chunk_by(|a, b| a + 1 == *b).map(|range| (range[0], range[range.len() - 1])).collect();
+    let offsets = known
+        .chunk_by(|a, b| a + 1 == *b)
+        .map(|range| (range[0], range[range.len() - 1]))
+        .collect();
     SameFate { records: all.len() as u64, offsets }
 }
 
@@ -144,19 +175,26 @@ impl Run<'_> {
             }
         }
         all.extend(self.violations(|_| true));
-        all.extend(self.errors().chain(self.groups()).chain(self.consumer_waits()).chain(self.pauses()));
+        all.extend(
+            self.errors().chain(self.groups()).chain(self.consumer_waits()).chain(self.pauses()),
+        );
         all.extend(self.tell_order(false));
         all.sort_by_key(|one| rank(one.ruling.as_ref()));
         all
     }
 
-    /// Tells the worst lost record that was acknowledged first. It counts all records of its partition with a like
-    /// ruling. A record in a partition that `is_preferred` comes before others of the same severity.
+    /// Tells the worst lost record that was acknowledged first. It counts all records of its
+    /// partition with a like ruling. A record in a partition that `is_preferred` comes before
+    /// others of the same severity.
     pub fn first_lost(&self, is_preferred: impl Fn(&str) -> bool) -> Option<Explanation> {
         let missing = self.missing();
-        let order = |it: &Missing| (rank(Some(&it.ruling)), !it.kind.is_loss(), !is_preferred(&it.record.0));
+        let order = |it: &Missing| {
+            (rank(Some(&it.ruling)), !it.kind.is_loss(), !is_preferred(&it.record.0))
+        };
         let first = missing.iter().min_by_key(|it| order(it))?;
-        let alike = missing.iter().filter(|other| other.record.0 == first.record.0 && order(other) == order(first));
+        let alike = missing
+            .iter()
+            .filter(|other| other.record.0 == first.record.0 && order(other) == order(first));
         let story = self.tell_record(first.kind, first.record, Some(first.ruling.clone()))?;
         Some(Explanation { same_fate: same_fate(alike.map(|other| other.record.2)), ..story.end() })
     }
@@ -174,7 +212,9 @@ impl Run<'_> {
             self.consumer_waits().into_iter().partition(|it| it.kind == Kind::Late);
         all.extend(self.groups().into_iter().chain(unprocessed).chain(self.errors()));
         let mut pauses = self.pauses();
-        all.extend(pauses.next().into_iter().chain(pauses.find(|pause| is_preferred(&pause.partition))));
+        all.extend(
+            pauses.next().into_iter().chain(pauses.find(|pause| is_preferred(&pause.partition))),
+        );
         all.extend(late.into_iter().chain(self.tell_order(false)));
         all.sort_by_key(|one| (Reverse(one.severity()), !is_preferred(&one.partition)));
         let mut known = BTreeSet::new();
@@ -196,11 +236,22 @@ impl Run<'_> {
             let (partition, value, offset) = missing.record;
             let copy = self.copy(partition, value, offset);
             let fate = copy.map(|copy| self.fate(partition, &copy));
-            let key = (partition, fate, missing.kind.is_loss(), missing.ruling.class(), missing.ruling.cause());
-            groups.entry(key).or_insert((missing, Vec::new())).1.push(offset.or(copy.map(|copy| copy.offset.0)));
+            let key = (
+                partition,
+                fate,
+                missing.kind.is_loss(),
+                missing.ruling.class(),
+                missing.ruling.cause(),
+            );
+            groups
+                .entry(key)
+                .or_insert((missing, Vec::new()))
+                .1
+                .push(offset.or(copy.map(|copy| copy.offset.0)));
         }
         let tell = |(first, offsets): (Missing, Vec<Option<i64>>)| {
-            let is_compacted = first.kind.is_loss() && first.ruling.cause() == Some(Cause::Compacted);
+            let is_compacted =
+                first.kind.is_loss() && first.ruling.cause() == Some(Cause::Compacted);
             let story = self.tell_record(
                 if is_compacted { Kind::Compacted } else { first.kind },
                 first.record,
@@ -211,7 +262,8 @@ impl Run<'_> {
         groups.into_values().filter_map(tell).collect()
     }
 
-    /// Tells the first case of each wanted anomaly, partition and ruling. Losses have their own stories.
+    /// Tells the first case of each wanted anomaly, partition and ruling. Losses have their own
+    /// stories.
     fn anomalies(&self, is_wanted: impl Fn(Anomaly, &Ruling) -> bool) -> Vec<Explanation> {
         let mut groups: IndexMap<_, (&Evidence, Ruling, Vec<Option<i64>>)> = IndexMap::new();
         for (anomaly, cases) in self.anomalies.iter().filter(|(anomaly, _)| !anomaly.is_loss()) {
@@ -232,35 +284,42 @@ impl Run<'_> {
         told.collect()
     }
 
-    /// The acknowledged records that are gone, in the order of acknowledgement. Then come the missing records without a
-    /// certain outcome.
+    /// The acknowledged records that are gone, in the order of acknowledgement. Then come the
+    /// missing records without a certain outcome.
     fn missing(&self) -> Vec<Missing> {
         let mut kinds = RecordMap::<Kind>::default();
         for case in self.anomalies.iter().flat_map(|(_, cases)| cases) {
             match case {
                 Evidence::LostWrite(it) => {
-                    *kinds.entry(Name::of(&it.key), &it.value, Kind::default) = Anomaly::LostWrite.into()
+                    *kinds.entry(Name::of(&it.key), &it.value, Kind::default) =
+                        Anomaly::LostWrite.into()
                 }
-                Evidence::Unseen(it) => _ = kinds.entry(Name::of(&it.key), &it.value, || Anomaly::Unseen.into()),
+                Evidence::Unseen(it) => {
+                    _ = kinds.entry(Name::of(&it.key), &it.value, || Anomaly::Unseen.into())
+                }
                 _ => {}
             }
         }
         let records = self.outcome.timeline.records().filter(|record| !record.is_read_back);
         let mut missing = Vec::new();
-        for record in
-            records.sorted_by_key(|record| (record.acked().is_none(), record.written.is_none(), record.written))
-        {
+        for record in records.sorted_by_key(|record| {
+            (record.acked().is_none(), record.written.is_none(), record.written)
+        }) {
             let (partition, Some(value)) = (record.partition, record.value) else { continue };
-            let (found, offset) = (kinds.find(partition, value).copied(), record.acked().and(record.offset));
+            let (found, offset) =
+                (kinds.find(partition, value).copied(), record.acked().and(record.offset));
             let (kind, ruling) = match record.outcome {
                 _ if self.outcome.timeline.final_read_at().is_none() && found.is_none() => continue,
-                Some(Outcome::Acked) => {
-                    (found.unwrap_or(Kind::Lost), self.judge().lost(&partition, offset, &value.into()))
-                }
+                Some(Outcome::Acked) => (
+                    found.unwrap_or(Kind::Lost),
+                    self.judge().lost(&partition, offset, &value.into()),
+                ),
                 Some(Outcome::Assumed) if record.written.is_some() => {
                     (Kind::SentAndMissing, Setting::NothingPromised.into())
                 }
-                Some(Outcome::Assumed | Outcome::InDoubt) => (Kind::SentAndMissing, Setting::NotAcknowledged.into()),
+                Some(Outcome::Assumed | Outcome::InDoubt) => {
+                    (Kind::SentAndMissing, Setting::NotAcknowledged.into())
+                }
                 Some(Outcome::Open | Outcome::Failed | Outcome::Aborted) | None => continue,
             };
             missing.push(Missing { kind, record: (partition, value, offset), ruling });
@@ -276,40 +335,60 @@ impl Run<'_> {
                 _ => None,
             })
         };
-        let offsets =
-            |value: u64| self.judge().copies_of(&partition, value).iter().map(move |copy| (copy.offset.0, value));
+        let offsets = |value: u64| {
+            self.judge().copies_of(&partition, value).iter().map(move |copy| (copy.offset.0, value))
+        };
         let known: BTreeSet<(i64, u64)> = sent(partition).flat_map(offsets).collect();
         let missing = self.missing();
         let tell = |(_, value): &(i64, u64)| {
             let found = missing.iter().find(|it| (it.record.0, it.record.1) == (partition, *value));
-            let (kind, ruling) = found.map_or((Kind::Kept, None), |it| (it.kind, Some(it.ruling.clone())));
+            let (kind, ruling) =
+                found.map_or((Kind::Kept, None), |it| (it.kind, Some(it.ruling.clone())));
             Some(self.tell_record(kind, (partition, *value, Some(offset)), ruling)?.end())
         };
-        let mut told: Vec<Explanation> = known.range((offset, 0)..=(offset, u64::MAX)).filter_map(tell).collect();
+        let mut told: Vec<Explanation> =
+            known.range((offset, 0)..=(offset, u64::MAX)).filter_map(tell).collect();
         for (anomaly, cases) in self.anomalies.iter().filter(|(anomaly, _)| !anomaly.is_loss()) {
-            let here = cases.iter().filter(|case| case.key() == Some(&partition) && offset_of(case) == Some(offset));
-            told.extend(here.map(|case| self.tell_anomaly(anomaly, case, self.judge().anomaly(anomaly, case))));
+            let here = cases
+                .iter()
+                .filter(|case| case.key() == Some(&partition) && offset_of(case) == Some(offset));
+            told.extend(
+                here.map(|case| {
+                    self.tell_anomaly(anomaly, case, self.judge().anomaly(anomaly, case))
+                }),
+            );
         }
         if told.len() > 1 {
             told.retain(|explanation| explanation.kind != Kind::Kept);
         }
         let is_here = |it: &Explanation| {
-            it.partition == *partition && it.same_fate.offsets.iter().any(|(from, to)| (*from..=*to).contains(&offset))
+            it.partition == *partition
+                && it.same_fate.offsets.iter().any(|(from, to)| (*from..=*to).contains(&offset))
         };
         told.extend(self.groups().into_iter().chain(self.across()).filter(is_here));
-        let written =
-            self.outcome.timeline.records().filter(|record| record.sent.is_some()).map(|record| record.partition);
-        let written: Vec<String> =
-            written.collect::<BTreeSet<_>>().into_iter().map(|partition| partition.to_string()).collect();
+        let written = self
+            .outcome
+            .timeline
+            .records()
+            .filter(|record| record.sent.is_some())
+            .map(|record| record.partition);
+        let written: Vec<String> = written
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .map(|partition| partition.to_string())
+            .collect();
         match known.iter().map(|(at, _)| *at).min_by_key(|at| at.abs_diff(offset)) {
             _ if !told.is_empty() => Ok(told),
-            Some(at) => {
-                Err(Unknown(format!("no record is known at {partition}@{offset}; the nearest is {partition}@{at}")))
-            }
+            Some(at) => Err(Unknown(format!(
+                "no record is known at {partition}@{offset}; the nearest is {partition}@{at}"
+            ))),
             None if written.contains(&partition.to_string()) => {
                 Err(Unknown(format!("no leader appended a record to {partition}")))
             }
-            None => Err(Unknown(format!("no record was sent to {partition}; there are {}", written.join(", ")))),
+            None => Err(Unknown(format!(
+                "no record was sent to {partition}; there are {}",
+                written.join(", ")
+            ))),
         }
     }
 }

@@ -1,11 +1,14 @@
 //! The statement that an event makes by its own fields.
 
-use faultline_protocol::observe::{BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, TransactionEvent};
+use faultline_protocol::observe::{
+    BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, TransactionEvent,
+};
 use faultline_protocol::{BrokerId, Placement};
 use faultline_scenario::{Action, DiskAction, NetworkAction};
 use faultline_statement::{Act, Call, Fact, MessageEffect, MirrorAct, SendOutcome, Stop};
 use faultline_trace::{
-    CommandEvent, MemberEvent, MirrorEvent, OperationError, Phase, SUPERVISOR, SendEvent, TraceKind, TransactionCall,
+    CommandEvent, MemberEvent, MirrorEvent, OperationError, Phase, SUPERVISOR, SendEvent,
+    TraceKind, TransactionCall,
 };
 use faultline_world::name::Name;
 use indexmap::IndexSet;
@@ -17,9 +20,12 @@ impl Run<'_> {
     pub(crate) fn fact(&self, at: usize) -> Option<Fact> {
         let event = self.trace.get(at)?;
         let ended = |partition, record, outcome, error: Option<OperationError>| {
-            let own = self.workload(event.machine).and_then(|workload| workload.client().timeout_error());
-            let name =
-                |error| own.filter(|_| error == OperationError::TIMEOUT).map_or(format!("{error}"), str::to_owned);
+            let own =
+                self.workload(event.machine).and_then(|workload| workload.client().timeout_error());
+            let name = |error| {
+                own.filter(|_| error == OperationError::TIMEOUT)
+                    .map_or(format!("{error}"), str::to_owned)
+            };
             Fact::SendEnded { partition, record, outcome, error: error.map(name) }
         };
         Some(match event.what {
@@ -29,9 +35,15 @@ impl Run<'_> {
             TraceKind::Mirror(step) => return of_mirror(step),
             TraceKind::Sent { partition, value } => Fact::Sent { partition, record: value },
             TraceKind::Resent { partition, value } => Fact::Resent { partition, record: value },
-            TraceKind::Send(SendEvent::Resumed { from, reached }) => Fact::Resumed { from, reached },
-            TraceKind::Acked { partition, value, .. } => ended(partition, value, SendOutcome::Acked, None),
-            TraceKind::Failed { partition, value, error } => ended(partition, value, SendOutcome::Failed, Some(error)),
+            TraceKind::Send(SendEvent::Resumed { from, reached }) => {
+                Fact::Resumed { from, reached }
+            }
+            TraceKind::Acked { partition, value, .. } => {
+                ended(partition, value, SendOutcome::Acked, None)
+            }
+            TraceKind::Failed { partition, value, error } => {
+                ended(partition, value, SendOutcome::Failed, Some(error))
+            }
             TraceKind::Unknown { partition, value, error: OperationError::NotAwaited } => {
                 ended(partition, value, SendOutcome::NotAwaited, None)
             }
@@ -43,7 +55,9 @@ impl Run<'_> {
             }
             TraceKind::Processed { partition, offset, .. } => Fact::Processed { partition, offset },
             TraceKind::Committed { partition, offset } => Fact::Committed { partition, offset },
-            TraceKind::OffsetReset { group, partition, offset } => Fact::OffsetReset { group, partition, offset },
+            TraceKind::OffsetReset { group, partition, offset } => {
+                Fact::OffsetReset { group, partition, offset }
+            }
             TraceKind::ReadFailed { ref error, .. } => Fact::ReadFailed { error: error.clone() },
             TraceKind::Decided { reason, broker } => Fact::Decided { reason, broker },
             TraceKind::Transaction { id, call: TransactionCall::Begin } => {
@@ -55,7 +69,9 @@ impl Run<'_> {
             TraceKind::Transaction { id, call: TransactionCall::Abort } => {
                 Fact::TransactionCall { id, call: Call::Abort }
             }
-            TraceKind::Stopped { .. } if self.is_disk_replaced(at) => self.stopped(at, Stop::DiskReplaced),
+            TraceKind::Stopped { .. } if self.is_disk_replaced(at) => {
+                self.stopped(at, Stop::DiskReplaced)
+            }
             TraceKind::Stopped { power_lost } => {
                 self.stopped(at, if power_lost { Stop::PowerLoss } else { Stop::Killed })
             }
@@ -66,10 +82,14 @@ impl Run<'_> {
             },
             TraceKind::FaultStarted { index, ref targets } => {
                 let (verb, object) = &self.variant.faults.get(index)?.text;
-                let machines =
-                    IndexSet::<_, rustc_hash::FxBuildHasher>::from_iter(targets).into_iter().cloned().collect();
-                let until_ms =
-                    self.fault_end(at).map(|end| self.ms(self.trace[end].at)).filter(|ms| *ms > self.ms(event.at));
+                let machines = IndexSet::<_, rustc_hash::FxBuildHasher>::from_iter(targets)
+                    .into_iter()
+                    .cloned()
+                    .collect();
+                let until_ms = self
+                    .fault_end(at)
+                    .map(|end| self.ms(self.trace[end].at))
+                    .filter(|ms| *ms > self.ms(event.at));
                 Fact::Fault {
                     fault: index + 1,
                     action: format!("{verb} {object}").trim().to_owned(),
@@ -85,7 +105,10 @@ impl Run<'_> {
                     Action::Network(NetworkAction::DropMessage { messages }) => {
                         (MessageEffect::Dropped, messages.request.0.clone())
                     }
-                    other => (MessageEffect::Rejected, OperationError::from(other.rejection()?.error).to_string()),
+                    other => (
+                        MessageEffect::Rejected,
+                        OperationError::from(other.rejection()?.error).to_string(),
+                    ),
                 };
                 Fact::MessageHit { fault: index + 1, effect, name, from, to }
             }
@@ -107,9 +130,12 @@ impl Run<'_> {
                 let (partition, isr, replicas) = (partition.name, isr.clone(), replicas.clone());
                 match self.state(partition, at) {
                     _ if leader == BrokerId::NONE => Fact::Leaderless { partition, replicas },
-                    Some(before) if before.leader != Some(leader) => {
-                        Fact::Elected { partition, leader, epoch: leader_epoch.0, is_unclean: unclean }
-                    }
+                    Some(before) if before.leader != Some(leader) => Fact::Elected {
+                        partition,
+                        leader,
+                        epoch: leader_epoch.0,
+                        is_unclean: unclean,
+                    },
                     _ => Fact::Isr { partition, isr, replicas },
                 }
             }
@@ -120,22 +146,37 @@ impl Run<'_> {
                 Fact::LogStartMoved { partition: partition.name, offset: to.0, reason }
             }
             Observation::Broker(BrokerEvent::CleanShutdown) => self.stopped(at, Stop::Clean),
-            Observation::Broker(BrokerEvent::Recovering { needs_ms }) => Fact::Recovering { needs_ms },
+            Observation::Broker(BrokerEvent::Recovering { needs_ms }) => {
+                Fact::Recovering { needs_ms }
+            }
             Observation::Broker(BrokerEvent::LogDirFailed { .. }) => {
                 Fact::LogDirFailed { halts: self.variant.cluster.log_dirs.len() == 1 }
             }
-            Observation::Broker(BrokerEvent::TopicRejected { ref topic, replicas, brokers, .. }) => {
-                Fact::TopicRejected { topic: topic.clone(), replicas, brokers }
-            }
+            Observation::Broker(BrokerEvent::TopicRejected {
+                ref topic,
+                replicas,
+                brokers,
+                ..
+            }) => Fact::TopicRejected { topic: topic.clone(), replicas, brokers },
             Observation::Group(ref group, GroupEvent::OffsetExpired { partition, offset, .. }) => {
-                Fact::OffsetExpired { group: Name::of(group), partition: partition.name, offset: offset.0 }
+                Fact::OffsetExpired {
+                    group: Name::of(group),
+                    partition: partition.name,
+                    offset: offset.0,
+                }
             }
             Observation::Group(
                 ref group,
-                ref step @ (GroupEvent::Rebalance { ref client, reason } | GroupEvent::Removed { ref client, reason }),
+                ref step @ (GroupEvent::Rebalance { ref client, reason }
+                | GroupEvent::Removed { ref client, reason }),
             ) => {
                 let is_removal = matches!(step, GroupEvent::Removed { .. });
-                Fact::Rebalanced { group: Name::of(group), client: client.clone(), reason, is_removal }
+                Fact::Rebalanced {
+                    group: Name::of(group),
+                    client: client.clone(),
+                    reason,
+                    is_removal,
+                }
             }
             Observation::Transaction(ref id, TransactionEvent::Decided { is_commit, by }) => {
                 Fact::TransactionDecided { id: Name::of(id), is_commit, by }
@@ -169,16 +210,24 @@ fn of_member(step: &MemberEvent) -> Option<Fact> {
 
 fn of_program(event: &CommandEvent) -> Option<Fact> {
     let (act, partition, number) = match *event {
-        CommandEvent::Processed { partition, offset, .. } => return Some(Fact::Processed { partition, offset }),
-        CommandEvent::Committed { partition, offset } => return Some(Fact::Committed { partition, offset }),
+        CommandEvent::Processed { partition, offset, .. } => {
+            return Some(Fact::Processed { partition, offset });
+        }
+        CommandEvent::Committed { partition, offset } => {
+            return Some(Fact::Committed { partition, offset });
+        }
         CommandEvent::Launched => (Act::Launched, None, None),
         CommandEvent::Terminated => (Act::Terminated, None, None),
         CommandEvent::Aborted => (Act::Aborted, None, None),
         CommandEvent::Exited { code } => (Act::Exited, None, Some(code.into())),
         CommandEvent::Stamped { age_ms, .. } => (Act::Stamped, None, Some(age_ms.cast_signed())),
         CommandEvent::Began { partition, offset } => (Act::Began, Some(partition), Some(offset)),
-        CommandEvent::Fetched { partition, first, .. } => (Act::Fetched, Some(partition), Some(first)),
-        CommandEvent::AskedToCommit { partition, offset } => (Act::AskedToCommit, Some(partition), Some(offset)),
+        CommandEvent::Fetched { partition, first, .. } => {
+            (Act::Fetched, Some(partition), Some(first))
+        }
+        CommandEvent::AskedToCommit { partition, offset } => {
+            (Act::AskedToCommit, Some(partition), Some(offset))
+        }
         _ => return None,
     };
     Some(Fact::Program { act, partition, number })
@@ -187,8 +236,12 @@ fn of_program(event: &CommandEvent) -> Option<Fact> {
 fn of_mirror(step: MirrorEvent) -> Option<Fact> {
     use MirrorEvent::*;
     let (act, group, partition, offset, to) = match step {
-        Placed { partition, offset, by: Placement::Sought } => (MirrorAct::Placed, None, partition, Some(offset), None),
-        Copied { partition, offset, to, .. } => (MirrorAct::Copied, None, partition, Some(offset), Some(to)),
+        Placed { partition, offset, by: Placement::Sought } => {
+            (MirrorAct::Placed, None, partition, Some(offset), None)
+        }
+        Copied { partition, offset, to, .. } => {
+            (MirrorAct::Copied, None, partition, Some(offset), Some(to))
+        }
         Translated { group, partition, offset, to } => {
             (MirrorAct::Translated, Some(group), partition, Some(offset), to)
         }
@@ -201,7 +254,14 @@ fn of_mirror(step: MirrorEvent) -> Option<Fact> {
         Processed { copy, to, .. } => return Some(Fact::Processed { partition: copy, offset: to }),
         Failed { error } => {
             let (act, error) = (MirrorAct::Failed, Some(error.to_string()));
-            return Some(Fact::Mirror { act, group: None, partition: None, offset: None, to: None, error });
+            return Some(Fact::Mirror {
+                act,
+                group: None,
+                partition: None,
+                offset: None,
+                to: None,
+                error,
+            });
         }
         SyncRead { .. } | Found { .. } | FailedOver | Sent { .. } | Begins { .. } => return None,
     };

@@ -1,4 +1,5 @@
-//! The stories of records that a group skipped, never reached, processed late, again or out of order.
+//! The stories of records that a group skipped, never reached, processed late, again or out of
+//! order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +44,10 @@ impl Work {
     }
 
     fn failure(&self, offset: i64, counts: impl Fn(Handling) -> bool) -> Option<usize> {
-        self.failures.iter().find(|(_, of, then)| *of == offset && counts(*then)).map(|(at, ..)| *at)
+        self.failures
+            .iter()
+            .find(|(_, of, then)| *of == offset && counts(*then))
+            .map(|(at, ..)| *at)
     }
 
     fn first_processing(&self, offset: i64) -> Option<(Option<u64>, usize)> {
@@ -59,16 +63,20 @@ impl<'a> Run<'a> {
         let (members, mut work) = (self.members(group), Work::default());
         for (at, what) in self.own(partition, ALL) {
             match *what {
-                TraceKind::OffsetReset { group: of, offset, .. } if of == group => work.commits.push((at, offset)),
-                TraceKind::Observed(Observation::Group(ref of, GroupEvent::OffsetExpired { .. })) if **of == *group => {
-                    work.expiries.push(at)
+                TraceKind::OffsetReset { group: of, offset, .. } if of == group => {
+                    work.commits.push((at, offset))
                 }
+                TraceKind::Observed(Observation::Group(
+                    ref of,
+                    GroupEvent::OffsetExpired { .. },
+                )) if **of == *group => work.expiries.push(at),
                 _ if !members.contains(&self.machine(at)) => {}
                 TraceKind::Processed { offset, value, .. } => {
                     work.processed.entry((offset, value)).or_default().push(at)
                 }
                 TraceKind::Committed { offset, .. } => work.commits.push((at, offset)),
-                TraceKind::PositionReset { to: offset, .. } | TraceKind::Member(MemberEvent::Placed { offset, .. }) => {
+                TraceKind::PositionReset { to: offset, .. }
+                | TraceKind::Member(MemberEvent::Placed { offset, .. }) => {
                     work.placements.push((at, offset))
                 }
                 TraceKind::Member(MemberEvent::ProcessingFailed { offset, then, .. }) => {
@@ -83,11 +91,17 @@ impl<'a> Run<'a> {
 
     /// Each group with each partition that it reads.
     fn readings(&self) -> BTreeSet<(Name, Name)> {
-        let all = self.outcome.groups.map(|_| self.outcome.timeline.consumers(&[]).partitions).into_iter().flatten();
+        let all = self
+            .outcome
+            .groups
+            .map(|_| self.outcome.timeline.consumers(&[]).partitions)
+            .into_iter()
+            .flatten();
         all.map(|it| (it.group.into(), it.partition.into())).collect()
     }
 
-    /// Tells the first record of each partition that a group skipped, moved away, reordered and processed again.
+    /// Tells the first record of each partition that a group skipped, moved away, reordered and
+    /// processed again.
     pub(crate) fn groups(&self) -> Vec<Explanation> {
         let mut all = Vec::from_iter(self.tell_order(true));
         for (group, partition) in self.readings() {
@@ -95,15 +109,25 @@ impl<'a> Run<'a> {
             all.extend(self.tell_skips(group, partition, &work));
             let dead = work.failures.iter().filter(|(.., then)| *then == Handling::DeadLetter);
             if let Some(&(at, offset, _)) = dead.clone().next() {
-                let mut story = Story::new(self, Kind::DeadLettered, partition).about(None, Some(offset));
+                let mut story =
+                    Story::new(self, Kind::DeadLettered, partition).about(None, Some(offset));
                 story.follow(at);
-                all.push(Explanation { same_fate: same_fate(dead.map(|it| Some(it.1))), ..story.end() });
+                all.push(Explanation {
+                    same_fate: same_fate(dead.map(|it| Some(it.1))),
+                    ..story.end()
+                });
             }
             let repeated = work.processed.iter().filter(|(_, times)| times.len() > 1);
-            if let Some((&(offset, value), times)) = repeated.clone().min_by_key(|(_, times)| times[1]) {
-                let mut story = Story::new(self, Kind::Reprocessed, partition).about(value, Some(offset));
+            if let Some((&(offset, value), times)) =
+                repeated.clone().min_by_key(|(_, times)| times[1])
+            {
+                let mut story =
+                    Story::new(self, Kind::Reprocessed, partition).about(value, Some(offset));
                 story.repetition(group, &work, offset, [times[0], times[1]]);
-                all.push(Explanation { same_fate: same_fate(repeated.map(|(it, _)| Some(it.0))), ..story.end() });
+                all.push(Explanation {
+                    same_fate: same_fate(repeated.map(|(it, _)| Some(it.0))),
+                    ..story.end()
+                });
             }
         }
         all.sort_by_key(|it| (it.kind, std::cmp::Reverse(it.same_fate.records)));
@@ -114,14 +138,14 @@ impl<'a> Run<'a> {
     fn tell_skips(&self, group: Name, partition: Name, work: &Work) -> Vec<Explanation> {
         /// Each range of offsets costs a pass over the history.
         const RANGES_MAX: usize = 100;
-        let superseded = std::cell::LazyCell::new(|| Superseded::of(&self.outcome.state, &self.outcome.history));
-        let mut done: BTreeSet<Option<u64>> = work.processed.keys().map(|(_, value)| *value).collect();
+        let superseded =
+            std::cell::LazyCell::new(|| Superseded::of(&self.outcome.state, &self.outcome.history));
+        let mut done: BTreeSet<Option<u64>> =
+            work.processed.keys().map(|(_, value)| *value).collect();
         done.extend(self.processed_on_target(group).into_iter().map(Some));
-        let written = self
-            .outcome
-            .timeline
-            .records()
-            .filter(|it| it.partition == partition && it.written.is_some() && !done.contains(&it.value));
+        let written = self.outcome.timeline.records().filter(|it| {
+            it.partition == partition && it.written.is_some() && !done.contains(&it.value)
+        });
         let is_skipped = |offset: i64, is_in_log: bool| {
             self.outcome.timeline.is_passed(&group, partition, offset, is_in_log)
                 && (is_in_log || work.first_processing(offset).is_none())
@@ -130,55 +154,80 @@ impl<'a> Run<'a> {
                 && !superseded.is_replaced(partition, offset)
         };
         let skipped: BTreeMap<i64, u64> = written
-            .filter_map(|it| it.offset.filter(|offset| is_skipped(*offset, it.is_read_back)).zip(it.value))
+            .filter_map(|it| {
+                it.offset.filter(|offset| is_skipped(*offset, it.is_read_back)).zip(it.value)
+            })
             .collect();
         let mut ways = BTreeMap::new();
-        for (first, last) in same_fate(skipped.keys().copied().map(Some)).offsets.into_iter().take(RANGES_MAX) {
-            let mut story = Story::new(self, Kind::Skipped, partition).about(Some(skipped[&first]), Some(first));
-            story.say(Role::Subject, Fact::NeverProcessed { group, partition, record: skipped[&first] });
+        for (first, last) in
+            same_fate(skipped.keys().copied().map(Some)).offsets.into_iter().take(RANGES_MAX)
+        {
+            let mut story = Story::new(self, Kind::Skipped, partition)
+                .about(Some(skipped[&first]), Some(first));
+            story.say(
+                Role::Subject,
+                Fact::NeverProcessed { group, partition, record: skipped[&first] },
+            );
             story.passed(group, work, first, skipped[&first]);
             let events = story.told.with_role(Role::Cause).filter(|it| it.anchor.is_some());
             let way: BTreeSet<&'static str> = events.map(|it| (&it.fact).into()).collect();
             ways.entry(way).or_insert((story, Vec::new())).1.extend((first..=last).map(Some));
         }
         ways.into_values()
-            .map(|(story, offsets)| Explanation { same_fate: same_fate(offsets.into_iter()), ..story.end() })
+            .map(|(story, offsets)| Explanation {
+                same_fate: same_fate(offsets.into_iter()),
+                ..story.end()
+            })
             .collect()
     }
 
     /// Tells the first record that a group never reached, and the one that waited longest.
     pub(crate) fn consumer_waits(&self) -> Vec<Explanation> {
-        let Some(consumers) = self.outcome.groups.map(|_| self.outcome.timeline.consumers(&[])) else {
+        let Some(consumers) = self.outcome.groups.map(|_| self.outcome.timeline.consumers(&[]))
+        else {
             return Vec::new();
         };
-        let waits = [(Kind::Unprocessed, consumers.first_unprocessed()), (Kind::Late, consumers.latest())];
+        let waits =
+            [(Kind::Unprocessed, consumers.first_unprocessed()), (Kind::Late, consumers.latest())];
         waits
             .into_iter()
             .filter_map(|(kind, wait)| Some((kind, wait?)))
-            .filter(|(_, (reading, wait))| !self.processed_on_target(Name::of(&reading.group)).contains(&wait.value))
+            .filter(|(_, (reading, wait))| {
+                !self.processed_on_target(Name::of(&reading.group)).contains(&wait.value)
+            })
             .map(|(kind, (reading, wait))| self.tell_wait(kind, reading, wait))
             .collect()
     }
 
     fn tell_wait(&self, kind: Kind, reading: &Reading, wait: Wait) -> Explanation {
         let (group, partition) = (Name::of(&reading.group), Name::of(&reading.partition));
-        let (mut story, work) =
-            (Story::new(self, kind, partition).about(Some(wait.value), wait.offset), self.work(group, partition));
+        let (mut story, work) = (
+            Story::new(self, kind, partition).about(Some(wait.value), wait.offset),
+            self.work(group, partition),
+        );
         story.steps([wait.sent, wait.until].into_iter().chain(wait.acked));
         if work.processed.keys().all(|(_, value)| *value != Some(wait.value)) {
             story.say(Role::Subject, Fact::NeverProcessed { group, partition, record: wait.value });
             story.told.same_fate.records = reading.unprocessed;
         }
-        let is_passed =
-            |offset: &i64| kind == Kind::Unprocessed && work.placements.last().is_some_and(|(_, to)| to > offset);
-        let written = wait.acked.map_or(wait.from, |acked| acked.clamp(wait.from, wait.until.max(wait.from)));
-        let [sending, reading] = [self.period(wait.from, written), self.period(written, wait.until)];
+        let is_passed = |offset: &i64| {
+            kind == Kind::Unprocessed && work.placements.last().is_some_and(|(_, to)| to > offset)
+        };
+        let written =
+            wait.acked.map_or(wait.from, |acked| acked.clamp(wait.from, wait.until.max(wait.from)));
+        let [sending, reading] =
+            [self.period(wait.from, written), self.period(written, wait.until)];
         if let Some(offset) = wait.offset.filter(is_passed) {
             story.passed(group, &work, offset, wait.value);
-        } else if let Some(failure) = wait.offset.and_then(|offset| work.failure(offset, |_| true)) {
+        } else if let Some(failure) = wait.offset.and_then(|offset| work.failure(offset, |_| true))
+        {
             story.follow(failure);
-            if matches!(self.fact(failure), Some(Fact::ProcessingFailed { then: Handling::Crash, .. })) {
-                story.removals(self.machine(failure), self.period(failure, wait.until.max(failure)));
+            if matches!(
+                self.fact(failure),
+                Some(Fact::ProcessingFailed { then: Handling::Crash, .. })
+            ) {
+                story
+                    .removals(self.machine(failure), self.period(failure, wait.until.max(failure)));
             }
         } else {
             if sending.length() * 4 >= wait.lasted {
@@ -191,11 +240,14 @@ impl<'a> Run<'a> {
         story.end()
     }
 
-    /// Tells the first record that a group processed after a later one of its producer, with the same key or without.
+    /// Tells the first record that a group processed after a later one of its producer, with the
+    /// same key or without.
     pub(crate) fn tell_order(&self, of_key: bool) -> Option<Explanation> {
         self.outcome.groups?;
-        let Reordered { out_of_order, overtaken } = Reordered::of(&self.outcome.timeline, &self.outcome.history);
-        let (kind, all) = if of_key { (Kind::OutOfOrder, out_of_order) } else { (Kind::Overtaken, overtaken) };
+        let Reordered { out_of_order, overtaken } =
+            Reordered::of(&self.outcome.timeline, &self.outcome.history);
+        let (kind, all) =
+            if of_key { (Kind::OutOfOrder, out_of_order) } else { (Kind::Overtaken, overtaken) };
         let &Overtaken { ref group, ref key, at, newer_at, .. } = all.first()?;
         let place = |at: usize| {
             if let TraceKind::Processed { partition, offset, value } = self.trace[at].what {
@@ -204,10 +256,13 @@ impl<'a> Run<'a> {
                 None
             }
         };
-        let ((partition, offset, value), (other, newer_offset, newer)) = (place(at)?, place(newer_at)?);
+        let ((partition, offset, value), (other, newer_offset, newer)) =
+            (place(at)?, place(newer_at)?);
         let sends = [self.send(partition, value, 0)?.sent, self.send(other, newer, 0)?.sent];
-        let (mut story, work) =
-            (Story::new(self, kind, partition).about(Some(value), Some(offset)), self.work(Name::of(group), partition));
+        let (mut story, work) = (
+            Story::new(self, kind, partition).about(Some(value), Some(offset)),
+            self.work(Name::of(group), partition),
+        );
         story.steps([sends[0], sends[1], newer_at, at]);
         let member = self.machine(at);
         if partition != other {
@@ -231,23 +286,37 @@ impl Story<'_, '_> {
     /// Tells how a group moved past a record that it did not process.
     fn passed(&mut self, group: Name, work: &Work, offset: i64, value: u64) {
         let (run, partition) = (self.run, self.partition);
-        let beyond = |moves: &[(usize, i64)]| moves.iter().find(|(_, to)| *to > offset).map(|(at, _)| *at);
-        let (commit, placed, members) = (beyond(&work.commits), beyond(&work.placements), run.members(group));
+        let beyond =
+            |moves: &[(usize, i64)]| moves.iter().find(|(_, to)| *to > offset).map(|(at, _)| *at);
+        let (commit, placed, members) =
+            (beyond(&work.commits), beyond(&work.placements), run.members(group));
         let polls = run.outcome.history.iter().filter(|it| {
-            it.kind == EventType::Ok && it.polled().any(|(of, at, _)| (of, at) == (partition, Some(offset)))
+            it.kind == EventType::Ok
+                && it.polled().any(|(of, at, _)| (of, at) == (partition, Some(offset)))
         });
         let poll = polls
             .filter_map(|it| Some((run.outcome.timeline.client(it.process)?, it)))
             .rfind(|(client, _)| members.contains(client));
-        self.steps(run.send(partition, value, usize::MAX).and_then(|it| it.outcome).into_iter().chain(commit));
+        self.steps(
+            run.send(partition, value, usize::MAX)
+                .and_then(|it| it.outcome)
+                .into_iter()
+                .chain(commit),
+        );
         self.tombstone(value);
         if self.follow_all(
-            work.failure(offset, |then| then == Handling::Skip).or(commit.filter(|at| run.fault_of(*at).is_some())),
+            work.failure(offset, |then| then == Handling::Skip)
+                .or(commit.filter(|at| run.fault_of(*at).is_some())),
         ) {
         } else if let Some((Some(other), at)) = work.first_processing(offset) {
             self.show(Role::Cause, at);
-            let is_lost = run.copy(partition, other, Some(offset)).is_some_and(|copy| self.fate(&copy));
-            if is_lost && run.workload(run.machine(at)).is_some_and(|it| !it.client().is(Trait::DetectsTruncation)) {
+            let is_lost =
+                run.copy(partition, other, Some(offset)).is_some_and(|copy| self.fate(&copy));
+            if is_lost
+                && run
+                    .workload(run.machine(at))
+                    .is_some_and(|it| !it.client().is(Trait::DetectsTruncation))
+            {
                 self.by_rule(Law::MissesTruncation);
             }
         } else if let Some(placed) = placed.filter(|at| commit.is_none_or(|commit| *at < commit)) {
@@ -255,12 +324,19 @@ impl Story<'_, '_> {
         } else if let Some(((client, poll), commit)) = poll.zip(commit) {
             self.say(
                 Role::Step,
-                Fact::Polled { client, partition, offset, at_ms: run.ms(Time::from_nanos(poll.time)) },
+                Fact::Polled {
+                    client,
+                    partition,
+                    offset,
+                    at_ms: run.ms(Time::from_nanos(poll.time)),
+                },
             );
             self.follow(commit);
             let mut later = run.life(client, poll.after_event..usize::MAX);
             self.follow_all(
-                later.find(|(_, what)| matches!(what, TraceKind::Member(MemberEvent::Ended { .. }))).map(|(at, _)| at),
+                later
+                    .find(|(_, what)| matches!(what, TraceKind::Member(MemberEvent::Ended { .. })))
+                    .map(|(at, _)| at),
             );
             let membership = run.workload(client).and_then(Workload::membership);
             if membership.is_some_and(|it| it.workers > 1 && it.commit == CommitStyle::After) {
@@ -283,19 +359,24 @@ impl Story<'_, '_> {
     fn placement(&mut self, work: &Work, placed: usize, offset: i64) {
         let (run, partition, member) = (self.run, self.partition, self.run.machine(placed));
         self.follow(placed);
-        let TraceKind::Member(MemberEvent::Placed { by, offset: position, .. }) = run.trace[placed].what else {
+        let TraceKind::Member(MemberEvent::Placed { by, offset: position, .. }) =
+            run.trace[placed].what
+        else {
             return;
         };
         let commit = work.commit_at(placed).map(|(at, _)| at);
         let expiry = work.expiries.iter().copied().find(|at| commit < Some(*at) && *at < placed);
         match by {
             Placement::Sought => self.told.is_known = true,
-            Placement::Earliest if position > offset && self.deleted_unread(member, offset, placed) => {}
+            Placement::Earliest
+                if position > offset && self.deleted_unread(member, offset, placed) => {}
             _ if self.follow_all(expiry.or(commit)) => {}
             Placement::Latest | Placement::Earliest => {
                 self.set_by(Owner::Client(member), "auto.offset.reset", placed);
                 if run.variant.fault_that_adds(&partition).is_some() {
-                    self.requested(placed, partition, |it| matches!(it, AdminAction::CreatePartitions { .. }));
+                    self.requested(placed, partition, |it| {
+                        matches!(it, AdminAction::CreatePartitions { .. })
+                    });
                     self.mention(Owner::Client(member), "metadata.max.age.ms");
                 }
             }
@@ -303,19 +384,29 @@ impl Story<'_, '_> {
         }
     }
 
-    /// Tells that an offset was deleted before an event, and why its reader was behind. Returns whether it was.
+    /// Tells that an offset was deleted before an event, and why its reader was behind. Returns
+    /// whether it was.
     pub fn deleted_unread(&mut self, reader: Name, offset: i64, before: usize) -> bool {
         let (run, partition) = (self.run, self.partition);
         let first = |is_it: &dyn Fn(&LogEvent) -> bool| {
             run.own(partition, 0..before)
-                .find(|(_, what)| matches!(what, TraceKind::Observed(Observation::Log(_, it)) if is_it(it)))
+                .find(|(_, what)| {
+                    matches!(
+                        what,
+                        TraceKind::Observed(Observation::Log(_, it)) if is_it(it)
+                    )
+                })
                 .map(|(at, _)| at)
         };
-        let Some(deleted) = first(&|it| matches!(it, LogEvent::StartMoved { to, .. } if offset < to.0)) else {
+        let Some(deleted) =
+            first(&|it| matches!(it, LogEvent::StartMoved { to, .. } if offset < to.0))
+        else {
             return false;
         };
         let appended = first(&|it| match it {
-            LogEvent::Appended { batches, .. } => batches.iter().any(|it| offset <= it.last_offset.0),
+            LogEvent::Appended { batches, .. } => {
+                batches.iter().any(|it| offset <= it.last_offset.0)
+            }
             _ => false,
         });
         self.follow(deleted);
@@ -325,20 +416,24 @@ impl Story<'_, '_> {
         true
     }
 
-    /// Each processing names the move of a position that delivered its record. The later move made the repetition.
+    /// Each processing names the move of a position that delivered its record. The later move made
+    /// the repetition.
     fn repetition(&mut self, group: Name, work: &Work, offset: i64, times: [usize; 2]) {
         let (run, partition) = (self.run, self.partition);
         self.steps(times);
         let [Some(one), Some(other)] = times.map(|at| run.cause_of(at)) else { return };
-        let (began, placed, first) = if one < other { (one, other, times[0]) } else { (other, one, times[1]) };
+        let (began, placed, first) =
+            if one < other { (one, other, times[0]) } else { (other, one, times[1]) };
         let owner = run.machine(began);
         let Some(membership) = run.workload(owner).and_then(Workload::membership) else { return };
         if membership.output.is_some() {
             self.note(Law::SkipsAborted);
         }
         let was_committed = work.commits.iter().any(|(at, to)| *at < placed && *to > offset);
-        let is_handover =
-            matches!(run.fact(placed), Some(Fact::Placed { by: Placement::Committed | Placement::Earliest, .. }));
+        let is_handover = matches!(
+            run.fact(placed),
+            Some(Fact::Placed { by: Placement::Committed | Placement::Earliest, .. })
+        );
         if was_committed || !is_handover {
             return self.placement(work, placed, offset);
         }
@@ -357,23 +452,34 @@ impl Story<'_, '_> {
                     reason: RebalanceReason::SessionExpired | RebalanceReason::RevocationOverdue,
                 },
             )) => **client == *owner,
-            _ => matches!(what, TraceKind::Member(MemberEvent::Ended { .. } | MemberEvent::PollOverdue)),
+            _ => matches!(
+                what,
+                TraceKind::Member(MemberEvent::Ended { .. } | MemberEvent::PollOverdue)
+            ),
         };
         let next = |from: usize, is_it: &dyn Fn(&TraceKind) -> bool| {
             run.life(owner, from..placed).find(|(_, what)| is_it(what)).map(|(at, _)| at)
         };
         if !self.follow_all(next(began, &ends_ownership)) {
             self.follow_all(next(began, &|what| {
-                matches!(what, TraceKind::Observed(Observation::Group(_, GroupEvent::Rebalance { .. })))
+                matches!(
+                    what,
+                    TraceKind::Observed(Observation::Group(_, GroupEvent::Rebalance { .. }))
+                )
             }));
         }
-        if let Some(failed) = next(first, &|what| matches!(what, TraceKind::Member(MemberEvent::CommitFailed { .. }))) {
+        if let Some(failed) =
+            next(first, &|what| matches!(what, TraceKind::Member(MemberEvent::CommitFailed { .. })))
+        {
             self.show(Role::Step, failed);
             _ = self.rejected(owner, run.period(first, failed), None)
                 || self.coordinator(
                     owner,
                     false,
-                    Period::before(run.trace[placed].at, run.period(first, placed).length().max(ROUND_TRIP)),
+                    Period::before(
+                        run.trace[placed].at,
+                        run.period(first, placed).length().max(ROUND_TRIP),
+                    ),
                 );
         }
     }
@@ -407,7 +513,9 @@ impl Story<'_, '_> {
             }
             self.by_rule(Law::Partitioners);
         } else if share_key
-            && !self.requested(sends[1], self.partition, |it| matches!(it, AdminAction::CreatePartitions { .. }))
+            && !self.requested(sends[1], self.partition, |it| {
+                matches!(it, AdminAction::CreatePartitions { .. })
+            })
         {
             return;
         }

@@ -58,7 +58,8 @@ impl Kind {
 
     /// Whether it is about an acknowledged record that is gone.
     pub fn is_loss(self) -> bool {
-        matches!(self, Kind::Lost | Kind::Compacted) || matches!(self, Kind::Found(damage) if damage.is_loss())
+        matches!(self, Kind::Lost | Kind::Compacted)
+            || matches!(self, Kind::Found(damage) if damage.is_loss())
     }
 }
 

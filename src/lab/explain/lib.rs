@@ -1,11 +1,13 @@
-//! The stories of a run: how a record was lost, repeated, skipped or delayed, and how a rule was broken.
+//! The stories of a run: how a record was lost, repeated, skipped or delayed, and how a rule was
+//! broken.
 //!
-//! A story is the life of one record or one wait, and the chain of its causes back to a fault, a setting or an act of
-//! the application. Where the chain breaks, the story says so. It consists of [`Statement`]s, which have no prose, and
-//! [`verify`] checks each of them against the events.
+//! A story is the life of one record or one wait, and the chain of its causes back to a fault, a
+//! setting or an act of the application. Where the chain breaks, the story says so. It consists of
+//! [`Statement`]s, which have no prose, and [`verify`] checks each of them against the events.
 //!
-//! `cases` chooses the stories. `records`, `groups`, `waiting`, `programs` and `mirror` each begin one family of them.
-//! `chain` follows the causes from any event, and `obstacles` knows which fault held up which machine or link.
+//! `cases` chooses the stories. `records`, `groups`, `waiting`, `programs` and `mirror` each begin
+//! one family of them. `chain` follows the causes from any event, and `obstacles` knows which fault
+//! held up which machine or link.
 
 mod cases;
 mod chain;
@@ -59,7 +61,8 @@ pub struct Explanation {
     pub value: Option<u64>,
     /// In the order of their roles, and then of time. The verifier has accepted each of them.
     pub statements: Vec<Statement>,
-    /// The statements that the verifier has rejected. Each is a bug in Faultline, and is never printed.
+    /// The statements that the verifier has rejected. Each is a bug in Faultline, and is never
+    /// printed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rejected: Vec<Statement>,
     /// The faults at which the chain of causes ends, counted from 1 and in order.
@@ -73,7 +76,8 @@ pub struct Explanation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ruling: Option<Ruling>,
     pub same_fate: SameFate,
-    /// The faults that could have reached a machine of the story, by their indexes. Experiments try only these.
+    /// The faults that could have reached a machine of the story, by their indexes. Experiments try
+    /// only these.
     #[serde(skip)]
     pub linked: Vec<usize>,
 }

@@ -15,7 +15,8 @@ use crate::run::{Period, Run};
 /// A client backs off for up to this long after a failed request, by default.
 const BACKOFF: Duration = Duration::from_secs(1);
 
-/// A wait is put down to at most so many delays in a row. That allows for a few attempts of a few round trips each.
+/// A wait is put down to at most so many delays in a row. That allows for a few attempts of a few
+/// round trips each.
 const DELAYS_MAX: u32 = 40;
 /// The same for outages. Each makes an attempt fail, so there can be more of them.
 const OUTAGES_MAX: u32 = 200;
@@ -52,7 +53,8 @@ pub(crate) struct Share {
 impl Share {
     /// Many tiny delays do not add up to a wait, because the client gets each response in time.
     pub fn counts_in(self, wait: Period) -> bool {
-        self.step.map_or(self.part.length() * OUTAGES_MAX, |step| step * DELAYS_MAX) >= wait.length()
+        self.step.map_or(self.part.length() * OUTAGES_MAX, |step| step * DELAYS_MAX)
+            >= wait.length()
     }
 }
 
@@ -68,7 +70,11 @@ impl Obstacle {
         let part = self.period.within(period)?;
         Some(Share {
             part,
-            step: if let Effect::Slows(longest) = self.effect { Some(longest.min(part.length())) } else { None },
+            step: if let Effect::Slows(longest) = self.effect {
+                Some(longest.min(part.length()))
+            } else {
+                None
+            },
         })
     }
 
@@ -79,7 +85,11 @@ impl Obstacle {
 
 impl Run<'_> {
     /// The obstacles on two machines and between them, during a period.
-    pub(crate) fn between(&self, ends: [Name; 2], period: Period) -> impl DoubleEndedIterator<Item = &Obstacle> {
+    pub(crate) fn between(
+        &self,
+        ends: [Name; 2],
+        period: Period,
+    ) -> impl DoubleEndedIterator<Item = &Obstacle> {
         self.obstacles.iter().filter(move |it| {
             ends.contains(&it.machine)
                 && it.peer.is_none_or(|peer| ends.contains(&peer))
@@ -95,36 +105,44 @@ pub(crate) fn of(variant: &Variant, outcome: &RunOutcome, trace: &Trace) -> Vec<
     let mut all = Vec::new();
     for (nth, &(event, &TraceEvent { at, machine, ref what, .. })) in rare.iter().enumerate() {
         let next = |ends: &dyn Fn(&TraceEvent) -> bool| {
-            rare[nth + 1..].iter().find(|(_, it)| ends(it)).map_or(outcome.ended_at, |(_, it)| it.at)
+            rare[nth + 1..]
+                .iter()
+                .find(|(_, it)| ends(it))
+                .map_or(outcome.ended_at, |(_, it)| it.at)
         };
         let mut add = |machine, peer, effect, until: Time| {
             all.push(Obstacle { event, period: Period { from: at, until }, effect, machine, peer })
         };
         match what {
             TraceKind::Stopped { .. }
-            | TraceKind::Observed(Observation::Broker(BrokerEvent::LogDirFailed { .. } | BrokerEvent::CleanShutdown)) =>
-            {
+            | TraceKind::Observed(Observation::Broker(
+                BrokerEvent::LogDirFailed { .. } | BrokerEvent::CleanShutdown,
+            )) => {
                 let started = next(&|it| it.machine == machine && it.what == TraceKind::Started);
                 // A broker serves nobody until it is unfenced.
                 let unfenced = |id| {
                     next(&|it| {
                         it.at >= started
                             && match it.what {
-                                TraceKind::Observed(Observation::Controller(ControllerEvent::Fenced {
-                                    broker,
-                                    fenced: false,
-                                    ..
-                                })) => broker == id,
+                                TraceKind::Observed(Observation::Controller(
+                                    ControllerEvent::Fenced { broker, fenced: false, .. },
+                                )) => broker == id,
                                 _ => false,
                             }
                     })
                 };
                 let is_back = |it: &TraceEvent| {
-                    matches!(it.what, TraceKind::Mirror(MirrorEvent::Placed { .. } | MirrorEvent::Copied { .. }))
+                    matches!(
+                        it.what,
+                        TraceKind::Mirror(MirrorEvent::Placed { .. } | MirrorEvent::Copied { .. })
+                    )
                 };
                 // A mirror first waits for the session of its predecessor to end.
-                let until =
-                    if *machine == *MIRROR { next(&is_back) } else { broker_of(&machine).map_or(started, unfenced) };
+                let until = if *machine == *MIRROR {
+                    next(&is_back)
+                } else {
+                    broker_of(&machine).map_or(started, unfenced)
+                };
                 add(machine, None, Effect::Breaks, until);
             }
             &TraceKind::FaultHit { index, from, to, .. } => match action(index) {
@@ -137,12 +155,17 @@ pub(crate) fn of(variant: &Variant, outcome: &RunOutcome, trace: &Trace) -> Vec<
                 _ => {}
             },
             &TraceKind::FaultStarted { index, .. } => {
-                let ended = next(&|it| matches!(it.what, TraceKind::FaultEnded { index: of, .. } if of == index));
-                for &((machine, peer), hold) in outcome.holds.iter().filter(|(_, hold)| hold.fault == Some(index)) {
+                let ended = next(
+                    &|it| matches!(it.what, TraceKind::FaultEnded { index: of, .. } if of == index),
+                );
+                for &((machine, peer), hold) in
+                    outcome.holds.iter().filter(|(_, hold)| hold.fault == Some(index))
+                {
                     // Only a packet stays late when its fault has ended.
                     let until = if peer.is_some() { hold.until } else { hold.until.min(ended) };
                     let period = Period { from: hold.from, until };
-                    let effect = action(index).map_or(Effect::Blocks, |action| effect_of(action, period, hold.longest));
+                    let effect = action(index)
+                        .map_or(Effect::Blocks, |action| effect_of(action, period, hold.longest));
                     all.push(Obstacle { event, period, effect, machine, peer });
                 }
             }
@@ -158,10 +181,13 @@ fn effect_of(action: &Action, hold: Period, longest: Duration) -> Effect {
         Action::Process(ProcessAction::Pause)
         | Action::Network(NetworkAction::Isolate | NetworkAction::Partition { .. })
         | Action::Disk { what: DiskAction::Fault(DiskFault::Stall), .. } => Effect::Blocks,
-        // A queue that never empties also holds up what its senders keep back, so all of that time is one delay.
+        // A queue that never empties also holds up what its senders keep back, so all of that time
+        // is one delay.
         Action::Process(ProcessAction::SlowDrain { .. })
         | Action::Network(NetworkAction::Throttle { .. })
-        | Action::Disk { what: DiskAction::Fault(DiskFault::Throttle { .. }), .. } => Effect::Slows(hold.length()),
+        | Action::Disk { what: DiskAction::Fault(DiskFault::Throttle { .. }), .. } => {
+            Effect::Slows(hold.length())
+        }
         _ => Effect::Slows(longest),
     }
 }

@@ -1,5 +1,6 @@
-//! The stories of records that a user's program skipped, never reached, processed twice or did not write. A program
-//! shows only its requests and its output, so these stories are mostly the order of its acts.
+//! The stories of records that a user's program skipped, never reached, processed twice or did not
+//! write. A program shows only its requests and its output, so these stories are mostly the order
+//! of its acts.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -20,7 +21,8 @@ use crate::{Explanation, Kind, Run};
 
 /// A story shows at most this many faults, starts and exits between the acts of a program.
 const BETWEEN_MAX: usize = 6;
-/// The story of a wrong result shows at most this many partitions, as many as `faultline test` has by default.
+/// The story of a wrong result shows at most this many partitions, as many as `faultline test` has
+/// by default.
 const PARTITIONS_MAX: usize = 3;
 
 /// What a program has done wrong.
@@ -30,7 +32,8 @@ pub enum ProgramHarm {
     Unprocessed(Place),
     /// It processed the record at these two events.
     Repeated(Place, [usize; 2]),
-    /// Its result is not the one that it has without faults. Nothing shows which record is behind that.
+    /// Its result is not the one that it has without faults. Nothing shows which record is behind
+    /// that.
     WrongResult,
     /// Its output lacks records.
     Missing {
@@ -45,13 +48,16 @@ pub fn explain_program(
     service: &Service<'_>,
     harm: ProgramHarm,
 ) -> Option<Explanation> {
-    let (anomalies, judge, trace) = (Anomalies::default(), LazyCell::new(|| Judge::of(outcome)), outcome.all_events());
+    let (anomalies, judge, trace) =
+        (Anomalies::default(), LazyCell::new(|| Judge::of(outcome)), outcome.all_events());
     let judge = || &*judge;
     let (run, program) = (
         Run::of(variant, outcome, (&Subject::Everything, &trace), &anomalies, &judge),
         outcome.timeline.program(&service.machines),
     );
-    let about = |kind, (partition, offset): Place| Story::new(&run, kind, partition).about(None, Some(offset));
+    let about = |kind, (partition, offset): Place| {
+        Story::new(&run, kind, partition).about(None, Some(offset))
+    };
     let mut story;
     match harm {
         ProgramHarm::Skipped(place) => {
@@ -62,21 +68,32 @@ pub fn explain_program(
             story = about(Kind::Unprocessed, place);
             story.acts(
                 &program,
-                [program.steps(place.0, false, |_| true).max(), program.fetches(place).max(), Some(trace.count() - 1)],
+                [
+                    program.steps(place.0, false, |_| true).max(),
+                    program.fetches(place).max(),
+                    Some(trace.count() - 1),
+                ],
             );
         }
         ProgramHarm::Repeated(place, [first, second]) => {
             story = about(Kind::Reprocessed, place);
             let commit = program.steps(place.0, true, |_| true).filter(|at| *at < second).max();
             let began = program.all(|it| match *it {
-                CommandEvent::Began { partition, offset } => partition == place.0 && offset <= place.1,
+                CommandEvent::Began { partition, offset } => {
+                    partition == place.0 && offset <= place.1
+                }
                 _ => false,
             });
             story.follow_all(began.filter(|at| (first..second).contains(at)).max());
             story.end_of_life(first, second);
             story.acts(
                 &program,
-                [commit, Some(first), program.fetches(place).filter(|at| *at < second).max(), Some(second)],
+                [
+                    commit,
+                    Some(first),
+                    program.fetches(place).filter(|at| *at < second).max(),
+                    Some(second),
+                ],
             );
         }
         ProgramHarm::WrongResult => {
@@ -90,51 +107,65 @@ pub fn explain_program(
             });
             let first = own.find(|(_, it)| matches!(it.what, TraceKind::Sent { .. }))?;
             let failed = own.find(|(_, it)| match it.what {
-                TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } => error != OperationError::Aborted,
+                TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } => {
+                    error != OperationError::Aborted
+                }
                 _ => false,
             });
             story = Story::new(&run, Kind::Failed, failed.unwrap_or(first).1.what.partition()?);
             if let Some((at, event)) = failed
-                && let TraceKind::Failed { value, .. } | TraceKind::Unknown { value, .. } = event.what
+                && let TraceKind::Failed { value, .. } | TraceKind::Unknown { value, .. } =
+                    event.what
             {
                 story = story.about(Some(value), None);
                 story.failure(at);
             }
             let fault = run.faults(usize::MAX).map(|(at, ..)| at).max();
             let commits = program.all(|it| matches!(it, CommandEvent::AskedToCommit { .. }));
-            story.acts(&program, [commits.filter(|at| Some(*at) < fault).max(), fault, Some(trace.count() - 1)]);
+            story.acts(
+                &program,
+                [commits.filter(|at| Some(*at) < fault).max(), fault, Some(trace.count() - 1)],
+            );
         }
     }
     Some(story.end())
 }
 
 impl Story<'_, '_> {
-    /// Shows how far the program was at the last fault, and where it continued. Returns `None` without a fault.
-    /// Events do not show the cause of a wrong result, so this names none.
+    /// Shows how far the program was at the last fault, and where it continued. Returns `None`
+    /// without a fault. Events do not show the cause of a wrong result, so this names none.
     fn wrong_result(&mut self, program: &Program<'_>) -> Option<()> {
         let run = self.run;
         let last = run.faults(usize::MAX).map(|(at, ..)| at).max()?;
         // A program that fails may fetch and commit until it exits, for example in `close()`.
-        let mut ends = program.all(|it| matches!(it, CommandEvent::Launched | CommandEvent::Exited { .. }));
+        let mut ends =
+            program.all(|it| matches!(it, CommandEvent::Launched | CommandEvent::Exited { .. }));
         let is_restarted = program.all(|it| *it == CommandEvent::Launched).any(|at| at > last);
         let end = ends.find(|at| *at > last).filter(|_| is_restarted).unwrap_or(last);
-        let closing =
-            program.all(|it| matches!(it, CommandEvent::AskedToCommit { .. })).filter(|at| (last..end).contains(at));
+        let closing = program
+            .all(|it| matches!(it, CommandEvent::AskedToCommit { .. }))
+            .filter(|at| (last..end).contains(at));
         self.steps(closing.rev().take(BETWEEN_MAX));
         self.show(Role::Step, last);
         // Any partition may have the harmed records, so each gets its last fetch.
-        let fetches = program.all(|it| matches!(it, CommandEvent::Fetched { .. })).rev().filter(|at| *at < end);
+        let fetches = program
+            .all(|it| matches!(it, CommandEvent::Fetched { .. }))
+            .rev()
+            .filter(|at| *at < end);
         let mut seen = BTreeSet::new();
-        let partition_of = |at| if let Fact::Program { partition, .. } = run.fact(at)? { partition } else { None };
-        let fetches = fetches.filter_map(|at| Some((at, partition_of(at)?))).filter(|(_, of)| seen.insert(*of));
+        let partition_of =
+            |at| if let Fact::Program { partition, .. } = run.fact(at)? { partition } else { None };
+        let fetches = fetches
+            .filter_map(|at| Some((at, partition_of(at)?)))
+            .filter(|(_, of)| seen.insert(*of));
         for (fetch, of) in fetches.take(PARTITIONS_MAX) {
             let commits = program.all(|it| match *it {
-                CommandEvent::AskedToCommit { partition, .. } | CommandEvent::Committed { partition, .. } => {
-                    partition == of
-                }
+                CommandEvent::AskedToCommit { partition, .. }
+                | CommandEvent::Committed { partition, .. } => partition == of,
                 _ => false,
             });
-            let mut starts = program.all(|it| matches!(*it, CommandEvent::Began { partition, .. } if partition == of));
+            let mut starts = program
+                .all(|it| matches!(*it, CommandEvent::Began { partition, .. } if partition == of));
             let commit = commits.filter(|at| *at < last).max();
             self.acts(program, [Some(fetch), commit, Some(last), starts.find(|at| *at > end)]);
         }
@@ -148,24 +179,42 @@ impl Story<'_, '_> {
         let asks = |above: i64| {
             program
                 .all(move |it| match *it {
-                    CommandEvent::AskedToCommit { partition, offset } => partition == of && offset > above,
+                    CommandEvent::AskedToCommit { partition, offset } => {
+                        partition == of && offset > above
+                    }
                     _ => false,
                 })
                 .next()
         };
         let began = program
-            .all(|it| matches!(*it, CommandEvent::Began { partition, offset } if partition == of && offset > skipped))
+            .all(|it| {
+                matches!(
+                    *it,
+                    CommandEvent::Began { partition, offset } if partition == of && offset > skipped
+                )
+            })
             .next();
-        let fetch = program.fetches(place).filter(|at| commit.or(next).is_none_or(|passed| *at < passed)).max();
+        let fetch = program
+            .fetches(place)
+            .filter(|at| commit.or(next).is_none_or(|passed| *at < passed))
+            .max();
         let done = program.steps(of, false, |it| it == skipped).max();
-        // A request for a lower offset may have been lost, and cannot explain a start beyond the record.
+        // A request for a lower offset may have been lost, and cannot explain a start beyond the
+        // record.
         let first_commit = asks(skipped).into_iter().chain(program.steps(of, true, |_| true)).min();
-        if self.follow_all(done.and_then(|done| program.all(|it| *it == CommandEvent::Aborted).find(|at| *at > done))) {
+        if self.follow_all(
+            done.and_then(|done| {
+                program.all(|it| *it == CommandEvent::Aborted).find(|at| *at > done)
+            }),
+        ) {
             self.note(Law::SkipsAborted);
-        } else if self.follow_all(began.filter(|at| is_first(at) && first_commit.is_none_or(|commit| *at < commit))) {
+        } else if self.follow_all(
+            began.filter(|at| is_first(at) && first_commit.is_none_or(|commit| *at < commit)),
+        ) {
             self.by_rule(Law::BeginsAtEnd);
             // An earlier process had a position before the record, and took that with it.
-            let starts = program.all(|it| matches!(*it, CommandEvent::Began { partition, .. } if partition == of));
+            let starts = program
+                .all(|it| matches!(*it, CommandEvent::Began { partition, .. } if partition == of));
             if let Some((earlier, began)) = starts.filter(|at| Some(*at) < began).max().zip(began) {
                 self.end_of_life(earlier, began);
                 self.acts(program, [Some(earlier), Some(began)]);
@@ -177,25 +226,49 @@ impl Story<'_, '_> {
         if let Some(fetch) = fetch {
             self.end_of_life(fetch, end);
         }
-        self.acts(program, [fetch, done, commit, program.steps(of, false, |it| it == skipped - 1).max(), Some(end)]);
+        self.acts(
+            program,
+            [
+                fetch,
+                done,
+                commit,
+                program.steps(of, false, |it| it == skipped - 1).max(),
+                Some(end),
+            ],
+        );
     }
 
-    /// Follows the fault that ended the process of an event, and with it all that the process held in memory.
+    /// Follows the fault that ended the process of an event, and with it all that the process held
+    /// in memory.
     fn end_of_life(&mut self, at: usize, before: usize) {
         let run = self.run;
         let ends = |what: &TraceKind| {
-            matches!(what, TraceKind::Stopped { .. } | TraceKind::Command(CommandEvent::Exited { .. }))
+            matches!(
+                what,
+                TraceKind::Stopped { .. } | TraceKind::Command(CommandEvent::Exited { .. })
+            )
         };
-        let end = run.trace.range(at..before).find(|(_, it)| it.machine == run.machine(at) && ends(&it.what));
+        let end = run
+            .trace
+            .range(at..before)
+            .find(|(_, it)| it.machine == run.machine(at) && ends(&it.what));
         self.follow_all(end.map(|(end, _)| end));
     }
 
     /// Adds these events with the faults, starts and exits between them.
     fn acts<const N: usize>(&mut self, program: &Program<'_>, events: [Option<usize>; N]) {
-        let Some((first, last)) = events.into_iter().flatten().minmax().into_option() else { return };
-        let lives = program
-            .all(|it| matches!(it, CommandEvent::Launched | CommandEvent::Terminated | CommandEvent::Exited { .. }));
-        let between = lives.merge(self.run.faults(last).map(|(at, ..)| at)).filter(|at| (first..last).contains(at));
+        let Some((first, last)) = events.into_iter().flatten().minmax().into_option() else {
+            return;
+        };
+        let lives = program.all(|it| {
+            matches!(
+                it,
+                CommandEvent::Launched | CommandEvent::Terminated | CommandEvent::Exited { .. }
+            )
+        });
+        let between = lives
+            .merge(self.run.faults(last).map(|(at, ..)| at))
+            .filter(|at| (first..last).contains(at));
         for at in between.take(BETWEEN_MAX).chain(events.into_iter().flatten()) {
             self.show(Role::Step, at);
         }

@@ -1,9 +1,12 @@
-//! The life of one record on its way into the log: its sends, its copies, and the event that decided its fate.
+//! The life of one record on its way into the log: its sends, its copies, and the event that
+//! decided its fate.
 
 use std::time::Duration;
 
 use faultline_judge::{Cause, Ruling, Stored};
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_protocol::observe::{
+    ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent,
+};
 use faultline_protocol::{BrokerId, ErrorCode, Offset};
 use faultline_scenario::{Action, DiskAction, OnSendError, Workload};
 use faultline_statement::{Fact, Law, Loss, Role};
@@ -55,7 +58,9 @@ pub(crate) enum Fate {
 
 impl Fate {
     pub fn event(self) -> Option<usize> {
-        let (Fate::Election(at) | Fate::CopyLost(at) | Fate::TopicDeleted(at)) = self else { return None };
+        let (Fate::Election(at) | Fate::CopyLost(at) | Fate::TopicDeleted(at)) = self else {
+            return None;
+        };
         Some(at)
     }
 }
@@ -65,11 +70,14 @@ impl<'a> Run<'a> {
     pub(crate) fn send(&self, partition: Name, value: u64, until: usize) -> Option<Send> {
         let sent = self.judge().sent(&partition, value, until)?.0;
         let mut send = Send { value, sent, attempts: Vec::new(), outcome: None };
-        for (at, what) in
-            self.own(partition, sent..usize::MAX).filter(|(at, _)| self.machine(*at) == self.machine(sent))
+        for (at, what) in self
+            .own(partition, sent..usize::MAX)
+            .filter(|(at, _)| self.machine(*at) == self.machine(sent))
         {
             match *what {
-                TraceKind::BatchSent { crc, ref values, attempt, broker, .. } if values.contains(&value) => {
+                TraceKind::BatchSent { crc, ref values, attempt, broker, .. }
+                    if values.contains(&value) =>
+                {
                     send.attempts.push(Attempt { at, number: attempt, broker, crc, failed: None })
                 }
                 TraceKind::BatchRetried { crc, error, .. }
@@ -101,22 +109,28 @@ impl<'a> Run<'a> {
 
     pub(crate) fn fate(&self, partition: Name, copy: &Stored) -> Fate {
         let (all, appended) = (self.holdings(partition), copy.event.0);
-        let (holdings, appender) = (all.of(&copy.batch, copy.offset, appended), broker_of(&self.machine(appended)));
-        let holds = |broker: Option<BrokerId>, at: usize| broker.is_some_and(|it| holders(&holdings, at).contains(&it));
+        let (holdings, appender) =
+            (all.of(&copy.batch, copy.offset, appended), broker_of(&self.machine(appended)));
+        let holds = |broker: Option<BrokerId>, at: usize| {
+            broker.is_some_and(|it| holders(&holdings, at).contains(&it))
+        };
         let changes = self
             .states(partition, usize::MAX)
             .windows(2)
             .filter(|pair| pair[0].leader != pair[1].leader)
             .map(|pair| pair[1]);
-        let elections = changes.filter(|it| it.leader.is_some() && it.leader_epoch > copy.batch.leader_epoch);
-        let last_leader = elections.clone().next_back().map_or(appender, |election| election.leader);
+        let elections =
+            changes.filter(|it| it.leader.is_some() && it.leader_epoch > copy.batch.leader_epoch);
+        let last_leader =
+            elections.clone().next_back().map_or(appender, |election| election.leader);
         let otherwise = all.deleted.map_or(Fate::Kept, |deleted| Fate::TopicDeleted(deleted.event));
         if holds(last_leader, usize::MAX - 1) {
             return otherwise;
         }
         let losses = holdings.iter().filter_map(|holding| Some((holding.lost_event()?, holding)));
-        let cleanups =
-            losses.clone().filter(|(at, holding)| matches!(self.loss(holding, *at), Loss::Deleted | Loss::Compacted));
+        let cleanups = losses.clone().filter(|(at, holding)| {
+            matches!(self.loss(holding, *at), Loss::Deleted | Loss::Compacted)
+        });
         let leads = |(at, holding): &(usize, &Holding)| {
             self.state(partition, *at).is_some_and(|it| it.leader == Some(holding.broker))
         };
@@ -124,7 +138,11 @@ impl<'a> Run<'a> {
             return Fate::CopyLost(at);
         }
         let has_it = |it: &Leadership| {
-            if it.from.event < appended { it.leader == appender } else { holds(it.leader, it.from.event) }
+            if it.from.event < appended {
+                it.leader == appender
+            } else {
+                holds(it.leader, it.from.event)
+            }
         };
         let Some(election) = elections.rev().take_while(|election| !has_it(election)).last() else {
             return losses
@@ -133,39 +151,47 @@ impl<'a> Run<'a> {
                 .max()
                 .map_or(otherwise, Fate::CopyLost);
         };
-        // A log that was cleaned up is no shorter for that, so the election of its broker truncates nothing.
+        // A log that was cleaned up is no shorter for that, so the election of its broker truncates
+        // nothing.
         let elected = election.from.event;
         let loss = match holders(&holdings, elected).is_empty() {
             true => losses.map(|(at, _)| at).filter(|at| *at < elected).max(),
-            false => {
-                cleanups.filter(|(at, it)| *at < elected && Some(it.broker) == election.leader).map(|(at, _)| at).max()
-            }
+            false => cleanups
+                .filter(|(at, it)| *at < elected && Some(it.broker) == election.leader)
+                .map(|(at, _)| at)
+                .max(),
         };
         loss.map_or(Fate::Election(elected), Fate::CopyLost)
     }
 
-    /// Whether a copy was gone by an event, although its log still listed the batch. A broker deletes a replica that
-    /// was moved away without an event, and compaction can take a tombstone out of a batch.
+    /// Whether a copy was gone by an event, although its log still listed the batch. A broker
+    /// deletes a replica that was moved away without an event, and compaction can take a tombstone
+    /// out of a batch.
     fn is_dropped(&self, partition: Name, offset: Offset, holding: &Holding, at: usize) -> bool {
-        // A broker that was down all the time keeps its log if it is a replica again when it returns.
+        // A broker that was down all the time keeps its log if it is a replica again when it
+        // returns.
         let returns = |(at, what): &(usize, &TraceKind)| {
             matches!(what, TraceKind::Observed(Observation::Log(_, LogEvent::Loaded { .. })))
                 && self.machine(*at) == host(holding.broker)
-                && self.state(partition, *at).is_some_and(|it| it.replicas.contains(&holding.broker))
+                && self
+                    .state(partition, *at)
+                    .is_some_and(|it| it.replicas.contains(&holding.broker))
         };
         let events = self.own(partition, holding.gained.event..at + 1);
         let returned = events.clone().filter(returns).map(|(at, _)| at).max();
         // A leader may still append after the controller has moved its replica away.
-        let was_moved =
-            self.state(partition, holding.gained.event).is_some_and(|it| !it.replicas.contains(&holding.broker));
+        let was_moved = self
+            .state(partition, holding.gained.event)
+            .is_some_and(|it| !it.replicas.contains(&holding.broker));
         (was_moved && returned.is_none())
             || events.into_iter().any(|(at, what)| match what {
-                TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
-                    replicas, ..
-                })) => Some(at) > returned && !replicas.contains(&holding.broker),
-                TraceKind::Observed(Observation::Log(_, LogEvent::Compacted { tombstones, .. })) => {
-                    tombstones.contains(&offset) && self.machine(at) == host(holding.broker)
-                }
+                TraceKind::Observed(Observation::Controller(
+                    ControllerEvent::PartitionChanged { replicas, .. },
+                )) => Some(at) > returned && !replicas.contains(&holding.broker),
+                TraceKind::Observed(Observation::Log(
+                    _,
+                    LogEvent::Compacted { tombstones, .. },
+                )) => tombstones.contains(&offset) && self.machine(at) == host(holding.broker),
                 _ => false,
             })
     }
@@ -182,7 +208,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Tells what became of a record that was at `offset`. `None` if the trace does not know the record.
+    /// Tells what became of a record that was at `offset`. `None` if the trace does not know the
+    /// record.
     pub(crate) fn tell_record(
         &self,
         kind: Kind,
@@ -191,7 +218,8 @@ impl<'a> Run<'a> {
     ) -> Option<Story<'_, 'a>> {
         let copy = self.copy(partition, value, offset);
         let send = self.send(partition, value, copy.map_or(usize::MAX, |copy| copy.event.0))?;
-        let mut story = Story::new(self, kind, partition).about(Some(value), copy.map(|it| it.offset.0).or(offset));
+        let mut story = Story::new(self, kind, partition)
+            .about(Some(value), copy.map(|it| it.offset.0).or(offset));
         if self.outcome.timeline.final_read_at().is_some() {
             let is_read = self.outcome.timeline.record(partition, value)?.is_read_back;
             story.say(Role::Subject, Fact::ReadBack { partition, record: value, is_read });
@@ -218,11 +246,20 @@ impl Story<'_, '_> {
     pub fn life(&mut self, send: &Send, copy: Option<&Stored>) {
         let (run, partition, record) = (self.run, self.partition, send.value);
         self.steps(send.attempts.is_empty().then_some(send.sent).into_iter().chain(send.outcome));
-        for &Attempt { at, number, broker, failed, .. } in send.attempts.first().into_iter().chain(send.attempts.last())
+        for &Attempt { at, number, broker, failed, .. } in
+            send.attempts.first().into_iter().chain(send.attempts.last())
         {
-            self.say_at(Role::Step, at, Fact::Attempted { partition, record, broker, attempt: number });
+            self.say_at(
+                Role::Step,
+                at,
+                Fact::Attempted { partition, record, broker, attempt: number },
+            );
             if let Some((at, error)) = failed {
-                self.say_at(Role::Step, at, Fact::Retried { partition, record, error: error.to_string() });
+                self.say_at(
+                    Role::Step,
+                    at,
+                    Fact::Retried { partition, record, error: error.to_string() },
+                );
             }
         }
         let is_old = |what: &TraceKind| match *what {
@@ -231,11 +268,17 @@ impl Story<'_, '_> {
             }
             _ => false,
         };
-        self.steps(run.life(run.machine(send.sent), ALL).find(|(_, what)| is_old(what)).map(|(at, _)| at));
+        self.steps(
+            run.life(run.machine(send.sent), ALL).find(|(_, what)| is_old(what)).map(|(at, _)| at),
+        );
         // A leader that fails during an append does not report it.
         if let Some(copy) = copy.filter(|copy| is_append(&run.trace[copy.event.0].what)) {
             let (offset, epoch) = (copy.offset.0, copy.batch.leader_epoch.0);
-            self.say_at(Role::Step, copy.event.0, Fact::Appended { partition, record, offset, epoch });
+            self.say_at(
+                Role::Step,
+                copy.event.0,
+                Fact::Appended { partition, record, offset, epoch },
+            );
         }
     }
 
@@ -256,9 +299,12 @@ impl Story<'_, '_> {
     /// Tells how the copies of a record came and went. Returns whether it left the log.
     pub fn fate(&mut self, copy: &Stored) -> bool {
         let (run, partition, appended) = (self.run, self.partition, copy.event.0);
-        let (fate, holdings) =
-            (run.fate(partition, copy), run.holdings(partition).of(&copy.batch, copy.offset, appended));
-        let (offset, epoch, sealed) = (copy.offset.0, copy.batch.leader_epoch.0, fate.event().unwrap_or(usize::MAX));
+        let (fate, holdings) = (
+            run.fate(partition, copy),
+            run.holdings(partition).of(&copy.batch, copy.offset, appended),
+        );
+        let (offset, epoch, sealed) =
+            (copy.offset.0, copy.batch.leader_epoch.0, fate.event().unwrap_or(usize::MAX));
         for at in holdings
             .iter()
             .map(|it| it.gained.event)
@@ -268,30 +314,46 @@ impl Story<'_, '_> {
         }
         let Some(sealed) = fate.event() else { return false };
         self.told.decisive = Some(sealed + 1);
-        let is_dropped = |holding: &Holding, at| run.is_dropped(partition, copy.offset, holding, at);
-        let held = |at| holders(&holdings.iter().filter(|it| !is_dropped(it, at)).cloned().collect_vec(), at);
-        let losses =
-            holdings.iter().filter_map(|it| Some((it, it.lost_event()?))).map(|(it, at)| (it, at, run.loss(it, at)));
-        let is_cleanup =
-            losses.clone().any(|(_, at, how)| at == sealed && matches!(how, Loss::Deleted | Loss::Compacted));
+        let is_dropped =
+            |holding: &Holding, at| run.is_dropped(partition, copy.offset, holding, at);
+        let held = |at| {
+            holders(&holdings.iter().filter(|it| !is_dropped(it, at)).cloned().collect_vec(), at)
+        };
+        let losses = holdings
+            .iter()
+            .filter_map(|it| Some((it, it.lost_event()?)))
+            .map(|(it, at)| (it, at, run.loss(it, at)));
+        let is_cleanup = losses
+            .clone()
+            .any(|(_, at, how)| at == sealed && matches!(how, Loss::Deleted | Loss::Compacted));
         let is_accident = !is_cleanup && fate != Fate::TopicDeleted(sealed);
         for (holding, at, how) in losses.filter(|(_, at, _)| is_accident || *at == sealed) {
             let is_cause = at <= sealed && !holders(&holdings, sealed).contains(&holding.broker);
             let lost = Fact::CopyLost { partition, offset, epoch, how, holders: held(at) };
             self.follow_all(is_cause.then_some(at));
             if !is_dropped(holding, at - 1) {
-                self.say_at(if is_cause && how != Loss::Deleted { Role::Cause } else { Role::Step }, at, lost);
+                self.say_at(
+                    if is_cause && how != Loss::Deleted { Role::Cause } else { Role::Step },
+                    at,
+                    lost,
+                );
             }
             match how {
                 _ if !is_cause => {}
                 Loss::Compacted => self.set_by(Owner::Topic(partition), "cleanup.policy", at),
-                Loss::Flushed | Loss::Missing => _ = self.struck(run.machine(at), holding.gained.event, at, corrupts),
+                Loss::Flushed | Loss::Missing => {
+                    _ = self.struck(run.machine(at), holding.gained.event, at, corrupts)
+                }
                 _ => {}
             }
         }
         self.follow(sealed);
         if fate == Fate::Election(sealed) && appended < sealed {
-            self.say_at(Role::Cause, sealed, Fact::Held { partition, offset, epoch, holders: held(sealed) });
+            self.say_at(
+                Role::Cause,
+                sealed,
+                Fact::Held { partition, offset, epoch, holders: held(sealed) },
+            );
         }
         if is_accident {
             self.uncopied(&holdings, appended, sealed);
@@ -305,23 +367,36 @@ impl Story<'_, '_> {
         let Some(state) = run.state(partition, lost).filter(|_| appended < lost) else { return };
         let lacks = |replica: BrokerId| holdings.iter().all(|it| it.broker != replica);
         // A replica that still has the record does not save it, unless it may lead.
-        // Being in sync would not have helped a replica if another one was, and lacks the record too.
+        // Being in sync would not have helped a replica if another one was, and lacks the record
+        // too.
         let isr_matters = !state.isr.iter().any(|member| lacks(*member));
         self.out_of_sync(partition, lost, |replica| {
             (lacks(replica) && isr_matters) || holders(holdings, lost).contains(&replica)
         });
         let whole = run.period(appended, lost);
-        // Followers could fetch the record only while its leader ran, however long the election then took.
-        let stop = run.between([leader; 2], whole).find(|it| it.effect == Effect::Breaks && it.event > appended);
-        let served = stop.map(|it| run.period(appended, it.event)).filter(|it| it.length() >= ROUND_TRIP);
-        for (follower, period) in
-            state.isr.iter().filter(|it| lacks(**it)).cartesian_product(served.into_iter().chain([whole]))
+        // Followers could fetch the record only while its leader ran, however long the election
+        // then took.
+        let stop = run
+            .between([leader; 2], whole)
+            .find(|it| it.effect == Effect::Breaks && it.event > appended);
+        let served =
+            stop.map(|it| run.period(appended, it.event)).filter(|it| it.length() >= ROUND_TRIP);
+        for (follower, period) in state
+            .isr
+            .iter()
+            .filter(|it| lacks(**it))
+            .cartesian_product(served.into_iter().chain([whole]))
         {
-            for (_, holds) in &run.between([leader, host(*follower)], period).chunk_by(|it| it.event) {
-                let holds =
-                    holds.filter(|it| it.share(period).is_some_and(|share| share.counts_in(period))).collect_vec();
+            for (_, holds) in
+                &run.between([leader, host(*follower)], period).chunk_by(|it| it.event)
+            {
+                let holds = holds
+                    .filter(|it| it.share(period).is_some_and(|share| share.counts_in(period)))
+                    .collect_vec();
                 let held = Period::covered(holds.iter().filter_map(|it| it.period.within(period)));
-                let Some(obstacle) = holds.first().filter(|_| held * 2 > period.length()) else { continue };
+                let Some(obstacle) = holds.first().filter(|_| held * 2 > period.length()) else {
+                    continue;
+                };
                 // A slow link only widens a gap that replication always has.
                 match obstacle.effect {
                     Effect::Slows(_) => self.show(Role::Step, obstacle.event),
@@ -351,15 +426,18 @@ impl Story<'_, '_> {
             _ => None,
         });
         if self.follow_all(run.since(partition, usize::MAX, |state| state.leader.is_none())) {
-        } else if let Some((at, offset)) = watermarks.max().filter(|(_, offset)| *offset <= copy.offset.0) {
+        } else if let Some((at, offset)) =
+            watermarks.max().filter(|(_, offset)| *offset <= copy.offset.0)
+        {
             self.say_at(Role::Cause, at, Fact::LastHighWatermark { partition, offset });
-            if let Some(state) = run.state(partition, usize::MAX).filter(|it| run.is_below_min_isr(it, usize::MAX)) {
+            if let Some(state) =
+                run.state(partition, usize::MAX).filter(|it| run.is_below_min_isr(it, usize::MAX))
+            {
                 self.small_isr(partition, state.from.event, usize::MAX);
             }
-        } else if let Some((at, _)) = run
-            .own(partition, ALL)
-            .find(|(at, what)| matches!(what, TraceKind::ReadFailed { .. }) && *run.machine(*at) == *FINAL_READER)
-        {
+        } else if let Some((at, _)) = run.own(partition, ALL).find(|(at, what)| {
+            matches!(what, TraceKind::ReadFailed { .. }) && *run.machine(*at) == *FINAL_READER
+        }) {
             self.follow(at);
             if let Some(leader) = run.state(partition, at).and_then(|state| state.leader) {
                 self.struck(host(leader), 0, at, corrupts);
@@ -369,27 +447,40 @@ impl Story<'_, '_> {
 
     pub fn unappended(&mut self, send: &Send) {
         let (run, partition, producer) = (self.run, self.partition, self.run.machine(send.sent));
-        if run.judge().copies_of(&partition, send.value).is_empty() && run.knows_all_batches(partition) {
+        if run.judge().copies_of(&partition, send.value).is_empty()
+            && run.knows_all_batches(partition)
+        {
             self.say(Role::Cause, Fact::NeverAppended { partition, record: send.value });
         }
         let Some(ended) = send.outcome else { return };
         match (&run.trace[ended].what, send.attempts.last()) {
-            (TraceKind::Unknown { error: OperationError::NotAwaited, .. }, Some(&Attempt { at, broker, .. })) => {
-                let flight = Period { from: run.trace[at].at, until: run.trace[at].at + ROUND_TRIP };
-                let broken = run.between([producer, host(broker)], flight).find(|it| it.effect == Effect::Breaks);
-                let response = run.own(partition, at..run.during(flight).end).find_map(|(at, what)| match what {
-                    TraceKind::Observed(Observation::Response(_, ResponseEvent::Refused { error_code }))
-                        if run.machine(at) == host(broker) =>
-                    {
-                        Some((at, ErrorCode::try_from_code(*error_code)?))
-                    }
-                    _ => None,
-                });
+            (
+                TraceKind::Unknown { error: OperationError::NotAwaited, .. },
+                Some(&Attempt { at, broker, .. }),
+            ) => {
+                let flight =
+                    Period { from: run.trace[at].at, until: run.trace[at].at + ROUND_TRIP };
+                let broken = run
+                    .between([producer, host(broker)], flight)
+                    .find(|it| it.effect == Effect::Breaks);
+                let response = run.own(partition, at..run.during(flight).end).find_map(
+                    |(at, what)| match what {
+                        TraceKind::Observed(Observation::Response(
+                            _,
+                            ResponseEvent::Refused { error_code },
+                        )) if run.machine(at) == host(broker) => {
+                            Some((at, ErrorCode::try_from_code(*error_code)?))
+                        }
+                        _ => None,
+                    },
+                );
                 if let Some((refused, code)) = response
                     && let Some(law) = law_of(code.into())
                 {
                     self.invalid(law, send, refused);
-                } else if !self.follow_all(broken.map(|it| it.event)) && !self.rejected(producer, flight, None) {
+                } else if !self.follow_all(broken.map(|it| it.event))
+                    && !self.rejected(producer, flight, None)
+                {
                     self.refusal(producer, broker, ErrorCode::NotLeaderOrFollower.into(), flight);
                 }
             }
@@ -401,20 +492,25 @@ impl Story<'_, '_> {
     /// Tells why a send ended with the error of this event.
     pub fn failure(&mut self, ended: usize) {
         let (run, producer) = (self.run, self.run.machine(ended));
-        let (TraceKind::Failed { partition, value, error } | TraceKind::Unknown { partition, value, error }) =
-            run.trace[ended].what
+        let (TraceKind::Failed { partition, value, error }
+        | TraceKind::Unknown { partition, value, error }) = run.trace[ended].what
         else {
             return;
         };
         let Some(send) = run.send(partition, value, ended) else { return };
-        let is_subject = matches!(self.told.kind, Kind::Failed | Kind::Unconfirmed) && error == OperationError::TIMEOUT;
+        let is_subject = matches!(self.told.kind, Kind::Failed | Kind::Unconfirmed)
+            && error == OperationError::TIMEOUT;
         self.show(if is_subject { Role::Step } else { Role::Cause }, ended);
         self.transaction_of(send.sent);
         let mut period = run.period(send.sent, ended);
         // A send that ends without a partition has its `Sent` only at its end.
         let is_unplaced = period.length().is_zero();
-        if let Some(first) =
-            run.outcome.timeline.record(partition, value).and_then(|it| it.sent).filter(|_| is_unplaced)
+        if let Some(first) = run
+            .outcome
+            .timeline
+            .record(partition, value)
+            .and_then(|it| it.sent)
+            .filter(|_| is_unplaced)
         {
             period.from = first.wanted_at;
         }
@@ -424,13 +520,15 @@ impl Story<'_, '_> {
             _ if self.rejected(producer, run.period(since, ended), Some(error)) => return,
             (Some(law), _) => self.invalid(law, &send, ended),
             (None, Some(last))
-                if error.code().is_some() && self.refusal(producer, last.broker, error, run.period(last.at, ended)) => {
-            }
+                if error.code().is_some()
+                    && self.refusal(producer, last.broker, error, run.period(last.at, ended)) => {}
             (None, _) => self.producer_wait(producer, period),
         }
         let Some(Workload::Produce { config, load, .. }) = run.workload(producer) else { return };
         match error {
-            OperationError::Client(ClientError::Timeout | ClientError::BufferExhausted) if is_unplaced => {
+            OperationError::Client(ClientError::Timeout | ClientError::BufferExhausted)
+                if is_unplaced =>
+            {
                 self.mention(Owner::Client(producer), config.placement_timeout().0)
             }
             OperationError::TIMEOUT => self.mention(Owner::Client(producer), "delivery.timeout.ms"),
@@ -444,24 +542,31 @@ impl Story<'_, '_> {
         }
     }
 
-    /// Ends the chain at the rule that a send has broken, and at the fault that made it break that rule.
+    /// Ends the chain at the rule that a send has broken, and at the fault that made it break that
+    /// rule.
     fn invalid(&mut self, law: Law, send: &Send, at: usize) {
         let run = self.run;
         if law == Law::MessageTooLarge {
             self.set_by(Owner::Topic(self.partition), "max.message.bytes", at);
         }
         let producer = run.machine(send.sent);
-        if let (Law::RecordTooLarge, Some(Workload::Produce { config, .. })) = (law, run.workload(producer)) {
-            let limit =
-                if config.buffer_memory < config.max_request_size { "buffer.memory" } else { "max.request.size" };
+        if let (Law::RecordTooLarge, Some(Workload::Produce { config, .. })) =
+            (law, run.workload(producer))
+        {
+            let limit = if config.buffer_memory < config.max_request_size {
+                "buffer.memory"
+            } else {
+                "max.request.size"
+            };
             self.set_by(Owner::Client(producer), limit, at);
         }
         if law == Law::InvalidTimestamp
             && let Some((topic, last)) = run.topic(self.partition).zip(send.attempts.last())
         {
             let log = topic.effective_config(&run.variant.cluster.config).log;
-            let limit =
-                Duration::from_millis(log.message_timestamp_after_max_ms.min(log.message_timestamp_before_max_ms));
+            let limit = Duration::from_millis(
+                log.message_timestamp_after_max_ms.min(log.message_timestamp_before_max_ms),
+            );
             for machine in [producer, host(last.broker)] {
                 self.skewed(machine, send.sent, at, limit / 2);
             }
@@ -469,31 +574,45 @@ impl Story<'_, '_> {
         self.by_rule(law);
     }
 
-    /// Tells why a record was sent again before this copy was appended: by its application, or by its producer.
+    /// Tells why a record was sent again before this copy was appended: by its application, or by
+    /// its producer.
     pub fn sent_again(&mut self, value: u64, copy: &Stored) {
         let (run, partition) = (self.run, self.partition);
         let Some(send) = run.send(partition, value, copy.event.0) else { return };
-        let (producer, earlier) =
-            (run.machine(send.sent), run.send(partition, value, send.sent - 1).filter(|it| it.sent < send.sent));
+        let (producer, earlier) = (
+            run.machine(send.sent),
+            run.send(partition, value, send.sent - 1).filter(|it| it.sent < send.sent),
+        );
         let since = earlier.as_ref().map_or(0, |it| it.sent)..send.sent;
-        let resent =
-            run.own(partition, since.clone()).find(|(_, what)| **what == TraceKind::Resent { partition, value });
-        let resumed = run
-            .life(producer, since)
-            .find(|(_, what)| earlier.is_some() && matches!(what, TraceKind::Send(SendEvent::Resumed { .. })));
+        let resent = run
+            .own(partition, since.clone())
+            .find(|(_, what)| **what == TraceKind::Resent { partition, value });
+        let resumed = run.life(producer, since).find(|(_, what)| {
+            earlier.is_some() && matches!(what, TraceKind::Send(SendEvent::Resumed { .. }))
+        });
         let retry = send.attempts.iter().tuple_windows().find(|(_, next)| next.at < copy.event.0);
         if self.follow_all(resent.or(resumed).map(|(at, _)| at)) {
             match earlier.and_then(|it| it.outcome) {
                 Some(ended) => self.failure(ended),
-                None if let Some(first) = run.outcome.timeline.record(partition, value).and_then(|it| it.sent) => {
-                    self.producer_wait(producer, Period { from: first.wanted_at, until: first.placed.at })
+                None if let Some(first) =
+                    run.outcome.timeline.record(partition, value).and_then(|it| it.sent) =>
+                {
+                    self.producer_wait(
+                        producer,
+                        Period { from: first.wanted_at, until: first.placed.at },
+                    )
                 }
                 None => {}
             }
         } else if let Some(group) = earlier.and(run.group_of(producer)) {
             self.input_repeated(group, value);
-        } else if let Some((&Attempt { at, broker, failed: Some((failed, error)), .. }, _)) = retry {
-            self.say_at(Role::Cause, failed, Fact::Retried { partition, record: value, error: error.to_string() });
+        } else if let Some((&Attempt { at, broker, failed: Some((failed, error)), .. }, _)) = retry
+        {
+            self.say_at(
+                Role::Cause,
+                failed,
+                Fact::Retried { partition, record: value, error: error.to_string() },
+            );
             self.refusal(producer, broker, error, run.period(at, failed));
         }
     }
@@ -507,7 +626,8 @@ impl Story<'_, '_> {
 }
 
 impl Run<'_> {
-    /// A leader that recompresses or stamps a batch stores another CRC, which hides the batch's records.
+    /// A leader that recompresses or stamps a batch stores another CRC, which hides the batch's
+    /// records.
     fn knows_all_batches(&self, partition: Name) -> bool {
         let mut sent = rustc_hash::FxHashSet::default();
         self.own(partition, ALL).all(|(_, what)| match what {
@@ -515,9 +635,10 @@ impl Run<'_> {
                 sent.insert(*crc);
                 true
             }
-            TraceKind::Observed(Observation::Log(_, LogEvent::Appended { as_leader: true, batches, .. })) => {
-                batches.iter().all(|it| sent.contains(&it.crc))
-            }
+            TraceKind::Observed(Observation::Log(
+                _,
+                LogEvent::Appended { as_leader: true, batches, .. },
+            )) => batches.iter().all(|it| sent.contains(&it.crc)),
             _ => true,
         })
     }
@@ -533,7 +654,8 @@ fn corrupts(action: &Action) -> bool {
     matches!(
         action,
         Action::Disk {
-            what: DiskAction::BitRot(_) | DiskAction::Fault(SyncFail | SyncLie | WriteLost | WriteMisdirected),
+            what: DiskAction::BitRot(_)
+                | DiskAction::Fault(SyncFail | SyncLie | WriteLost | WriteMisdirected),
             ..
         }
     )
@@ -547,7 +669,9 @@ fn law_of(error: OperationError) -> Option<Law> {
         OperationError::Abandoned => Law::Abandoned,
         OperationError::Client(ClientError::RecordTooLarge) => Law::RecordTooLarge,
         _ => match error.code()? {
-            UnknownMemberId | IllegalGeneration | StaleMemberEpoch | FencedInstanceId => Law::OutdatedMember,
+            UnknownMemberId | IllegalGeneration | StaleMemberEpoch | FencedInstanceId => {
+                Law::OutdatedMember
+            }
             ErrorCode::MessageTooLarge => Law::MessageTooLarge,
             ErrorCode::RecordListTooLarge => Law::AboveSegment,
             ErrorCode::InvalidTimestamp => Law::InvalidTimestamp,

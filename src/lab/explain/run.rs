@@ -79,7 +79,8 @@ pub struct Run<'a> {
     /// The judge indexes every record, and the story of a pause does not need that.
     judge: &'a dyn Fn() -> &'a Judge<'a>,
     by_partition: FxHashMap<Name, Vec<usize>>,
-    /// The events of each machine that belong to no partition. A member also has those of its group's coordinator.
+    /// The events of each machine that belong to no partition. A member also has those of its
+    /// group's coordinator.
     by_machine: FxHashMap<Name, Vec<usize>>,
     leaderships: FxHashMap<Name, Vec<&'a Leadership>>,
     holdings: RefCell<FxHashMap<Name, Rc<Holdings>>>,
@@ -95,7 +96,8 @@ impl<'a> Run<'a> {
         judge: &'a dyn Fn() -> &'a Judge<'a>,
     ) -> Run<'a> {
         let (by_partition, by_machine, leaderships, holdings) = Default::default();
-        let (obstacles, verifier) = (obstacles::of(variant, outcome, trace), Verifier::new(variant, outcome, trace));
+        let (obstacles, verifier) =
+            (obstacles::of(variant, outcome, trace), Verifier::new(variant, outcome, trace));
         let mut run = Run {
             variant,
             outcome,
@@ -156,7 +158,9 @@ impl<'a> Run<'a> {
     ) -> impl DoubleEndedIterator<Item = (usize, &'a TraceKind)> + Clone {
         let (events, trace) = (events.map_or(&[][..], Vec::as_slice), self.trace);
         let rest = &events[events.partition_point(|at| *at < range.start)..];
-        rest[..rest.partition_point(|at| *at < range.end)].iter().map(move |at| (*at, &trace[*at].what))
+        rest[..rest.partition_point(|at| *at < range.end)]
+            .iter()
+            .map(move |at| (*at, &trace[*at].what))
     }
 
     /// The states of a partition that began before an event.
@@ -171,17 +175,34 @@ impl<'a> Run<'a> {
     }
 
     /// The states of a partition, each with the part of a period that it lasted.
-    pub(crate) fn states_in(&self, partition: Name, period: Period) -> impl Iterator<Item = (&'a Leadership, Period)> {
+    pub(crate) fn states_in(
+        &self,
+        partition: Name,
+        period: Period,
+    ) -> impl Iterator<Item = (&'a Leadership, Period)> {
         let all = self.states(partition, usize::MAX);
         let ends = all.iter().skip(1).map(|next| next.from.at).chain([period.until]);
-        all.iter()
-            .zip(ends)
-            .filter_map(move |(state, until)| Some((*state, period.within(Period { from: state.from.at, until })?)))
+        all.iter().zip(ends).filter_map(move |(state, until)| {
+            Some((*state, period.within(Period { from: state.from.at, until })?))
+        })
     }
 
-    /// The change since which a partition has been in states that `match`, if it is in one before an event.
-    pub(crate) fn since(&self, partition: Name, before: usize, matches: impl Fn(&Leadership) -> bool) -> Option<usize> {
-        Some(self.states(partition, before).rsplit(|state| !matches(state)).next()?.first()?.from.event)
+    /// The change since which a partition has been in states that `match`, if it is in one before
+    /// an event.
+    pub(crate) fn since(
+        &self,
+        partition: Name,
+        before: usize,
+        matches: impl Fn(&Leadership) -> bool,
+    ) -> Option<usize> {
+        Some(
+            self.states(partition, before)
+                .rsplit(|state| !matches(state))
+                .next()?
+                .first()?
+                .from
+                .event,
+        )
     }
 
     pub(crate) fn holdings(&self, partition: Name) -> Rc<Holdings> {
@@ -202,7 +223,8 @@ impl<'a> Run<'a> {
 
     /// The events of a period.
     pub(crate) fn during(&self, period: Period) -> Range<usize> {
-        self.trace.partition_point(|it| it.at < period.from)..self.trace.partition_point(|it| it.at <= period.until)
+        self.trace.partition_point(|it| it.at < period.from)
+            ..self.trace.partition_point(|it| it.at <= period.until)
     }
 
     /// Milliseconds since the workloads began.
@@ -212,21 +234,31 @@ impl<'a> Run<'a> {
 
     /// The event that another one names as its cause.
     pub(crate) fn cause_of(&self, at: usize) -> Option<usize> {
-        if let Because::Event(cause) = self.trace[at].because? { Some(cause as usize) } else { None }
+        if let Because::Event(cause) = self.trace[at].because? {
+            Some(cause as usize)
+        } else {
+            None
+        }
     }
 
     /// The index of the fault that an event names.
     pub(crate) fn fault_of(&self, at: usize) -> Option<usize> {
         match (&self.trace[at].what, self.trace[at].because) {
-            (TraceKind::FaultStarted { index, .. } | TraceKind::FaultHit { index, .. }, _) => Some(*index),
+            (TraceKind::FaultStarted { index, .. } | TraceKind::FaultHit { index, .. }, _) => {
+                Some(*index)
+            }
             (_, Some(Because::Fault(index))) => Some(index as usize),
             _ => None,
         }
     }
 
     /// The starts of the faults before an event, each with its action and its targets.
-    pub(crate) fn faults(&self, before: usize) -> impl DoubleEndedIterator<Item = (usize, &'a Action, &'a [String])> {
-        self.life(faultline_trace::SUPERVISOR.into(), 0..before).filter_map(|(at, what)| match what {
+    pub(crate) fn faults(
+        &self,
+        before: usize,
+    ) -> impl DoubleEndedIterator<Item = (usize, &'a Action, &'a [String])> {
+        self.life(faultline_trace::SUPERVISOR.into(), 0..before).filter_map(|(at, what)| match what
+        {
             TraceKind::FaultStarted { index, targets } => {
                 Some((at, &self.variant.faults.get(*index)?.action, &targets[..]))
             }
@@ -240,7 +272,9 @@ impl<'a> Run<'a> {
             TraceKind::FaultEnded { index, .. } => Some(*index) == self.fault_of(start),
             _ => false,
         };
-        self.life(self.machine(start), start..usize::MAX).find(|(_, what)| ends(what)).map(|(at, _)| at)
+        self.life(self.machine(start), start..usize::MAX)
+            .find(|(_, what)| ends(what))
+            .map(|(at, _)| at)
     }
 
     pub(crate) fn workload(&self, client: Name) -> Option<&'a Workload> {
@@ -252,7 +286,11 @@ impl<'a> Run<'a> {
     }
 
     pub(crate) fn members(&self, group: Name) -> Vec<Name> {
-        let own = self.variant.workloads.iter().filter(|it| it.membership().is_some_and(|of| of.group == *group));
+        let own = self
+            .variant
+            .workloads
+            .iter()
+            .filter(|it| it.membership().is_some_and(|of| of.group == *group));
         own.map(|member| Name::of(member.name())).collect()
     }
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use faultline_protocol::topic_of;
 use faultline_scenario::vocabulary::SEND_ERROR_REACTIONS;
-use faultline_scenario::{Action, AdminAction, MIRROR, ProcessAction, Topic, Workload, format_duration};
+use faultline_scenario::{
+    Action, AdminAction, MIRROR, ProcessAction, Topic, Workload, format_duration,
+};
 use faultline_statement::{Fact, Role};
 use faultline_world::name::Name;
 
@@ -24,7 +26,8 @@ pub(crate) enum Owner {
 /// The time by which a producer dates its records back, if it does.
 pub(crate) fn backdating(workload: &Workload) -> Option<Duration> {
     let Workload::Produce { load, .. } = workload else { return None };
-    (load.timestamp_offset_ms < 0).then(|| Duration::from_millis(load.timestamp_offset_ms.unsigned_abs()))
+    (load.timestamp_offset_ms < 0)
+        .then(|| Duration::from_millis(load.timestamp_offset_ms.unsigned_abs()))
 }
 
 impl<'a> Run<'a> {
@@ -36,11 +39,18 @@ impl<'a> Run<'a> {
     fn setting(&self, owner: Owner, key: &str) -> Option<Fact> {
         let cluster = &self.variant.cluster;
         let fact = |owner, text: String| {
-            Some(Fact::Setting { owner, key: key.to_owned(), is_unset: text == format!("{key}=null"), text })
+            Some(Fact::Setting {
+                owner,
+                key: key.to_owned(),
+                is_unset: text == format!("{key}=null"),
+                text,
+            })
         };
         let (owner, value) = match owner {
             Owner::Cluster => (None, cluster.config.entries().remove(key)?),
-            Owner::Mirror => (Some(MIRROR.into()), self.variant.mirror.as_ref()?.property(key)?.to_owned()),
+            Owner::Mirror => {
+                (Some(MIRROR.into()), self.variant.mirror.as_ref()?.property(key)?.to_owned())
+            }
             Owner::Topic(partition) => {
                 let topic = self.topic(partition)?;
                 let config = topic.effective_config(&cluster.config);
@@ -59,14 +69,24 @@ impl<'a> Run<'a> {
                     ("on-error", Workload::Produce { load, .. }) => {
                         SEND_ERROR_REACTIONS.iter().find(|it| it.1 == load.on_error)?.0.to_owned()
                     }
-                    ("timestamp-offset", _) => format!("-{}", format_duration(backdating(workload)?)),
+                    ("timestamp-offset", _) => {
+                        format!("-{}", format_duration(backdating(workload)?))
+                    }
                     ("workers", _) => workload.membership()?.workers.to_string(),
-                    ("checkpoint-interval", _) => format_duration(workload.membership()?.checkpoint_interval),
-                    _ if !workload.client().has(key) || self.variant.commands.contains_key(&*client) => return None,
+                    ("checkpoint-interval", _) => {
+                        format_duration(workload.membership()?.checkpoint_interval)
+                    }
+                    _ if !workload.client().has(key)
+                        || self.variant.commands.contains_key(&*client) =>
+                    {
+                        return None;
+                    }
                     _ => {
                         return fact(
                             Some(client),
-                            workload.client().spell(key, workload.entries(cluster.release)[0].get(key)?),
+                            workload
+                                .client()
+                                .spell(key, workload.entries(cluster.release)[0].get(key)?),
                         );
                     }
                 };
@@ -77,15 +97,19 @@ impl<'a> Run<'a> {
     }
 
     /// The fault that has given a setting the value that it has before an event, and that value.
-    pub(crate) fn change_of(&self, owner: Owner, key: &str, before: usize) -> Option<(usize, &'a String)> {
+    pub(crate) fn change_of(
+        &self,
+        owner: Owner,
+        key: &str,
+        before: usize,
+    ) -> Option<(usize, &'a String)> {
         let changes = self.faults(before).filter_map(|(at, action, _)| {
             let config = match (action, owner) {
                 (_, Owner::Client(_) | Owner::Mirror) => return None,
-                (Action::Admin(AdminAction::AlterConfig { topic: Some(topic), config }), Owner::Topic(partition))
-                    if topic == topic_of(&partition) =>
-                {
-                    config
-                }
+                (
+                    Action::Admin(AdminAction::AlterConfig { topic: Some(topic), config }),
+                    Owner::Topic(partition),
+                ) if topic == topic_of(&partition) => config,
                 (
                     Action::Admin(AdminAction::AlterConfig { topic: None, config })
                     | Action::Process(ProcessAction::Restart { config }),
@@ -117,8 +141,10 @@ impl Story<'_, '_> {
 
     /// States a setting that no fault changes. The chain does not end there.
     pub fn setting(&mut self, role: Role, owner: Owner, key: &str) {
-        if let Some(setting) =
-            self.run.setting(owner, key).filter(|_| self.run.change_of(owner, key, usize::MAX).is_none())
+        if let Some(setting) = self
+            .run
+            .setting(owner, key)
+            .filter(|_| self.run.change_of(owner, key, usize::MAX).is_none())
         {
             self.say(role, setting);
         }

@@ -17,7 +17,8 @@ pub(crate) struct Story<'r, 'a> {
     pub told: Explanation,
     /// The events whose causes have been followed.
     pub followed: BTreeSet<usize>,
-    /// Nothing explains why a broker did not respond. A timeout of the client is then not the first cause.
+    /// Nothing explains why a broker did not respond. A timeout of the client is then not the first
+    /// cause.
     pub has_gap: bool,
 }
 
@@ -42,7 +43,11 @@ impl<'r, 'a> Story<'r, 'a> {
     pub fn say_at(&mut self, role: Role, at: usize, fact: Fact) {
         let event = &self.run.trace[at];
         let ns = event.at.since(self.run.outcome.started_at).as_nanos() as u64;
-        self.add(Statement { fact, role, anchor: Some(Anchor { event: at + 1, ns, machine: event.machine }) });
+        self.add(Statement {
+            fact,
+            role,
+            anchor: Some(Anchor { event: at + 1, ns, machine: event.machine }),
+        });
     }
 
     /// Adds what an event says by itself.
@@ -69,7 +74,12 @@ impl<'r, 'a> Story<'r, 'a> {
     }
 
     fn add(&mut self, new: Statement) {
-        match self.told.statements.iter_mut().find(|old| old.anchor == new.anchor && old.fact == new.fact) {
+        match self
+            .told
+            .statements
+            .iter_mut()
+            .find(|old| old.anchor == new.anchor && old.fact == new.fact)
+        {
             Some(old) => old.role = old.role.min(new.role),
             None => self.told.statements.push(new),
         }
@@ -83,14 +93,24 @@ impl<'r, 'a> Story<'r, 'a> {
             Some(Class::Bug) => Verdict::Bug,
             None => Verdict::Unknown,
         };
-        let is_reached =
-            |release: &_| Defects::of(*release).iter().any(|defect| self.run.outcome.asked.contains(defect));
-        let release =
-            self.run.variant.cluster.release.filter(|it| ruling.is_bug() && is_reached(it)).map(|it| it.to_string());
-        let (allowed_by, help) = (ruling.cause().map(saved_name), ruling.cause().and_then(Cause::help));
+        let is_reached = |release: &_| {
+            Defects::of(*release).iter().any(|defect| self.run.outcome.asked.contains(defect))
+        };
+        let release = self
+            .run
+            .variant
+            .cluster
+            .release
+            .filter(|it| ruling.is_bug() && is_reached(it))
+            .map(|it| it.to_string());
+        let (allowed_by, help) =
+            (ruling.cause().map(saved_name), ruling.cause().and_then(Cause::help));
         // Where no chain is known, the judge may still have recorded what allows the harm.
-        let role =
-            if allowed_by.is_some() && !(self.told.is_known && self.has_cause()) { Role::Cause } else { Role::Note };
+        let role = if allowed_by.is_some() && !(self.told.is_known && self.has_cause()) {
+            Role::Cause
+        } else {
+            Role::Note
+        };
         self.say(role, Fact::Ruled { verdict, allowed_by, help, release });
         self.told.ruling = Some(ruling);
     }
@@ -105,9 +125,12 @@ impl<'r, 'a> Story<'r, 'a> {
             self.say(Role::Cause, Fact::Unknown { is_partial: self.has_cause() });
         }
         let Story { run, mut told, .. } = self;
-        told.statements.sort_by_key(|it| (it.role, it.anchor.map_or(usize::MAX, |anchor| anchor.event)));
+        told.statements
+            .sort_by_key(|it| (it.role, it.anchor.map_or(usize::MAX, |anchor| anchor.event)));
         told.rejected = told.statements.extract_if(.., |it| !run.verifier.holds(it)).collect();
-        told.decisive = told.decisive.or(told.with_role(Role::Cause).filter_map(|it| Some(it.anchor?.event)).max());
+        told.decisive = told
+            .decisive
+            .or(told.with_role(Role::Cause).filter_map(|it| Some(it.anchor?.event)).max());
         told.root.sort_unstable();
         told.root.dedup();
         told.linked = linked(run, &told);
@@ -115,15 +138,28 @@ impl<'r, 'a> Story<'r, 'a> {
     }
 }
 
-/// The faults that began before the story ended. A cluster recovers fully from a pause or a slow link, so those count
-/// only if they lasted into the story.
+/// The faults that began before the story ended. A cluster recovers fully from a pause or a slow
+/// link, so those count only if they lasted into the story.
 fn linked(run: &Run<'_>, told: &Explanation) -> Vec<usize> {
-    let events = told.statements.iter().filter_map(|it| Some(it.anchor?.event - 1)).filter(|_| told.is_known);
-    let (first, last) = (events.clone().min().unwrap_or(0), events.max().map_or(usize::MAX, |last| last + 1));
+    let events = told
+        .statements
+        .iter()
+        .filter_map(|it| Some(it.anchor?.event - 1))
+        .filter(|_| told.is_known);
+    let (first, last) =
+        (events.clone().min().unwrap_or(0), events.max().map_or(usize::MAX, |last| last + 1));
     let passes = |action: &Action| {
-        matches!(action, Action::Network(_) | Action::Process(ProcessAction::Pause | ProcessAction::PauseLoop { .. }))
+        matches!(
+            action,
+            Action::Network(_)
+                | Action::Process(ProcessAction::Pause | ProcessAction::PauseLoop { .. })
+        )
     };
-    let lasting =
-        run.faults(last).filter(|(at, action, _)| !passes(action) || run.fault_end(*at).is_none_or(|end| first <= end));
-    lasting.filter_map(|(at, ..)| run.fault_of(at)).chain(told.root.iter().map(|number| number - 1)).collect()
+    let lasting = run.faults(last).filter(|(at, action, _)| {
+        !passes(action) || run.fault_end(*at).is_none_or(|end| first <= end)
+    });
+    lasting
+        .filter_map(|(at, ..)| run.fault_of(at))
+        .chain(told.root.iter().map(|number| number - 1))
+        .collect()
 }

@@ -1,4 +1,5 @@
-//! The story of a transaction: who began it, who ended it and why, and how long it held readers back.
+//! The story of a transaction: who began it, who ended it and why, and how long it held readers
+//! back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,9 +54,10 @@ impl Run<'_> {
                     coordinated.insert(id, nth);
                     by_producer.insert(producer_id, nth);
                 }
-                TraceKind::Observed(Observation::Transaction(ref id, TransactionEvent::Decided { .. }))
-                    if let Some(nth) = coordinated.remove(id) =>
-                {
+                TraceKind::Observed(Observation::Transaction(
+                    ref id,
+                    TransactionEvent::Decided { .. },
+                )) if let Some(nth) = coordinated.remove(id) => {
                     _ = all[nth].decided.get_or_insert(at)
                 }
                 TraceKind::Observed(Observation::Log(
@@ -73,9 +75,10 @@ impl Run<'_> {
                         opens.len() - 1
                     });
                 }
-                TraceKind::Observed(Observation::Log(partition, LogEvent::TransactionEnded { producer_id, .. }))
-                    if let Some(nth) = unmarked.remove(&(partition, producer_id)) =>
-                {
+                TraceKind::Observed(Observation::Log(
+                    partition,
+                    LogEvent::TransactionEnded { producer_id, .. },
+                )) if let Some(nth) = unmarked.remove(&(partition, producer_id)) => {
                     opens[nth].marker = Some(at)
                 }
                 _ => {}
@@ -84,8 +87,13 @@ impl Run<'_> {
         (all, opens)
     }
 
-    /// Tells the transaction of an id that was open for longest, among those of one producer epoch or of all.
-    pub(crate) fn tell_transaction(&self, id: &str, epoch: Option<i16>) -> Result<Explanation, Unknown> {
+    /// Tells the transaction of an id that was open for longest, among those of one producer epoch
+    /// or of all.
+    pub(crate) fn tell_transaction(
+        &self,
+        id: &str,
+        epoch: Option<i16>,
+    ) -> Result<Explanation, Unknown> {
         let ((all, opens), last) = (self.transactions(), self.trace.count() - 1);
         let own = all
             .iter()
@@ -93,8 +101,9 @@ impl Run<'_> {
             .filter(|(_, it)| *it.id == *id)
             .filter_map(|(nth, it)| Some((nth, it, it.producer?.1)));
         let wanted = own.clone().filter(|(.., of)| epoch.is_none_or(|epoch| epoch == *of));
-        let Some((nth, one, epoch)) =
-            wanted.rev().max_by_key(|(_, it, _)| self.period(it.calls[0], it.decided.unwrap_or(last)).length())
+        let Some((nth, one, epoch)) = wanted
+            .rev()
+            .max_by_key(|(_, it, _)| self.period(it.calls[0], it.decided.unwrap_or(last)).length())
         else {
             let epochs = BTreeSet::from_iter(own.map(|(.., epoch)| epoch)).iter().join(", ");
             let ids = BTreeSet::from_iter(all.iter().map(|it| it.id)).iter().join(", ");
@@ -105,7 +114,8 @@ impl Run<'_> {
             }));
         };
         let mut story = Story::new(self, Kind::Transaction, Name::of(""));
-        (story.told.transaction, story.told.is_known) = (Some(format!("{id}@{epoch}")), one.decided.is_some());
+        (story.told.transaction, story.told.is_known) =
+            (Some(format!("{id}@{epoch}")), one.decided.is_some());
         story.transaction(one);
         for open in opens.iter().filter(|it| it.transaction == nth) {
             story.open(Role::Step, open);
@@ -119,12 +129,15 @@ impl Story<'_, '_> {
         self.steps(transaction.calls.iter().copied());
         self.follow_all(transaction.decided);
         let (run, began) = (self.run, transaction.calls[0]);
-        let has_expired =
-            |at: &usize| matches!(run.fact(*at), Some(Fact::TransactionDecided { by: EndedBy::Timeout, .. }));
+        let has_expired = |at: &usize| {
+            matches!(run.fact(*at), Some(Fact::TransactionDecided { by: EndedBy::Timeout, .. }))
+        };
         if let Some(expired) = transaction.decided.filter(has_expired) {
-            let mut own = run.trace.range(began..expired).filter(|(_, it)| it.machine == run.machine(began));
-            let abandoned =
-                own.find(|(_, it)| matches!(it.what, TraceKind::Failed { error: OperationError::Abandoned, .. }));
+            let mut own =
+                run.trace.range(began..expired).filter(|(_, it)| it.machine == run.machine(began));
+            let abandoned = own.find(|(_, it)| {
+                matches!(it.what, TraceKind::Failed { error: OperationError::Abandoned, .. })
+            });
             self.follow_all(abandoned.map(|(at, _)| at));
             self.set_by(Owner::Client(run.machine(began)), "transaction.timeout.ms", expired);
         }
@@ -139,17 +152,24 @@ impl Story<'_, '_> {
     /// Tells the transaction in which a record was sent at this event, if there is one.
     pub fn transaction_of(&mut self, sent: usize) {
         let (run, (all, _)) = (self.run, self.run.transactions());
-        if let Some(one) = all.iter().rfind(|it| it.calls[0] < sent && run.machine(it.calls[0]) == run.machine(sent)) {
+        if let Some(one) = all
+            .iter()
+            .rfind(|it| it.calls[0] < sent && run.machine(it.calls[0]) == run.machine(sent))
+        {
             self.transaction(one);
         }
     }
 
-    /// Tells the first transaction that was open in the partition for most of a period. Returns whether there is one.
+    /// Tells the first transaction that was open in the partition for most of a period. Returns
+    /// whether there is one.
     pub fn open_transaction(&mut self, period: Period) -> bool {
         let (run, (all, opens)) = (self.run, self.run.transactions());
-        let shared = |it: &Open| run.period(it.appended, it.marker.unwrap_or(run.trace.count() - 1)).within(period);
+        let shared = |it: &Open| {
+            run.period(it.appended, it.marker.unwrap_or(run.trace.count() - 1)).within(period)
+        };
         let lasts = |it: &&Open| {
-            it.partition == self.partition && shared(it).is_some_and(|it| it.length() * 2 >= period.length())
+            it.partition == self.partition
+                && shared(it).is_some_and(|it| it.length() * 2 >= period.length())
         };
         let Some(open) = opens.iter().find(lasts) else { return false };
         self.open(Role::Cause, open);

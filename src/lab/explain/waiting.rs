@@ -1,4 +1,5 @@
-//! The stories of waits. A client has recorded what it waited for, and the chain continues with that thing.
+//! The stories of waits. A client has recorded what it waited for, and the chain continues with
+//! that thing.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -6,7 +7,9 @@ use std::time::Duration;
 
 use faultline_config::Acks;
 use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_for};
-use faultline_protocol::observe::RebalanceReason::{JoinOverdue, RevocationOverdue, SessionExpired};
+use faultline_protocol::observe::RebalanceReason::{
+    JoinOverdue, RevocationOverdue, SessionExpired,
+};
 use faultline_protocol::observe::{BrokerEvent, GroupEvent, Observation, QuorumEvent};
 use faultline_protocol::{BrokerId, ErrorCode, topic_of};
 use faultline_scenario::{Action, AdminAction, ProcessAction, Workload, topology};
@@ -31,7 +34,8 @@ use crate::{Explanation, Kind, Run};
 pub(crate) const ROUND_TRIP: Duration = Duration::from_secs(1);
 /// A story shows a part of a wait if the whole wait is at most this many times as long.
 const PART_MIN: u32 = 5;
-/// A fault that slows things down is left out beside one whose single delays are this many times as long.
+/// A fault that slows things down is left out beside one whose single delays are this many times as
+/// long.
 const OUTWEIGHS: u32 = 8;
 /// The waits of several clients overlap, so a period is divided among them at this many moments.
 const SAMPLES: u32 = 200;
@@ -76,35 +80,52 @@ impl Run<'_> {
         let longest = longest_first(&self.outcome.timeline)
             .into_iter()
             .filter_map(|all| all.into_iter().rev().max_by_key(Pause::length));
-        longest.filter(|pause| self.subject.has(pause.partition)).map(|Pause { partition, producer, from, until }| {
-            let mut story = Story::new(self, Kind::Unavailable, partition);
-            story
-                .say(Role::Subject, Fact::NoAcks { partition, from_ms: self.ms(from.at), until_ms: self.ms(until.at) });
-            story.steps([from.event, until.event]);
-            story.producer_wait(producer, Period { from: from.at, until: until.at });
-            if !story.told.is_known {
-                // Sends that fail at once wait for nothing.
-                let mut ends = self.own(partition, from.event..until.event + 1);
-                if let Some((at, _)) =
-                    ends.find(|(_, what)| matches!(what, TraceKind::Failed { .. } | TraceKind::Unknown { .. }))
-                {
-                    story.failure(at);
+        longest.filter(|pause| self.subject.has(pause.partition)).map(
+            |Pause { partition, producer, from, until }| {
+                let mut story = Story::new(self, Kind::Unavailable, partition);
+                story.say(
+                    Role::Subject,
+                    Fact::NoAcks {
+                        partition,
+                        from_ms: self.ms(from.at),
+                        until_ms: self.ms(until.at),
+                    },
+                );
+                story.steps([from.event, until.event]);
+                story.producer_wait(producer, Period { from: from.at, until: until.at });
+                if !story.told.is_known {
+                    // Sends that fail at once wait for nothing.
+                    let mut ends = self.own(partition, from.event..until.event + 1);
+                    if let Some((at, _)) = ends.find(|(_, what)| {
+                        matches!(what, TraceKind::Failed { .. } | TraceKind::Unknown { .. })
+                    }) {
+                        story.failure(at);
+                    }
                 }
-            }
-            story.end()
-        })
+                story.end()
+            },
+        )
     }
 
     /// The waits of a client in a partition or as a whole, cut to a period.
-    fn waits(&self, client: Name, of: Name, period: Period) -> impl Iterator<Item = (Reason, Period)> {
-        self.life(client, self.during(period).start..usize::MAX).filter_map(move |(at, what)| match *what {
-            TraceKind::Waited { partition, since, awaited, broker, error } if partition.is_none_or(|it| it == of) => {
-                Some((
-                    Reason { client, partition, awaited, broker, error },
-                    period.within(Period { from: since, until: self.trace[at].at })?,
-                ))
+    fn waits(
+        &self,
+        client: Name,
+        of: Name,
+        period: Period,
+    ) -> impl Iterator<Item = (Reason, Period)> {
+        self.life(client, self.during(period).start..usize::MAX).filter_map(move |(at, what)| {
+            match *what {
+                TraceKind::Waited { partition, since, awaited, broker, error }
+                    if partition.is_none_or(|it| it == of) =>
+                {
+                    Some((
+                        Reason { client, partition, awaited, broker, error },
+                        period.within(Period { from: since, until: self.trace[at].at })?,
+                    ))
+                }
+                _ => None,
             }
-            _ => None,
         })
     }
 
@@ -116,21 +137,29 @@ impl Run<'_> {
         let wanted = changed
             .or(self.topic(partition).map(|it| it.effective_config(brokers).min_insync_replicas))
             .unwrap_or(brokers.min_insync_replicas) as usize;
-        state.isr.len() < if brokers.caps_min_isr { wanted.min(state.replicas.len()) } else { wanted }
+        state.isr.len()
+            < if brokers.caps_min_isr { wanted.min(state.replicas.len()) } else { wanted }
     }
 
     /// The parts of a period in which a link between two machines was saturated.
-    fn saturations(&self, ends: [Name; 2], period: Period) -> impl Iterator<Item = (Hindrance, Share)> {
-        self.outcome.holds.iter().filter(|(_, hold)| hold.fault.is_none()).filter_map(move |&((from, to), hold)| {
-            let to = to.filter(|to| ends.contains(to) && ends.contains(&from))?;
-            let part = period.within(Period { from: hold.from, until: hold.until })?;
-            Some((Hindrance::Saturated(from, to), part.into()))
-        })
+    fn saturations(
+        &self,
+        ends: [Name; 2],
+        period: Period,
+    ) -> impl Iterator<Item = (Hindrance, Share)> {
+        self.outcome.holds.iter().filter(|(_, hold)| hold.fault.is_none()).filter_map(
+            move |&((from, to), hold)| {
+                let to = to.filter(|to| ends.contains(to) && ends.contains(&from))?;
+                let part = period.within(Period { from: hold.from, until: hold.until })?;
+                Some((Hindrance::Saturated(from, to), part.into()))
+            },
+        )
     }
 
     /// The hindrances that explain a fair part of a period. The hits of one fault count together.
     fn heaviest(&self, period: Period, all: Vec<(Hindrance, Share)>) -> Vec<Hindrance> {
-        let mut causes: IndexMap<Result<usize, Hindrance>, (Hindrance, Vec<Share>)> = IndexMap::new();
+        let mut causes: IndexMap<Result<usize, Hindrance>, (Hindrance, Vec<Share>)> =
+            IndexMap::new();
         for (hindrance, share) in all.into_iter().filter(|(_, share)| share.counts_in(period)) {
             let fault = if let Hindrance::Obstacle(at) | Hindrance::Follower(at) = hindrance {
                 self.fault_of(at)
@@ -145,7 +174,9 @@ impl Run<'_> {
         };
         let mut causes = causes.into_values().map(measure).collect_vec();
         let longest = causes.iter().map(|(.., step)| *step).max().unwrap_or_default();
-        causes.retain(|(_, total, step)| *total * PART_MIN >= period.length() && *step * OUTWEIGHS > longest);
+        causes.retain(|(_, total, step)| {
+            *total * PART_MIN >= period.length() && *step * OUTWEIGHS > longest
+        });
         let most = causes.iter().map(|(_, total, _)| *total).max().unwrap_or_default();
         causes.into_iter().filter(|(_, total, _)| *total * 2 >= most).map(|(it, ..)| it).collect()
     }
@@ -160,18 +191,25 @@ fn shares<'a>(
 }
 
 impl Story<'_, '_> {
-    /// Follows the obstacles that held up the messages between two machines. Returns whether there are any.
+    /// Follows the obstacles that held up the messages between two machines. Returns whether there
+    /// are any.
     pub fn held_up(&mut self, ends: [Name; 2], period: Period) -> bool {
         let mut all = shares(self.run.between(ends, period), period, Hindrance::Obstacle);
         all.extend(self.run.saturations(ends, period));
         self.hindered(self.partition, period, all)
     }
 
-    /// The same for the heartbeats of a broker. It fetches metadata on another connection, which cannot hold them up.
+    /// The same for the heartbeats of a broker. It fetches metadata on another connection, which
+    /// cannot hold them up.
     pub fn silenced(&mut self, ends: [Name; 2], period: Period) {
         let run = self.run;
-        let is_fetch = |at| matches!(run.fact(at), Some(Fact::MessageHit { name, .. }) if name == "Fetch");
-        let mut all = shares(run.between(ends, period).filter(|it| !is_fetch(it.event)), period, Hindrance::Obstacle);
+        let is_fetch =
+            |at| matches!(run.fact(at), Some(Fact::MessageHit { name, .. }) if name == "Fetch");
+        let mut all = shares(
+            run.between(ends, period).filter(|it| !is_fetch(it.event)),
+            period,
+            Hindrance::Obstacle,
+        );
         all.extend(run.saturations(ends, period));
         self.hindered(self.partition, period, all);
     }
@@ -179,21 +217,29 @@ impl Story<'_, '_> {
     /// Follows whatever kept a partition from serving a client. Returns whether there is anything.
     pub fn unavailable(&mut self, partition: Name, client: Name, period: Period) -> bool {
         let (run, mut all) = (self.run, Vec::new());
-        let needs_isr =
-            !matches!(run.workload(client), Some(Workload::Produce { config, .. }) if config.acks != Acks::All);
+        let needs_isr = !matches!(
+            run.workload(client),
+            Some(Workload::Produce { config, .. }) if config.acks != Acks::All
+        );
         for (state, part) in run.states_in(partition, period) {
             let Some(leader) = state.leader else {
                 let since = run.since(partition, state.from.event + 1, |it| it.leader.is_none());
                 all.extend(since.map(|since| (Hindrance::NoLeader(since), part.into())));
                 continue;
             };
-            all.extend(shares(run.between([client, host(leader)], part), part, Hindrance::Obstacle));
+            all.extend(shares(
+                run.between([client, host(leader)], part),
+                part,
+                Hindrance::Obstacle,
+            ));
             all.extend(run.saturations([client, host(leader)], part));
             if needs_isr && run.is_below_min_isr(state, run.during(part).end) {
                 all.push((Hindrance::SmallIsr(state.from.event), part.into()));
             }
             for follower in state.isr.iter().filter(|it| needs_isr && **it != leader) {
-                let own = run.between([host(leader), host(*follower)], part).filter(|it| !it.is_on(host(leader)));
+                let own = run
+                    .between([host(leader), host(*follower)], part)
+                    .filter(|it| !it.is_on(host(leader)));
                 all.extend(shares(own, part, Hindrance::Follower));
                 all.extend(run.saturations([host(leader), host(*follower)], part));
             }
@@ -222,17 +268,26 @@ impl Story<'_, '_> {
     }
 
     fn saturated(&mut self, from: Name, to: Name) {
-        let own =
-            self.run.outcome.holds.iter().filter(|(place, hold)| *place == (from, Some(to)) && hold.fault.is_none());
+        let own = self
+            .run
+            .outcome
+            .holds
+            .iter()
+            .filter(|(place, hold)| *place == (from, Some(to)) && hold.fault.is_none());
         let longest = own.map(|(_, hold)| hold.longest.as_millis() as u64).max();
-        if let Some((bandwidth, longest_ms)) = topology::link(self.run.variant, &from, &to).bandwidth.zip(longest) {
+        if let Some((bandwidth, longest_ms)) =
+            topology::link(self.run.variant, &from, &to).bandwidth.zip(longest)
+        {
             self.told.is_known = true;
             self.say(Role::Cause, Fact::Saturated { from, to, bandwidth, longest_ms });
         }
     }
 
     pub fn small_isr(&mut self, partition: Name, change: usize, now: usize) {
-        let Some(Leadership { isr, replicas, .. }) = self.run.state(partition, change + 1).cloned() else { return };
+        let Some(Leadership { isr, replicas, .. }) = self.run.state(partition, change + 1).cloned()
+        else {
+            return;
+        };
         let is_whole = isr.len() == replicas.len();
         self.say_at(Role::Cause, change, Fact::Isr { partition, isr, replicas });
         self.out_of_sync(partition, change + 1, |_| true);
@@ -264,11 +319,16 @@ impl Story<'_, '_> {
                 run.group_of(client),
             ),
         };
-        let Some(partition) = key.map(|key| Name::from(format!("{topic}-{}", partition_for(&key, partitions)))) else {
+        let Some(partition) =
+            key.map(|key| Name::from(format!("{topic}-{}", partition_for(&key, partitions))))
+        else {
             return false;
         };
         let rejects = |what: &TraceKind| match what {
-            TraceKind::Observed(Observation::Broker(BrokerEvent::TopicRejected { topic: of, .. })) => of == topic,
+            TraceKind::Observed(Observation::Broker(BrokerEvent::TopicRejected {
+                topic: of,
+                ..
+            })) => of == topic,
             _ => false,
         };
         if run.states(partition, usize::MAX).is_empty()
@@ -283,10 +343,13 @@ impl Story<'_, '_> {
         true
     }
 
-    /// Tells what a producer waited for. A user's program does not say that, so only its partition can be asked.
+    /// Tells what a producer waited for. A user's program does not say that, so only its partition
+    /// can be asked.
     pub fn producer_wait(&mut self, producer: Name, period: Period) {
         let waits: Vec<_> = self.run.waits(producer, self.partition, period).collect();
-        self.divide(&waits, period, |now| now.iter().copied().max_by_key(|it| it.partition.is_some()));
+        self.divide(&waits, period, |now| {
+            now.iter().copied().max_by_key(|it| it.partition.is_some())
+        });
         if !self.told.is_known && !self.unavailable(self.partition, producer, period) {
             _ = self.rejected(producer, period, None) || self.coordinator(producer, true, period);
         }
@@ -297,29 +360,33 @@ impl Story<'_, '_> {
     pub fn group_wait(&mut self, group: Name, period: Period) {
         let (run, partition) = (self.run, self.partition);
         let members = run.members(group);
-        let waits: Vec<_> = members.iter().flat_map(|member| run.waits(*member, partition, period)).collect();
+        let waits: Vec<_> =
+            members.iter().flat_map(|member| run.waits(*member, partition, period)).collect();
         let has_reason = self.divide(&waits, period, |now| {
             let own = now.iter().copied().find(|it| it.partition.is_some());
-            let of_member = now
-                .iter()
-                .copied()
-                .filter(|it| it.partition.is_none() && own.is_none_or(|own| own.client == it.client));
+            let of_member = now.iter().copied().filter(|it| {
+                it.partition.is_none() && own.is_none_or(|own| own.client == it.client)
+            });
             let blocks = |it: &Reason| {
                 own.is_none_or(|own| {
-                    is_of_application(it.awaited) || matches!(own.awaited, Awaited::Poll | Awaited::CommittedOffset)
+                    is_of_application(it.awaited)
+                        || matches!(own.awaited, Awaited::Poll | Awaited::CommittedOffset)
                 })
             };
             let order = [Awaited::Coordinator, Awaited::Rebalance, Awaited::Restart];
             of_member
                 .filter(blocks)
-                .min_by_key(|it| order.iter().position(|of| *of == it.awaited).unwrap_or(order.len()))
+                .min_by_key(|it| {
+                    order.iter().position(|of| *of == it.awaited).unwrap_or(order.len())
+                })
                 .or(own)
         });
         let was_added = run.variant.fault_that_adds(&partition).is_some();
         if !has_reason
             && was_added
-            && self
-                .requested(run.during(period).end, partition, |it| matches!(it, AdminAction::CreatePartitions { .. }))
+            && self.requested(run.during(period).end, partition, |it| {
+                matches!(it, AdminAction::CreatePartitions { .. })
+            })
         {
             self.set_by(Owner::Client(members[0]), "metadata.max.age.ms", 0);
         }
@@ -327,12 +394,16 @@ impl Story<'_, '_> {
 
     /// Tells the waits of a kind that took a member's time. Returns whether there are any.
     pub fn busy(&mut self, member: Name, period: Period, counts: impl Fn(Awaited) -> bool) -> bool {
-        let waits: Vec<_> =
-            self.run.waits(member, self.partition, period).filter(|(it, _)| counts(it.awaited)).collect();
+        let waits: Vec<_> = self
+            .run
+            .waits(member, self.partition, period)
+            .filter(|(it, _)| counts(it.awaited))
+            .collect();
         self.divide(&waits, period, |now| now.first().copied())
     }
 
-    /// Tells the reasons that took a fair part of a period. `choose` picks one of those that hold at the same moment.
+    /// Tells the reasons that took a fair part of a period. `choose` picks one of those that hold
+    /// at the same moment.
     fn divide(
         &mut self,
         waits: &[(Reason, Period)],
@@ -340,8 +411,11 @@ impl Story<'_, '_> {
         choose: impl Fn(&[Reason]) -> Option<Reason>,
     ) -> bool {
         let (run, mut parts) = (self.run, IndexMap::<Reason, Vec<Time>>::new());
-        for at in (0..SAMPLES).map(|nth| period.from + period.length() * (2 * nth + 1) / (2 * SAMPLES)) {
-            let now: Vec<Reason> = waits.iter().filter(|(_, of)| of.has(at)).map(|(reason, _)| *reason).collect();
+        for at in
+            (0..SAMPLES).map(|nth| period.from + period.length() * (2 * nth + 1) / (2 * SAMPLES))
+        {
+            let now: Vec<Reason> =
+                waits.iter().filter(|(_, of)| of.has(at)).map(|(reason, _)| *reason).collect();
             if let Some(reason) = choose(&now) {
                 parts.entry(reason).or_default().push(at);
             }
@@ -355,14 +429,27 @@ impl Story<'_, '_> {
                 .map(|(_, of)| *of)
                 .collect();
             let whole = Period { from: own[0].from, until: own[own.len() - 1].until };
-            // A client whose own process is paused cannot say that, and still names its work or its timer.
+            // A client whose own process is paused cannot say that, and still names its work or its
+            // timer.
             let is_held_up = self.held_up([client; 2], whole);
-            let (from_ms, until_ms, error) = (run.ms(whole.from), run.ms(whole.until), error.map(|it| it.to_string()));
+            let (from_ms, until_ms, error) =
+                (run.ms(whole.from), run.ms(whole.until), error.map(|it| it.to_string()));
             let total_ms = own.iter().map(|it| run.ms(it.until) - run.ms(it.from)).sum();
-            if total_ms > 0 && !(is_held_up && (is_of_application(awaited) || awaited == Awaited::Linger)) {
+            if total_ms > 0
+                && !(is_held_up && (is_of_application(awaited) || awaited == Awaited::Linger))
+            {
                 self.say(
                     Role::Cause,
-                    Fact::Waited { client, partition, awaited, broker, error, from_ms, until_ms, total_ms },
+                    Fact::Waited {
+                        client,
+                        partition,
+                        awaited,
+                        broker,
+                        error,
+                        from_ms,
+                        until_ms,
+                        total_ms,
+                    },
                 );
             }
             if !is_held_up {
@@ -388,27 +475,36 @@ impl Story<'_, '_> {
             (Awaited::Resume, _) => return self.told.is_known = true,
             (Awaited::Processing | Awaited::Poll, _) => return self.work(client, period),
             (Awaited::Restart, _) => {
-                let mut ends = run.life(client, 0..run.during(Period::before(period.from, Duration::ZERO)).end);
+                let mut ends = run
+                    .life(client, 0..run.during(Period::before(period.from, Duration::ZERO)).end);
                 self.follow_all(
-                    ends.rfind(|(_, what)| matches!(what, TraceKind::Member(MemberEvent::Ended { .. })))
-                        .map(|(at, _)| at),
+                    ends.rfind(|(_, what)| {
+                        matches!(what, TraceKind::Member(MemberEvent::Ended { .. }))
+                    })
+                    .map(|(at, _)| at),
                 );
                 return self.removals(client, period);
             }
             (Awaited::Seek, _) => self.follow_all(
                 run.own(partition, ALL)
-                    .find(|(at, what)| run.machine(*at) == client && matches!(what, TraceKind::ReadFailed { .. }))
+                    .find(|(at, what)| {
+                        run.machine(*at) == client && matches!(what, TraceKind::ReadFailed { .. })
+                    })
                     .map(|(at, _)| at),
             ),
             (Awaited::Transaction, _) => {
-                self.coordinator(client, true, period) || self.unavailable(partition, client, period)
+                self.coordinator(client, true, period)
+                    || self.unavailable(partition, client, period)
             }
             (Awaited::Coordinator | Awaited::Commit | Awaited::CommittedOffset, _) => {
                 self.coordinator(client, false, period)
             }
-            (Awaited::Rebalance, _) => self.coordinator(client, false, period) || self.rebalancing(client, period),
+            (Awaited::Rebalance, _) => {
+                self.coordinator(client, false, period) || self.rebalancing(client, period)
+            }
             _ => {
-                let moves = |action: &Action| *action == Action::Process(ProcessAction::ChangeAddress);
+                let moves =
+                    |action: &Action| *action == Action::Process(ProcessAction::ChangeAddress);
                 let leader = run.state(partition, events.end).and_then(|it| it.leader);
                 broker.is_some_and(|broker| self.held_up([client, host(broker)], period))
                     || self.unavailable(partition, client, period)
@@ -417,7 +513,8 @@ impl Story<'_, '_> {
                         old != new && self.held_up([host(old), host(new)], period)
                     })
                     || broker.is_some_and(|broker| {
-                        awaited == Awaited::Connection && self.struck(host(broker), events.start, events.end, moves)
+                        awaited == Awaited::Connection
+                            && self.struck(host(broker), events.start, events.end, moves)
                     })
                     || (awaited == Awaited::Fetch
                         && run.workload(client).is_some_and(|it| it.reads_committed().is_some())
@@ -435,7 +532,9 @@ impl Story<'_, '_> {
 
     /// Returns whether the consumer lets a broker hold one fetch for most of a period.
     fn held_fetch(&mut self, client: Name, period: Period) -> bool {
-        let Some(Workload::Consume { config, .. }) = self.run.workload(client) else { return false };
+        let Some(Workload::Consume { config, .. }) = self.run.workload(client) else {
+            return false;
+        };
         let is_held = config.fetch_min_bytes > 1 && period.length() <= config.fetch_max_wait * 2;
         if is_held {
             self.set_by(Owner::Client(client), "fetch.min.bytes", 0);
@@ -444,14 +543,24 @@ impl Story<'_, '_> {
         is_held
     }
 
-    /// Follows the error with which a request ended in a period. Returns whether its cause is known.
-    pub fn refusal(&mut self, client: Name, broker: BrokerId, error: OperationError, period: Period) -> bool {
+    /// Follows the error with which a request ended in a period. Returns whether its cause is
+    /// known.
+    pub fn refusal(
+        &mut self,
+        client: Name,
+        broker: BrokerId,
+        error: OperationError,
+        period: Period,
+    ) -> bool {
         let (run, partition, now) = (self.run, self.partition, self.run.during(period).end);
         match error.code() {
             _ if self.rejected(client, period, Some(error)) => true,
             Some(ErrorCode::NetworkException | ErrorCode::KafkaStorageError) => {
-                let broken = run.between([client, host(broker)], period).filter(|it| it.effect == Effect::Breaks);
-                self.follow_all(broken.map(|it| it.event).max()) || self.unavailable(partition, client, period)
+                let broken = run
+                    .between([client, host(broker)], period)
+                    .filter(|it| it.effect == Effect::Breaks);
+                self.follow_all(broken.map(|it| it.event).max())
+                    || self.unavailable(partition, client, period)
             }
             Some(ErrorCode::NotLeaderOrFollower)
                 if self.follow_all(run.since(partition, now, |it| it.leader != Some(broker))) =>
@@ -460,7 +569,8 @@ impl Story<'_, '_> {
             }
             Some(ErrorCode::RequestTimedOut) => {
                 self.mention(Owner::Client(client), "request.timeout.ms");
-                self.held_up([client, host(broker)], period) || self.unavailable(partition, client, period)
+                self.held_up([client, host(broker)], period)
+                    || self.unavailable(partition, client, period)
             }
             _ => self.unavailable(partition, client, period),
         }
@@ -469,15 +579,27 @@ impl Story<'_, '_> {
     /// Tells of a network that forgets idle connections, or else how fast the leader acknowledged.
     fn unanswered(&mut self, client: Name, broker: BrokerId, period: Period) {
         let (run, cluster) = (self.run, &self.run.variant.cluster);
-        let limit = cluster.links.iter().filter_map(|it| it.forgets_idle).chain(cluster.link.forgets_idle).min();
+        let limit = cluster
+            .links
+            .iter()
+            .filter_map(|it| it.forgets_idle)
+            .chain(cluster.link.forgets_idle)
+            .min();
         let sends = run.trace.numbered().filter(|(_, it)| {
-            it.machine == client && matches!(it.what, TraceKind::BatchSent { broker: to, .. } if to == broker)
+            it.machine == client
+                && matches!(it.what, TraceKind::BatchSent { broker: to, .. } if to == broker)
         });
-        let first =
-            sends.tuple_windows().find(|(_, (_, next))| period.has(next.at)).filter(|_| run.trace.whole().is_some());
+        let first = sends
+            .tuple_windows()
+            .find(|(_, (_, next))| period.has(next.at))
+            .filter(|_| run.trace.whole().is_some());
         match first.zip(limit) {
             Some((((_, last), (at, next)), limit)) if next.at.since(last.at) > limit => {
-                self.say_at(Role::Cause, at, Fact::Idle { broker, idle_ms: run.ms(next.at) - run.ms(last.at) });
+                self.say_at(
+                    Role::Cause,
+                    at,
+                    Fact::Idle { broker, idle_ms: run.ms(next.at) - run.ms(last.at) },
+                );
                 self.by_rule(Law::ForgetsIdle);
             }
             _ => {
@@ -490,73 +612,105 @@ impl Story<'_, '_> {
     /// A member's time goes into retries of a record that fails, or else into its work.
     fn work(&mut self, member: Name, period: Period) {
         let run = self.run;
-        if let Some((at, _)) =
-            run.life(member, run.during(period)).find(|(_, what)| **what == TraceKind::Member(MemberEvent::PollOverdue))
+        if let Some((at, _)) = run
+            .life(member, run.during(period))
+            .find(|(_, what)| **what == TraceKind::Member(MemberEvent::PollOverdue))
         {
             self.show(Role::Cause, at);
             self.set_by(Owner::Client(member), "max.poll.interval.ms", at);
         } else {
-            // A member that is removed while it works cannot commit, so its work may all be for nothing.
+            // A member that is removed while it works cannot commit, so its work may all be for
+            // nothing.
             let is_evicted = |at: &usize| match run.fact(*at) {
-                Some(Fact::Rebalanced { client, reason: SessionExpired | JoinOverdue | RevocationOverdue, .. }) => {
-                    *client == *member
-                }
+                Some(Fact::Rebalanced {
+                    client,
+                    reason: SessionExpired | JoinOverdue | RevocationOverdue,
+                    ..
+                }) => *client == *member,
                 _ => false,
             };
-            self.follow_all(run.life(member, run.during(period)).map(|(at, _)| at).find(is_evicted));
+            self.follow_all(
+                run.life(member, run.during(period)).map(|(at, _)| at).find(is_evicted),
+            );
         }
         let retries = |what: &TraceKind| {
-            matches!(what, TraceKind::Member(MemberEvent::ProcessingFailed { then: Handling::Retry, .. }))
+            matches!(
+                what,
+                TraceKind::Member(MemberEvent::ProcessingFailed { then: Handling::Retry, .. })
+            )
         };
         let mut own = run.trace.range(run.during(period)).filter(|(_, it)| it.machine == member);
         if !self.follow_all(own.find(|(_, it)| retries(&it.what)).map(|(at, _)| at)) {
             self.told.is_known = true;
-            self.pace(run.group_of(member), Period { from: run.outcome.started_at, until: period.from });
+            self.pace(
+                run.group_of(member),
+                Period { from: run.outcome.started_at, until: period.from },
+            );
             self.hot_key(member);
             self.absent_members(member, period);
         }
     }
 
-    /// Names the errors of the members that could not share the work, because they spent most of a period restarting.
+    /// Names the errors of the members that could not share the work, because they spent most of a
+    /// period restarting.
     fn absent_members(&mut self, member: Name, period: Period) {
         let run = self.run;
         for other in run.group_of(member).into_iter().flat_map(|group| run.members(group)) {
-            let down = run.waits(other, self.partition, period).filter(|(it, _)| it.awaited == Awaited::Restart);
+            let down = run
+                .waits(other, self.partition, period)
+                .filter(|(it, _)| it.awaited == Awaited::Restart);
             if Period::covered(down.map(|(_, part)| part)) * 2 > period.length() {
-                let mut own = run.trace.range(run.during(period)).filter(|(_, it)| it.machine == other);
-                self.follow_all(own.find(|(_, it)| matches!(it.what, TraceKind::ReadFailed { .. })).map(|(at, _)| at));
+                let mut own =
+                    run.trace.range(run.during(period)).filter(|(_, it)| it.machine == other);
+                self.follow_all(
+                    own.find(|(_, it)| matches!(it.what, TraceKind::ReadFailed { .. }))
+                        .map(|(at, _)| at),
+                );
             }
         }
     }
 
-    /// Names a key, or the lack of one, that gives a partition far more than its share of the sends. That matters
-    /// only if other members could share the work.
+    /// Names a key, or the lack of one, that gives a partition far more than its share of the
+    /// sends. That matters only if other members could share the work.
     fn hot_key(&mut self, member: Name) {
         let (run, partition) = (self.run, self.partition);
-        let Some(partitions) = run.topic(partition).map(|it| it.partitions as usize) else { return };
-        let is_shared = partitions > 1 && run.group_of(member).is_some_and(|it| run.members(it).len() > 1);
+        let Some(partitions) = run.topic(partition).map(|it| it.partitions as usize) else {
+            return;
+        };
+        let is_shared =
+            partitions > 1 && run.group_of(member).is_some_and(|it| run.members(it).len() > 1);
         if !is_shared || self.told.kind == Kind::Reprocessed {
             return;
         }
         let (mut total, mut keys) = (0, BTreeMap::<Option<&str>, usize>::new());
-        for (_, send) in run.outcome.history.sends().filter(|(it, _)| it.kind == EventType::Invoke) {
+        for (_, send) in run.outcome.history.sends().filter(|(it, _)| it.kind == EventType::Invoke)
+        {
             total += usize::from(topic_of(&send.key) == topic_of(&partition));
             if send.key == partition {
                 *keys.entry(send.record_key).or_default() += 1;
             }
         }
-        if let Some((key, sends)) = keys.into_iter().find(|(_, sends)| sends * partitions.max(3) >= total * 2) {
-            self.say(Role::Cause, Fact::HotKey { partition, key: key.map(str::to_owned), sends, total });
+        if let Some((key, sends)) =
+            keys.into_iter().find(|(_, sends)| sends * partitions.max(3) >= total * 2)
+        {
+            self.say(
+                Role::Cause,
+                Fact::HotKey { partition, key: key.map(str::to_owned), sends, total },
+            );
         }
     }
 
     fn pace(&mut self, group: Option<Name>, period: Period) {
         let (run, partition) = (self.run, self.partition);
-        let (from_ms, until_ms, members) = (run.ms(period.from), run.ms(period.until), group.map(|it| run.members(it)));
-        let events =
-            run.own(partition, ALL).filter(|(at, _)| (from_ms..=until_ms).contains(&run.ms(run.trace[*at].at)));
+        let (from_ms, until_ms, members) =
+            (run.ms(period.from), run.ms(period.until), group.map(|it| run.members(it)));
+        let events = run
+            .own(partition, ALL)
+            .filter(|(at, _)| (from_ms..=until_ms).contains(&run.ms(run.trace[*at].at)));
         let is_done = |(at, what): &(usize, &TraceKind)| match &members {
-            Some(members) => matches!(what, TraceKind::Processed { .. }) && members.contains(&run.machine(*at)),
+            Some(members) => {
+                matches!(what, TraceKind::Processed { .. }) && members.contains(&run.machine(*at))
+            }
             None => matches!(what, TraceKind::Acked { .. }),
         };
         let done = events.clone().filter(is_done).count() as u64;
@@ -572,9 +726,9 @@ impl Story<'_, '_> {
         self.removals(member, period);
         let others = run.group_of(member).map(|group| run.members(group)).into_iter().flatten();
         let is_awaited = self.followed.len() == followed
-            && others
-                .filter(|it| *it != member)
-                .any(|other| self.held_up([other; 2], period) || self.busy(other, period, is_of_application));
+            && others.filter(|it| *it != member).any(|other| {
+                self.held_up([other; 2], period) || self.busy(other, period, is_of_application)
+            });
         if is_awaited {
             self.note(Law::RejoinsInPoll);
         }
@@ -588,12 +742,16 @@ impl Story<'_, '_> {
                 what,
                 TraceKind::Observed(Observation::Group(
                     _,
-                    GroupEvent::Removed { .. } | GroupEvent::Rebalance { reason: SessionExpired, .. }
+                    GroupEvent::Removed { .. }
+                        | GroupEvent::Rebalance { reason: SessionExpired, .. }
                 ))
             )
         };
         self.follow_all(
-            self.run.life(member, self.run.during(period)).find(|(_, what)| removes(what)).map(|(at, _)| at),
+            self.run
+                .life(member, self.run.during(period))
+                .find(|(_, what)| removes(what))
+                .map(|(at, _)| at),
         );
     }
 
@@ -609,7 +767,12 @@ impl Story<'_, '_> {
         let stopped: Vec<Name> = self.followed.iter().map(|at| run.machine(*at)).collect();
         for machine in stopped {
             let life = run.life(machine, events.clone());
-            self.steps(life.clone().filter(|(_, what)| **what == TraceKind::Started).map(|(at, _)| at).max());
+            self.steps(
+                life.clone()
+                    .filter(|(_, what)| **what == TraceKind::Started)
+                    .map(|(at, _)| at)
+                    .max(),
+            );
             let is_long = |what: &TraceKind| match what {
                 TraceKind::Observed(Observation::Broker(BrokerEvent::Recovering { needs_ms })) => {
                     Duration::from_millis(*needs_ms) * PART_MIN >= period.length()
@@ -620,10 +783,17 @@ impl Story<'_, '_> {
         }
         let is_back = |machine: Name, what: &TraceKind| match run.variant.cluster.controllers {
             1 => is_controller(&machine) && *what == TraceKind::Started,
-            _ => matches!(what, TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. }))),
+            _ => matches!(
+                what,
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. }))
+            ),
         };
-        let Some((_, back)) = run.trace.range(events).find(|(_, it)| is_back(it.machine, &it.what)) else { return };
-        // A controller has delayed a failover only if the partition changed after its return and not before.
+        let Some((_, back)) = run.trace.range(events).find(|(_, it)| is_back(it.machine, &it.what))
+        else {
+            return;
+        };
+        // A controller has delayed a failover only if the partition changed after its return and
+        // not before.
         if states.get(1).is_some_and(|change| change.from.at >= back.at)
             && back.at.since(period.from) > run.variant.cluster.config.broker_session_timeout
         {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use faultline_protocol::{BrokerId, machine_of};
 use faultline_scenario::{
-    Action, AdminAction, DiskAction, Ending, EndingKind, Fault, Leeway, Links, Messages, NetworkAction, OnSendError,
-    ProcessAction, Target, Variant, When, Workload, topology,
+    Action, AdminAction, DiskAction, Ending, EndingKind, Fault, Leeway, Links, Messages,
+    NetworkAction, OnSendError, ProcessAction, Target, Variant, When, Workload, topology,
 };
 use faultline_world::name::Name;
 use faultline_world::sim::{Direction, DiskScope, Survivors};
@@ -103,14 +103,24 @@ impl Letter {
     pub fn add_to(&self, variant: &mut Variant, at: Duration) {
         match self.effect.clone() {
             Effect::Fault(action, target) => {
-                variant.faults.push(Fault::generated((When::At(at), Duration::ZERO), action, target, self.lasts));
+                variant.faults.push(Fault::generated(
+                    (When::At(at), Duration::ZERO),
+                    action,
+                    target,
+                    self.lasts,
+                ));
             }
             Effect::CrashOf(workload) => match &mut variant.workloads[workload] {
                 Workload::Produce { load, start, .. } => load.exits_after = Some(at - *start),
                 Workload::Consume { membership, .. } => {
-                    let ending =
-                        Ending { kind: EndingKind::Crash, at, back_after: self.lasts, leeway: Leeway::default() };
-                    membership.as_mut().expect("only members get this letter").ending = Some(ending);
+                    let ending = Ending {
+                        kind: EndingKind::Crash,
+                        at,
+                        back_after: self.lasts,
+                        leeway: Leeway::default(),
+                    };
+                    membership.as_mut().expect("only members get this letter").ending =
+                        Some(ending);
                 }
             },
         }
@@ -147,10 +157,13 @@ impl Servers {
         let cluster = &variant.cluster;
         let broker = |id: u32| (Name::of(&machine_of(BrokerId(id as i32))), Target::Broker(id));
         let brokers = Vec::from_iter((1..=cluster.brokers).map(broker));
-        let names = topology::controllers(cluster.controllers).into_iter().filter(|_| !cluster.is_combined);
-        let controllers =
-            Vec::from_iter(names.zip(1..).map(|(name, id)| (Name::of(&name), Target::ControllerNode(id))));
-        let only_controller = (cluster.controllers == 1).then(|| controllers.first().unwrap_or(&brokers[0]).0);
+        let names =
+            topology::controllers(cluster.controllers).into_iter().filter(|_| !cluster.is_combined);
+        let controllers = Vec::from_iter(
+            names.zip(1..).map(|(name, id)| (Name::of(&name), Target::ControllerNode(id))),
+        );
+        let only_controller =
+            (cluster.controllers == 1).then(|| controllers.first().unwrap_or(&brokers[0]).0);
         Servers { brokers, controllers, only_controller }
     }
 
@@ -159,14 +172,22 @@ impl Servers {
     }
 
     fn brokers_except(&self, broker: &Target) -> Vec<Target> {
-        self.brokers.iter().map(|(_, other)| other.clone()).filter(|other| other != broker).collect()
+        self.brokers
+            .iter()
+            .map(|(_, other)| other.clone())
+            .filter(|other| other != broker)
+            .collect()
     }
 }
 
 /// The timeouts after which one machine stops waiting for another.
 fn timeouts(variant: &Variant) -> Vec<Duration> {
     let config = &variant.cluster.config;
-    let mut all = vec![config.broker_session_timeout, config.replica_lag_time_max, config.replica_socket_timeout];
+    let mut all = vec![
+        config.broker_session_timeout,
+        config.replica_lag_time_max,
+        config.replica_socket_timeout,
+    ];
     for (_, load, producer) in variant.producers() {
         // A send that times out is a loss only for an application that does not look.
         if load.on_error == OnSendError::Ignore {
@@ -177,13 +198,21 @@ fn timeouts(variant: &Variant) -> Vec<Duration> {
     }
     for (_, consumer, _) in variant.consumers().filter(|(.., membership)| membership.is_some()) {
         let groups = &config.groups;
-        all.extend([consumer.session_timeout, groups.consumer_session_timeout, groups.offsets_commit_timeout]);
+        all.extend([
+            consumer.session_timeout,
+            groups.consumer_session_timeout,
+            groups.offsets_commit_timeout,
+        ]);
     }
     all.retain(|timeout| *timeout <= TIMEOUT_MAX);
     all
 }
 
-fn on_each<'a>(machines: impl IntoIterator<Item = &'a Machine>, action: impl Into<Action>, verb: &str) -> Vec<Member> {
+fn on_each<'a>(
+    machines: impl IntoIterator<Item = &'a Machine>,
+    action: impl Into<Action>,
+    verb: &str,
+) -> Vec<Member> {
     let action = action.into();
     let member = |(name, target): &Machine| {
         (vec![*name], format!("{name} {verb}"), Effect::Fault(action.clone(), Some(target.clone())))
@@ -203,13 +232,17 @@ fn responses(request: ApiKey) -> Messages {
 impl Alphabet {
     pub fn of(variant: &Variant, kinds: &BTreeSet<Kind>) -> Alphabet {
         let (config, servers) = (&variant.cluster.config, Servers::of(variant));
-        let all = timeouts(variant).into_iter().chain([config.socket_connection_setup_timeout.min(TIMEOUT_MAX)]);
+        let all = timeouts(variant)
+            .into_iter()
+            .chain([config.socket_connection_setup_timeout.min(TIMEOUT_MAX)]);
         let (shortest, longest) = all.minmax().into_option().expect("there is at least one");
         let mut alphabet = Alphabet {
             letters: Vec::new(),
-            // A new connection and one replicated write take eight trips, and all of them can be slow.
+            // A new connection and one replicated write take eight trips, and all of them can be
+            // slow.
             short: Duration::from_millis((shortest.as_millis() as u64 / 9).max(1)),
-            // A leader looks for lagging followers at intervals of half its timeout (`ReplicaManager.startup`).
+            // A leader looks for lagging followers at intervals of half its timeout
+            // (`ReplicaManager.startup`).
             long: Duration::from_secs((longest * 5 / 3).as_secs().max(1)),
             recovery: 2 * config.broker_session_timeout.min(TIMEOUT_MAX),
         };
@@ -229,27 +262,43 @@ impl Alphabet {
         self.letters.iter().map(|letter| letter.kind).dedup().collect()
     }
 
-    fn add(&mut self, kind: Kind, lasts: Option<Duration>, members: impl IntoIterator<Item = Member>) {
+    fn add(
+        &mut self,
+        kind: Kind,
+        lasts: Option<Duration>,
+        members: impl IntoIterator<Item = Member>,
+    ) {
         let family = self.letters.len();
-        let letter = |(machines, text, effect)| Letter { kind, family, machines, lasts, text, effect };
+        let letter =
+            |(machines, text, effect)| Letter { kind, family, machines, lasts, text, effect };
         self.letters.extend(members.into_iter().map(letter));
     }
 
-    /// The long form comes first. Its witnesses depend less on timing, so they also show on real Kafka.
+    /// The long form comes first. Its witnesses depend less on timing, so they also show on real
+    /// Kafka.
     fn add_short_and_long(&mut self, kind: Kind, members: Vec<Member>) {
         self.add(kind, Some(self.long), members.clone());
         self.add(kind, Some(self.short), members);
     }
 
     fn add_servers(&mut self, servers: &Servers) {
-        self.add_short_and_long(Kind::Crash, on_each(servers.all(), ProcessAction::Crash, "crashes and is down"));
+        self.add_short_and_long(
+            Kind::Crash,
+            on_each(servers.all(), ProcessAction::Crash, "crashes and is down"),
+        );
         let power_loss = ProcessAction::PowerLoss(Survivors::default());
         self.add_short_and_long(Kind::PowerLoss, on_each(servers.all(), power_loss, "loses power"));
-        self.add_short_and_long(Kind::Pause, on_each(servers.all(), ProcessAction::Pause, "pauses"));
+        self.add_short_and_long(
+            Kind::Pause,
+            on_each(servers.all(), ProcessAction::Pause, "pauses"),
+        );
         // The only controller can hand over to nobody, and no cluster is left without its disk.
         let is_spare = |machine: &&Machine| Some(machine.0) != servers.only_controller;
         let stoppable = servers.brokers.iter().chain(servers.controllers.iter().filter(is_spare));
-        self.add_short_and_long(Kind::Stop, on_each(stoppable, ProcessAction::ControlledShutdown, "stops cleanly"));
+        self.add_short_and_long(
+            Kind::Stop,
+            on_each(stoppable, ProcessAction::ControlledShutdown, "stops cleanly"),
+        );
         let replace = Action::Disk { what: DiskAction::Replace, on: DiskScope::default() };
         self.add_short_and_long(
             Kind::LostDisk,
@@ -257,11 +306,14 @@ impl Alphabet {
         );
     }
 
-    /// A short cut only delays messages, because TCP sends them again. So the partial cuts are all long.
+    /// A short cut only delays messages, because TCP sends them again. So the partial cuts are all
+    /// long.
     fn add_cuts(&mut self, servers: &Servers) {
         let cut = |groups: [Vec<Target>; 2]| {
             let has_both_sides = groups.iter().all(|group| !group.is_empty());
-            has_both_sides.then(|| on_network(NetworkAction::Partition { groups: groups.into(), one_way: false }))
+            has_both_sides.then(|| {
+                on_network(NetworkAction::Partition { groups: groups.into(), one_way: false })
+            })
         };
         let mut around_each = |text: &str, groups: fn(Target, Vec<Target>) -> [Vec<Target>; 2]| {
             let member = |(name, broker): &Machine| {
@@ -272,41 +324,66 @@ impl Alphabet {
         };
         around_each("is cut off from the other brokers", |broker, others| [vec![broker], others]);
         if !servers.controllers.is_empty() {
-            around_each("is cut off from the controllers", |broker, _| [vec![broker], vec![Target::Controllers]]);
+            around_each("is cut off from the controllers", |broker, _| {
+                [vec![broker], vec![Target::Controllers]]
+            });
             around_each("is cut off from all servers", |broker, others| {
                 [vec![broker], [others, vec![Target::Controllers]].concat()]
             });
-            around_each("and the controllers are cut off from the other brokers", |broker, others| {
-                [vec![broker, Target::Controllers], others]
-            });
+            around_each(
+                "and the controllers are cut off from the other brokers",
+                |broker, others| [vec![broker, Target::Controllers], others],
+            );
         }
         let between = |pair: Vec<&Machine>| {
             let [one, other] = [pair[0].clone(), pair[1].clone()];
             let text = format!("{} is cut off from {}", one.0, other.0);
             Some((vec![one.0, other.0], text, cut([vec![one.1], vec![other.1]])?))
         };
-        let pairs = servers.brokers.iter().combinations(2).chain(servers.controllers.iter().combinations(2));
+        let pairs = servers
+            .brokers
+            .iter()
+            .combinations(2)
+            .chain(servers.controllers.iter().combinations(2));
         self.add(Kind::Cut, Some(self.long), pairs.filter_map(between));
-        self.add_short_and_long(Kind::Cut, on_each(servers.all(), NetworkAction::Isolate, "is isolated"));
+        self.add_short_and_long(
+            Kind::Cut,
+            on_each(servers.all(), NetworkAction::Isolate, "is isolated"),
+        );
     }
 
     fn add_delays(&mut self, variant: &Variant, servers: &Servers) {
         let (quorum, short) = (&variant.cluster.config.quorum, self.short);
         let metadata_delay = short.min(quorum.request_timeout.min(quorum.fetch_timeout) / 4);
         // The links of combined nodes also carry the quorum's messages.
-        let by = if variant.cluster.is_combined { metadata_delay.min(quorum.election_timeout / 8) } else { short };
+        let by = if variant.cluster.is_combined {
+            metadata_delay.min(quorum.election_timeout / 8)
+        } else {
+            short
+        };
         let slow_links = |(name, broker): &Machine| {
             let links = Links { from: broker.clone(), to: Target::Brokers, both_ways: true };
             let text = format!("messages between {name} and the other brokers take {by:?} longer");
-            (vec![*name], text, on_network(NetworkAction::Delay { links, by, jitter: Duration::ZERO }))
+            (
+                vec![*name],
+                text,
+                on_network(NetworkAction::Delay { links, by, jitter: Duration::ZERO }),
+            )
         };
-        self.add(Kind::Slow, None, servers.brokers.iter().filter(|_| servers.brokers.len() > 1).map(slow_links));
-        for (kind, by, lasts) in [(Kind::Slow, metadata_delay, None), (Kind::LateMetadata, self.long, Some(self.long))]
+        self.add(
+            Kind::Slow,
+            None,
+            servers.brokers.iter().filter(|_| servers.brokers.len() > 1).map(slow_links),
+        );
+        for (kind, by, lasts) in
+            [(Kind::Slow, metadata_delay, None), (Kind::LateMetadata, self.long, Some(self.long))]
         {
             let late = |(name, broker): &Machine| {
                 let (from, to) = (Some(Target::Controllers), Some(broker.clone()));
-                let delay =
-                    NetworkAction::DelayMessage { messages: Messages { from, to, ..responses(ApiKey::Fetch) }, by };
+                let delay = NetworkAction::DelayMessage {
+                    messages: Messages { from, to, ..responses(ApiKey::Fetch) },
+                    by,
+                };
                 (vec![*name], format!("metadata reaches {name} {by:?} late"), on_network(delay))
             };
             self.add(kind, lasts, servers.brokers.iter().map(late));
@@ -325,20 +402,37 @@ impl Alphabet {
             ]);
         }
         if variant.has_transactions() {
-            requests.extend([ApiKey::InitProducerId, ApiKey::TxnOffsetCommit, ApiKey::EndTxn, ApiKey::WriteTxnMarkers]);
+            requests.extend([
+                ApiKey::InitProducerId,
+                ApiKey::TxnOffsetCommit,
+                ApiKey::EndTxn,
+                ApiKey::WriteTxnMarkers,
+            ]);
         }
         for request in requests {
-            let drop = NetworkAction::DropMessage { messages: Messages { count: Some(1), ..responses(request) } };
+            let drop = NetworkAction::DropMessage {
+                messages: Messages { count: Some(1), ..responses(request) },
+            };
             let text = format!("the next response to {request:?} is lost");
             self.add(Kind::LostResponse, None, [(Vec::new(), text, on_network(drop))]);
         }
     }
 
     fn add_clients(&mut self, variant: &Variant) {
-        for (index, workload) in variant.workloads.iter().enumerate().filter(|(_, workload)| !workload.is_past()) {
+        for (index, workload) in
+            variant.workloads.iter().enumerate().filter(|(_, workload)| !workload.is_past())
+        {
             let client = (Name::of(workload.name()), Target::Client(workload.name().clone()));
-            self.add(Kind::Cut, Some(self.long), on_each([&client], NetworkAction::Isolate, "is isolated"));
-            let crash = vec![(vec![client.0], format!("{} crashes and stays down", client.0), Effect::CrashOf(index))];
+            self.add(
+                Kind::Cut,
+                Some(self.long),
+                on_each([&client], NetworkAction::Isolate, "is isolated"),
+            );
+            let crash = vec![(
+                vec![client.0],
+                format!("{} crashes and stays down", client.0),
+                Effect::CrashOf(index),
+            )];
             match workload {
                 _ if workload.program().is_some() => {
                     self.add_short_and_long(
@@ -368,7 +462,8 @@ impl Alphabet {
             add(Kind::ElectPreferred, text, AdminAction::ElectPreferred { of: name.clone() });
             // Each broker can become the preferred leader, with its successors as followers.
             for first in 0..brokers {
-                let replicas = Vec::from_iter((first..first + factor).map(|index| index % brokers + 1));
+                let replicas =
+                    Vec::from_iter((first..first + factor).map(|index| index % brokers + 1));
                 let text = format!("an operator reassigns {name} to {replicas:?}");
                 add(Kind::Reassign, text, AdminAction::Reassign { of: name.clone(), replicas });
             }
@@ -377,7 +472,11 @@ impl Alphabet {
             for value in own..=i32::from(topic.replication_factor) {
                 let config = [("min.insync.replicas".to_owned(), value.to_string())].into();
                 let text = format!("an operator sets min.insync.replicas={value} for {name}");
-                add(Kind::MinIsr, text, AdminAction::AlterConfig { topic: Some(name.clone()), config });
+                add(
+                    Kind::MinIsr,
+                    text,
+                    AdminAction::AlterConfig { topic: Some(name.clone()), config },
+                );
             }
         }
     }

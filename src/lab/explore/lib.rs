@@ -1,8 +1,9 @@
 //! Tries each fault at each moment of a scenario, and finds the fewest failures that lose a record.
 //!
-//! `alphabet` lists the faults, and a [`Space`] turns a schedule of them into a run. `state` reads from a run where the
-//! next fault can go. `search` tries all schedules with one failure, then all with two, and so on. Where those are too
-//! many, `sample` draws some. `report` states the result with its bounds.
+//! `alphabet` lists the faults, and a [`Space`] turns a schedule of them into a run. `state` reads
+//! from a run where the next fault can go. `search` tries all schedules with one failure, then all
+//! with two, and so on. Where those are too many, `sample` draws some. `report` states the result
+//! with its bounds.
 
 mod alphabet;
 mod report;
@@ -32,7 +33,8 @@ pub struct Options {
     /// The most failures in a schedule.
     pub failures: usize,
     pub kinds: BTreeSet<Kind>,
-    /// A number of failures that has more schedules than this is sampled. `None` suits it to the size of a run.
+    /// A number of failures that has more schedules than this is sampled. `None` suits it to the
+    /// size of a run.
     pub schedules: Option<usize>,
     /// The schedules that are drawn for each such number. `None` suits it to the size of a run.
     pub samples: Option<usize>,
@@ -45,7 +47,14 @@ impl Options {
     /// The defaults for a search with up to so many failures.
     pub fn up_to(failures: usize) -> Options {
         let kinds = Kind::all().filter(|kind| !kind.is_of_operator()).collect();
-        Options { failures, kinds, schedules: None, samples: None, keeps_going: false, reductions: Reductions::ALL }
+        Options {
+            failures,
+            kinds,
+            schedules: None,
+            samples: None,
+            keeps_going: false,
+            reductions: Reductions::ALL,
+        }
     }
 }
 
@@ -123,13 +132,16 @@ fn has_missed(run: &RunOutcome) -> bool {
     run.groups.is_some() && run.timeline.consumers(&[]).partitions.iter().any(|it| it.has_passed)
 }
 
-/// Gives a fixed end to the faults and loads that last until a run heals. An added fault postpones the healing, and
-/// would be blamed for the harm that they do meanwhile. Without a `duration`, they outlast the work by `overtime`.
+/// Gives a fixed end to the faults and loads that last until a run heals. An added fault postpones
+/// the healing, and would be blamed for the harm that they do meanwhile. Without a `duration`, they
+/// outlast the work by `overtime`.
 fn end_own_work(scenario: &mut Scenario, run: &RunOutcome, overtime: Duration) {
-    let (variant, end) = (&mut scenario.variants[0], scenario.duration.unwrap_or(length(run) + overtime));
+    let (variant, end) =
+        (&mut scenario.variants[0], scenario.duration.unwrap_or(length(run) + overtime));
     for event in run.all_events().iter() {
         let TraceKind::FaultStarted { index, .. } = event.what else { continue };
-        let (fault, left) = (&mut variant.faults[index], end.saturating_sub(event.at.since(run.started_at)));
+        let (fault, left) =
+            (&mut variant.faults[index], end.saturating_sub(event.at.since(run.started_at)));
         if fault.action.lasts() && fault.duration.is_none_or(|own| own > left) {
             fault.duration = Some(left.max(Duration::from_micros(1)));
         }
@@ -148,12 +160,21 @@ impl Space {
     /// Runs the variant without added faults, under the scenario's seed.
     pub fn of(scenario: &Scenario, variant: usize, options: Options) -> Space {
         let mut variant = Variant { expect: Vec::new(), ..scenario.variants[variant].clone() };
-        let (point, alphabet) = (std::mem::take(&mut variant.point), Alphabet::of(&variant, &options.kinds));
+        let (point, alphabet) =
+            (std::mem::take(&mut variant.point), Alphabet::of(&variant, &options.kinds));
         let mut base = Scenario { matrix: Vec::new(), variants: vec![variant], ..scenario.clone() };
         let as_written = run_one(&base, 0, base.seed);
         end_own_work(&mut base, &as_written, 3 * alphabet.long);
         let plain = run_one(&base, 0, base.seed);
-        Space { length: length(&plain), always_misses: has_missed(&plain), base, point, options, alphabet, plain }
+        Space {
+            length: length(&plain),
+            always_misses: has_missed(&plain),
+            base,
+            point,
+            options,
+            alphabet,
+            plain,
+        }
     }
 
     fn variant(&self) -> &Variant {
@@ -170,32 +191,50 @@ impl Space {
 
     /// The time at which the scenario's own work and all faults of a schedule are over.
     fn end(&self, schedule: &[Step]) -> Duration {
-        let end = |step: &Step| step.at + self.alphabet.letters[step.letter].lasts.unwrap_or(self.alphabet.short);
+        let end = |step: &Step| {
+            step.at + self.alphabet.letters[step.letter].lasts.unwrap_or(self.alphabet.short)
+        };
         schedule.iter().map(end).fold(self.length, Duration::max)
     }
 
     fn scenario(&self, schedule: &[Step]) -> Scenario {
         // A duration would end the added faults early.
-        let mut scenario = Scenario { duration: self.base.duration.map(|_| self.end(schedule)), ..self.base.clone() };
+        let mut scenario = Scenario {
+            duration: self.base.duration.map(|_| self.end(schedule)),
+            ..self.base.clone()
+        };
         for step in schedule {
             self.alphabet.letters[step.letter].add_to(&mut scenario.variants[0], step.at);
         }
         scenario
     }
 
-    /// Runs a schedule as if a further fault were still to come. A run heals as soon as its last fault has ended, so
-    /// its recovery would otherwise be different from the one which that fault interrupts.
+    /// Runs a schedule as if a further fault were still to come. A run heals as soon as its last
+    /// fault has ended, so its recovery would otherwise be different from the one which that fault
+    /// interrupts.
     fn run_on(&self, schedule: &[Step]) -> RunOutcome {
-        let (mut scenario, until) = (self.scenario(schedule), self.end(schedule) + self.alphabet.recovery);
+        let (mut scenario, until) =
+            (self.scenario(schedule), self.end(schedule) + self.alphabet.recovery);
         let (start, nobody) = ((When::At(until), Duration::ZERO), Target::Fixed(Vec::new()));
-        scenario.variants[0].faults.push(Fault::generated(start, ProcessAction::Resume, Some(nobody), None));
+        scenario.variants[0].faults.push(Fault::generated(
+            start,
+            ProcessAction::Resume,
+            Some(nobody),
+            None,
+        ));
         scenario.duration = scenario.duration.and(Some(until));
-        run_one_with(RunOptions { retention: Retention::ALL, ..RunOptions::default() }, &scenario, 0, scenario.seed)
+        run_one_with(
+            RunOptions { retention: Retention::ALL, ..RunOptions::default() },
+            &scenario,
+            0,
+            scenario.seed,
+        )
     }
 
     fn has_lost(&self, schedule: &[Step], run: &RunOutcome) -> bool {
         let (counts, _) = faultline_report::counts(run);
-        // A producer that crashes takes its buffer along. Nobody has promised anything for those records.
+        // A producer that crashes takes its buffer along. Nobody has promised anything for those
+        // records.
         let counts_only_acknowledged = self.kinds(schedule).any(|kind| kind == Kind::ClientCrash);
         if counts_only_acknowledged { counts.lost > counts.deleted } else { counts.gone > 0 }
     }
@@ -209,7 +248,8 @@ impl Space {
     fn needed_defects(&self, schedule: &[Step], outcome: &Outcome) -> Vec<Defect> {
         let (mut scenario, all) = (self.scenario(schedule), self.variant().cluster.defects);
         let is_needed = |defect: &Defect| {
-            scenario.variants[0].cluster.defects = all.iter().filter(|other| other != defect).collect();
+            scenario.variants[0].cluster.defects =
+                all.iter().filter(|other| other != defect).collect();
             !self.outcomes_of(&scenario, schedule).contains(outcome)
         };
         all.iter().filter(is_needed).collect()
@@ -218,14 +258,18 @@ impl Space {
     fn outcomes_of(&self, scenario: &Scenario, schedule: &[Step]) -> BTreeSet<Outcome> {
         let run = run_one(scenario, 0, scenario.seed);
         let (failure, findings) = examine_all(&run);
-        let unfinished = failure.map(|failure| failure.signature).filter(|signature| !signature.is_complete());
+        let unfinished =
+            failure.map(|failure| failure.signature).filter(|signature| !signature.is_complete());
         if let Some(signature) = unfinished {
             return [Outcome::Broken(signature.rule)].into();
         }
         let broken = findings.iter().filter(|finding| finding.ruling.severity().is_some());
-        let mut outcomes = BTreeSet::from_iter(broken.map(|finding| Outcome::Broken(Broken::Rule(finding.rule))));
+        let mut outcomes =
+            BTreeSet::from_iter(broken.map(|finding| Outcome::Broken(Broken::Rule(finding.rule))));
         outcomes.extend(self.has_lost(schedule, &run).then_some(Outcome::Gone));
-        outcomes.extend(run.groups.is_some_and(|groups| groups.skipped > 0).then_some(Outcome::Skipped));
+        outcomes.extend(
+            run.groups.is_some_and(|groups| groups.skipped > 0).then_some(Outcome::Skipped),
+        );
         outcomes.extend((!self.always_misses && has_missed(&run)).then_some(Outcome::Unprocessed));
         outcomes
     }

@@ -23,7 +23,8 @@ pub struct Explored {
     pub variant: IndexMap<String, String>,
     /// The number of schedules that ran.
     pub schedules: usize,
-    /// All schedules with up to so many failures were judged. `None` if not even those without a failure were.
+    /// All schedules with up to so many failures were judged. `None` if not even those without a
+    /// failure were.
     pub complete_up_to: Option<usize>,
     /// The failures of the smallest loss that was found.
     pub fewest_faults: Option<usize>,
@@ -47,7 +48,8 @@ pub struct Witness {
     pub failures: usize,
     /// The kind and a description of each added fault.
     pub faults: Vec<(Kind, String)>,
-    /// The defects of the scenario or its release without which this schedule does not have its first outcome.
+    /// The defects of the scenario or its release without which this schedule does not have its
+    /// first outcome.
     pub defects: Vec<String>,
     /// The path of its scenario. Its page is in the directory of the same name.
     pub file: String,
@@ -58,9 +60,14 @@ pub struct Witness {
 impl Space {
     /// Shrinks all that a search has found. The paths of the witnesses begin with `stem`.
     pub fn conclude(&self, tally: &Tally, stem: &str) -> Explored {
-        let (losses, broken): (Vec<_>, Vec<_>) = tally.found.iter().partition(|(outcome, _)| outcome.is_loss());
-        let [losses, broken_rules] = [losses, broken].map(|found| self.witnesses(&found, tally, stem));
-        let complete = tally.rounds.iter().take_while(|it| it.possible == Some(it.tried) && it.unfinished == 0);
+        let (losses, broken): (Vec<_>, Vec<_>) =
+            tally.found.iter().partition(|(outcome, _)| outcome.is_loss());
+        let [losses, broken_rules] =
+            [losses, broken].map(|found| self.witnesses(&found, tally, stem));
+        let complete = tally
+            .rounds
+            .iter()
+            .take_while(|it| it.possible == Some(it.tried) && it.unfinished == 0);
         let mut explored = Explored {
             variant: self.point.iter().cloned().collect(),
             schedules: tally.schedules(),
@@ -77,11 +84,14 @@ impl Space {
         explored
     }
 
-    /// One mistake often breaks several rules, so outcomes share a witness where that costs no further failure.
+    /// One mistake often breaks several rules, so outcomes share a witness where that costs no
+    /// further failure.
     fn witnesses(&self, found: &[(&Outcome, &Found)], tally: &Tally, stem: &str) -> Vec<Witness> {
         let mut all: Vec<(Schedule, Vec<Outcome>)> = Vec::new();
         for &(outcome, found) in found.iter().sorted_by_key(|(_, found)| found.round) {
-            if let Some((_, shared)) = all.iter_mut().find(|(schedule, _)| self.outcomes(schedule).contains(outcome)) {
+            if let Some((_, shared)) =
+                all.iter_mut().find(|(schedule, _)| self.outcomes(schedule).contains(outcome))
+            {
                 shared.push(outcome.clone());
                 continue;
             }
@@ -91,7 +101,8 @@ impl Space {
             };
             all.push((self.simplified(schedule, outcome), vec![outcome.clone()]));
         }
-        let witnesses = all.into_iter().map(|(schedule, outcomes)| self.witness(&schedule, outcomes, stem));
+        let witnesses =
+            all.into_iter().map(|(schedule, outcomes)| self.witness(&schedule, outcomes, stem));
         witnesses.sorted_by_key(|witness| witness.failures).collect()
     }
 
@@ -106,18 +117,35 @@ impl Space {
             (letter.kind, format!("{start}, {}{}.", letter.text, lasts.unwrap_or_default()))
         };
         let faults = schedule.iter().map(describe).collect_vec();
-        let (mut scenario, name, failures) = (self.scenario(schedule), outcomes[0].name(), self.failures(schedule));
-        scenario.title = format!("{} after {}.", heading(&outcomes[..1]), counted(failures as u64, "added failure"));
-        let mut text = render(&scenario, &faults.iter().map(|(_, line)| line.clone()).collect_vec());
+        let (mut scenario, name, failures) =
+            (self.scenario(schedule), outcomes[0].name(), self.failures(schedule));
+        scenario.title = format!(
+            "{} after {}.",
+            heading(&outcomes[..1]),
+            counted(failures as u64, "added failure")
+        );
+        let mut text =
+            render(&scenario, &faults.iter().map(|(_, line)| line.clone()).collect_vec());
         // A broken rule fails a run by itself.
-        text.extend(outcomes[0].is_loss().then(|| format!("\n[expect]\n\"*\" = {{ {name} = \"> 0\" }}\n")));
-        let defects = self.needed_defects(schedule, &outcomes[0]).iter().map(ToString::to_string).collect();
-        Witness { outcomes, failures, faults, defects, file: format!("{stem}{name}.toml"), scenario: text }
+        text.extend(
+            outcomes[0].is_loss().then(|| format!("\n[expect]\n\"*\" = {{ {name} = \"> 0\" }}\n")),
+        );
+        let defects =
+            self.needed_defects(schedule, &outcomes[0]).iter().map(ToString::to_string).collect();
+        Witness {
+            outcomes,
+            failures,
+            faults,
+            defects,
+            file: format!("{stem}{name}.toml"),
+            scenario: text,
+        }
     }
 
     /// `3 brokers, 1 controller, 3 records, seed 1; crashes, power losses, for 1s or 50s`
     fn bounds(&self) -> String {
-        let (cluster, (counts, _)) = (&self.variant().cluster, faultline_report::counts(&self.plain));
+        let (cluster, (counts, _)) =
+            (&self.variant().cluster, faultline_report::counts(&self.plain));
         let mut sizes = vec![
             counted(cluster.brokers.into(), "broker"),
             counted(cluster.controllers.into(), "controller"),
@@ -135,22 +163,33 @@ impl Space {
         let (variant, kinds) = (self.variant(), &self.options.kinds);
         let spares_disk = variant.cluster.controllers == 1 && kinds.contains(&Kind::LostDisk);
         let disk = match variant.cluster.is_combined {
-            true => "the disk of broker 1, whose loss ends the cluster because it is also the only controller",
+            true => {
+                "the disk of broker 1, whose loss ends the cluster because it is also the only \
+                 controller"
+            }
             false => "the disk of the only controller, whose loss ends the cluster",
         };
-        let has_ending = variant.consumers().any(|(.., member)| member.is_some_and(|it| it.ending.is_some()))
-            || variant.producers().any(|(_, load, _)| load.exits_after.is_some());
+        let has_ending =
+            variant.consumers().any(|(.., member)| member.is_some_and(|it| it.ending.is_some()))
+                || variant.producers().any(|(_, load, _)| load.exits_after.is_some());
         let all = [
-            (self.options.reductions != Reductions::NONE, "moments and brokers that are like one that was tried"),
+            (
+                self.options.reductions != Reductions::NONE,
+                "moments and brokers that are like one that was tried",
+            ),
             (spares_disk, disk),
-            (has_ending && kinds.contains(&Kind::ClientCrash), "crashes of the clients that the file itself ends"),
+            (
+                has_ending && kinds.contains(&Kind::ClientCrash),
+                "crashes of the clients that the file itself ends",
+            ),
             (
                 self.plain.groups.is_some(),
                 "records that a group never reaches, because it stalls or retention is faster",
             ),
             (
                 self.always_misses,
-                "records before a group's first position, because it misses some even without a failure",
+                "records before a group's first position, because it misses some even without a \
+                 failure",
             ),
         ];
         all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
@@ -159,7 +198,9 @@ impl Space {
     /// Returns the reason why a search could only end with an empty all-clear.
     pub fn vacuous(&self) -> Option<&'static str> {
         let (counts, _) = faultline_report::counts(&self.plain);
-        if self.plain.timeline.final_read_at().is_some() && counts.acked + counts.read + counts.gone == 0 {
+        if self.plain.timeline.final_read_at().is_some()
+            && counts.acked + counts.read + counts.gone == 0
+        {
             Some("it writes no record even without a failure, so it has none to lose")
         } else if !self.alphabet.kinds().into_iter().any(Kind::is_counted) {
             Some("none of the chosen kinds of failure can happen in it")
@@ -186,7 +227,8 @@ impl Explored {
 
     /// The most failures with which every schedule ran, and none lost a record.
     pub fn survived(&self) -> Option<usize> {
-        self.complete_up_to.min(self.fewest_faults.map_or(self.complete_up_to, |fewest| fewest.checked_sub(1)))
+        self.complete_up_to
+            .min(self.fewest_faults.map_or(self.complete_up_to, |fewest| fewest.checked_sub(1)))
     }
 
     fn sentence(&self, bounds: &str) -> String {
@@ -197,7 +239,8 @@ impl Explored {
             _ => format!("A record is lost with {}.", failures(fewest)),
         }));
         let clear = self.survived().map_or(0, |survived| survived + 1);
-        // That no schedule without a failure loses anything goes without saying, if one failure does.
+        // That no schedule without a failure loses anything goes without saying, if one failure
+        // does.
         parts.extend(self.survived().filter(|_| self.fewest_faults != Some(1)).map(|survived| {
             let with = if survived == 0 {
                 "without a failure".to_owned()
@@ -209,12 +252,20 @@ impl Explored {
                 number(tried(&self.rounds[..clear]))
             )
         }));
-        for (count, round) in self.rounds.iter().enumerate().take(self.fewest_faults.unwrap_or(usize::MAX)).skip(clear)
+        for (count, round) in self
+            .rounds
+            .iter()
+            .enumerate()
+            .take(self.fewest_faults.unwrap_or(usize::MAX))
+            .skip(clear)
         {
             let judged = number((round.tried - round.unfinished) as u64);
-            let of = round.possible.map_or("sampled".to_owned(), |all| format!("of {}", number(all as u64)));
+            let of = round
+                .possible
+                .map_or("sampled".to_owned(), |all| format!("of {}", number(all as u64)));
             parts.push(format!(
-                "With {}, the search is not complete: {judged} {of} schedules finished, and none lost a record.",
+                "With {}, the search is not complete: {judged} {of} schedules finished, and none \
+                 lost a record.",
                 failures(count)
             ));
         }
@@ -240,8 +291,13 @@ impl Explored {
 impl Witness {
     /// `The rule log-matching is broken (2 failures, and the defect truncate-to-hw)`
     pub fn heading(&self) -> String {
-        let defects = self.defects.iter().map(|defect| format!(", and the defect {defect}")).join("");
-        format!("{} ({}{defects})", heading(&self.outcomes), counted(self.failures as u64, "failure"))
+        let defects =
+            self.defects.iter().map(|defect| format!(", and the defect {defect}")).join("");
+        format!(
+            "{} ({}{defects})",
+            heading(&self.outcomes),
+            counted(self.failures as u64, "failure")
+        )
     }
 
     /// `1 network cut + 2 power losses`
@@ -265,8 +321,8 @@ impl Witness {
     /// The text is no valid scenario, which is a bug.
     pub fn run(&self) -> io::Result<(RunReport, RunOutcome)> {
         let name = Path::new(&self.file).file_stem().unwrap_or_default().to_string_lossy();
-        let scenario =
-            parse(&name, &self.file, &self.scenario).map_err(|it| io::Error::other(it.render(false, 100)))?;
+        let scenario = parse(&name, &self.file, &self.scenario)
+            .map_err(|it| io::Error::other(it.render(false, 100)))?;
         let outcome = run_one(&scenario, 0, scenario.seed);
         Ok((RunReport::of(&scenario, 0, &outcome), outcome))
     }
@@ -275,7 +331,13 @@ impl Witness {
     pub fn write(&self, directory: &Path) -> io::Result<()> {
         let (path, (report, outcome)) = (directory.join(&self.file), self.run()?);
         let kept = vec![(0, Kept::of(&report, &outcome, Keep::default())?)];
-        files::write(&path.with_extension(""), &mut [report], kept, files::UNLISTED, Packing::Standalone)?;
+        files::write(
+            &path.with_extension(""),
+            &mut [report],
+            kept,
+            files::UNLISTED,
+            Packing::Standalone,
+        )?;
         std::fs::write(path, &self.scenario)
     }
 }

@@ -1,4 +1,5 @@
-//! Draws schedules with proptest, where there are too many to list them, and shrinks those that find something.
+//! Draws schedules with proptest, where there are too many to list them, and shrinks those that
+//! find something.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use super::{Kind, Outcome, Schedule, Space, Step};
 
 const SHRINK_STEPS_MAX: usize = 40;
 
-/// The free choices of one schedule. The moments of a failure are known only when those before it have run.
+/// The free choices of one schedule. The moments of a failure are known only when those before it
+/// have run.
 #[derive(Clone, Debug)]
 struct Draw {
     failures: Vec<Choice>,
@@ -24,7 +26,8 @@ struct Draw {
 
 #[derive(Clone, Debug)]
 enum Plan {
-    /// The schedule uses only these few kinds, because many losses need the same fault several times (swarm testing).
+    /// The schedule uses only these few kinds, because many losses need the same fault several
+    /// times (swarm testing).
     Kinds(Vec<Index>),
     /// The last failure ends a broker at a moment when the fewest others are in sync with it.
     Weakest,
@@ -38,7 +41,8 @@ struct Choice {
     letter: Index,
     /// The earliest of these counts, so that failures often overlap.
     moments: Vec<Index>,
-    /// The share of the time until the next event that passes first, in percent. Timers run without events.
+    /// The share of the time until the next event that passes first, in percent. Timers run without
+    /// events.
     wait: u32,
 }
 
@@ -46,16 +50,16 @@ struct Choice {
 fn draw(failures: usize, number: usize) -> impl ValueTree<Value = Draw> {
     let index = any::<Index>;
     let wait = prop_oneof![3 => Just(0), 1 => 0..100_u32];
-    let choice = (prop::bool::weighted(1.0), index(), index(), vec(index(), 1..=3), wait)
-        .prop_map(|(is_used, kind, letter, moments, wait)| Choice { is_used, kind, letter, moments, wait });
+    let choice = (prop::bool::weighted(1.0), index(), index(), vec(index(), 1..=3), wait).prop_map(
+        |(is_used, kind, letter, moments, wait)| Choice { is_used, kind, letter, moments, wait },
+    );
     let plan = prop_oneof![vec(index(), 1..=failures).prop_map(Plan::Kinds), Just(Plan::Weakest)];
-    let strategy = (vec(choice, failures), vec(index(), 0..=2), plan).prop_map(|(failures, slow, plan)| Draw {
-        failures,
-        slow,
-        plan,
-    });
+    let strategy = (vec(choice, failures), vec(index(), 0..=2), plan)
+        .prop_map(|(failures, slow, plan)| Draw { failures, slow, plan });
     let rng_seed = RngSeed::Fixed((failures as u64) << 48 | number as u64);
-    strategy.new_tree(&mut TestRunner::new(Config { rng_seed, ..Config::default() })).expect("nothing is filtered")
+    strategy
+        .new_tree(&mut TestRunner::new(Config { rng_seed, ..Config::default() }))
+        .expect("nothing is filtered")
 }
 
 fn pick<T: Copy>(index: &Index, all: &[T]) -> Option<T> {
@@ -68,7 +72,12 @@ impl Space {
     }
 
     /// Returns the simplest form of a sample that proptest finds with the same outcome.
-    pub(super) fn shrunk_sample(&self, failures: usize, number: usize, outcome: &Outcome) -> Schedule {
+    pub(super) fn shrunk_sample(
+        &self,
+        failures: usize,
+        number: usize,
+        outcome: &Outcome,
+    ) -> Schedule {
         let mut tree = draw(failures, number);
         let (mut best, mut has_next) = (self.schedule_of(&tree.current()), tree.simplify());
         for _ in 0..SHRINK_STEPS_MAX {
@@ -104,23 +113,33 @@ impl Space {
         candidates.retain(|it| kind_of(it).is_counted());
         match &draw.plan {
             Plan::Kinds(kinds) => {
-                let kind =
-                    pick(choice.kind.get(kinds), &candidates.iter().map(kind_of).sorted().dedup().collect_vec())?;
+                let kind = pick(
+                    choice.kind.get(kinds),
+                    &candidates.iter().map(kind_of).sorted().dedup().collect_vec(),
+                )?;
                 candidates.retain(|it| kind_of(it) == kind);
             }
-            Plan::Weakest if self.failures(schedule) + 1 == draw.failures.iter().filter(|it| it.is_used).count() => {
-                let ends_broker =
-                    |it: &Candidate| matches!(kind_of(it), Kind::Crash | Kind::PowerLoss | Kind::LostDisk);
+            Plan::Weakest
+                if self.failures(schedule) + 1
+                    == draw.failures.iter().filter(|it| it.is_used).count() =>
+            {
+                let ends_broker = |it: &Candidate| {
+                    matches!(kind_of(it), Kind::Crash | Kind::PowerLoss | Kind::LostDisk)
+                };
                 let isr = |it: &Candidate| it.smallest_isr.filter(|_| ends_broker(it));
                 let smallest = candidates.iter().filter_map(isr).min();
                 candidates.retain(|it| isr(it) == smallest);
             }
             Plan::Weakest => {}
         }
-        let letter = pick(&choice.letter, &candidates.iter().map(|it| it.step.letter).sorted().dedup().collect_vec())?;
+        let letter = pick(
+            &choice.letter,
+            &candidates.iter().map(|it| it.step.letter).sorted().dedup().collect_vec(),
+        )?;
         let moments = candidates.iter().filter(|it| it.step.letter == letter).collect_vec();
         // The first failure has nothing to overlap with.
-        let tries = if self.failures(schedule) == 0 { &choice.moments[..1] } else { &choice.moments };
+        let tries =
+            if self.failures(schedule) == 0 { &choice.moments[..1] } else { &choice.moments };
         let moment = moments[tries.iter().map(|index| index.index(moments.len())).min()?];
         let wait = Duration::from_micros((moment.gap * choice.wait / 100).as_micros() as u64);
         Some(Step { letter, at: moment.step.at + wait })
@@ -128,7 +147,9 @@ impl Space {
 
     /// Removes the faults that an outcome does not need, and replaces others by more common ones.
     pub(super) fn simplified(&self, mut schedule: Schedule, outcome: &Outcome) -> Schedule {
-        while let Some(simpler) = self.simpler(&schedule).into_iter().find(|it| self.outcomes(it).contains(outcome)) {
+        while let Some(simpler) =
+            self.simpler(&schedule).into_iter().find(|it| self.outcomes(it).contains(outcome))
+        {
             schedule = simpler;
         }
         schedule
@@ -136,11 +157,14 @@ impl Space {
 
     fn simpler(&self, schedule: &[Step]) -> Vec<Schedule> {
         let letters = &self.alphabet.letters;
-        let with = |index: usize, steps: &[Step]| [&schedule[..index], steps, &schedule[index + 1..]].concat();
+        let with = |index: usize, steps: &[Step]| {
+            [&schedule[..index], steps, &schedule[index + 1..]].concat()
+        };
         let mut all = (0..schedule.len()).map(|index| with(index, &[])).collect_vec();
         for (index, &Step { letter, at }) in schedule.iter().enumerate() {
             let earlier = letters[..letter].iter();
-            let milder = earlier.positions(|it| it.kind.is_counted() && it.machines == letters[letter].machines);
+            let milder = earlier
+                .positions(|it| it.kind.is_counted() && it.machines == letters[letter].machines);
             all.extend(milder.map(|letter| with(index, &[Step { letter, at }])));
         }
         all

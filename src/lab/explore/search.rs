@@ -1,6 +1,7 @@
 //! The search, which has one round for each number of failures.
 //!
-//! The schedules of a round depend only on those of the round before. So each shard can list them, and run its share.
+//! The schedules of a round depend only on those of the round before. So each shard can list them,
+//! and run its share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,7 +35,8 @@ impl Round {
     }
 }
 
-/// The rounds of a search, from no failure upwards. Listing one runs the schedules of the one before it.
+/// The rounds of a search, from no failure upwards. Listing one runs the schedules of the one
+/// before it.
 pub struct Rounds<'a> {
     space: &'a Space,
     pool: Pool<'a>,
@@ -48,14 +50,21 @@ impl Iterator for Rounds<'_> {
     type Item = Round;
 
     fn next(&mut self) -> Option<Round> {
-        let (space, failures) = (self.space, self.last.as_ref().map_or(0, |last| last.failures + 1));
+        let (space, failures) =
+            (self.space, self.last.as_ref().map_or(0, |last| last.failures + 1));
         if failures > space.options.failures {
             return None;
         }
         let listed = match self.last.take() {
             None => {
-                let first = space.candidates(&[], &space.run_on(&[])).into_iter().map(|it| vec![it.step]);
-                Some([Schedule::new()].into_iter().chain(first.filter(|it| space.failures(it) == 0)).collect())
+                let first =
+                    space.candidates(&[], &space.run_on(&[])).into_iter().map(|it| vec![it.step]);
+                Some(
+                    [Schedule::new()]
+                        .into_iter()
+                        .chain(first.filter(|it| space.failures(it) == 0))
+                        .collect(),
+                )
             }
             Some(last) => last.listed.and_then(|parents| self.extend(&parents)),
         };
@@ -80,8 +89,9 @@ impl Rounds<'_> {
                 if has_lost && !space.options.keeps_going {
                     limit = limit.min(space.samples());
                 }
-                let new =
-                    candidates.into_iter().filter(|it| space.failures(&[it.step]) > 0 && self.seen.insert(it.key));
+                let new = candidates
+                    .into_iter()
+                    .filter(|it| space.failures(&[it.step]) > 0 && self.seen.insert(it.key));
                 all.extend(new.map(|it| [parent, &[it.step][..]].concat()));
             }
             if all.len() > limit || self.stop.load(Ordering::Relaxed) {
@@ -159,7 +169,12 @@ impl Space {
 
     /// Runs a share of a round. No run begins after `stop` is set.
     pub fn run(&self, round: &Round, share: Shard, pool: Pool<'_>, stop: &AtomicBool) -> Tally {
-        self.run_some(round, &Vec::from_iter((0..round.size).filter(|index| share.has(*index as u64))), pool, stop)
+        self.run_some(
+            round,
+            &Vec::from_iter((0..round.size).filter(|index| share.has(*index as u64))),
+            pool,
+            stop,
+        )
     }
 
     /// Searches until some schedule has this outcome.
@@ -176,7 +191,13 @@ impl Space {
         tally
     }
 
-    fn run_some(&self, round: &Round, indexes: &[usize], pool: Pool<'_>, stop: &AtomicBool) -> Tally {
+    fn run_some(
+        &self,
+        round: &Round,
+        indexes: &[usize],
+        pool: Pool<'_>,
+        stop: &AtomicBool,
+    ) -> Tally {
         let run = |index: usize| {
             let schedule = match &round.listed {
                 Some(all) => all[index].clone(),
@@ -184,7 +205,9 @@ impl Space {
             };
             (self.outcomes(&schedule), Found { round: round.failures, index, schedule })
         };
-        let runs = table::map(pool, indexes.len(), |job| (!stop.load(Ordering::Relaxed)).then(|| run(indexes[job])));
+        let runs = table::map(pool, indexes.len(), |job| {
+            (!stop.load(Ordering::Relaxed)).then(|| run(indexes[job]))
+        });
         let (mut tally, mut count) = (Tally::default(), Count::default());
         for (outcomes, found) in runs.into_iter().flatten() {
             count.tried += 1;
@@ -194,7 +217,10 @@ impl Space {
                 tally.note(outcome, found.clone());
             }
         }
-        tally.count(round.failures, Count { possible: round.listed.as_ref().map(Vec::len), ..count });
+        tally.count(
+            round.failures,
+            Count { possible: round.listed.as_ref().map(Vec::len), ..count },
+        );
         tally
     }
 
@@ -208,6 +234,7 @@ impl Space {
     }
 
     fn scaled(&self, limit: u64) -> usize {
-        (limit * COST_OF_FAULTS).div_ceil(COST_OF_FAULTS + self.plain.messages + self.plain.events) as usize
+        (limit * COST_OF_FAULTS).div_ceil(COST_OF_FAULTS + self.plain.messages + self.plain.events)
+            as usize
     }
 }

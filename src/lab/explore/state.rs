@@ -1,7 +1,8 @@
 //! Finds the steps that can follow a schedule, and says which of them are alike.
 //!
-//! A fault can begin after each event of a run. Most of those moments are alike, so each step gets a key: its fault,
-//! and the state in which that finds the cluster and its target. A search tries one step for each key.
+//! A fault can begin after each event of a run. Most of those moments are alike, so each step gets
+//! a key: its fault, and the state in which that finds the cluster and its target. A search tries
+//! one step for each key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
@@ -9,7 +10,9 @@ use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use faultline_judge::RunOutcome;
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent};
+use faultline_protocol::observe::{
+    ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent,
+};
 use faultline_protocol::{BrokerId, LeaderEpoch};
 use faultline_scenario::{Workload, topology};
 use faultline_timeline::logs::is_internal;
@@ -26,7 +29,8 @@ use super::{Kind, Space, Step};
 pub struct Reductions {
     /// Servers in the same state stand for each other.
     pub symmetry: bool,
-    /// A moment is left out if the state of the cluster and of the target is that of an earlier one.
+    /// A moment is left out if the state of the cluster and of the target is that of an earlier
+    /// one.
     pub unchanged: bool,
     /// A state that several schedules reach is continued in only one of them.
     pub revisits: bool,
@@ -78,7 +82,8 @@ struct Partition {
     sets: [Vec<BrokerId>; 3],
     /// The offset after the last record whose acknowledgement has reached its producer.
     acknowledged: i64,
-    /// Whether its latest record is in the buffer of a producer or on the wire, until a leader appends it.
+    /// Whether its latest record is in the buffer of a producer or on the wire, until a leader
+    /// appends it.
     incoming: Option<Discriminant<TraceKind>>,
     replicas: BTreeMap<BrokerId, Replica>,
 }
@@ -102,13 +107,15 @@ fn is_write(event: &TraceEvent) -> bool {
 impl State {
     /// `node` is the machine of the event, or the broker that it runs in.
     fn apply(&mut self, node: Name, event: &TraceEvent, own_faults: usize) {
-        self.progress += usize::from(is_write(event) || matches!(event.what, TraceKind::Processed { .. }));
+        self.progress +=
+            usize::from(is_write(event) || matches!(event.what, TraceKind::Processed { .. }));
         if let TraceKind::Acked { partition, offset: Some(offset), .. } = event.what {
             self.partitions.entry(partition).or_default().acknowledged = offset + 1;
         }
         let is_sent = matches!(event.what, TraceKind::Sent { .. } | TraceKind::BatchSent { .. });
         if let Some(partition) = event.what.partition().filter(|_| is_sent || is_write(event)) {
-            self.partitions.entry(partition).or_default().incoming = is_sent.then(|| discriminant(&event.what));
+            self.partitions.entry(partition).or_default().incoming =
+                is_sent.then(|| discriminant(&event.what));
         }
         let machine = self.machines.entry(node).or_default();
         match &event.what {
@@ -120,8 +127,12 @@ impl State {
             }
             // These only give the reasons for other events.
             TraceKind::Waited { .. } | TraceKind::Decided { .. } | TraceKind::FaultHit { .. } => {}
-            TraceKind::Member(event) => machine.last_event = Some(hash(("member", discriminant(event)))),
-            TraceKind::Transaction { call, .. } => machine.last_event = Some(hash(("call", discriminant(call)))),
+            TraceKind::Member(event) => {
+                machine.last_event = Some(hash(("member", discriminant(event))))
+            }
+            TraceKind::Transaction { call, .. } => {
+                machine.last_event = Some(hash(("call", discriminant(call))))
+            }
             other => machine.last_event = Some(hash(discriminant(other))),
         }
     }
@@ -132,15 +143,20 @@ impl State {
         }
         let machine = self.machines.entry(node).or_default();
         let kind = match observation {
-            Observation::Quorum(QuorumEvent::Elected { .. }) => return machine.is_active_controller = true,
-            Observation::Quorum(QuorumEvent::Deposed { .. }) => return machine.is_active_controller = false,
+            Observation::Quorum(QuorumEvent::Elected { .. }) => {
+                return machine.is_active_controller = true;
+            }
+            Observation::Quorum(QuorumEvent::Deposed { .. }) => {
+                return machine.is_active_controller = false;
+            }
             Observation::Quorum(event) => hash(discriminant(event)),
             Observation::Group(_, event) => hash(discriminant(event)),
             Observation::Transaction(_, event) => hash(discriminant(event)),
             Observation::Broker(event) => hash(discriminant(event)),
-            Observation::Log(_, event @ (LogEvent::Compacted { .. } | LogEvent::StartMoved { .. })) => {
-                hash(discriminant(event))
-            }
+            Observation::Log(
+                _,
+                event @ (LogEvent::Compacted { .. } | LogEvent::StartMoved { .. }),
+            ) => hash(discriminant(event)),
             _ => return,
         };
         machine.last_event = Some(hash((discriminant(observation), kind)));
@@ -155,14 +171,23 @@ impl State {
     /// The part of a machine's state that matters for every fault.
     fn outline(&self, name: Name) -> u64 {
         let (machine, broker) = (&self.machines[&name], broker_of(&name));
-        let roles = self.partitions.values().filter_map(|partition| Some(partition.role(broker?))).collect_vec();
+        let roles = self
+            .partitions
+            .values()
+            .filter_map(|partition| Some(partition.role(broker?)))
+            .collect_vec();
         hash((is_controller(&name), machine.is_down, machine.is_active_controller, roles))
     }
 
-    /// The part that matters only for a fault of this machine. The first failure can afford a closer look.
+    /// The part that matters only for a fault of this machine. The first failure can afford a
+    /// closer look.
     fn detail(&self, name: Name, is_first: bool) -> u64 {
         let (machine, broker) = (&self.machines[&name], broker_of(&name));
-        let replicas = self.partitions.values().map(|partition| partition.position(broker?, is_first)).collect_vec();
+        let replicas = self
+            .partitions
+            .values()
+            .map(|partition| partition.position(broker?, is_first))
+            .collect_vec();
         hash((!machine.is_down).then_some((machine.last_event, replicas)))
     }
 }
@@ -184,7 +209,9 @@ impl Partition {
                 self.leader = Some((*leader, *leader_epoch));
                 self.sets = [replicas, isr, elr].map(Vec::clone);
             }
-            (Observation::Log(_, event), Some(broker)) => self.replicas.entry(broker).or_default().change_log(event),
+            (Observation::Log(_, event), Some(broker)) => {
+                self.replicas.entry(broker).or_default().change_log(event)
+            }
             (Observation::Replica(_, event), Some(broker)) => {
                 self.replicas.entry(broker).or_default().decide(broker, event)
             }
@@ -192,9 +219,11 @@ impl Partition {
         }
     }
 
-    /// Whether a broker leads or may lead, and whether it has the acknowledged records in memory and on disk.
+    /// Whether a broker leads or may lead, and whether it has the acknowledged records in memory
+    /// and on disk.
     fn role(&self, broker: BrokerId) -> impl Hash {
-        let ends = self.replicas.get(&broker).map_or([0; 2], |replica| [replica.log_end, replica.flushed]);
+        let ends =
+            self.replicas.get(&broker).map_or([0; 2], |replica| [replica.log_end, replica.flushed]);
         let leads = self.leader.is_some_and(|(leader, _)| leader == broker);
         let copies = (self.acknowledged > 0).then(|| ends.map(|end| end >= self.acknowledged));
         (leads, self.sets.each_ref().map(|set| set.contains(&broker)), copies)
@@ -221,7 +250,8 @@ impl Replica {
     fn change_log(&mut self, event: &LogEvent) {
         match event {
             LogEvent::Loaded { log_end, high_watermark, .. } => {
-                (self.leader, self.log_end, self.high_watermark) = (None, log_end.0, high_watermark.0);
+                (self.leader, self.log_end, self.high_watermark) =
+                    (None, log_end.0, high_watermark.0);
             }
             LogEvent::Appended { batches, .. } => {
                 self.log_end = batches.last().map_or(self.log_end, |batch| batch.last_offset.0 + 1);
@@ -235,46 +265,69 @@ impl Replica {
 
     fn decide(&mut self, broker: BrokerId, event: &ReplicaEvent) {
         let (leader, epoch, log_end) = match *event {
-            ReplicaEvent::BecameLeader { leader_epoch, log_end, .. } => (broker, leader_epoch, log_end.0),
-            ReplicaEvent::BecameFollower { leader, leader_epoch, log_end } => (leader, leader_epoch, log_end.0),
+            ReplicaEvent::BecameLeader { leader_epoch, log_end, .. } => {
+                (broker, leader_epoch, log_end.0)
+            }
+            ReplicaEvent::BecameFollower { leader, leader_epoch, log_end } => {
+                (leader, leader_epoch, log_end.0)
+            }
             ReplicaEvent::HighWatermark { offset, .. } => return self.high_watermark = offset.0,
             ReplicaEvent::IsrView { pending, .. } => return self.has_proposed_isr = pending,
             ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd => return,
         };
         // A broker with an empty disk loads no log, so only its new role shows what it has lost.
-        let [high_watermark, flushed] = [self.high_watermark, self.flushed].map(|offset| offset.min(log_end));
-        *self = Replica { leader: Some((leader, epoch)), log_end, high_watermark, flushed, has_proposed_isr: false };
+        let [high_watermark, flushed] =
+            [self.high_watermark, self.flushed].map(|offset| offset.min(log_end));
+        *self = Replica {
+            leader: Some((leader, epoch)),
+            log_end,
+            high_watermark,
+            flushed,
+            has_proposed_isr: false,
+        };
     }
 }
 
 impl Space {
-    /// The failures that can follow a schedule, in the order of time. `run` comes from [`Space::run_on`].
-    /// Without a schedule, the slow messages come too.
+    /// The failures that can follow a schedule, in the order of time. `run` comes from
+    /// [`Space::run_on`]. Without a schedule, the slow messages come too.
     pub(super) fn candidates(&self, schedule: &[Step], run: &RunOutcome) -> Vec<Candidate> {
-        let events = run.trace.iter().take_while(|event| event.what != TraceKind::Phase(Phase::Healed));
+        let events =
+            run.trace.iter().take_while(|event| event.what != TraceKind::Phase(Phase::Healed));
         // A violation changes no state, and has the time at which it began.
-        let events = events.filter(|event| !matches!(event.what, TraceKind::Violated { .. })).collect_vec();
-        let after = |event: &TraceEvent| Duration::from_micros(event.at.since(run.started_at).as_micros() as u64 + 1);
+        let events =
+            events.filter(|event| !matches!(event.what, TraceKind::Violated { .. })).collect_vec();
+        let after = |event: &TraceEvent| {
+            Duration::from_micros(event.at.since(run.started_at).as_micros() as u64 + 1)
+        };
         let last_write = events.iter().copied().rfind(|event| is_write(event)).map(after);
         let own_faults = self.variant().faults.len();
-        let last_own_fault = run.faults.iter().filter(|fault| fault.index < own_faults).map(|fault| fault.at).max();
+        let last_own_fault =
+            run.faults.iter().filter(|fault| fault.index < own_faults).map(|fault| fault.at).max();
         let combined = topology::combined(self.variant());
         let (reductions, is_first) = (self.options.reductions, self.failures(schedule) == 0);
 
         let (mut state, mut seen, mut all) = (State::default(), BTreeSet::new(), Vec::new());
         for (index, event) in events.iter().enumerate() {
             let host = combined.iter().find(|(_, controller)| controller == event.machine.as_str());
-            state.apply(host.map_or(event.machine, |(broker, _)| Name::of(broker)), event, own_faults);
+            state.apply(
+                host.map_or(event.machine, |(broker, _)| Name::of(broker)),
+                event,
+                own_faults,
+            );
             let at = after(event);
             let gap = events.get(index + 1).map_or(self.alphabet.recovery, |next| after(next) - at);
             if gap.is_zero() || schedule.last().is_some_and(|last| at < last.at) {
                 continue;
             }
-            // The scenario's own faults do not wait for ours, so the time matters until the last of them.
-            let awaits_own_fault = last_own_fault.is_some_and(|last| at.as_nanos() < last.as_nanos().into());
+            // The scenario's own faults do not wait for ours, so the time matters until the last of
+            // them.
+            let awaits_own_fault =
+                last_own_fault.is_some_and(|last| at.as_nanos() < last.as_nanos().into());
             let moment = hash((
                 (state.own_faults, awaits_own_fault.then_some(at.as_secs()), Some(at) < last_write),
-                // The first failure meets every record. For further ones, a record stands for all that follow it.
+                // The first failure meets every record. For further ones, a record stands for all
+                // that follow it.
                 is_first.then_some(state.progress),
                 (!reductions.unchanged).then_some(at),
                 (!reductions.revisits).then_some(schedule),
@@ -290,30 +343,56 @@ impl Space {
         all
     }
 
-    /// The steps that are possible in a state, each with a hash of its family, the cluster and its target.
-    fn keys(&self, schedule: &[Step], state: &State, at: Duration) -> impl Iterator<Item = (Step, u64)> {
+    /// The steps that are possible in a state, each with a hash of its family, the cluster and its
+    /// target.
+    fn keys(
+        &self,
+        schedule: &[Step],
+        state: &State,
+        at: Duration,
+    ) -> impl Iterator<Item = (Step, u64)> {
         let letters = &self.alphabet.letters;
-        let is_active = |step: &&Step| letters[step.letter].lasts.is_none_or(|lasts| at < step.at + lasts);
-        let mut active = schedule.iter().filter(is_active).map(|step| &letters[step.letter]).collect_vec();
-        // After the first failure, it matters only whether some messages are slow, and to which states that has led.
+        let is_active =
+            |step: &&Step| letters[step.letter].lasts.is_none_or(|lasts| at < step.at + lasts);
+        let mut active =
+            schedule.iter().filter(is_active).map(|step| &letters[step.letter]).collect_vec();
+        // After the first failure, it matters only whether some messages are slow, and to which
+        // states that has led.
         let is_slow = active.iter().any(|letter| !letter.kind.is_counted());
         let is_first = self.failures(schedule) == 0;
         active.retain(|letter| is_first || letter.kind.is_counted());
         let is_server = |name: &Name| broker_of(name).is_some() || is_controller(name);
         let has_names = !self.options.reductions.symmetry || !self.is_symmetric();
         let views = |name: &Name| {
-            let faults = active.iter().filter(|letter| letter.machines.contains(name)).map(|letter| letter.family);
-            let outline = hash((has_names.then_some(name), state.outline(*name), faults.sorted().collect_vec()));
+            let faults = active
+                .iter()
+                .filter(|letter| letter.machines.contains(name))
+                .map(|letter| letter.family);
+            let outline = hash((
+                has_names.then_some(name),
+                state.outline(*name),
+                faults.sorted().collect_vec(),
+            ));
             (*name, (outline, state.detail(*name, is_first)))
         };
         let views = BTreeMap::from_iter(state.machines.keys().map(views));
-        let servers = views.iter().filter(|(name, _)| is_server(name)).map(|(_, (outline, _))| *outline);
-        let cluster =
-            hash((is_slow, servers.sorted().collect_vec(), active.iter().map(|it| it.family).sorted().collect_vec()));
-        let possible = letters.iter().enumerate().filter(move |(_, it)| self.is_possible(it, schedule, state, at));
+        let servers =
+            views.iter().filter(|(name, _)| is_server(name)).map(|(_, (outline, _))| *outline);
+        let cluster = hash((
+            is_slow,
+            servers.sorted().collect_vec(),
+            active.iter().map(|it| it.family).sorted().collect_vec(),
+        ));
+        let possible = letters
+            .iter()
+            .enumerate()
+            .filter(move |(_, it)| self.is_possible(it, schedule, state, at));
         possible.map(move |(index, letter)| {
             let is_counted = letter.kind.is_counted();
-            let targets = letter.machines.iter().map(|name| (views[name].0, is_counted.then_some(views[name].1)));
+            let targets = letter
+                .machines
+                .iter()
+                .map(|name| (views[name].0, is_counted.then_some(views[name].1)));
             let step = Step { letter: index, at: if is_counted { at } else { Duration::ZERO } };
             (step, hash((letter.family, cluster, targets.sorted().collect_vec())))
         })
@@ -322,23 +401,30 @@ impl Space {
     /// Whether nothing in the scenario or the alphabet treats one server differently from another.
     fn is_symmetric(&self) -> bool {
         let (variant, cluster) = (self.variant(), &self.variant().cluster);
-        let is_uniform = cluster.links.is_empty() && cluster.clocks.is_empty() && cluster.racks.is_empty();
-        let has_mixed_roles = cluster.observers > 0 || (cluster.is_combined && cluster.controllers < cluster.brokers);
-        is_uniform && !has_mixed_roles && variant.faults.is_empty() && !self.options.kinds.contains(&Kind::Reassign)
+        let is_uniform =
+            cluster.links.is_empty() && cluster.clocks.is_empty() && cluster.racks.is_empty();
+        let has_mixed_roles =
+            cluster.observers > 0 || (cluster.is_combined && cluster.controllers < cluster.brokers);
+        is_uniform
+            && !has_mixed_roles
+            && variant.faults.is_empty()
+            && !self.options.kinds.contains(&Kind::Reassign)
     }
 
     fn is_possible(&self, letter: &Letter, schedule: &[Step], state: &State, at: Duration) -> bool {
         let mut earlier = schedule.iter().map(|step| &self.alphabet.letters[step.letter]);
         // A machine that the scenario itself has stopped still has a page cache and a disk to lose.
-        let needs_process =
-            !matches!(letter.kind, Kind::PowerLoss | Kind::LostDisk) || self.variant().faults.is_empty();
-        let is_there = |name: &Name| state.machines.get(name).is_some_and(|it| !(it.is_down && needs_process));
+        let needs_process = !matches!(letter.kind, Kind::PowerLoss | Kind::LostDisk)
+            || self.variant().faults.is_empty();
+        let is_there =
+            |name: &Name| state.machines.get(name).is_some_and(|it| !(it.is_down && needs_process));
         let fits = match letter.kind {
             Kind::Slow => schedule.is_empty() && at <= Duration::from_micros(1),
             // A workload has room for one crash, after its start.
             Kind::ClientCrash => {
                 let has_started = |workload: &Workload| {
-                    let (Workload::Produce { name, start, .. } | Workload::Consume { name, start, .. }) = workload;
+                    let (Workload::Produce { name, start, .. }
+                    | Workload::Consume { name, start, .. }) = workload;
                     name == letter.machines[0].as_str() && *start < at
                 };
                 self.variant().workloads.iter().any(has_started)

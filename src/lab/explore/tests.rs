@@ -7,7 +7,8 @@ use super::search::Count;
 use super::*;
 
 fn three_records() -> Space {
-    let scenario = parse("", "", include_str!("../../../scenarios/acks/three-records.toml")).unwrap();
+    let scenario =
+        parse("", "", include_str!("../../../scenarios/acks/three-records.toml")).unwrap();
     Space::of(&scenario, 2, Options::up_to(3))
 }
 
@@ -18,7 +19,13 @@ fn a_further_fault_meets_the_run_in_which_its_moment_was_found() {
         let schedule = space.sample(3, number);
         let (last, earlier) = schedule.split_last().unwrap();
         let [expected, actual] = [space.run_on(earlier), run_one(&space.scenario(&schedule), 0, 1)]
-            .map(|run| run.trace.iter().filter(|it| it.at < run.started_at + last.at).cloned().collect_vec());
+            .map(|run| {
+                run.trace
+                    .iter()
+                    .filter(|it| it.at < run.started_at + last.at)
+                    .cloned()
+                    .collect_vec()
+            });
         assert_eq!(expected, actual, "sample {number}");
     }
 }
@@ -26,7 +33,8 @@ fn a_further_fault_meets_the_run_in_which_its_moment_was_found() {
 #[test]
 fn every_letter_can_be_written_into_any_scenario() {
     for seed in 1..=faultline_testkit::sweep(3, 100) {
-        let scenario = Scenario { duration: None, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
+        let scenario =
+            Scenario { duration: None, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
         for letter in Alphabet::of(&scenario.variants[0], &Kind::all().collect()).letters {
             let mut changed = scenario.clone();
             letter.add_to(&mut changed.variants[0], Duration::from_secs(1_000));
@@ -43,17 +51,30 @@ fn slow_messages_trigger_no_timeout() {
     for letter in space.alphabet.letters.iter().positions(|letter| letter.kind == Kind::Slow) {
         let run = space.run_on(&[Step { letter, at: Duration::ZERO }]);
         assert_eq!((run.faults.len(), run.timeline.leaderships().len()), (1, 1));
-        assert!(run.trace.iter().all(|event| !matches!(event.what, TraceKind::BatchRetried { .. })));
+        assert!(
+            run.trace.iter().all(|event| !matches!(event.what, TraceKind::BatchRetried { .. }))
+        );
     }
 }
 
 #[test]
 fn a_round_is_complete_only_if_all_its_schedules_were_judged() {
-    let (space, whole) = (three_records(), Count { possible: Some(9), tried: 9, losing: 0, unfinished: 0 });
-    let partial = [Count { tried: 8, ..whole }, Count { unfinished: 1, ..whole }, Count { possible: None, ..whole }];
+    let (space, whole) =
+        (three_records(), Count { possible: Some(9), tried: 9, losing: 0, unfinished: 0 });
+    let partial = [
+        Count { tried: 8, ..whole },
+        Count { unfinished: 1, ..whole },
+        Count { possible: None, ..whole },
+    ];
     for last in partial.into_iter().chain([whole]) {
-        let explored = space.conclude(&Tally { rounds: vec![whole, whole, last], ..Tally::default() }, "");
+        let explored =
+            space.conclude(&Tally { rounds: vec![whole, whole, last], ..Tally::default() }, "");
         assert_eq!(explored.complete_up_to, Some(if last == whole { 2 } else { 1 }));
-        assert_eq!(explored.sentence.contains("not complete"), last != whole, "{}", explored.sentence);
+        assert_eq!(
+            explored.sentence.contains("not complete"),
+            last != whole,
+            "{}",
+            explored.sentence
+        );
     }
 }

@@ -1,17 +1,19 @@
 //! A campaign runs one scenario per seed on all cores, until it runs out of seeds or time.
 //!
-//! Seeds come in blocks, and a block's runs and results depend on nothing outside it. So several machines can share a
-//! campaign, each taking every nth block ([`Shard`]).
+//! Seeds come in blocks, and a block's runs and results depend on nothing outside it. So several
+//! machines can share a campaign, each taking every nth block ([`Shard`]).
 //!
-//! With defects enabled, a campaign hunts for them ([`hunt`]). It tries variations of the seeds that reach a defect,
-//! and ignores failures that also occur without the defects.
+//! With defects enabled, a campaign hunts for them ([`hunt`]). It tries variations of the seeds
+//! that reach a defect, and ignores failures that also occur without the defects.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use faultline_judge::{Cause, Class, Failure, Finding, Promise, Promised, RunOutcome, examine, examine_all};
+use faultline_judge::{
+    Cause, Class, Failure, Finding, Promise, Promised, RunOutcome, examine, examine_all,
+};
 use faultline_protocol::defect::Defects;
 use faultline_report::RunReport;
 use faultline_runner::pool::{self, lock};
@@ -30,8 +32,8 @@ use crate::shard::{self, Plan, Shard};
 /// A campaign tells and verifies the stories of the seeds that are multiples of this.
 pub const EXPLAINS_EVERY: u64 = 8;
 
-/// The runs in which a campaign looks for harm that only its defects do. They take a few seconds, and some defects
-/// never harm a record.
+/// The runs in which a campaign looks for harm that only its defects do. They take a few seconds,
+/// and some defects never harm a record.
 const PATIENCE: u64 = 200;
 
 /// The definition of a campaign's runs, independent of how many machines share them.
@@ -48,7 +50,8 @@ pub struct Campaign {
     pub own: Option<UserScenario>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steering: Option<Steering>,
-    /// Whether the stories of every run are verified, and not only those of one seed in [`EXPLAINS_EVERY`].
+    /// Whether the stories of every run are verified, and not only those of one seed in
+    /// [`EXPLAINS_EVERY`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub explains_all: bool,
 }
@@ -74,13 +77,16 @@ impl UserScenario {
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
         let mut scenario = faultline_scenario::parse("own", &self.file, &self.text)?;
         let has = |label: &str, wanted: &str| label.split(',').any(|value| value == wanted.trim());
-        scenario.variants.retain(|variant| self.variant.iter().all(|wanted| has(&variant.label(), wanted)));
+        scenario
+            .variants
+            .retain(|variant| self.variant.iter().all(|wanted| has(&variant.label(), wanted)));
         Ok(scenario)
     }
 
     /// The options that choose it, each after a space.
     fn options(&self) -> String {
-        let variant: String = self.variant.iter().map(|value| format!(" --variant {value}")).collect();
+        let variant: String =
+            self.variant.iter().map(|value| format!(" --variant {value}")).collect();
         format!(" --scenario {}{variant}", self.file)
     }
 }
@@ -94,13 +100,18 @@ impl Plan for Campaign {
     }
 
     fn command(&self) -> String {
-        let defects: String = self.defects.iter().map(|defect| format!(" --defect {defect}")).collect();
+        let defects: String =
+            self.defects.iter().map(|defect| format!(" --defect {defect}")).collect();
         let Campaign { profile, first_seed, seeds, .. } = self;
         let own = self.own.as_ref().map_or_else(String::new, UserScenario::options);
-        let steering = self.steering.as_ref().map_or_else(String::new, |by| format!(" --coverage {}", by.file));
+        let steering = self
+            .steering
+            .as_ref()
+            .map_or_else(String::new, |by| format!(" --coverage {}", by.file));
         let explain = if self.explains_all { " --explain-all" } else { "" };
         format!(
-            "faultline fuzz{own}{steering}{explain} --profile {}{defects} --seed {first_seed} --seeds {seeds}",
+            "faultline fuzz{own}{steering}{explain} --profile {}{defects} --seed {first_seed} \
+             --seeds {seeds}",
             profile.name()
         )
     }
@@ -108,7 +119,9 @@ impl Plan for Campaign {
     fn changed_input(&self, other: &Campaign) -> String {
         match (&self.own, &self.steering) {
             (Some(own), _) if self.own != other.own => format!("the scenario {}", own.file),
-            (_, Some(steering)) => format!("the coverage file {} (every merge adds to it)", steering.file),
+            (_, Some(steering)) => {
+                format!("the coverage file {} (every merge adds to it)", steering.file)
+            }
             (_, None) => "the campaign".to_owned(),
         }
     }
@@ -139,9 +152,14 @@ impl Campaign {
         with_defects(generate::schedule(&own, self.profile, seed), defects)
     }
 
-    /// Judges a run. A known defect of Kafka fails it only by breaking an expectation of the user's scenario.
-    /// `seed` is that of the campaign, which stays the same while its scenario is shrunk.
-    fn examine(&self, seed: u64, scenario: &Scenario, outcome: &RunOutcome) -> (Option<Failure>, Vec<Finding>) {
+    /// Judges a run. A known defect of Kafka fails it only by breaking an expectation of the user's
+    /// scenario. `seed` is that of the campaign, which stays the same while its scenario is shrunk.
+    fn examine(
+        &self,
+        seed: u64,
+        scenario: &Scenario,
+        outcome: &RunOutcome,
+    ) -> (Option<Failure>, Vec<Finding>) {
         if self.own.is_none() && outcome.end != End::Complete {
             return examine_all(outcome);
         }
@@ -153,25 +171,36 @@ impl Campaign {
         let is_explained = self.explains_all || seed.is_multiple_of(EXPLAINS_EVERY);
         let failure = failure
             .or_else(|| second_opinion::check(&scenario.variants[0], outcome, &report))
-            .or_else(|| is_explained.then(|| second_opinion::check_statements(scenario, outcome))?);
+            .or_else(|| {
+                is_explained.then(|| second_opinion::check_statements(scenario, outcome))?
+            });
         (failure, report.findings)
     }
 
-    /// Whether the campaign's defects [do the harm](hunt::defects_do_the_harm) of a generated scenario.
+    /// Whether the campaign's defects [do the harm](hunt::defects_do_the_harm) of a generated
+    /// scenario.
     fn shows_harm(&self, seed: u64) -> bool {
-        let scenario = (!self.defects.is_empty() && self.own.is_none()).then(|| self.scenario(seed));
+        let scenario =
+            (!self.defects.is_empty() && self.own.is_none()).then(|| self.scenario(seed));
         scenario.is_some_and(|it| hunt::defects_do_the_harm(&it, &run_one(&it, 0, it.seed)))
     }
 
     /// The first run of a failure that does its harm only with the campaign's defects.
     pub fn harmful_case(&self, found: &Found) -> Option<Found> {
-        let seed = found.seeds.iter().copied().take(PATIENCE as usize).find(|seed| self.shows_harm(*seed))?;
+        let seed = found
+            .seeds
+            .iter()
+            .copied()
+            .take(PATIENCE as usize)
+            .find(|seed| self.shows_harm(*seed))?;
         Some(Found { failure: attempt(self, seed).failure?, seeds: BTreeSet::from([seed]) })
     }
 
     /// Shrinks the failing run with the lowest seed.
     pub fn shrink(&self, found: &Found) -> Shrunk {
-        let oracle = |scenario: &Scenario, outcome: &RunOutcome| self.examine(found.seed(), scenario, outcome).0;
+        let oracle = |scenario: &Scenario, outcome: &RunOutcome| {
+            self.examine(found.seed(), scenario, outcome).0
+        };
         let shrink = match self.own {
             Some(_) => shrink::shrink_faults,
             None if self.shows_harm(found.seed()) => shrink::shrink_harm,
@@ -199,7 +228,14 @@ pub struct Part {
 impl Part {
     /// The whole campaign, without limits.
     pub fn whole(jobs: usize) -> Part {
-        Part { shard: Shard::WHOLE, blocks_done: 0, time: None, jobs, failures_max: usize::MAX, seeks_harm: false }
+        Part {
+            shard: Shard::WHOLE,
+            blocks_done: 0,
+            time: None,
+            jobs,
+            failures_max: usize::MAX,
+            seeks_harm: false,
+        }
     }
 }
 
@@ -389,16 +425,25 @@ impl Work {
         self.taken += 1;
         self.started.entry(block).or_insert_with(|| {
             let seeds_left = hunt::BLOCK.min(campaign.seeds - start);
-            let is_plain = campaign.defects.is_empty() && campaign.own.is_none() && campaign.steering.is_none();
-            Started { seeds_left, steers_itself: is_plain && seeds_left == hunt::BLOCK, ..Started::default() }
+            let is_plain = campaign.defects.is_empty()
+                && campaign.own.is_none()
+                && campaign.steering.is_none();
+            Started {
+                seeds_left,
+                steers_itself: is_plain && seeds_left == hunt::BLOCK,
+                ..Started::default()
+            }
         });
         let seed = campaign.first_seed.wrapping_add(number);
-        let seed = campaign.steering.as_ref().map_or(seed, |steering| steering.store.steer(seed, campaign.defects));
+        let seed = campaign
+            .steering
+            .as_ref()
+            .map_or(seed, |steering| steering.store.steer(seed, campaign.defects));
         Some(Task { seed, block, is_variation: false })
     }
 
-    /// Records a finished run, and returns its block if that is now complete. A block's variations are queued once all
-    /// its seeds are done, so they do not depend on the order of completion.
+    /// Records a finished run, and returns its block if that is now complete. A block's variations
+    /// are queued once all its seeds are done, so they do not depend on the order of completion.
     fn done(&mut self, task: Task, attempt: Attempt) -> Option<Block> {
         let Task { seed, block, is_variation } = task;
         self.tally.add_run(seed, &attempt);
@@ -408,7 +453,9 @@ impl Work {
         if is_variation {
             started.variations_left -= 1;
         } else {
-            started.promising.extend((attempt.is_promising && generate::variation(seed, 0) == seed).then_some(seed));
+            started.promising.extend(
+                (attempt.is_promising && generate::variation(seed, 0) == seed).then_some(seed),
+            );
             started.seeds_left -= 1;
             if started.seeds_left == 0 {
                 started.promising.sort_unstable();
@@ -416,7 +463,11 @@ impl Work {
                 let rare = started.steers_itself.then(|| started.tally.coverage.rare_variations());
                 let variations = variations.chain(rare.into_iter().flatten());
                 let before = self.variations.len();
-                self.variations.extend(variations.map(|seed| Task { seed, block, is_variation: true }));
+                self.variations.extend(variations.map(|seed| Task {
+                    seed,
+                    block,
+                    is_variation: true,
+                }));
                 started.variations_left = self.variations.len() - before;
             }
         }
@@ -450,15 +501,23 @@ fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
     let Trial { asked, failure, known, promises, points, .. } = trial(campaign.defects);
     let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
     let is_new = campaign.steering.as_ref().is_some_and(|steering| steering.store.is_new(&points));
-    let counts =
-        |failure: &Failure| campaign.defects.is_empty() || is_reached && !trial(Defects::NONE).fails_like(failure);
-    Attempt { is_promising: is_reached || is_new, failure: failure.filter(counts), known, promises, points }
+    let counts = |failure: &Failure| {
+        campaign.defects.is_empty() || is_reached && !trial(Defects::NONE).fails_like(failure)
+    };
+    Attempt {
+        is_promising: is_reached || is_new,
+        failure: failure.filter(counts),
+        known,
+        promises,
+        points,
+    }
 }
 
-/// Runs a part of a campaign until it is done or `stop` is set. `progress` receives the tally after every run, and
-/// `complete` receives each finished block.
+/// Runs a part of a campaign until it is done or `stop` is set. `progress` receives the tally after
+/// every run, and `complete` receives each finished block.
 ///
-/// Failures are sorted by their lowest seed. Unless the campaign ends early, they do not depend on the number of jobs.
+/// Failures are sorted by their lowest seed. Unless the campaign ends early, they do not depend on
+/// the number of jobs.
 pub fn run(
     campaign: &Campaign,
     part: &Part,
@@ -489,7 +548,8 @@ fn run_with(
     };
     pool::for_each(part.jobs, next, |task| {
         let attempt = attempt(task.seed);
-        let is_harmful = part.seeks_harm && attempt.failure.is_some() && campaign.shows_harm(task.seed);
+        let is_harmful =
+            part.seeks_harm && attempt.failure.is_some() && campaign.shows_harm(task.seed);
         let mut work = lock(&work);
         work.has_harmful_case |= is_harmful;
         let block = work.done(task, attempt);
@@ -515,7 +575,8 @@ mod tests {
     /// Seven blocks, the last one short.
     const CAMPAIGN: Campaign = Campaign::plain(Profile::All, 7 * hunt::BLOCK - 40);
 
-    /// The variations from three blocks in which every seventh seed reaches the defect, finished in the given order.
+    /// The variations from three blocks in which every seventh seed reaches the defect, finished in
+    /// the given order.
     fn variations(order: impl Fn(&mut Vec<Task>)) -> Vec<u64> {
         let defects = Defects::NONE.with(Defect::IgnoreMinIsr);
         let campaign = Campaign { defects, seeds: 3 * hunt::BLOCK, ..CAMPAIGN };
@@ -544,16 +605,24 @@ mod tests {
         let signature = Signature { rule: rule.clone().into(), site: String::new() };
         let broken = BTreeMap::from([(rule, format!("seed {seed}"))]);
         let failure = seed.is_multiple_of(49).then_some(Failure { signature, broken });
-        let points = [(("leader: just elected", ["crash", "pause"][(seed % 2) as usize]), 1)].into();
+        let points =
+            [(("leader: just elected", ["crash", "pause"][(seed % 2) as usize]), 1)].into();
         let known = seed.is_multiple_of(300).then_some(Cause::NotLetGo).into_iter().collect();
-        Attempt { is_promising: seed.is_multiple_of(7), failure, known, promises: BTreeMap::new(), points }
+        Attempt {
+            is_promising: seed.is_multiple_of(7),
+            failure,
+            known,
+            promises: BTreeMap::new(),
+            points,
+        }
     }
 
     /// The blocks of a part, and all of its runs.
     fn pretend_to_run(part: &Part, stop_after: u64) -> (Vec<Block>, Tally) {
         let (stop, blocks) = (AtomicBool::new(false), Mutex::new(Vec::new()));
         let progress = |tally: &Tally| stop.store(tally.runs >= stop_after, Ordering::Relaxed);
-        let tally = run_with(&CAMPAIGN, part, &stop, pretend, progress, |block| lock(&blocks).push(block));
+        let tally =
+            run_with(&CAMPAIGN, part, &stop, pretend, progress, |block| lock(&blocks).push(block));
         let mut blocks = blocks.into_inner().expect("nobody panicked");
         blocks.sort_by_key(|block| block.block);
         (blocks, Tally { wall: Duration::ZERO, ..tally })
@@ -563,7 +632,10 @@ mod tests {
     fn shards_find_together_what_one_machine_finds() {
         let (blocks, whole) = pretend_to_run(&Part::whole(1), u64::MAX);
         assert!(whole.runs > CAMPAIGN.seeds && whole.found.len() == 3, "{whole:?}");
-        assert!(matches!(whole.known[&Cause::NotLetGo], Known { runs: 5.., seed: 300 }), "{whole:?}");
+        assert!(
+            matches!(whole.known[&Cause::NotLetGo], Known { runs: 5.., seed: 300 }),
+            "{whole:?}"
+        );
         for of in [1, 2, 3, 7, 9] {
             let (mut joined, mut all) = (Tally::default(), Vec::new());
             for number in 1..=of {

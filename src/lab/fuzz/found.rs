@@ -1,5 +1,6 @@
-//! Writes a failure as a scenario file with a title, an explanation and expectations. Running the file reproduces the
-//! failure. A generated scenario expects its failure. A user's scenario keeps its expectations, so it still fails.
+//! Writes a failure as a scenario file with a title, an explanation and expectations. Running the
+//! file reproduces the failure. A generated scenario expects its failure. A user's scenario keeps
+//! its expectations, so it still fails.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -37,7 +38,8 @@ pub enum Origin<'a> {
 
 /// The scenario file of a shrunk failure.
 ///
-/// With defects, the file has one variant without them and one with them, provided that the first passes.
+/// With defects, the file has one variant without them and one with them, provided that the first
+/// passes.
 pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
     let defects = shrunk.scenario.variants[0].cluster.defects;
     let stem = stem(shrunk, defects, origin);
@@ -49,7 +51,8 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
         let text = faultline_scenario::render(own, &explanation(shrunk, origin, &report));
         return File { name: format!("{stem}.toml"), text, verdict: report.verdict };
     }
-    let mut scenario = Scenario { name: stem.clone(), title: title(shrunk, defects), ..shrunk.scenario.clone() };
+    let mut scenario =
+        Scenario { name: stem.clone(), title: title(shrunk, defects), ..shrunk.scenario.clone() };
     let mut rules: BTreeSet<String> = shrunk.failure.broken.keys().cloned().collect();
     rules.retain(|rule| faultline_scenario::metric(rule).is_some());
     let mut report = expect(&mut scenario, &rules);
@@ -59,18 +62,27 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
         report = expect(&mut scenario, &rules);
     }
     let compared = with_and_without(&scenario, defects, &rules);
-    let text =
-        faultline_scenario::render(compared.as_ref().unwrap_or(&scenario), &explanation(shrunk, origin, &report));
+    let text = faultline_scenario::render(
+        compared.as_ref().unwrap_or(&scenario),
+        &explanation(shrunk, origin, &report),
+    );
     File { name: format!("{stem}.toml"), text, verdict: report.verdict }
 }
 
 /// Gives the only variant its expectations, and judges it with them: the finding must occur again.
 fn expect(scenario: &mut Scenario, rules: &BTreeSet<String>) -> RunReport {
-    let some = |metric: &String| Expectation { metric: metric.clone(), topic: None, compare: Comparison::Gt, value: 0 };
+    let some = |metric: &String| Expectation {
+        metric: metric.clone(),
+        topic: None,
+        compare: Comparison::Gt,
+        value: 0,
+    };
     scenario.variants[0].expect = rules.iter().map(some).collect();
     let outcome = run_one(scenario, 0, scenario.seed);
     let report = RunReport::of(scenario, 0, &outcome);
-    let absent = |metric: &str| report.expectations.iter().any(|judged| judged.metric == metric && judged.actual == 0);
+    let absent = |metric: &str| {
+        report.expectations.iter().any(|judged| judged.metric == metric && judged.actual == 0)
+    };
     for expectation in &mut scenario.variants[0].expect {
         if absent(&expectation.metric) {
             expectation.compare = Comparison::Eq;
@@ -79,7 +91,11 @@ fn expect(scenario: &mut Scenario, rules: &BTreeSet<String>) -> RunReport {
     RunReport::of(scenario, 0, &outcome)
 }
 
-fn with_and_without(scenario: &Scenario, defects: Defects, rules: &BTreeSet<String>) -> Option<Scenario> {
+fn with_and_without(
+    scenario: &Scenario,
+    defects: Defects,
+    rules: &BTreeSet<String>,
+) -> Option<Scenario> {
     if defects.is_empty() || rules.is_empty() {
         return None;
     }
@@ -119,14 +135,22 @@ fn stem(shrunk: &Shrunk, defects: Defects, origin: Origin<'_>) -> String {
     let signature = &shrunk.failure.signature;
     let what = match origin {
         Origin::File(file) => {
-            format!("{} {}", Path::new(file).file_stem().unwrap_or_default().display(), signature.rule)
+            format!(
+                "{} {}",
+                Path::new(file).file_stem().unwrap_or_default().display(),
+                signature.rule
+            )
         }
-        Origin::Fuzzer { .. } if defects.is_empty() => format!("{} {}", signature.rule, signature.site),
+        Origin::Fuzzer { .. } if defects.is_empty() => {
+            format!("{} {}", signature.rule, signature.site)
+        }
         Origin::Fuzzer { .. } => format!("{} {}", names(defects), signature.rule),
     };
-    let words: Vec<&str> = what.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let words: Vec<&str> =
+        what.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
     // A name has at most 32 characters, and a number may follow.
-    let mut stems = (1..=words.len()).rev().map(|count| words[..count].join("-").to_ascii_lowercase());
+    let mut stems =
+        (1..=words.len()).rev().map(|count| words[..count].join("-").to_ascii_lowercase());
     stems.find(|stem| stem.len() <= 30).unwrap_or_else(|| "failure".to_owned())
 }
 
@@ -136,30 +160,44 @@ fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<S
         Origin::Fuzzer { profile, seed } => format!("seed {seed} of profile {}", profile.name()),
         Origin::File(file) => file.to_owned(),
     };
-    let (before, after) = (count(faults_before as u64, "fault"), count(faults_after as u64, "fault"));
+    let (before, after) =
+        (count(faults_before as u64, "fault"), count(faults_after as u64, "fault"));
     let needed = shrunk.needed.iter().filter(|needed| **needed).count();
     let mut text = String::new();
     let mut say = |prose: String| wrap(&mut text, &prose, "", LOOK);
     if let Origin::File(_) = origin {
         say("This run shows otherwise.".to_owned());
     }
-    say(format!("Shrunk from {from}, from {before} to {after}. {failing} of {counted} seeds fail like this."));
+    say(format!(
+        "Shrunk from {from}, from {before} to {after}. {failing} of {counted} seeds fail like this."
+    ));
     say(match faults_after {
         0 => "It needs no fault.".to_owned(),
-        _ if shrunk.is_certified() => "Certificate: without any one of its faults the run passes.".to_owned(),
-        all => format!("Certificate: partial. The run passes without {needed} of its {all} faults, one at a time."),
+        _ if shrunk.is_certified() => {
+            "Certificate: without any one of its faults the run passes.".to_owned()
+        }
+        all => format!(
+            "Certificate: partial. The run passes without {needed} of its {all} faults, one at a \
+             time."
+        ),
     });
     let broken = Vec::from_iter(&shrunk.failure.broken);
     for same in broken.chunk_by(|one, next| one.1 == next.1) {
         say(format!("{}: {}", same.iter().map(|it| it.0.as_str()).join(", "), same[0].1));
     }
     if let Some(account) = report.refuting_account() {
-        let place = if account.partition.is_empty() { String::new() } else { format!("{}, ", account.partition) };
+        let place = if account.partition.is_empty() {
+            String::new()
+        } else {
+            format!("{}, ", account.partition)
+        };
         text += &format!("\n{place}{}:\n", account.title);
         for line in &account.lines {
             wrap(&mut text, line, "", LOOK);
         }
-    } else if let Some(program) = report.applications.iter().find(|program| !program.story.is_empty()) {
+    } else if let Some(program) =
+        report.applications.iter().find(|program| !program.story.is_empty())
+    {
         text += &format!("\n{}:\n", program.name);
         for line in &program.story {
             wrap(&mut text, line, "", LOOK);

@@ -1,16 +1,19 @@
-//! The search for a known defect: it selects the runs that can show the defect, and the failures that the defect
-//! causes.
+//! The search for a known defect: it selects the runs that can show the defect, and the failures
+//! that the defect causes.
 //!
-//! A run that never reaches a defect is the same without it, byte for byte ([`RunOutcome::asked`]). Its failures do not
-//! count, and neither do failures that also occur without the defect. Few seeds reach a defect that is hard to find, so
-//! each of them gets variations ([`generate::variation`]). The fewer seeds there are, the more variations each gets.
+//! A run that never reaches a defect is the same without it, byte for byte ([`RunOutcome::asked`]).
+//! Its failures do not count, and neither do failures that also occur without the defect. Few seeds
+//! reach a defect that is hard to find, so each of them gets variations ([`generate::variation`]).
+//! The fewer seeds there are, the more variations each gets.
 //!
 //! [`RunOutcome::asked`]: faultline_judge::RunOutcome::asked
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_judge::{Cause, Class, Failure, Finding, Judge, Promise, Promised, RunOutcome, examine_all};
+use faultline_judge::{
+    Cause, Class, Failure, Finding, Judge, Promise, Promised, RunOutcome, examine_all,
+};
 use faultline_protocol::defect::{Asked, Defects};
 use faultline_report::{Harm, RunReport};
 use faultline_runner::run::{run_one, thread_cpu_time};
@@ -20,13 +23,15 @@ use faultline_trace::outcome::End;
 use super::coverage::{self, Points};
 use super::{Profile, campaign, generate};
 
-/// The number of seeds in a block. After a block, up to as many variations of the seeds that reached the defect are
-/// tried.
+/// The number of seeds in a block. After a block, up to as many variations of the seeds that
+/// reached the defect are tried.
 pub const BLOCK: u64 = 250;
-/// A defect that has not shown within this many seeds is hard to find. Only then are variations tried.
+/// A defect that has not shown within this many seeds is hard to find. Only then are variations
+/// tried.
 pub const EASY: u64 = 2 * BLOCK;
 
-/// Counting the records under each promise needs an index of all records, so a campaign takes a sample.
+/// Counting the records under each promise needs an index of all records, so a campaign takes a
+/// sample.
 pub const COUNTS_PROMISES_EVERY: u64 = 4;
 
 /// One run with its verdict.
@@ -60,12 +65,26 @@ impl Trial {
         let (failure, findings) = examine(&scenario, &outcome);
         let causes = findings.iter().filter_map(|finding| finding.ruling.cause());
         let known = causes.filter(|cause| cause.class() == Class::KnownDefect).collect();
-        let own = thread_cpu_time().zip(before).map_or(Duration::ZERO, |(after, before)| after.saturating_sub(before));
+        let own = thread_cpu_time()
+            .zip(before)
+            .map_or(Duration::ZERO, |(after, before)| after.saturating_sub(before));
         let cpu = outcome.cpu.unwrap_or(Duration::from_millis(outcome.wall_ms)) + own;
         let points = coverage::points(&scenario.variants[0], &outcome);
-        let judge = scenario.seed.is_multiple_of(COUNTS_PROMISES_EVERY).then(|| Judge::of(&outcome));
-        let promises = judge.into_iter().flat_map(|judge| Promise::ALL.map(|of| (of, judge.promised(of)))).collect();
-        Trial { scenario, points, promises, asked: outcome.asked, failure, known, cpu_us: cpu.as_micros() as u64 }
+        let judge =
+            scenario.seed.is_multiple_of(COUNTS_PROMISES_EVERY).then(|| Judge::of(&outcome));
+        let promises = judge
+            .into_iter()
+            .flat_map(|judge| Promise::ALL.map(|of| (of, judge.promised(of))))
+            .collect();
+        Trial {
+            scenario,
+            points,
+            promises,
+            asked: outcome.asked,
+            failure,
+            known,
+            cpu_us: cpu.as_micros() as u64,
+        }
     }
 
     pub fn fails_like(&self, other: &Failure) -> bool {
@@ -73,10 +92,11 @@ impl Trial {
     }
 }
 
-/// Whether a run harms records, and its worst kind of harm does not occur without the scenario's defects. A reader
-/// sees in such a run what the defects do.
+/// Whether a run harms records, and its worst kind of harm does not occur without the scenario's
+/// defects. A reader sees in such a run what the defects do.
 pub fn defects_do_the_harm(scenario: &Scenario, outcome: &RunOutcome) -> bool {
-    const HARMS: [Harm; 5] = [Harm::Gone, Harm::Skipped, Harm::Unprocessed, Harm::Repeated, Harm::Reordered];
+    const HARMS: [Harm; 5] =
+        [Harm::Gone, Harm::Skipped, Harm::Unprocessed, Harm::Repeated, Harm::Reordered];
     if scenario.variants[0].cluster.defects.is_empty() || outcome.end != End::Complete {
         return false;
     }
@@ -89,8 +109,9 @@ pub fn defects_do_the_harm(scenario: &Scenario, outcome: &RunOutcome) -> bool {
     })
 }
 
-/// Returns the variations to try after the block that ends before seed number `end` of a campaign. `reached` holds the
-/// seeds that reached the defect. They share one block's worth of variations evenly.
+/// Returns the variations to try after the block that ends before seed number `end` of a campaign.
+/// `reached` holds the seeds that reached the defect. They share one block's worth of variations
+/// evenly.
 pub fn variations(reached: &[u64], end: u64) -> impl Iterator<Item = u64> {
     let of_each = if end > EASY { BLOCK / (reached.len() as u64).max(1) } else { 0 };
     let numbers = 1..=u16::try_from(of_each).expect("blocks are small");
@@ -107,7 +128,11 @@ mod tests {
         assert_eq!(count(&[]), 0);
         assert_eq!(count(&[7]), BLOCK);
         assert_eq!(count(&[7, 8, 9]), BLOCK / 3 * 3);
-        assert_eq!(count(&(0..BLOCK).collect::<Vec<_>>()), BLOCK, "one of each if all seeds reach the defect");
+        assert_eq!(
+            count(&(0..BLOCK).collect::<Vec<_>>()),
+            BLOCK,
+            "one of each if all seeds reach the defect"
+        );
     }
 
     #[test]

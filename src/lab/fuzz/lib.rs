@@ -1,13 +1,14 @@
-//! The fuzzer: it generates whole scenarios, runs and judges them, and shrinks those that fail. The command line and
-//! the library's proptest strategies call it.
+//! The fuzzer: it generates whole scenarios, runs and judges them, and shrinks those that fail. The
+//! command line and the library's proptest strategies call it.
 //!
-//! [`generate`] draws a scenario from a seed, and [`faultline_judge`] decides whether its run shows a bug. [`campaign`]
-//! repeats that over many seeds, which [`shard`] splits between machines, and [`hunt`] searches for known defects.
-//! [`shrink`] reduces a failing scenario, [`found`] writes it as a scenario file, and [`report`] lists all failures.
-//! [`coverage`] steers the next campaign. [`second_opinion`] checks the figures of every run.
+//! [`generate`] draws a scenario from a seed, and [`faultline_judge`] decides whether its run shows
+//! a bug. [`campaign`] repeats that over many seeds, which [`shard`] splits between machines, and
+//! [`hunt`] searches for known defects. [`shrink`] reduces a failing scenario, [`found`] writes it
+//! as a scenario file, and [`report`] lists all failures. [`coverage`] steers the next campaign.
+//! [`second_opinion`] checks the figures of every run.
 //!
-//! A generated scenario is rendered and parsed again before it runs. So it is always a valid file, and that file and
-//! its seed determine the run.
+//! A generated scenario is rendered and parsed again before it runs. So it is always a valid file,
+//! and that file and its seed determine the run.
 
 pub mod campaign;
 pub mod coverage;
@@ -24,30 +25,55 @@ use serde::{Deserialize, Serialize};
 
 /// The area of Kafka on which a campaign concentrates.
 #[derive(
-    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, strum::IntoStaticStr, strum::EnumString,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Debug,
+    Serialize,
+    Deserialize,
+    strum::IntoStaticStr,
+    strum::EnumString
 )]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Profile {
-    /// Leadership, ISR, high watermark and truncation: network faults, pauses and crashes of three brokers or so.
+    /// Leadership, ISR, high watermark and truncation: network faults, pauses and crashes of three
+    /// brokers or so.
     Replication,
-    /// Durability: power losses, crashes, clean shutdowns and isolated brokers, with small segments and rare flushes.
+    /// Durability: power losses, crashes, clean shutdowns and isolated brokers, with small segments
+    /// and rare flushes.
     Storage,
-    /// Consumer groups: members that come and go, coordinators that fail, `__consumer_offsets` on one to three brokers.
+    /// Consumer groups: members that come and go, coordinators that fail, `__consumer_offsets` on
+    /// one to three brokers.
     Groups,
     /// Transactional producers, and groups that read, transform and write in transactions.
     Transactions,
     /// Replication and storage, combined with every other feature of one cluster.
     All,
-    /// Two clusters and MirrorMaker: faults of all three and of their links, with and without a failover.
+    /// Two clusters and MirrorMaker: faults of all three and of their links, with and without a
+    /// failover.
     Mirror,
 }
 
 impl Profile {
-    pub const ALL: [Profile; 6] =
-        [Profile::Replication, Profile::Storage, Profile::Groups, Profile::Transactions, Profile::All, Profile::Mirror];
-    pub const OF_ONE_CLUSTER: [Profile; 5] =
-        [Profile::Replication, Profile::Storage, Profile::Groups, Profile::Transactions, Profile::All];
+    pub const ALL: [Profile; 6] = [
+        Profile::Replication,
+        Profile::Storage,
+        Profile::Groups,
+        Profile::Transactions,
+        Profile::All,
+        Profile::Mirror,
+    ];
+    pub const OF_ONE_CLUSTER: [Profile; 5] = [
+        Profile::Replication,
+        Profile::Storage,
+        Profile::Groups,
+        Profile::Transactions,
+        Profile::All,
+    ];
 
     /// Looks a profile up by its [name](Profile::name).
     pub fn named(name: &str) -> Option<Profile> {
@@ -60,12 +86,15 @@ impl Profile {
     }
 }
 
-/// Renders a scenario and parses it again, which validates it and types its configurations. `None` if it is invalid.
+/// Renders a scenario and parses it again, which validates it and types its configurations. `None`
+/// if it is invalid.
 pub fn reparsed(draft: &Scenario) -> Option<Scenario> {
-    faultline_scenario::parse(&draft.name, &draft.file, &faultline_scenario::render(draft, &[])).ok()
+    faultline_scenario::parse(&draft.name, &draft.file, &faultline_scenario::render(draft, &[]))
+        .ok()
 }
 
-/// Extracts one variant as a scenario without a matrix. Its configurations keep the values that the axes set.
+/// Extracts one variant as a scenario without a matrix. Its configurations keep the values that the
+/// axes set.
 pub fn single(scenario: &Scenario, index: usize) -> Option<Scenario> {
     let mut variant = scenario.variants[index].clone();
     variant.point.clear();

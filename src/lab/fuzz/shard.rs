@@ -1,9 +1,11 @@
 //! Splits work into shards for several machines, and merges their results ([`join`]).
 //!
-//! Each shard writes a JSON Lines file: a [`Head`], then each completed [`Block`]. Nothing in it depends on time or on
-//! the number of jobs. So a killed shard resumes after its last whole line, and ends with the same bytes.
+//! Each shard writes a JSON Lines file: a [`Head`], then each completed [`Block`]. Nothing in it
+//! depends on time or on the number of jobs. So a killed shard resumes after its last whole line,
+//! and ends with the same bytes.
 //!
-//! `fuzz` shards a campaign, and `run` the scenarios of a folder. Each defines its blocks with a [`Plan`].
+//! `fuzz` shards a campaign, and `run` the scenarios of a folder. Each defines its blocks with a
+//! [`Plan`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +16,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// The [`Plan::NAME`] of `faultline fuzz --on`. That plan is among the tools, but the testbed must recognize its files.
+/// The [`Plan::NAME`] of `faultline fuzz --on`. That plan is among the tools, but the testbed must
+/// recognize its files.
 pub const REAL_CAMPAIGN: &str = "compared";
 
 /// Work that consists of independent blocks.
@@ -27,7 +30,8 @@ pub trait Plan: Clone + PartialEq + Serialize + DeserializeOwned {
     fn blocks(&self) -> u64;
     /// The command line that does all of it on one machine.
     fn command(&self) -> String;
-    /// Names the input in which `other` differs despite having the same command: `the scenario min-isr-1`.
+    /// Names the input in which `other` differs despite having the same command: `the scenario
+    /// min-isr-1`.
     fn changed_input(&self, other: &Self) -> String;
 }
 
@@ -77,7 +81,9 @@ impl FromStr for Shard {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Shard, &'static str> {
-        let numbers = text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
+        let numbers = text
+            .split_once('/')
+            .and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
         let (number, of) = numbers.ok_or("a shard is written 3/8: the third of eight")?;
         Shard::new(number, of).ok_or("shards are counted from 1: the last of eight is 8/8")
     }
@@ -135,11 +141,13 @@ pub struct Kept<P: Plan> {
 }
 
 impl<P: Plan> Kept<P> {
-    /// Parses a shard's file. Returns `None` if the head is incomplete, and an error if it is invalid.
+    /// Parses a shard's file. Returns `None` if the head is incomplete, and an error if it is
+    /// invalid.
     pub fn parse(text: &str) -> Result<Option<Kept<P>>, serde_json::Error> {
         let mut lines = text.split_inclusive('\n').take_while(|line| line.ends_with('\n'));
         let Some(first) = lines.next() else { return Ok(None) };
-        let mut kept = Kept { head: serde_json::from_str(first)?, blocks: Vec::new(), length: first.len() };
+        let mut kept =
+            Kept { head: serde_json::from_str(first)?, blocks: Vec::new(), length: first.len() };
         for line in lines {
             match serde_json::from_str::<Block<P::Result>>(line) {
                 Ok(block) if block.block == kept.next() => kept.blocks.push(block),
@@ -177,21 +185,27 @@ pub enum JoinError {
     #[error("{} and {} belong to different numbers of shards", .0[0], .0[1])]
     Cuts([String; 2]),
     /// `shards` has one line per incomplete shard.
-    #[error("{} of {of} shards are not complete; these commands continue them:{}", .shards.len(), .shards.concat())]
+    #[error(
+        "{} of {of} shards are not complete; these commands continue them:{}",
+        .shards.len(),
+        .shards.concat()
+    )]
     Incomplete { shards: Vec<String>, of: u64 },
 }
 
 /// A block, and the file that it comes from.
 pub type Joined<'a, P> = (&'a str, &'a Block<<P as Plan>::Result>);
 
-/// Returns all blocks in order, as one machine would have produced them. `files` maps names to contents and must not be
-/// empty. `directory` appears in the commands that complete missing shards.
+/// Returns all blocks in order, as one machine would have produced them. `files` maps names to
+/// contents and must not be empty. `directory` appears in the commands that complete missing
+/// shards.
 pub fn join<'a, P: Plan>(
     files: &'a BTreeMap<String, Kept<P>>,
     directory: &str,
 ) -> Result<(&'a P, Vec<Joined<'a, P>>), JoinError> {
     let (first_name, Kept { head: first, .. }) = files.first_key_value().expect("there is a shard");
-    // A shard that was started on two machines has two files with the same blocks, and the longer one is used.
+    // A shard that was started on two machines has two files with the same blocks, and the longer
+    // one is used.
     let mut shards: BTreeMap<Shard, (&str, &Kept<P>)> = BTreeMap::new();
     for (name, kept) in files {
         let Head { schema: _, build, plan, shard } = &kept.head;
@@ -215,14 +229,17 @@ pub fn join<'a, P: Plan>(
     }
     let open = first.shard.all().filter_map(|shard| {
         let head = Head { shard, ..first.clone() };
-        let (done, all) = (shards.get(&shard).map_or(0, |(_, kept)| kept.blocks.len() as u64), head.blocks());
-        (done < all).then(|| format!("\n  {shard} has {done} of {all} blocks: {}", head.command(directory)))
+        let (done, all) =
+            (shards.get(&shard).map_or(0, |(_, kept)| kept.blocks.len() as u64), head.blocks());
+        (done < all)
+            .then(|| format!("\n  {shard} has {done} of {all} blocks: {}", head.command(directory)))
     });
     let open: Vec<String> = open.collect();
     if !open.is_empty() {
         return Err(JoinError::Incomplete { shards: open, of: first.shard.of });
     }
-    let blocks = shards.values().flat_map(|(name, kept)| kept.blocks.iter().map(|block| (*name, block)));
+    let blocks =
+        shards.values().flat_map(|(name, kept)| kept.blocks.iter().map(|block| (*name, block)));
     let mut blocks: Vec<Joined<'a, P>> = blocks.collect();
     blocks.sort_by_key(|(_, block)| block.block);
     Ok((&first.plan, blocks))
@@ -262,7 +279,11 @@ mod tests {
 
     /// A complete shard.
     fn kept(number: u64, of: u64) -> Kept<Count> {
-        let head = Head::of(Count { to: 6 }, Shard::new(number, of).expect("it is one of them"), "a".to_owned());
+        let head = Head::of(
+            Count { to: 6 },
+            Shard::new(number, of).expect("it is one of them"),
+            "a".to_owned(),
+        );
         let block = |index| {
             let block = head.shard.block(index);
             Block { block, result: Number { number: format!("number {block}") } }
@@ -277,7 +298,8 @@ mod tests {
     }
 
     fn join_all(kept: impl IntoIterator<Item = Kept<Count>>) -> Result<Vec<u64>, String> {
-        let files = kept.into_iter().enumerate().map(|(at, kept)| (format!("file {at}"), kept)).collect();
+        let files =
+            kept.into_iter().enumerate().map(|(at, kept)| (format!("file {at}"), kept)).collect();
         let (_, blocks) = join(&files, "nightly").map_err(|error| error.to_string())?;
         Ok(blocks.into_iter().map(|(_, block)| block.block).collect())
     }
@@ -285,8 +307,14 @@ mod tests {
     #[test]
     fn every_block_belongs_to_one_shard() {
         for of in 1..9 {
-            assert_eq!(join_all((1..=of).map(|number| kept(number, of))), Ok((0..6).collect()), "{of} shards");
-            let has = |block: u64| (1..=of).filter(|number| kept(*number, of).head.shard.has(block)).count();
+            assert_eq!(
+                join_all((1..=of).map(|number| kept(number, of))),
+                Ok((0..6).collect()),
+                "{of} shards"
+            );
+            let has = |block: u64| {
+                (1..=of).filter(|number| kept(*number, of).head.shard.has(block)).count()
+            };
             assert!((0..6).all(|block| has(block) == 1), "{of} shards");
         }
     }
@@ -308,8 +336,14 @@ mod tests {
         let zeros = text[..second].to_owned() + "\0\0\n";
         // In the middle of a line, just before its end, and after a power loss.
         for cut in [text[..second + 9].to_owned(), text[..text.len() - 1].to_owned(), zeros] {
-            let part: Kept<Count> = Kept::parse(&cut).expect("it is a shard's file").expect("it has a head");
-            assert!(!part.is_complete() && !part.blocks.is_empty() && whole.blocks.starts_with(&part.blocks), "{cut}");
+            let part: Kept<Count> =
+                Kept::parse(&cut).expect("it is a shard's file").expect("it has a head");
+            assert!(
+                !part.is_complete()
+                    && !part.blocks.is_empty()
+                    && whole.blocks.starts_with(&part.blocks),
+                "{cut}"
+            );
             assert!(text.starts_with(&cut[..part.length]), "{cut}");
         }
         assert_eq!(Kept::<Count>::parse("{\"schema\":1").expect("it was cut off"), None);
@@ -324,7 +358,8 @@ mod tests {
 
     #[test]
     fn shards_that_are_missing_or_of_something_else_are_named() {
-        let error = |kept: Vec<Kept<Count>>| join_all(kept).expect_err("they do not belong together");
+        let error =
+            |kept: Vec<Kept<Count>>| join_all(kept).expect_err("they do not belong together");
         let begun = Kept { blocks: kept(2, 3).blocks[..1].to_vec(), ..kept(2, 3) };
         assert_eq!(
             error(vec![begun, kept(1, 3)]),
@@ -334,10 +369,18 @@ mod tests {
         );
         let mut other = kept(2, 2);
         other.head.build = "b".to_owned();
-        assert_eq!(error(vec![kept(1, 2), other]), "file 0 and file 1 were written by different builds of Faultline");
+        assert_eq!(
+            error(vec![kept(1, 2), other]),
+            "file 0 and file 1 were written by different builds of Faultline"
+        );
         let mut other = kept(2, 2);
         other.head.plan.to = 7;
-        assert!(error(vec![kept(1, 2), other]).ends_with("do not belong together:\n  count to 6\n  count to 7"));
-        assert!(error(vec![kept(1, 2), kept(2, 3)]).ends_with("belong to different numbers of shards"));
+        assert!(
+            error(vec![kept(1, 2), other])
+                .ends_with("do not belong together:\n  count to 6\n  count to 7")
+        );
+        assert!(
+            error(vec![kept(1, 2), kept(2, 3)]).ends_with("belong to different numbers of shards")
+        );
     }
 }

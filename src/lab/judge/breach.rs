@@ -11,8 +11,8 @@ use crate::rules::controller::{broker_change, partition_change};
 use crate::rules::groups::consumer_position;
 use crate::rules::quorum::{quorum_election, quorum_log};
 
-/// One way to break a rule ([`Breach::rule`]). It prints as a sentence without a full stop, and is serialized as its
-/// fields.
+/// One way to break a rule ([`Breach::rule`]). It prints as a sentence without a full stop, and is
+/// serialized as its fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(untagged)]
 pub enum Breach {
@@ -25,11 +25,13 @@ pub enum Breach {
     TwoLeaders { broker: BrokerId, other: BrokerId, epoch: LeaderEpoch },
     #[error("broker-{broker}, leader in epoch {epoch}, lacks committed records in [{from}, {end})")]
     LeaderLacks { broker: BrokerId, epoch: LeaderEpoch, from: Offset, end: Offset },
-    #[error("broker-{broker} leads and lowered its high watermark from {before} to {high_watermark}")]
+    #[error(
+        "broker-{broker} leads and lowered its high watermark from {before} to {high_watermark}"
+    )]
     LoweredHighWatermark { broker: BrokerId, before: Offset, high_watermark: Offset },
     #[error(
-        "broker-{broker} holds another record than the committed one at offset {offset}, below its high watermark \
-         {high_watermark}"
+        "broker-{broker} holds another record than the committed one at offset {offset}, below its \
+         high watermark {high_watermark}"
     )]
     Diverged { broker: BrokerId, offset: Offset, high_watermark: Offset },
     #[error("high watermark {high_watermark} at broker-{leader}, but in-sync replica {member}")]
@@ -38,23 +40,35 @@ pub enum Breach {
     EligibleWithout { leader: BrokerId, high_watermark: Offset, member: Weakness },
     #[error("committed up to {high_watermark}, but new in-sync replica {member}")]
     JoinedWithout { high_watermark: Offset, member: Weakness },
-    #[error("broker-{broker} advanced its high watermark with {in_sync} replicas in sync, {required} are required")]
+    #[error(
+        "broker-{broker} advanced its high watermark with {in_sync} replicas in sync, {required} \
+         are required"
+    )]
     CommittedUnderMinIsr { broker: BrokerId, in_sync: usize, required: usize },
-    #[error("broker {member} is in the controller's ISR {:?}, but leader broker {leader} does not count it", ids(.isr))]
+    #[error("broker {member} is in the controller's ISR {:?}, but leader broker {leader} does not \
+         count it", ids(.isr))]
     NotCounted { member: BrokerId, isr: Vec<BrokerId>, leader: BrokerId },
-    #[error("broker-{broker} acknowledged {first} to {last} (acks=all), in-sync replica broker-{member} lacks it")]
+    #[error(
+        "broker-{broker} acknowledged {first} to {last} (acks=all), in-sync replica \
+         broker-{member} lacks it"
+    )]
     AcknowledgedWithout { broker: BrokerId, first: Offset, last: Offset, member: BrokerId },
     #[error("broker-{broker} served records below {to}, its high watermark is {high_watermark}")]
     ServedUncommitted { broker: BrokerId, to: Offset, high_watermark: Offset },
     #[error("broker-{broker}, the leader, says that {end} is the end; it was at {before} before")]
     EndWentBack { broker: BrokerId, end: Offset, before: Offset },
-    #[error("broker-{broker} sent a consumer to broker {replica}, which is not in its ISR {:?}", ids(.isr))]
+    #[error(
+        "broker-{broker} sent a consumer to broker {replica}, which is not in its ISR {:?}",
+        ids(.isr)
+    )]
     ReferredOutsideIsr { broker: BrokerId, replica: BrokerId, isr: Vec<BrokerId> },
     #[error("broker-{broker} had records for a follower, and let its fetch wait until the timeout")]
     FetchNotWoken { broker: BrokerId },
     #[error("broker-{broker} wants to shrink its ISR, but all members were caught up {ms} ms ago")]
     ShrunkEarly { broker: BrokerId, ms: u64 },
-    #[error("broker {follower} has been behind for {seconds} s, at {log_end}, and is still in the ISR")]
+    #[error(
+        "broker {follower} has been behind for {seconds} s, at {log_end}, and is still in the ISR"
+    )]
     Laggard { follower: BrokerId, seconds: u64, log_end: Offset },
     #[error("broker-{broker} has truncated its log {times} times under the same leader")]
     EndlessTruncation { broker: BrokerId, times: u32 },
@@ -64,7 +78,10 @@ pub enum Breach {
     SkippedRecovery { broker: BrokerId },
     #[error("broker-{broker} shut down with log start {before} and came back with {log_start}")]
     LogStartWentBack { broker: BrokerId, before: Offset, log_start: Offset },
-    #[error("broker-{broker} acknowledged with {records} records not flushed, and flush.messages={flush_messages}")]
+    #[error(
+        "broker-{broker} acknowledged with {records} records not flushed, and \
+         flush.messages={flush_messages}"
+    )]
     Unflushed { broker: BrokerId, records: u64, flush_messages: u64 },
     #[error("broker-{broker} holds a batch at offset {offset} whose CRC is wrong")]
     CorruptCopy { broker: BrokerId, offset: Offset },
@@ -73,8 +90,8 @@ pub enum Breach {
     #[error("compaction on broker-{broker} left a batch at {offset} that was not there")]
     InventedBatch { broker: BrokerId, offset: Offset },
     #[error(
-        "compaction on broker-{broker} took out the tombstone at offset {offset} less than delete.retention.ms after \
-         the first that kept it"
+        "compaction on broker-{broker} took out the tombstone at offset {offset} less than \
+         delete.retention.ms after the first that kept it"
     )]
     TombstoneTooEarly { broker: BrokerId, offset: Offset },
 
@@ -99,12 +116,23 @@ pub enum Breach {
     NotResigned { controller: Name, ms: u64 },
     #[error("{controller} was elected with log end {log_end}, and {committed} was committed")]
     ElectedWithout { controller: Name, log_end: Offset, committed: Offset },
-    #[error("the snapshots of {other} and {controller} differ, and both say what the metadata was before offset {end}")]
+    #[error(
+        "the snapshots of {other} and {controller} differ, and both say what the metadata was \
+         before offset {end}"
+    )]
     SnapshotsDiffer { controller: Name, other: Name, end: Offset },
     #[error("{controller} has a snapshot up to {end}, which was not committed in epoch {epoch}")]
     SnapshotUncommitted { controller: Name, end: Offset, epoch: LeaderEpoch },
-    #[error("{controller} committed a record of epoch {epoch} at offset {offset}, where one of epoch {before} was")]
-    MetadataOverwritten { controller: Name, offset: Offset, epoch: LeaderEpoch, before: LeaderEpoch },
+    #[error(
+        "{controller} committed a record of epoch {epoch} at offset {offset}, where one of epoch \
+         {before} was"
+    )]
+    MetadataOverwritten {
+        controller: Name,
+        offset: Offset,
+        epoch: LeaderEpoch,
+        before: LeaderEpoch,
+    },
     #[error("{controller} committed offset {offset}, which {holders} controllers have on disk")]
     CommittedByMinority { controller: Name, offset: Offset, holders: usize },
 
@@ -124,11 +152,17 @@ pub enum Breach {
 
     // Producers and transactions.
     #[error(
-        "{} at offset {offset} are of records that were sent before those of the sequences before them",
+        "{} at offset {offset} are of records that were sent before those of the sequences before \
+         them",
         describe(.batch)
     )]
     SequencesReordered { batch: Sequences, offset: Offset },
-    #[error("{} at offset {offset} follow on {} in epoch {}", describe(.batch), .before.last, .before.producer_epoch)]
+    #[error(
+        "{} at offset {offset} follow on {} in epoch {}",
+        describe(.batch),
+        .before.last,
+        .before.producer_epoch
+    )]
     SequenceGap { batch: Sequences, offset: Offset, before: Sequences },
     #[error("broker-{broker} refused a batch as out of sequence that it has at offset {offset}")]
     RefusedKnownBatch { broker: BrokerId, offset: Offset },
@@ -141,13 +175,18 @@ pub enum Breach {
     #[error("broker-{broker} forgot producer {producer_id} {:.1} s after its last transaction had \
         ended", *.ms as f64 / 1e3)]
     ProducerForgotten { broker: BrokerId, producer_id: i64, ms: u64 },
-    #[error("a transaction of {transactional_id} was aborted before transaction.timeout.ms was over")]
+    #[error(
+        "a transaction of {transactional_id} was aborted before transaction.timeout.ms was over"
+    )]
     TimedOutEarly { transactional_id: String },
     #[error(
-        "{transactional_id} continued in epoch {epoch}, after its coordinator had aborted a transaction of that epoch"
+        "{transactional_id} continued in epoch {epoch}, after its coordinator had aborted a \
+         transaction of that epoch"
     )]
     NotBumped { transactional_id: String, epoch: i16 },
-    #[error("the coordinator of {transactional_id} stopped waiting for a marker that is not committed")]
+    #[error(
+        "the coordinator of {transactional_id} stopped waiting for a marker that is not committed"
+    )]
     MarkerNotAwaited { transactional_id: String },
     #[error("a decided transaction of {transactional_id} waited {seconds} s for its marker")]
     MarkerLate { transactional_id: String, seconds: u64 },
@@ -159,21 +198,34 @@ pub enum Breach {
     UnawaitedSync { broker: BrokerId },
     #[error("the coordinator on broker-{broker} told a member to join that was joining")]
     RefusedJoin { broker: BrokerId },
-    #[error("the coordinator on broker-{broker} ended the session of a member that sent heartbeats")]
+    #[error(
+        "the coordinator on broker-{broker} ended the session of a member that sent heartbeats"
+    )]
     SessionEndedEarly { broker: BrokerId },
-    #[error("the coordinator on broker-{broker} forgot the commit of {committed} by group {group} while it rebalanced")]
+    #[error(
+        "the coordinator on broker-{broker} forgot the commit of {committed} by group {group} \
+         while it rebalanced"
+    )]
     ExpiredInRebalance { broker: BrokerId, group: String, committed: Offset },
     #[error(
-        "the coordinator accepted offsets from generation {generation}, while the group was in generation {current}"
+        "the coordinator accepted offsets from generation {generation}, while the group was in \
+         generation {current}"
     )]
     StaleCommit { generation: i32, current: i32 },
     #[error("{member} begins at {offset} where group {group} had committed {committed}")]
     Rewound { group: String, member: String, offset: Offset, committed: i64 },
-    #[error("{} and {} own it, both in generation {generation} of {group}", .members[0], .members[1])]
+    #[error(
+        "{} and {} own it, both in generation {generation} of {group}",
+        .members[0],
+        .members[1]
+    )]
     OwnedTwice { group: String, members: [String; 2], generation: i32 },
     #[error("nobody in group {group} owned it for {seconds} s, longer than a rebalance takes")]
     UnownedTooLong { group: String, seconds: u64 },
-    #[error("group {group} has committed {committed}, but nobody processed {}", records_from(*.records, *.offset))]
+    #[error(
+        "group {group} has committed {committed}, but nobody processed {}",
+        records_from(*.records, *.offset)
+    )]
     Skipped { group: String, committed: i64, records: usize, offset: Offset },
     #[error("group {group} with members {members:?}: owned by {owners:?}")]
     Unsettled { group: String, members: Vec<String>, owners: Vec<String> },
@@ -187,11 +239,20 @@ pub enum Breach {
     CopiedOutOfOrder { offset: i64, last: i64 },
     #[error("the mirror copied offset {offset}, and has left out offset {left_out}")]
     NotCopied { offset: i64, left_out: i64 },
-    #[error("the mirror translated offset {offset} of group {group} to {to}, which is past the copy of {passed}")]
+    #[error(
+        "the mirror translated offset {offset} of group {group} to {to}, which is past the copy of \
+         {passed}"
+    )]
     TranslatedAhead { group: Name, offset: i64, to: i64, passed: i64 },
-    #[error("the mirror translated offset {offset} of group {group} to {to}, and its copies end at {end}")]
+    #[error(
+        "the mirror translated offset {offset} of group {group} to {to}, and its copies end at \
+         {end}"
+    )]
     TranslatedBeyondEnd { group: Name, offset: i64, to: i64, end: i64 },
-    #[error("the mirror did not translate offset {offset} of group {group}, although it had read a sync of {sync}")]
+    #[error(
+        "the mirror did not translate offset {offset} of group {group}, although it had read a \
+         sync of {sync}"
+    )]
     NotTranslated { group: Name, offset: i64, sync: i64 },
     #[error("the target has a second committed copy of offset {offset} at {to}")]
     CopiedTwice { offset: i64, to: i64 },
@@ -199,25 +260,40 @@ pub enum Breach {
     OnTarget { breach: Box<Breach> },
     #[error("the clients of the target saw {anomaly}: {case}")]
     SeenOnTarget { anomaly: &'static str, case: String },
-    #[error("the target acknowledged a copy of offset {offset} at {to}, and its final read lacks that record")]
+    #[error(
+        "the target acknowledged a copy of offset {offset} at {to}, and its final read lacks that \
+         record"
+    )]
     CopyNotHeld { offset: i64, to: i64 },
-    #[error("the mirror committed offset {to} for group {group} on the target, which is none of its translations")]
+    #[error(
+        "the mirror committed offset {to} for group {group} on the target, which is none of its \
+         translations"
+    )]
     SyncedUntranslated { group: Name, to: i64 },
 
     // After all faults have ended.
     #[error("no leader; the in-sync replicas are {:?}", ids(.isr))]
     Leaderless { isr: Vec<BrokerId> },
     #[error(
-        "leader {leader} in epoch {epoch}, in-sync replicas {:?} of {:?}, {uncommitted} records above the high \
-         watermark",
+        "leader {leader} in epoch {epoch}, in-sync replicas {:?} of {:?}, {uncommitted} records \
+         above the high watermark",
         ids(.isr), ids(.replicas)
     )]
-    NotInSync { leader: BrokerId, epoch: LeaderEpoch, isr: Vec<BrokerId>, replicas: Vec<BrokerId>, uncommitted: i64 },
+    NotInSync {
+        leader: BrokerId,
+        epoch: LeaderEpoch,
+        isr: Vec<BrokerId>,
+        replicas: Vec<BrokerId>,
+        uncommitted: i64,
+    },
     #[error("the metadata logs still end at different offsets: {}", ends(.log_ends))]
     ControllersBehind { log_ends: Vec<(Name, Offset)> },
     #[error("after everything was healed, a reader did not reach its end in {seconds} s")]
     Unreadable { seconds: u64 },
-    #[error("after everything was healed, a new client with default settings could not {task} in {seconds} s")]
+    #[error(
+        "after everything was healed, a new client with default settings could not {task} in \
+         {seconds} s"
+    )]
     ProbeFailed { task: &'static str, seconds: u64 },
 }
 
@@ -243,12 +319,12 @@ impl Breach {
             LeaderLacks { .. } => Rule::LeaderCompleteness,
             LoweredHighWatermark { .. } => Rule::HighWatermarkWentBack,
             Diverged { .. } | InventedBatch { .. } => Rule::LogMatching,
-            CommittedWithout { member, .. } | EligibleWithout { member, .. } | JoinedWithout { member, .. } => {
-                match member {
-                    Weakness::Short { .. } => Rule::CandidateCompleteness,
-                    Weakness::Diverged { .. } => Rule::StrongIsr,
-                }
-            }
+            CommittedWithout { member, .. }
+            | EligibleWithout { member, .. }
+            | JoinedWithout { member, .. } => match member {
+                Weakness::Short { .. } => Rule::CandidateCompleteness,
+                Weakness::Diverged { .. } => Rule::StrongIsr,
+            },
             CommittedUnderMinIsr { .. } => Rule::CommittedUnderMinIsr,
             NotCounted { .. } => Rule::QuorumSuperset,
             AcknowledgedWithout { .. } => Rule::AcknowledgedIncomplete,
@@ -304,7 +380,10 @@ impl Breach {
             Skipped { .. } => Rule::SkippedRecord,
             Unsettled { .. } => Rule::StuckGroup,
             GroupBehind { .. } | ConsumerBehind { .. } => Rule::StuckConsumer,
-            Leaderless { .. } | NotInSync { .. } | ControllersBehind { .. } | ProbeFailed { .. } => Rule::Liveness,
+            Leaderless { .. }
+            | NotInSync { .. }
+            | ControllersBehind { .. }
+            | ProbeFailed { .. } => Rule::Liveness,
             Unreadable { .. } => Rule::Unreadable,
             CopiedOutOfOrder { .. } | NotCopied { .. } | CopyNotHeld { .. } => Rule::MirrorOrder,
             TranslatedAhead { .. } | SyncedUntranslated { .. } => Rule::MirrorOffsetAhead,
@@ -318,9 +397,9 @@ impl Breach {
     /// The offset of the affected record, or the offset at which a member began to read.
     pub fn offset(&self) -> Option<Offset> {
         match self {
-            Breach::CorruptCopy { offset, .. } | Breach::Rewound { offset, .. } | Breach::Skipped { offset, .. } => {
-                Some(*offset)
-            }
+            Breach::CorruptCopy { offset, .. }
+            | Breach::Rewound { offset, .. }
+            | Breach::Skipped { offset, .. } => Some(*offset),
             _ => None,
         }
     }
@@ -329,8 +408,12 @@ impl Breach {
     pub fn group(&self) -> Option<&str> {
         use Breach::*;
         match self {
-            Rewound { group, .. } | OwnedTwice { group, .. } | UnownedTooLong { group, .. } => Some(group),
-            Skipped { group, .. } | Unsettled { group, .. } | GroupBehind { group, .. } => Some(group),
+            Rewound { group, .. } | OwnedTwice { group, .. } | UnownedTooLong { group, .. } => {
+                Some(group)
+            }
+            Skipped { group, .. } | Unsettled { group, .. } | GroupBehind { group, .. } => {
+                Some(group)
+            }
             _ => None,
         }
     }

@@ -1,4 +1,5 @@
-//! The settings that grant no promise and the events that suspend one, under the names that reports use.
+//! The settings that grant no promise and the events that suspend one, under the names that reports
+//! use.
 //!
 //! Their sentences are in the tables of `faultline-statement`, as `allowed_by`.
 
@@ -17,7 +18,8 @@ pub enum Class {
     Bug,
 }
 
-/// Each class has a text: the setting, the operator's action, or the name of a page in `docs/findings`.
+/// Each class has a text: the setting, the operator's action, or the name of a page in
+/// `docs/findings`.
 enum Origin {
     Settings(&'static str),
     Operator(&'static str),
@@ -54,24 +56,26 @@ causes! {
     /// Later releases require only the replicas that exist (KAFKA-15583).
     MinIsrAboveReplicas: Settings("min.insync.replicas");
     NoOffsetsTopic: Settings("offsets.topic.replication.factor");
-    /// There are fewer brokers than `transaction.state.log.replication.factor` (`DefaultAutoTopicCreationManager`).
+    /// There are fewer brokers than `transaction.state.log.replication.factor`
+    /// (`DefaultAutoTopicCreationManager`).
     NoTransactionTopic: Settings("transaction.state.log.replication.factor");
     ClientTimeouts: Settings("the client's request.timeout.ms or reconnect.backoff.ms");
     /// A follower hears of the high watermark only in responses, and an empty one comes after
     /// `replica.fetch.wait.max.ms`.
     FetcherTimeouts: Settings("replica.socket.timeout.ms");
-    /// The coordinator's clock is behind the group's last target assignment, so there is no new one until it has caught
-    /// up (`GroupMetadataManager.canComputeNextTargetAssignment`, `group.consumer.assignment.interval.ms`).
+    /// The coordinator's clock is behind the group's last target assignment, so there is no new one
+    /// until it has caught up (`GroupMetadataManager.canComputeNextTargetAssignment`,
+    /// `group.consumer.assignment.interval.ms`).
     CoordinatorClockBehind: Settings("group.consumer.assignment.interval.ms");
-    /// The clock of a transaction's coordinator was set back to before it began, and the timeout counts from there
-    /// (`TransactionStateManager.timedOutTransactions`).
+    /// The clock of a transaction's coordinator was set back to before it began, and the timeout
+    /// counts from there (`TransactionStateManager.timedOutTransactions`).
     BeganInFuture: Settings("a wall clock that is wrong");
     Expired: Settings("retention or DeleteRecords");
     Compacted: Settings("cleanup.policy=compact");
     RetryAppendedTwice: Settings("enable.idempotence=false");
     RetryOvertaken: Settings("enable.idempotence=false");
-    /// An idempotent producer that met a gap, or gave a batch up, sends what is in flight again under a new epoch
-    /// (KIP-360, KAFKA-14034).
+    /// An idempotent producer that met a gap, or gave a batch up, sends what is in flight again
+    /// under a new epoch (KIP-360, KAFKA-14034).
     NewProducerEpoch: Settings("a new epoch of an idempotent producer");
     Resent: Settings("on-error = \"resend\"");
     Resumed: Settings("a restart from a stored position");
@@ -85,21 +89,26 @@ causes! {
     OffsetsOutsideTransaction: Settings("offsets committed outside of the transaction");
     Aborted: Settings("isolation.level=read_committed");
     ReadUncommitted: Settings("isolation.level=read_uncommitted");
-    /// kafka-go reads the list of aborted transactions in a Fetch response, and drops it (`read.go`).
+    /// kafka-go reads the list of aborted transactions in a Fetch response, and drops it
+    /// (`read.go`).
     AbortedNotDropped: Settings("client=kafka-go");
-    /// All transactions of a producer have one epoch, so the request to end one of them can end the next (KAFKA-17754).
+    /// All transactions of a producer have one epoch, so the request to end one of them can end the
+    /// next (KAFKA-17754).
     EndedByLateRequest: Settings("transaction.version=0");
-    /// All transactions of a producer have one epoch, so verification cannot tell them apart (KIP-890).
+    /// All transactions of a producer have one epoch, so verification cannot tell them apart
+    /// (KIP-890).
     JoinedNextTransaction: Settings("transaction.version=0");
-    /// A producer asks for no new epoch if a batch fails during a commit or an abort, so a gap in its sequences stays
-    /// (`TransactionManager.maybeTransitionToErrorState`).
+    /// A producer asks for no new epoch if a batch fails during a commit or an abort, so a gap in
+    /// its sequences stays (`TransactionManager.maybeTransitionToErrorState`).
     SequenceNotReset: Settings("transaction.version=0");
-    /// A leader appended a late batch without asking whether its transaction is still open (KAFKA-14402).
+    /// A leader appended a late batch without asking whether its transaction is still open
+    /// (KAFKA-14402).
     NotVerified: Settings("transaction.partition.verification.enable=false");
     TransactionalIdExpired: Settings("transactional.id.expiration.ms");
     BatchTooLarge: Settings("segment.bytes below batch.size");
     MemberRejected: Settings("group.remote.assignor or session.timeout.ms");
-    CoordinatorLimits: Settings("a timeout or a size limit that is too small for the group's coordinator");
+    CoordinatorLimits: Settings("a timeout or a size limit that is too small for the group's \
+        coordinator");
     OffsetsReset: Operator("a reset of offsets");
     RequestRejected: Operator("a rejected request");
     BelievedDeposed: Settings("a position without a leader epoch (KIP-320)");
@@ -109,18 +118,19 @@ causes! {
     TopicDeleted: Operator("a deleted topic");
     TopicRecreated: Operator("a deleted topic");
     LockedOut: KnownDefect("late-registration-fenced");
-    /// A leader that was deposed and elected again heard of both at once. It relies on what its followers had before
-    /// (`Partition.makeLeader`).
+    /// A leader that was deposed and elected again heard of both at once. It relies on what its
+    /// followers had before (`Partition.makeLeader`).
     MissedDeposition: KnownDefect("missed-replacement");
-    /// `min.insync.replicas` changed while the ISR was empty, so the controller forgot who was eligible to lead, and
-    /// who led last (`ReplicationControlManager.replayClearTopicElrs`). From then on only an unclean election finds a
-    /// leader.
+    /// `min.insync.replicas` changed while the ISR was empty, so the controller forgot who was
+    /// eligible to lead, and who led last (`ReplicationControlManager.replayClearTopicElrs`). From
+    /// then on only an unclean election finds a leader.
     ElrCleared: KnownDefect("min-isr-change-while-down");
-    /// Eligible leader replicas were switched on while nobody led, so the controller knows no last leader when the ISR
-    /// becomes empty (`PartitionChangeBuilder.maybeUpdateLastKnownLeader`).
+    /// Eligible leader replicas were switched on while nobody led, so the controller knows no last
+    /// leader when the ISR becomes empty (`PartitionChangeBuilder.maybeUpdateLastKnownLeader`).
     ElrEnabledLate: KnownDefect("elr-enabled-while-down");
-    /// A replica that was moved to another broker is still eligible to lead, so the controller waits for it and does
-    /// not elect the last leader (`PartitionChangeBuilder.maybePopulateTargetElr`).
+    /// A replica that was moved to another broker is still eligible to lead, so the controller
+    /// waits for it and does not elect the last leader
+    /// (`PartitionChangeBuilder.maybePopulateTargetElr`).
     EligibleButMoved: KnownDefect("eligible-but-moved");
     /// A static group leader that restarts treats the partitions of its topics as assigned already
     /// (`ConsumerCoordinator.onLeaderElected`, KIP-814).
@@ -128,62 +138,74 @@ causes! {
     /// The group is rebalancing only in the memory of its old coordinator
     /// (`GroupMetadataManager.convertToClassicGroup`).
     RebalanceForgotten: KnownDefect("downgrade-forgets-rebalance");
-    /// A static member ended between the two rounds of a cooperative rebalance (KIP-429), and came back to its stored
-    /// assignment (KIP-345). So the second round never happens.
+    /// A static member ended between the two rounds of a cooperative rebalance (KIP-429), and came
+    /// back to its stored assignment (KIP-345). So the second round never happens.
     HandoverForgotten: KnownDefect("static-crash-in-handover");
-    /// A consumer group reassigned a partition before its old owner had confirmed giving it up. That happens when the
-    /// member reports an earlier assignment in the epoch of a later one
-    /// (`CurrentAssignmentBuilder.ownsRevokedPartitions`), when a removed classic member joins as a new one
-    /// (`classicGroupJoinToConsumerGroup`), or when the group changes its protocol during a rebalance
-    /// (`ConsumerGroup.fromClassicGroup`).
+    /// A consumer group reassigned a partition before its old owner had confirmed giving it up.
+    /// That happens when the member reports an earlier assignment in the epoch of a later one
+    /// (`CurrentAssignmentBuilder.ownsRevokedPartitions`), when a removed classic member joins as a
+    /// new one (`classicGroupJoinToConsumerGroup`), or when the group changes its protocol during a
+    /// rebalance (`ConsumerGroup.fromClassicGroup`).
     NotLetGo: KnownDefect("lost-revocation");
-    /// A cleaned segment of the leader is larger than `segment.bytes`, because a tombstone grows when it gets its
-    /// delete horizon (`RecordBatch.deleteHorizonMs`). No follower accepts it (`UnifiedLog.append`).
+    /// A cleaned segment of the leader is larger than `segment.bytes`, because a tombstone grows
+    /// when it gets its delete horizon (`RecordBatch.deleteHorizonMs`). No follower accepts it
+    /// (`UnifiedLog.append`).
     GrownByCleaning: KnownDefect("cleaned-segment-grows");
-    /// A follower's log began behind its leader's end, so the follower started again at that end and never got what is
-    /// below (`AbstractFetcherThread.fetchOffsetAndTruncate`, `UnifiedLog.truncateFullyAndStartAt`).
+    /// A follower's log began behind its leader's end, so the follower started again at that end
+    /// and never got what is below (`AbstractFetcherThread.fetchOffsetAndTruncate`,
+    /// `UnifiedLog.truncateFullyAndStartAt`).
     BegunAnew: KnownDefect("follower-log-starts-too-late");
-    /// Compaction removed the first records of an epoch, so followers cannot see where their logs diverge
-    /// (`LeaderEpochFileCache.assign`).
+    /// Compaction removed the first records of an epoch, so followers cannot see where their logs
+    /// diverge (`LeaderEpochFileCache.assign`).
     EpochHidden: KnownDefect("hidden-epoch-start");
-    /// The old leader had deleted the records at the consumer's position, the new leader had not, so the consumer went
-    /// back (log starts go from leader to follower with fetches).
+    /// The old leader had deleted the records at the consumer's position, the new leader had not,
+    /// so the consumer went back (log starts go from leader to follower with fetches).
     BeginsEarlier: KnownDefect("deleted-records-return");
-    /// A late OFFSET_OUT_OF_RANGE from a follower counted as the leader's (`FetchCollector.handleInitializeErrors`).
+    /// A late OFFSET_OUT_OF_RANGE from a follower counted as the leader's
+    /// (`FetchCollector.handleInitializeErrors`).
     LateResponse: KnownDefect("late-out-of-range");
-    /// A client forgets leader epochs when it returns to its bootstrap servers (`Metadata.updateLatestMetadata`).
+    /// A client forgets leader epochs when it returns to its bootstrap servers
+    /// (`Metadata.updateLatestMetadata`).
     EpochForgotten: KnownDefect("rebootstrap-rewinds");
-    /// The leader's log begins within a batch, and so do its epochs. A follower whose log diverged below is not told,
-    /// and stops at a batch from before its log end (`UnexpectedAppendOffsetException`).
+    /// The leader's log begins within a batch, and so do its epochs. A follower whose log diverged
+    /// below is not told, and stops at a batch from before its log end
+    /// (`UnexpectedAppendOffsetException`).
     BeginsWithinBatch: KnownDefect("unconfirmed");
-    /// The leader sent AlterPartition twice, and gave the change up when the second copy was rejected
-    /// (`Partition.handleAlterPartitionError`). The first copy arrived later.
+    /// The leader sent AlterPartition twice, and gave the change up when the second copy was
+    /// rejected (`Partition.handleAlterPartitionError`). The first copy arrived later.
     GrantedLate: KnownDefect("unconfirmed");
-    /// The controller applies a higher `min.insync.replicas` at once (`PartitionChangeBuilder.maybePopulateTargetElr`),
-    /// and a leader only when it has fetched the change (`Partition.isUnderMinIsr`).
+    /// The controller applies a higher `min.insync.replicas` at once
+    /// (`PartitionChangeBuilder.maybePopulateTargetElr`), and a leader only when it has fetched the
+    /// change (`Partition.isUnderMinIsr`).
     MinIsrUnheard: KnownDefect("raised-min-isr-unheard");
     /// A transaction coordinator checks a request against its memory before it writes
     /// (`TransactionCoordinator.endTransaction`).
     StaleCoordinator: KnownDefect("unconfirmed");
-    /// The previous epoch, by which a coordinator recognizes a retry (KIP-360), is not stored (`TransactionLogValue`).
+    /// The previous epoch, by which a coordinator recognizes a retry (KIP-360), is not stored
+    /// (`TransactionLogValue`).
     EpochBumpForgotten: KnownDefect("unconfirmed");
-    /// A coordinator stores a member id only with an assignment (`GroupMetadataManager.completeClassicGroupJoin`).
+    /// A coordinator stores a member id only with an assignment
+    /// (`GroupMetadataManager.completeClassicGroupJoin`).
     MemberIdForgotten: KnownDefect("unconfirmed");
-    /// The limit of requests in flight counts for each broker, and a leader knows five batches of a producer
-    /// (`RecordAccumulator.shouldStopDrainBatchesForPartition`, `ProducerStateEntry`).
+    /// The limit of requests in flight counts for each broker, and a leader knows five batches of a
+    /// producer (`RecordAccumulator.shouldStopDrainBatchesForPartition`, `ProducerStateEntry`).
     RetriedTooLate: KnownDefect("unconfirmed");
-    /// Only a batch that expires in a retry makes the producer check its sequences (`Sender.sendProducerData`,
-    /// `TransactionManager.markSequenceUnresolved`).
+    /// Only a batch that expires in a retry makes the producer check its sequences
+    /// (`Sender.sendProducerData`, `TransactionManager.markSequenceUnresolved`).
     ExpiredInFlight: KnownDefect("unconfirmed");
-    /// Each broker compacts its own log, so a marker can go before a follower has fetched it (`Cleaner.cleanInto`).
+    /// Each broker compacts its own log, so a marker can go before a follower has fetched it
+    /// (`Cleaner.cleanInto`).
     MarkerMissed: KnownDefect("unconfirmed");
-    /// A coordinator loads records above the high watermark (`TransactionStateManager.loadTransactionMetadata`).
+    /// A coordinator loads records above the high watermark
+    /// (`TransactionStateManager.loadTransactionMetadata`).
     VerifiedUncommitted: KnownDefect("unconfirmed");
-    /// A controller that is no voter in its own log never stands for election (`QuorumState.transitionToProspective`).
+    /// A controller that is no voter in its own log never stands for election
+    /// (`QuorumState.transitionToProspective`).
     RemovedLeaderNeeded: KnownDefect("unconfirmed");
 }
 
-/// The kinds of event that suspend a promise. A false alarm is fixed by correcting a scope, and not by adding a kind.
+/// The kinds of event that suspend a promise. A false alarm is fixed by correcting a scope, and not
+/// by adding a kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum SuspendingEvent {
     LeaderChange,
@@ -230,7 +252,9 @@ impl Cause {
             Cause::NewProducerEpoch => NewProducerEpoch,
             Cause::ProducerForgotten => ProducerExpiry,
             Cause::Aborted | Cause::SequenceNotReset => Abort,
-            Cause::EndedByLateRequest | Cause::JoinedNextTransaction | Cause::NotVerified => LateRequest,
+            Cause::EndedByLateRequest | Cause::JoinedNextTransaction | Cause::NotVerified => {
+                LateRequest
+            }
             Cause::Rebalanced => Rebalance,
             Cause::Sought | Cause::OffsetsReset => Seek,
             Cause::OffsetsExpired => OffsetExpiry,
@@ -262,7 +286,8 @@ impl Cause {
         Some(format!("docs/findings/{page}.md"))
     }
 
-    /// The command that prints the page of a known defect. Messages name it, because users may not have the repository.
+    /// The command that prints the page of a known defect. Messages name it, because users may not
+    /// have the repository.
     pub fn help(self) -> Option<String> {
         let Origin::KnownDefect(page) = self.origin() else { return None };
         Some(format!("faultline help {page}.md"))

@@ -20,7 +20,9 @@ impl Damage {
     }
 
     pub fn named(name: &str) -> Option<Damage> {
-        Rule::named(name).map(Damage::Violation).or_else(|| Anomaly::named(name).map(Damage::Anomaly))
+        Rule::named(name)
+            .map(Damage::Violation)
+            .or_else(|| Anomaly::named(name).map(Damage::Anomaly))
     }
 
     /// Whether it means that an acknowledged record is gone.
@@ -28,7 +30,8 @@ impl Damage {
         matches!(self, Damage::Anomaly(anomaly) if anomaly.is_loss())
     }
 
-    /// Whether the loss of committed records can cause it. A scenario that claims the loss need not name it.
+    /// Whether the loss of committed records can cause it. A scenario that claims the loss need not
+    /// name it.
     pub fn follows_from_loss(self) -> bool {
         use Anomaly::*;
         use Rule::*;
@@ -45,9 +48,10 @@ impl Damage {
                     | SkippedRecord
                     | StrongIsr
             ),
-            Damage::Anomaly(CommittedTooFar | InconsistentOffsets | NonmonotonicPoll | NonmonotonicSend | PollSkip) => {
-                true
-            }
+            Damage::Anomaly(
+                CommittedTooFar | InconsistentOffsets | NonmonotonicPoll | NonmonotonicSend
+                | PollSkip,
+            ) => true,
             Damage::Anomaly(anomaly) => anomaly.is_loss(),
         }
     }

@@ -1,4 +1,5 @@
-//! All that went wrong in a run, each with its ruling; and the failure that names the run, if there is a bug.
+//! All that went wrong in a run, each with its ruling; and the failure that names the run, if there
+//! is a bug.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +20,8 @@ pub enum Ruling {
     Expected(Allowance),
     /// A known defect of Apache Kafka caused it.
     KnownDefect(Allowance),
-    /// Nothing allows it. The text names the decision that did it, or is empty where the rule says it all.
+    /// Nothing allows it. The text names the decision that did it, or is empty where the rule says
+    /// it all.
     Bug(String),
     /// The judge cannot see enough, for example because the partition could not be read to its end.
     Unknown,
@@ -28,14 +30,18 @@ pub enum Ruling {
 impl Ruling {
     pub fn of(allowance: Option<Allowance>, site: impl FnOnce() -> String) -> Ruling {
         match allowance {
-            Some(allowance) if allowance.cause().class() == Class::KnownDefect => Ruling::KnownDefect(allowance),
+            Some(allowance) if allowance.cause().class() == Class::KnownDefect => {
+                Ruling::KnownDefect(allowance)
+            }
             Some(allowance) => Ruling::Expected(allowance),
             None => Ruling::Bug(site()),
         }
     }
 
     pub fn allowance(&self) -> Option<Allowance> {
-        let (Ruling::Expected(allowance) | Ruling::KnownDefect(allowance)) = self else { return None };
+        let (Ruling::Expected(allowance) | Ruling::KnownDefect(allowance)) = self else {
+            return None;
+        };
         Some(*allowance)
     }
 
@@ -48,8 +54,8 @@ impl Ruling {
         if self.is_bug() { Some(Class::Bug) } else { self.cause().map(Cause::class) }
     }
 
-    /// Returns the class if it fails a scenario. A bug is greater than a known defect, and both are greater than
-    /// `None`.
+    /// Returns the class if it fails a scenario. A bug is greater than a known defect, and both are
+    /// greater than `None`.
     pub fn severity(&self) -> Option<Class> {
         self.class().filter(|class| *class >= Class::KnownDefect)
     }
@@ -114,7 +120,12 @@ pub struct Finding {
 /// Rules on every violation, in the order of time, and every anomaly, losses first.
 pub fn findings(outcome: &RunOutcome, anomalies: &Anomalies) -> Vec<Finding> {
     let judge = std::cell::LazyCell::new(|| Judge::of(outcome));
-    findings_by(outcome, anomalies, |violation| violation.ruling.clone(), |anomaly, case| judge.anomaly(anomaly, case))
+    findings_by(
+        outcome,
+        anomalies,
+        |violation| violation.ruling.clone(),
+        |anomaly, case| judge.anomaly(anomaly, case),
+    )
 }
 
 /// Like [`findings`], with the caller's rulings.
@@ -126,7 +137,9 @@ pub fn findings_by(
 ) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     let mut add = |rule: Damage, ruling: Ruling, first: &dyn Fn() -> String| {
-        if let Some(known) = findings.iter_mut().find(|known| known.rule == rule && known.ruling.is_like(&ruling)) {
+        if let Some(known) =
+            findings.iter_mut().find(|known| known.rule == rule && known.ruling.is_like(&ruling))
+        {
             known.count += 1;
             return;
         }
@@ -136,7 +149,8 @@ pub fn findings_by(
     };
     for violation in &outcome.violations {
         let told = || {
-            let ms = u64::try_from(violation.at.since(outcome.started_at).as_millis()).unwrap_or(u64::MAX);
+            let ms = u64::try_from(violation.at.since(outcome.started_at).as_millis())
+                .unwrap_or(u64::MAX);
             format!("at {} in {}: {}", seconds(ms), violation.subject, violation.breach)
         };
         add(violation.rule.into(), on_violation(violation), &told);
@@ -230,8 +244,8 @@ impl Failure {
         Failure { signature: Signature { rule, site }, broken }
     }
 
-    /// The first bug names the failure: the earliest broken invariant is nearest to the cause, and without one it is a
-    /// loss before all other anomalies.
+    /// The first bug names the failure: the earliest broken invariant is nearest to the cause, and
+    /// without one it is a loss before all other anomalies.
     pub fn among(findings: &[Finding]) -> Option<Failure> {
         let mut bugs = findings.iter().filter_map(|finding| match &finding.ruling {
             Ruling::Bug(site) => Some((finding, site)),
@@ -246,7 +260,8 @@ impl Failure {
     }
 }
 
-/// Returns how a run fails, or `None` if it reached its end without a bug. A known defect of Kafka is no failure here.
+/// Returns how a run fails, or `None` if it reached its end without a bug. A known defect of Kafka
+/// is no failure here.
 pub fn examine(outcome: &RunOutcome) -> Option<Failure> {
     examine_all(outcome).0
 }

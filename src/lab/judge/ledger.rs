@@ -1,7 +1,9 @@
-//! The ledger of suspensions. Each names a [`Promise`], a subject, a range of offsets, and its beginning and end.
+//! The ledger of suspensions. Each names a [`Promise`], a subject, a range of offsets, and its
+//! beginning and end.
 //!
-//! A rule asks whether a promise was in force for one subject at the date of some damage. A search sees nothing later.
-//! It also sees nothing that was over before that date, unless the rule says since when the subject was exposed.
+//! A rule asks whether a promise was in force for one subject at the date of some damage. A search
+//! sees nothing later. It also sees nothing that was over before that date, unless the rule says
+//! since when the subject was exposed.
 
 use std::fmt;
 use std::ops::Range;
@@ -44,7 +46,8 @@ pub enum Subject {
     Partition(TopicPartition),
     /// The records of a partition, by their offsets. A leader may lack those without durability.
     Records(TopicPartition),
-    /// Offsets of a partition that consumers may have passed already. Those without order may get other records.
+    /// Offsets of a partition that consumers may have passed already. Those without order may get
+    /// other records.
     Offsets(TopicPartition),
     /// The records of a partition that were deleted or compacted on purpose.
     Removed(TopicPartition),
@@ -72,8 +75,15 @@ impl Subject {
     pub fn partition(self) -> Option<TopicPartition> {
         use Subject::*;
         match self {
-            Partition(of) | Records(of) | Offsets(of) | Removed(of) | Record(of, _) | Replica(of, _) => Some(of),
-            ProducerState(of, ..) | Transactions(of, _) | Position(of, _) | Assignment(of, _) => Some(of),
+            Partition(of)
+            | Records(of)
+            | Offsets(of)
+            | Removed(of)
+            | Record(of, _)
+            | Replica(of, _) => Some(of),
+            ProducerState(of, ..) | Transactions(of, _) | Position(of, _) | Assignment(of, _) => {
+                Some(of)
+            }
             File(_, of, _) => of,
             Broker(_) | Client(_) | Group(_) | TransactionalId(_) => None,
         }
@@ -91,13 +101,16 @@ impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self, self.partition()) {
             (Subject::Broker(id) | Subject::File(id, None, _), _) => write!(f, "broker-{id}"),
-            (Subject::Client(name) | Subject::Group(name) | Subject::TransactionalId(name), _) => name.fmt(f),
+            (Subject::Client(name) | Subject::Group(name) | Subject::TransactionalId(name), _) => {
+                name.fmt(f)
+            }
             (_, partition) => partition.iter().try_for_each(|partition| partition.fmt(f)),
         }
     }
 }
 
-/// The reason why one case of damage is no bug of the simulated Kafka. It is serialized as its cause.
+/// The reason why one case of damage is no bug of the simulated Kafka. It is serialized as its
+/// cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Allowance {
     cause: Cause,
@@ -170,15 +183,30 @@ pub(crate) struct Ledger(FxHashMap<(Promise, Subject), Vec<Suspension>>);
 
 impl Ledger {
     /// Notes that the event `now` suspends a promise.
-    pub fn note(&mut self, now: Moment, promise: Promise, subject: Subject, cause: Cause) -> &mut Suspension {
+    pub fn note(
+        &mut self,
+        now: Moment,
+        promise: Promise,
+        subject: Subject,
+        cause: Cause,
+    ) -> &mut Suspension {
         self.follow(now, promise, subject, Allowance::of_event(now, cause))
     }
 
     /// Notes a suspension that follows from an earlier one. Rulings will name the original event.
-    pub fn follow(&mut self, now: Moment, promise: Promise, subject: Subject, allowance: Allowance) -> &mut Suspension {
+    pub fn follow(
+        &mut self,
+        now: Moment,
+        promise: Promise,
+        subject: Subject,
+        allowance: Allowance,
+    ) -> &mut Suspension {
         let filed = self.0.entry((promise, subject)).or_default();
         assert!(allowance.event() <= Some(now.event), "a suspension cannot begin before its event");
-        assert!(filed.last().is_none_or(|last| last.began.event <= now.event), "searches rely on the order of time");
+        assert!(
+            filed.last().is_none_or(|last| last.began.event <= now.event),
+            "searches rely on the order of time"
+        );
         filed.push_mut(Suspension { began: now, ended: Some(now), offsets: ALL_OFFSETS, allowance })
     }
 
@@ -203,7 +231,8 @@ impl Ledger {
         }
     }
 
-    /// Promises the offsets again that are written over the beginning of a suspension from before the event `checked`.
+    /// Promises the offsets again that are written over the beginning of a suspension from before
+    /// the event `checked`.
     pub fn rewritten(&mut self, file: Subject, checked: EventId, offsets: Range<Offset>) {
         for suspension in self.lasting(Promise::Durability, file) {
             if suspension.began.event < checked && offsets.contains(&suspension.offsets.start) {
@@ -213,11 +242,26 @@ impl Ledger {
     }
 
     /// Begins or ends a suspension.
-    pub fn set(&mut self, now: Moment, promise: Promise, subject: Subject, cause: Cause, is_suspended: bool) {
-        if is_suspended { self.begin(now, promise, subject, cause) } else { self.end(now, promise, subject, cause) }
+    pub fn set(
+        &mut self,
+        now: Moment,
+        promise: Promise,
+        subject: Subject,
+        cause: Cause,
+        is_suspended: bool,
+    ) {
+        if is_suspended {
+            self.begin(now, promise, subject, cause)
+        } else {
+            self.end(now, promise, subject, cause)
+        }
     }
 
-    fn lasting(&mut self, promise: Promise, subject: Subject) -> impl Iterator<Item = &mut Suspension> {
+    fn lasting(
+        &mut self,
+        promise: Promise,
+        subject: Subject,
+    ) -> impl Iterator<Item = &mut Suspension> {
         self.0.get_mut(&(promise, subject)).into_iter().flatten().filter(|of| of.ended.is_none())
     }
 
@@ -244,7 +288,8 @@ impl Search<'_> {
         Search { since: event.min(self.date), ..self }
     }
 
-    /// Accepts only one cause. That is for judging a suspending event itself, such as a loss or a deletion.
+    /// Accepts only one cause. That is for judging a suspending event itself, such as a loss or a
+    /// deletion.
     pub fn by(self, cause: Cause) -> Self {
         Search { cause: Some(cause), ..self }
     }
@@ -259,7 +304,8 @@ impl Search<'_> {
 
     /// The suspension that covers the lowest offset, with that offset.
     pub fn lowest(self) -> Option<(Allowance, Offset)> {
-        let filed = self.filed.iter().filter(|of| of.began.event <= self.date && !of.offsets.is_empty());
+        let filed =
+            self.filed.iter().filter(|of| of.began.event <= self.date && !of.offsets.is_empty());
         filed.map(|of| (of.allowance, of.offsets.start)).min_by_key(|(_, first)| *first)
     }
 
@@ -269,14 +315,17 @@ impl Search<'_> {
 
     /// Finds the first suspension that also meets a condition of the rule.
     pub fn find_by(self, is_enough: impl Fn(&Suspension) -> bool) -> Option<Allowance> {
-        let mut earlier = self.filed.iter().take_while(|suspension| suspension.began.event <= self.date);
+        let mut earlier =
+            self.filed.iter().take_while(|suspension| suspension.began.event <= self.date);
         let touches = |suspension: &Suspension| {
             let Range { start, end } = suspension.offsets;
             self.cause.is_none_or(|cause| cause == suspension.allowance.cause)
                 && suspension.ended.is_none_or(|ended| self.since <= ended.event)
                 && start.max(self.offsets.start) < end.min(self.offsets.end)
         };
-        earlier.find(|suspension| touches(suspension) && is_enough(suspension)).map(|suspension| suspension.allowance)
+        earlier
+            .find(|suspension| touches(suspension) && is_enough(suspension))
+            .map(|suspension| suspension.allowance)
     }
 }
 
@@ -295,12 +344,19 @@ mod tests {
     #[test]
     fn a_suspension_allows_only_later_damage_to_its_own_subject_and_offsets() {
         let mut ledger = Ledger::default();
-        ledger.note(moment(5), Promise::Durability, records(0), Cause::UncleanElection).over(Offset(10)..Offset(20));
-        let search = |date, partition| ledger.search(EventId(date), Promise::Durability, records(partition));
+        ledger
+            .note(moment(5), Promise::Durability, records(0), Cause::UncleanElection)
+            .over(Offset(10)..Offset(20));
+        let search =
+            |date, partition| ledger.search(EventId(date), Promise::Durability, records(partition));
         let found = search(9, 0).since(EventId(3)).covering(Offset(19)).find();
         assert_eq!(found.and_then(Allowance::event), Some(EventId(5)));
         assert_eq!(search(4, 0).since(EventId::FIRST).find(), None, "it came later");
-        assert_eq!(search(9, 0).since(EventId(6)).find(), None, "it was over before the subject was exposed");
+        assert_eq!(
+            search(9, 0).since(EventId(6)).find(),
+            None,
+            "it was over before the subject was exposed"
+        );
         assert_eq!(search(9, 0).find(), None, "the rule names no time of exposure");
         assert_eq!(search(9, 1).since(EventId::FIRST).find(), None, "it touched another partition");
         assert_eq!(search(5, 0).covering(Offset(20)).find(), None, "it touched other offsets");
@@ -311,7 +367,8 @@ mod tests {
         let mut ledger = Ledger::default();
         ledger.begin(moment(5), Promise::Durability, records(0), Cause::UncleanElection);
         ledger.end(moment(8), Promise::Durability, records(0), Cause::UncleanElection);
-        let is_allowed = |date| ledger.search(EventId(date), Promise::Durability, records(0)).find().is_some();
+        let is_allowed =
+            |date| ledger.search(EventId(date), Promise::Durability, records(0)).find().is_some();
         assert_eq!([4, 5, 8, 9].map(is_allowed), [false, true, true, false]);
     }
 }

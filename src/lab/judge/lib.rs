@@ -1,10 +1,13 @@
 //! The judge: what went wrong in a run, and whether that is a bug.
 //!
-//! - [`ClusterState`] applies each event of a run once, while the run goes on. It asks the [rules](Rule) at the event
-//!   that could break them, so the ruling on a [`Violation`] cannot depend on anything later.
-//! - [`check`] finds anomalies in the history of the clients. [`Judge`] dates each of them, and rules as of that date.
-//! - Both ask whether a [`Promise`] was in force. An [`Allowance`] names the [`Setting`] that does not grant it, or the
-//!   [`SuspendingEvent`] that has suspended it for this [`Subject`]. All other damage is a bug.
+//! - [`ClusterState`] applies each event of a run once, while the run goes on. It asks the
+//!   [rules](Rule) at the event that could break them, so the ruling on a [`Violation`] cannot
+//!   depend on anything later.
+//! - [`check`] finds anomalies in the history of the clients. [`Judge`] dates each of them, and
+//!   rules as of that date.
+//! - Both ask whether a [`Promise`] was in force. An [`Allowance`] names the [`Setting`] that does
+//!   not grant it, or the [`SuspendingEvent`] that has suspended it for this [`Subject`]. All other
+//!   damage is a bug.
 //!
 //! Each rule has one file in `rules/`. `run`, `explain`, `fuzz` and `shrink` all ask this judge.
 
@@ -25,7 +28,9 @@ pub mod state;
 
 pub use cause::{Cause, Class, Setting, SuspendingEvent};
 pub use damage::Damage;
-pub use findings::{Broken, Failure, Finding, Ruling, Signature, examine, examine_all, findings, findings_by};
+pub use findings::{
+    Broken, Failure, Finding, Ruling, Signature, examine, examine_all, findings, findings_by,
+};
 pub use ledger::{Allowance, EventId, Subject};
 pub use outcome::{Dropped, RunOutcome, Violation};
 pub use outside::{Superseded, findings_from_outside, is_seen_from_outside};

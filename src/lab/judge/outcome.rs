@@ -22,7 +22,8 @@ use crate::{ClusterState, EventId, Rule, Ruling, Subject};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Violation {
     pub rule: Rule,
-    /// The event that made the breach a fact. For a check by the runner, it is the last event before that.
+    /// The event that made the breach a fact. For a check by the runner, it is the last event
+    /// before that.
     pub event: EventId,
     pub at: Time,
     pub subject: Subject,
@@ -36,13 +37,15 @@ pub struct RunOutcome {
     pub seed: u64,
     pub end: End,
     pub history: History,
-    /// The events that the run has kept, which are all only if it is small. See [`RunOutcome::events_of`].
+    /// The events that the run has kept, which are all only if it is small. See
+    /// [`RunOutcome::events_of`].
     pub trace: Arc<Trace>,
     /// `None` if the run has kept all events.
     pub dropped: Option<Arc<Dropped>>,
     pub timeline: Arc<Timeline>,
     pub faults: Vec<FiredFault>,
-    /// The faults that began, by their indexes. They have their drawn times, and the machines that their targets meant.
+    /// The faults that began, by their indexes. They have their drawn times, and the machines that
+    /// their targets meant.
     pub pinned: BTreeMap<usize, Fault>,
     /// The periods in which faults held something up.
     pub holds: Vec<(Place, Hold)>,
@@ -81,7 +84,10 @@ pub struct Dropped {
 
 impl Dropped {
     /// `retention` is that at the end of the run. `run_again` repeats the run, and keeps a subject.
-    pub fn new(retention: Retention, run_again: impl Fn(Events) -> Arc<Trace> + Send + Sync + 'static) -> Dropped {
+    pub fn new(
+        retention: Retention,
+        run_again: impl Fn(Events) -> Arc<Trace> + Send + Sync + 'static,
+    ) -> Dropped {
         Dropped { retention, run_again: Box::new(run_again), last: Mutex::default() }
     }
 }
@@ -98,13 +104,19 @@ impl RunOutcome {
     /// # Panics
     /// If that run has other events, which would be a bug in Faultline.
     pub fn events_of(&self, subject: &Events) -> Arc<Trace> {
-        let Some(Dropped { retention, run_again, last }) = self.dropped.as_deref() else { return self.trace.clone() };
+        let Some(Dropped { retention, run_again, last }) = self.dropped.as_deref() else {
+            return self.trace.clone();
+        };
         let mut last = last.lock().expect("no earlier call has panicked");
         last.take_if(|(known, _)| !known.includes(subject));
         let (_, trace) = last.get_or_insert_with(|| {
             let restored = retention.restore(subject, &self.trace, &self.timeline);
             let trace = restored.map_or_else(|| run_again(subject.clone()), Arc::new);
-            assert!(trace.digests() == self.trace.digests(), "seed {} must repeat its events", self.seed);
+            assert!(
+                trace.digests() == self.trace.digests(),
+                "seed {} must repeat its events",
+                self.seed
+            );
             (subject.clone(), trace)
         });
         trace.clone()

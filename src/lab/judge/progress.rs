@@ -1,7 +1,8 @@
 //! The promise of progress. It is judged once, after all faults have ended.
 //!
-//! A client with sane settings needs its partitions and its coordinators, a partition needs its brokers, and all need a
-//! controller. The promise is suspended for something if it is for anything that this needs.
+//! A client with sane settings needs its partitions and its coordinators, a partition needs its
+//! brokers, and all need a controller. The promise is suspended for something if it is for anything
+//! that this needs.
 
 use crate::rules::prelude::*;
 
@@ -9,60 +10,85 @@ use crate::rules::prelude::*;
 pub(crate) const RECOVERY: Duration = Duration::from_secs(60);
 
 impl ClusterState {
-    /// Whether every partition came back in sync and could be read, and all brokers are promised to serve.
+    /// Whether every partition came back in sync and could be read, and all brokers are promised to
+    /// serve.
     pub fn has_recovered(&self) -> bool {
-        self.stuck.is_empty() && self.brokers.ids().all(|id| self.halt(Subject::Broker(id)).is_none())
+        self.stuck.is_empty()
+            && self.brokers.ids().all(|id| self.halt(Subject::Broker(id)).is_none())
     }
 
-    /// A suspension of progress that is in force, or from which its subject may still be recovering.
+    /// A suspension of progress that is in force, or from which its subject may still be
+    /// recovering.
     pub(crate) fn halt(&self, subject: Subject) -> Option<Allowance> {
         let all = self.suspension(Progress, subject).since(EventId::FIRST);
         all.find_by(|of| of.ended.is_none_or(|ended| self.now.at < ended.at + RECOVERY))
     }
 
-    /// Why a broker may not serve its replica. A corrupt file of another partition counts only if it keeps the broker
-    /// down.
+    /// Why a broker may not serve its replica. A corrupt file of another partition counts only if
+    /// it keeps the broker down.
     fn why_absent(&self, partition: &Partition, broker: BrokerId) -> Option<Allowance> {
         let known = self.brokers.get(broker);
-        let is_unloaded = |other: &Partition| other.replica(broker).is_none_or(|replica| !replica.is_loaded);
-        let mut others =
-            self.partitions.values().filter(|other| known.has_failed_dir || (!known.is_unfenced && is_unloaded(other)));
+        let is_unloaded =
+            |other: &Partition| other.replica(broker).is_none_or(|replica| !replica.is_loaded);
+        let mut others = self
+            .partitions
+            .values()
+            .filter(|other| known.has_failed_dir || (!known.is_unfenced && is_unloaded(other)));
         self.corruption(partition.id, broker, &[FileKind::Log], ALL_OFFSETS)
             .or_else(|| self.halt(Subject::Broker(broker)))
-            .or_else(|| others.find_map(|other| self.corruption(other.id, broker, FileKind::ALL, ALL_OFFSETS)))
+            .or_else(|| {
+                others
+                    .find_map(|other| self.corruption(other.id, broker, FileKind::ALL, ALL_OFFSETS))
+            })
     }
 
-    /// Why a follower may copy nothing: its broker is absent, or its fetcher has given the partition up.
+    /// Why a follower may copy nothing: its broker is absent, or its fetcher has given the
+    /// partition up.
     fn why_not_following(&self, partition: &Partition, broker: BrokerId) -> Option<Allowance> {
-        self.why_absent(partition, broker).or_else(|| self.halt(Subject::Replica(partition.id, broker)))
+        self.why_absent(partition, broker)
+            .or_else(|| self.halt(Subject::Replica(partition.id, broker)))
     }
 
-    /// Why a partition may have no leader that serves. Kafka has no reason to replace a leader with corrupt files.
+    /// Why a partition may have no leader that serves. Kafka has no reason to replace a leader with
+    /// corrupt files.
     fn why_not_led(&self, partition: &Partition) -> Option<Allowance> {
-        let mut needed = partition.candidates().filter(|broker| [BrokerId::NONE, *broker].contains(&partition.leader));
+        let mut needed = partition
+            .candidates()
+            .filter(|broker| [BrokerId::NONE, *broker].contains(&partition.leader));
         self.why_no_controller()
             .or_else(|| needed.find_map(|broker| self.why_absent(partition, broker)))
             .or_else(|| self.halt(Subject::Partition(partition.id)))
     }
 
-    /// Why replicas may stay out of the ISR. Either the leader cannot serve them, or each of them has a reason.
+    /// Why replicas may stay out of the ISR. Either the leader cannot serve them, or each of them
+    /// has a reason.
     pub(crate) fn why_not_in_sync(&self, partition: &Partition) -> Option<Allowance> {
         let epochs = |of| self.corruption(partition.id, of, &[FileKind::LeaderEpochs], ALL_OFFSETS);
         let reasons = out_of_sync(partition).map(|broker| {
-            // An index misleads only the fetches and truncations at the offsets that it had when it was damaged.
+            // An index misleads only the fetches and truncations at the offsets that it had when it
+            // was damaged.
             let end = partition.log_end(broker);
-            let misled = |of| epochs(of).or(self.corruption(partition.id, of, &[FileKind::Index], end..end + 1));
-            self.why_not_following(partition, broker).or(misled(broker)).or(misled(partition.leader))
+            let misled = |of| {
+                epochs(of).or(self.corruption(partition.id, of, &[FileKind::Index], end..end + 1))
+            };
+            self.why_not_following(partition, broker)
+                .or(misled(broker))
+                .or(misled(partition.leader))
         });
-        self.why_not_led(partition).or_else(|| reasons.collect::<Option<Vec<_>>>()?.first().copied())
+        self.why_not_led(partition)
+            .or_else(|| reasons.collect::<Option<Vec<_>>>()?.first().copied())
     }
 
-    /// Why a partition may commit nothing. Its high watermark also stands still below `min.insync.replicas` (KIP-966).
+    /// Why a partition may commit nothing. Its high watermark also stands still below
+    /// `min.insync.replicas` (KIP-966).
     fn why_not_committing(&self, partition: &Partition) -> Option<Allowance> {
-        let absent =
-            Vec::from_iter(out_of_sync(partition).filter_map(|broker| self.why_not_following(partition, broker)));
-        let (replicas, required) = (partition.replicas.len(), self.settings.highest_min_isr(partition.id));
-        let too_few = absent.first().copied().filter(|_| replicas - absent.len() < required.min(replicas));
+        let absent = Vec::from_iter(
+            out_of_sync(partition).filter_map(|broker| self.why_not_following(partition, broker)),
+        );
+        let (replicas, required) =
+            (partition.replicas.len(), self.settings.highest_min_isr(partition.id));
+        let too_few =
+            absent.first().copied().filter(|_| replicas - absent.len() < required.min(replicas));
         too_few.or_else(|| self.why_not_led(partition))
     }
 
@@ -70,14 +96,18 @@ impl ClusterState {
     pub fn why_not_writable(&self, partition: &Partition) -> Option<Allowance> {
         let is_beyond_reach = !self.settings.brokers.caps_min_isr
             && partition.replicas.len() < self.settings.highest_min_isr(partition.id);
-        is_beyond_reach.then(|| Setting::MinIsrAboveReplicas.into()).or_else(|| self.why_not_committing(partition))
+        is_beyond_reach
+            .then(|| Setting::MinIsrAboveReplicas.into())
+            .or_else(|| self.why_not_committing(partition))
     }
 
     /// Why the coordinator of a group or of a transactional id may not work.
     pub fn why_no_coordinator(&self, topic: &str, id: &str) -> Option<Allowance> {
         let config = &self.settings.brokers;
         let (replicas, setting) = match topic {
-            OFFSETS_TOPIC => (config.groups.offsets_topic_replication_factor, Setting::NoOffsetsTopic),
+            OFFSETS_TOPIC => {
+                (config.groups.offsets_topic_replication_factor, Setting::NoOffsetsTopic)
+            }
             _ => (config.transactions.topic_replication_factor, Setting::NoTransactionTopic),
         };
         match self.coordinator_log(topic, id) {
@@ -85,21 +115,30 @@ impl ClusterState {
             None if i64::from(replicas) > self.settings.broker_count => Some(setting.into()),
             // Too few brokers may be left to create the topic.
             None => {
-                let halts = Vec::from_iter(self.brokers.ids().filter_map(|id| self.halt(Subject::Broker(id))));
-                let are_too_few = i64::from(replicas) + halts.len() as i64 > self.settings.broker_count;
+                let halts = Vec::from_iter(
+                    self.brokers.ids().filter_map(|id| self.halt(Subject::Broker(id))),
+                );
+                let are_too_few =
+                    i64::from(replicas) + halts.len() as i64 > self.settings.broker_count;
                 halts.first().copied().filter(|_| are_too_few).or(self.why_no_controller())
             }
         }
     }
 
-    /// Why a consumer may not get through a partition. With `read_committed` it also waits at an open transaction.
+    /// Why a consumer may not get through a partition. With `read_committed` it also waits at an
+    /// open transaction.
     pub fn why_not_readable(&self, partition: &Partition) -> Option<Allowance> {
-        let writes_here = |client: &Client| client.output.as_deref() == Some(partition.id.topic.0.as_str());
-        let mut writers = self.settings.writers().map(|(_, writer)| writer).filter(|writer| writes_here(writer));
-        // A consumer stays at a corrupt batch, even under a new leader (`CompletedFetch.fetchRecords`).
+        let writes_here =
+            |client: &Client| client.output.as_deref() == Some(partition.id.topic.0.as_str());
+        let mut writers =
+            self.settings.writers().map(|(_, writer)| writer).filter(|writer| writes_here(writer));
+        // A consumer stays at a corrupt batch, even under a new leader
+        // (`CompletedFetch.fetchRecords`).
         let since = self.final_read.unwrap_or(EventId::FIRST);
         let served = self.suspension(Progress, Subject::Records(partition.id.plain())).since(since);
-        let corrupt = |leader| self.corruption(partition.id, leader, &[FileKind::Log, FileKind::Index], ALL_OFFSETS);
+        let corrupt = |leader| {
+            self.corruption(partition.id, leader, &[FileKind::Log, FileKind::Index], ALL_OFFSETS)
+        };
         self.why_not_committing(partition)
             .or_else(|| served.find().or(partition.leaders_since(since).find_map(corrupt)))
             .or_else(|| self.why_open(partition))
@@ -108,17 +147,21 @@ impl ClusterState {
 
     /// Why some transaction may still be open in a partition.
     fn why_open(&self, partition: &Partition) -> Option<Allowance> {
-        self.producer_ids().find_map(|producer| self.halt(Subject::Transactions(partition.id, producer)))
+        self.producer_ids()
+            .find_map(|producer| self.halt(Subject::Transactions(partition.id, producer)))
     }
 
     /// Why the transactions of a client may never end.
     fn why_never_ended(&self, writer: &Client, partition: Option<&Partition>) -> Option<Allowance> {
         let id = writer.transactional_id.as_deref()?;
         let of_group = writer.group.and_then(|group| self.coordinator_log(OFFSETS_TOPIC, &group));
-        let mut written = writer.output.iter().flat_map(|topic| self.of_topic(topic)).chain(of_group);
+        let mut written =
+            writer.output.iter().flat_map(|topic| self.of_topic(topic)).chain(of_group);
         self.why_no_coordinator(TRANSACTION_TOPIC, id)
             .or_else(|| written.find_map(|partition| self.why_not_writable(partition)))
-            .or_else(|| self.lost_transactions(id, of_group).or(self.lost_transactions(id, partition)))
+            .or_else(|| {
+                self.lost_transactions(id, of_group).or(self.lost_transactions(id, partition))
+            })
     }
 
     /// Why a workload's own client need not finish.
@@ -129,13 +172,20 @@ impl ClusterState {
     }
 
     /// Why a group need not assign a partition, or get a position in it.
-    pub(crate) fn why_group_waits(&self, group: Name, partition: TopicPartition) -> Option<Allowance> {
+    pub(crate) fn why_group_waits(
+        &self,
+        group: Name,
+        partition: TopicPartition,
+    ) -> Option<Allowance> {
         self.why_no_coordinator(OFFSETS_TOPIC, &group)
             .or_else(|| self.halt(Subject::Assignment(partition.plain(), group)))
             .or_else(|| self.halt(Subject::Group(group)))
-            // Members get no position while an open transaction has offsets of their group (KIP-447).
+            // Members get no position while an open transaction has offsets of their group
+            // (KIP-447).
             .or_else(|| self.why_open(self.coordinator_log(OFFSETS_TOPIC, &group)?))
-            .or_else(|| self.settings.members(group).find_map(|(member, _)| self.why_client_waits(member)))
+            .or_else(|| {
+                self.settings.members(group).find_map(|(member, _)| self.why_client_waits(member))
+            })
     }
 }
 

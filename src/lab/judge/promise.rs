@@ -1,7 +1,8 @@
 //! The five promises of Kafka, and the records that are under each.
 //!
-//! Settings grant a promise, and an event can suspend it for named records. Inside a promise, all damage is a bug.
-//! Outside, it is counted, and shown with the setting or the event. `progress.rs` has the fifth promise.
+//! Settings grant a promise, and an event can suspend it for named records. Inside a promise, all
+//! damage is a bug. Outside, it is counted, and shown with the setting or the event. `progress.rs`
+//! has the fifth promise.
 
 use faultline_config::Acks;
 use faultline_scenario::CommitStyle;
@@ -12,13 +13,16 @@ use crate::rules::prelude::*;
 use crate::rules::producers::producer_sequence::forgetting;
 
 /// A guarantee that settings grant to records.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize, strum::Display)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[derive(strum::Display)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Promise {
-    /// A committed record stays until it is deleted. With acks=all, every acknowledged record is committed.
+    /// A committed record stays until it is deleted. With acks=all, every acknowledged record is
+    /// committed.
     Durability,
-    /// A log has a producer's records in the order of their sends, and a consumer gets them in the order of the log.
+    /// A log has a producer's records in the order of their sends, and a consumer gets them in the
+    /// order of the log.
     Order,
     /// A record is written once, and one member of a group works on it at a time.
     NoDuplicates,
@@ -64,7 +68,8 @@ impl Promise {
 fn why_unordered(producer: &Client) -> Option<Setting> {
     match producer.acks {
         Some(Acks::Zero) => Some(Setting::NothingPromised),
-        _ => (producer.has_several_in_flight && !producer.is_idempotent).then_some(Setting::RetryOvertaken),
+        _ => (producer.has_several_in_flight && !producer.is_idempotent)
+            .then_some(Setting::RetryOvertaken),
     }
 }
 
@@ -72,18 +77,29 @@ impl Judge<'_> {
     /// Counts the records of the run that were under a promise at its end.
     pub fn promised(&self, promise: Promise) -> Promised {
         let mut counts = Promised::default();
-        for (log, (value, record)) in self.logs().flat_map(|log| std::iter::repeat(log).zip(&log.records)) {
+        for (log, (value, record)) in
+            self.logs().flat_map(|log| std::iter::repeat(log).zip(&log.records))
+        {
             let Some(send) = record.sends.first() else { continue };
-            let is_granted = self.state.settings.is(send.client, |producer| promise.is_granted_to(producer));
+            let is_granted =
+                self.state.settings.is(send.client, |producer| promise.is_granted_to(producer));
             counts.sent += 1;
             counts.granted += u64::from(is_granted);
-            counts.in_force += u64::from(is_granted && self.suspension(promise, log, *value, EventId::END).is_none());
+            counts.in_force += u64::from(
+                is_granted && self.suspension(promise, log, *value, EventId::END).is_none(),
+            );
         }
         counts
     }
 
     /// The setting or the event by which a record is outside a promise at `date`.
-    pub(crate) fn suspension(&self, promise: Promise, log: &Log, value: u64, date: EventId) -> Option<Allowance> {
+    pub(crate) fn suspension(
+        &self,
+        promise: Promise,
+        log: &Log,
+        value: u64,
+        date: EventId,
+    ) -> Option<Allowance> {
         let (state, sends) = (self.state, &log.records.get(&value)?.sends);
         let (first, named) = (sends.first()?, self.named(promise, log.id, value, date));
         let copies = || self.copies_of(&log.id.name, value).iter();
@@ -113,15 +129,25 @@ impl Judge<'_> {
     }
 
     /// A suspension that names this very record.
-    fn named(&self, promise: Promise, id: TopicPartition, value: u64, date: EventId) -> Option<Allowance> {
+    fn named(
+        &self,
+        promise: Promise,
+        id: TopicPartition,
+        value: u64,
+        date: EventId,
+    ) -> Option<Allowance> {
         let record = Subject::Record(id, value);
-        [&self.state.ledger, &self.ledger].into_iter().find_map(|of| of.search(date, promise, record).find())
+        [&self.state.ledger, &self.ledger]
+            .into_iter()
+            .find_map(|of| of.search(date, promise, record).find())
     }
 
-    /// A leader forgot the producer while the record was on its way, and then accepts any sequence. A record that its
-    /// application has sent again is not covered, because no leader would recognise that.
+    /// A leader forgot the producer while the record was on its way, and then accepts any sequence.
+    /// A record that its application has sent again is not covered, because no leader would
+    /// recognise that.
     fn forgotten_producer(&self, log: &Log, value: u64, date: EventId) -> Option<Allowance> {
-        let (copies, sends) = (self.copies_of(&log.id.name, value), &log.records.get(&value)?.sends);
+        let (copies, sends) =
+            (self.copies_of(&log.id.name, value), &log.records.get(&value)?.sends);
         copies.iter().filter(|copy| copy.event <= date).find_map(|copy| {
             let sent = sends.iter().rfind(|send| send.event <= copy.event)?.event;
             let producer = Subject::ProducerState(log.id, copy.broker, copy.producer_id?);
@@ -130,30 +156,51 @@ impl Judge<'_> {
     }
 
     /// Why a member that copies records may get its input twice.
-    fn repeated_input(&self, member: Name, value: u64, period: Range<EventId>) -> Option<Allowance> {
+    fn repeated_input(
+        &self,
+        member: Name,
+        value: u64,
+        period: Range<EventId>,
+    ) -> Option<Allowance> {
         let (state, member) = (self.state, self.state.settings.clients.get(&member)?);
         let group = member.group?;
-        let search = |promise, subject| state.ledger.search(period.end, promise, subject).since(period.start);
+        let search = |promise, subject| {
+            state.ledger.search(period.end, promise, subject).since(period.start)
+        };
         let of_input = |input: TopicPartition| {
             let log = self.log(&input.name)?;
             let copies = self.copies_of(&input.name, value);
             // A member seeks back after each abort, which must repeat nothing.
             let moved = |(name, _)| {
-                let moves = search(Order, Subject::Position(input, name)).covering(copies.last()?.offset);
+                let moves =
+                    search(Order, Subject::Position(input, name)).covering(copies.last()?.offset);
                 moves.find_by(|moved| moved.allowance().cause() != Cause::Sought)
             };
-            let is_repeated =
-                copies.iter().filter(|of| log.partition.is_some_and(|it| it.is_committed(&of.batch))).count() > 1;
-            let repeated =
-                || state.resend_of(input, value, period.end).or(self.named(NoDuplicates, input, value, period.end));
+            let is_repeated = copies
+                .iter()
+                .filter(|of| log.partition.is_some_and(|it| it.is_committed(&of.batch)))
+                .count()
+                > 1;
+            let repeated = || {
+                state.resend_of(input, value, period.end).or(self.named(
+                    NoDuplicates,
+                    input,
+                    value,
+                    period.end,
+                ))
+            };
             state.settings.members(group).find_map(moved).or_else(|| is_repeated.then(repeated)?)
         };
         // Two owners are both members, so the coordinator fences neither (KIP-447).
         let owned_twice = |input| search(NoDuplicates, Subject::Assignment(input, group)).find();
         (search(NoDuplicates, Subject::Group(group)).find())
-            .or((member.commit != Some(CommitStyle::Transaction)).then(|| Setting::OffsetsOutsideTransaction.into()))
+            .or((member.commit != Some(CommitStyle::Transaction))
+                .then(|| Setting::OffsetsOutsideTransaction.into()))
             .or_else(|| {
-                state.groups.subscribed(&group).find_map(|input| owned_twice(input).or_else(|| of_input(input)))
+                state
+                    .groups
+                    .subscribed(&group)
+                    .find_map(|input| owned_twice(input).or_else(|| of_input(input)))
             })
     }
 
@@ -169,17 +216,23 @@ impl Judge<'_> {
     fn lost_index(&self, log: &Log, period: Range<EventId>) -> Option<Allowance> {
         log.partition?.logs.iter().find_map(|replica| {
             let index = Subject::File(replica.broker, Some(log.id), FileKind::Index);
-            self.state.ledger.search(period.end, Atomicity, index).find_by(|damage| period.start < damage.began.event)
+            self.state
+                .ledger
+                .search(period.end, Atomicity, index)
+                .find_by(|damage| period.start < damage.began.event)
         })
     }
 
-    /// The partition of a transaction or one of its coordinators has lost records. The promise holds again once the
-    /// client has begun and committed a transaction since.
+    /// The partition of a transaction or one of its coordinators has lost records. The promise
+    /// holds again once the client has begun and committed a transaction since.
     fn lost_transaction(&self, log: &Log, send: &Send, date: EventId) -> Option<Allowance> {
         let (state, writer) = (self.state, self.state.settings.clients.get(&send.client)?);
-        let coordinator = state.coordinator_log(TRANSACTION_TOPIC, writer.transactional_id.as_deref()?);
+        let coordinator =
+            state.coordinator_log(TRANSACTION_TOPIC, writer.transactional_id.as_deref()?);
         let of_group = writer.group.and_then(|group| state.coordinator_log(OFFSETS_TOPIC, &group));
         let mut logs = coordinator.into_iter().chain(of_group).map(|log| log.id).chain([log.id]);
-        logs.find_map(|id| state.ledger.search(date, Order, Subject::Offsets(id)).since(send.settled).find())
+        logs.find_map(|id| {
+            state.ledger.search(date, Order, Subject::Offsets(id)).since(send.settled).find()
+        })
     }
 }

@@ -1,7 +1,9 @@
-//! An index of the journal by record: who sent each value, where leaders appended it, and where clients saw it.
+//! An index of the journal by record: who sent each value, where leaders appended it, and where
+//! clients saw it.
 //!
-//! The rules on anomalies need it, so it is built only for a run that has some. It holds no state of the cluster. That,
-//! and the suspensions of everything except single records, come from the [`ClusterState`] of the run.
+//! The rules on anomalies need it, so it is built only for a run that has some. It holds no state
+//! of the cluster. That, and the suspensions of everything except single records, come from the
+//! [`ClusterState`] of the run.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -35,12 +37,14 @@ pub(crate) struct Log<'a> {
     pub id: TopicPartition,
     /// `None` if no broker or controller has reported anything about it.
     pub partition: Option<&'a Partition>,
-    /// By value. Records that were sent together lie together in memory, which a plain hash map would scatter.
+    /// By value. Records that were sent together lie together in memory, which a plain hash map
+    /// would scatter.
     pub records: IndexMap<u64, Record<'a>, FxBuildHasher>,
     /// The appends by leaders, ordered by base offset and then by event.
     pub appends: Vec<Append>,
     longest_batch: i64,
-    /// The CRCs that producers have sent. A broker that recompresses or stamps a batch stores another one.
+    /// The CRCs that producers have sent. A broker that recompresses or stamps a batch stores
+    /// another one.
     sent: FxHashSet<u32>,
     /// The markers of each producer id, ordered by offset.
     pub markers: BTreeMap<i64, Vec<Marker>>,
@@ -77,7 +81,8 @@ pub(crate) struct Record<'a> {
     pub attempts: SmallVec<[Attempt; 1]>,
     /// The offset that its producer was told last, and when.
     pub acknowledged: Option<(Offset, EventId)>,
-    /// The offset at which its application believes it to be, after a send or a transaction that succeeded.
+    /// The offset at which its application believes it to be, after a send or a transaction that
+    /// succeeded.
     pub promised: Option<Offset>,
     /// The highest offset at which any client has seen it.
     pub last_seen: Option<Offset>,
@@ -127,8 +132,13 @@ impl<'a> Judge<'a> {
     }
 
     pub(crate) fn new(state: &'a ClusterState, history: &'a History) -> Judge<'a> {
-        let mut judge =
-            Judge { state, history, ledger: Ledger::default(), clients: BTreeMap::new(), logs: FxHashMap::default() };
+        let mut judge = Judge {
+            state,
+            history,
+            ledger: Ledger::default(),
+            clients: BTreeMap::new(),
+            logs: FxHashMap::default(),
+        };
         let mut settled = BTreeMap::new();
         for &(event, client, process) in &state.journal.processes {
             judge.clients.insert(process, client);
@@ -156,7 +166,8 @@ impl<'a> Judge<'a> {
         judge
     }
 
-    /// The event with which an application handed a value to its producer, the last one up to event `until`.
+    /// The event with which an application handed a value to its producer, the last one up to event
+    /// `until`.
     pub fn sent(&self, partition: &str, value: u64, until: usize) -> Option<EventId> {
         let sends = &self.log(partition)?.records.get(&value)?.sends;
         sends.iter().rfind(|send| send.event.0 <= until).or(sends.first()).map(|send| send.event)
@@ -171,7 +182,8 @@ impl<'a> Judge<'a> {
     pub fn copies_of(&self, partition: &str, value: u64) -> &[Stored] {
         let Some(log) = self.log(partition) else { return &[] };
         let by_value = log.by_value.get_or_init(|| {
-            let (mut all, mut by_value) = (log.all_copies(), FxHashMap::<u64, SmallVec<_>>::default());
+            let (mut all, mut by_value) =
+                (log.all_copies(), FxHashMap::<u64, SmallVec<_>>::default());
             all.sort_by_key(|(value, offset, append)| (append.event, *offset, *value));
             all.dedup_by_key(|(value, offset, append)| (append.event, *offset, *value));
             for (value, offset, append) in all {
@@ -191,20 +203,24 @@ impl<'a> Judge<'a> {
         self.logs.get(partition)
     }
 
-    /// The record with this value in each topic that has had the partition's name, from the first to this one. A
-    /// producer moves its unfinished records on to a recreated topic.
+    /// The record with this value in each topic that has had the partition's name, from the first
+    /// to this one. A producer moves its unfinished records on to a recreated topic.
     fn namesakes(&self, id: TopicPartition, value: u64) -> impl Iterator<Item = &Record<'a>> {
         (1..=id.nth).filter_map(move |nth| self.logs.get(&id.of_nth(nth).name)?.records.get(&value))
     }
 
     /// The send that gave a record its timestamp.
     pub(crate) fn first_send(&self, log: &Log, value: u64) -> Option<&Send> {
-        self.namesakes(log.id, value).filter_map(|record| record.sends.first()).min_by_key(|send| send.at)
+        self.namesakes(log.id, value)
+            .filter_map(|record| record.sends.first())
+            .min_by_key(|send| send.at)
     }
 
     /// The last event before an operation of the history completed.
     pub(crate) fn date_of(&self, operation: u64) -> EventId {
-        self.history.get(operation as usize).map_or(EventId::FIRST, |operation| EventId(operation.after_event))
+        self.history
+            .get(operation as usize)
+            .map_or(EventId::FIRST, |operation| EventId(operation.after_event))
     }
 
     fn log_mut(&mut self, name: Name) -> Option<&mut Log<'a>> {
@@ -218,7 +234,9 @@ impl<'a> Judge<'a> {
     /// Gives each table its final size, because one that doubles leaves its old memory behind.
     fn reserve(&mut self) {
         let mut sends: IndexMap<Name, usize, FxBuildHasher> = IndexMap::default();
-        for entry in self.state.journal.entries.iter().filter(|entry| matches!(entry.fact, Fact::Sent(_))) {
+        for entry in
+            self.state.journal.entries.iter().filter(|entry| matches!(entry.fact, Fact::Sent(_)))
+        {
             *sends.entry(entry.partition).or_default() += 1;
         }
         for (partition, records) in sends {
@@ -259,7 +277,11 @@ impl<'a> Judge<'a> {
         Some(())
     }
 
-    fn index_batch(&mut self, &Entry { at: now, machine, partition, .. }: &Entry, fact: &BatchFact) -> Option<()> {
+    fn index_batch(
+        &mut self,
+        &Entry { at: now, machine, partition, .. }: &Entry,
+        fact: &BatchFact,
+    ) -> Option<()> {
         let log = self.logs.get_mut(&partition)?;
         let id = log.id;
         match *fact {
@@ -267,31 +289,47 @@ impl<'a> Judge<'a> {
                 let is_retry = !log.sent.insert(crc);
                 let may_repeat = self.may_repeat(machine);
                 for (index, value) in (0..).zip(&self.state.journal.values[values.clone()]) {
-                    if may_repeat && self.namesakes(id, *value).any(|known| !known.attempts.is_empty()) {
-                        self.ledger.begin(now, NoDuplicates, Subject::Record(id, *value), Cause::RetryAppendedTwice);
+                    if may_repeat
+                        && self.namesakes(id, *value).any(|known| !known.attempts.is_empty())
+                    {
+                        self.ledger.begin(
+                            now,
+                            NoDuplicates,
+                            Subject::Record(id, *value),
+                            Cause::RetryAppendedTwice,
+                        );
                     }
                     let record = self.logs.get_mut(&partition)?.records.entry(*value).or_default();
                     record.attempted(Attempt { crc, index, broker }, is_retry, now, machine);
                 }
             }
-            BatchFact::Appended(batch, sequences) => log.appended(batch, now, broker_of(&machine)?, sequences),
+            BatchFact::Appended(batch, sequences) => {
+                log.appended(batch, now, broker_of(&machine)?, sequences)
+            }
             // A leader that failed during an append has not reported it.
             BatchFact::Loaded(last) => {
                 let is_same = |known: &Append| {
-                    (known.batch.last_offset, known.batch.leader_epoch) == (last.last_offset, last.leader_epoch)
+                    (known.batch.last_offset, known.batch.leader_epoch)
+                        == (last.last_offset, last.leader_epoch)
                 };
                 if !log.appends.iter().rev().any(is_same) {
                     log.appended(last, now, broker_of(&machine)?, None);
                 }
             }
             BatchFact::Marker { offset, producer_id, is_commit } => {
-                let append = log.appends.iter_mut().rfind(|append| append.batch.base_offset == offset)?;
+                let append =
+                    log.appends.iter_mut().rfind(|append| append.batch.base_offset == offset)?;
                 append.is_marker = true;
                 let marker = Marker { batch: append.batch, event: now.event, is_commit };
                 log.markers.entry(producer_id).or_default().push(marker);
                 if !is_commit {
                     self.ledger
-                        .note(now, Atomicity, Subject::Transactions(id, producer_id), Cause::Aborted)
+                        .note(
+                            now,
+                            Atomicity,
+                            Subject::Transactions(id, producer_id),
+                            Cause::Aborted,
+                        )
                         .over(offset..offset + 1);
                 }
             }
@@ -300,14 +338,16 @@ impl<'a> Judge<'a> {
     }
 
     fn index_operation(&mut self, operation: Operation<'a>) {
-        let now = Moment { event: EventId(operation.after_event), at: Time::from_nanos(operation.time) };
+        let now =
+            Moment { event: EventId(operation.after_event), at: Time::from_nanos(operation.time) };
         for SentRecord { key, value, offset, record_key, tombstone } in operation.sends() {
             let Some((value, log)) = value.as_u64().zip(self.log_mut(key)) else { continue };
             let record = log.records.entry(value).or_default();
             (record.key, record.is_tombstone) = (record_key, tombstone);
             if let Some(offset) = offset.map(Offset) {
                 record.acknowledged = Some((offset, now.event));
-                record.promised = (operation.kind == EventType::Ok).then_some(offset).or(record.promised);
+                record.promised =
+                    (operation.kind == EventType::Ok).then_some(offset).or(record.promised);
                 log.seen.push((offset, value));
             }
         }
@@ -318,7 +358,8 @@ impl<'a> Judge<'a> {
         }
         // Members own partitions by name, whichever topic has that name.
         let moved = operation.rebalances().iter().flat_map(|rebalance| &rebalance.keys);
-        for (id, client) in moved.filter_map(|key| TopicPartition::parse(key).zip(self.clients.get(&operation.process)))
+        for (id, client) in moved
+            .filter_map(|key| TopicPartition::parse(key).zip(self.clients.get(&operation.process)))
         {
             self.ledger.note(now, Order, Subject::Position(id.plain(), *client), Cause::Rebalanced);
         }
@@ -329,12 +370,19 @@ impl Record<'_> {
     fn attempted(&mut self, attempt: Attempt, is_retry: bool, now: Moment, client: Name) {
         // A record whose topic was recreated goes to the new partition without another send.
         if self.sends.is_empty() {
-            self.sends.push(Send { client, event: now.event, at: Time::ZERO, settled: EventId::FIRST });
+            self.sends.push(Send {
+                client,
+                event: now.event,
+                at: Time::ZERO,
+                settled: EventId::FIRST,
+            });
         }
-        // The trace of a retry leaves out the records that have failed meanwhile, so only the first has true indexes.
-        // That first attempt has a value twice if a member copies both copies of a duplicate.
+        // The trace of a retry leaves out the records that have failed meanwhile, so only the first
+        // has true indexes. That first attempt has a value twice if a member copies both copies of
+        // a duplicate.
         let first = self.attempts.iter().find(|known| is_retry && known.crc == attempt.crc);
-        let attempt = Attempt { index: first.map_or(attempt.index, |first| first.index), ..attempt };
+        let attempt =
+            Attempt { index: first.map_or(attempt.index, |first| first.index), ..attempt };
         if !self.attempts.contains(&attempt) {
             self.attempts.push(attempt);
         }
@@ -345,7 +393,19 @@ impl<'a> Log<'a> {
     fn new(id: TopicPartition, partition: Option<&'a Partition>) -> Log<'a> {
         let (records, sent, markers, successors) = Default::default();
         let (appends, seen, commits, by_value) = Default::default();
-        Log { id, partition, records, appends, longest_batch: 0, sent, markers, seen, commits, successors, by_value }
+        Log {
+            id,
+            partition,
+            records,
+            appends,
+            longest_batch: 0,
+            sent,
+            markers,
+            seen,
+            commits,
+            successors,
+            by_value,
+        }
     }
 
     fn appended(
@@ -355,15 +415,28 @@ impl<'a> Log<'a> {
         broker: BrokerId,
         sequences: Option<Sequences>,
     ) {
-        let (producer_id, producer_epoch) = sequences.map(|of| (of.producer_id, of.producer_epoch)).unzip();
+        let (producer_id, producer_epoch) =
+            sequences.map(|of| (of.producer_id, of.producer_epoch)).unzip();
         self.longest_batch = self.longest_batch.max(batch.last_offset - batch.base_offset);
-        self.appends.push(Append { batch, event, at, broker, producer_id, producer_epoch, is_marker: false });
+        self.appends.push(Append {
+            batch,
+            event,
+            at,
+            broker,
+            producer_id,
+            producer_epoch,
+            is_marker: false,
+        });
     }
 
     /// The appends that cover an offset, the latest first.
     pub fn appends_at(&self, offset: Offset) -> SmallVec<[&Append; 2]> {
-        let below = &self.appends[..self.appends.partition_point(|append| append.batch.base_offset <= offset)];
-        let near = below.iter().rev().take_while(|append| offset - append.batch.base_offset <= self.longest_batch);
+        let below = &self.appends
+            [..self.appends.partition_point(|append| append.batch.base_offset <= offset)];
+        let near = below
+            .iter()
+            .rev()
+            .take_while(|append| offset - append.batch.base_offset <= self.longest_batch);
         let mut found: SmallVec<[&Append; 2]> =
             near.filter(|append| offset <= append.batch.last_offset && !append.is_marker).collect();
         found.sort_by_key(|append| std::cmp::Reverse(append.event));
@@ -375,20 +448,28 @@ impl<'a> Log<'a> {
         let (mut copies, Some(record)) = (self.appends_at(offset), self.records.get(&value)) else {
             return SmallVec::new();
         };
-        let acknowledged = record.acknowledged.filter(|(at, _)| *at == offset).map_or(EventId::END, |(_, event)| event);
+        let acknowledged = record
+            .acknowledged
+            .filter(|(at, _)| *at == offset)
+            .map_or(EventId::END, |(_, event)| event);
         let sent = record.sends.first().map_or(EventId::FIRST, |send| send.event);
         copies.retain(|append| {
             let is_changed = self.is_changed(append);
             let is_it = |attempt: &Attempt| {
-                let is_its_batch =
-                    if is_changed { attempt.broker == append.broker } else { attempt.crc == append.batch.crc };
+                let is_its_batch = if is_changed {
+                    attempt.broker == append.broker
+                } else {
+                    attempt.crc == append.batch.crc
+                };
                 is_its_batch && offset - append.batch.base_offset == i64::from(attempt.index)
             };
             // The attempts of a user's program are not known.
-            sent <= append.event && (record.attempts.iter().any(is_it) || (is_changed && record.attempts.is_empty()))
+            sent <= append.event
+                && (record.attempts.iter().any(is_it) || (is_changed && record.attempts.is_empty()))
         });
-        // The client cannot have heard of a later append, and so it means an earlier one if there is any.
-        // A copy that stays committed counts most. A deposed leader may append its copy after its successor did.
+        // The client cannot have heard of a later append, and so it means an earlier one if there
+        // is any. A copy that stays committed counts most. A deposed leader may append its copy
+        // after its successor did.
         copies.sort_by_key(|Append { event, batch, .. }| {
             let stays = self.partition.is_some_and(|partition| partition.is_committed(batch));
             (*event > acknowledged, !stays, std::cmp::Reverse(batch.leader_epoch))
@@ -396,30 +477,39 @@ impl<'a> Log<'a> {
         copies
     }
 
-    /// Every copy of every record, in no order. A changed batch is known only where a client has seen its records.
+    /// Every copy of every record, in no order. A changed batch is known only where a client has
+    /// seen its records.
     pub fn all_copies(&self) -> Vec<(u64, Offset, &Append)> {
         let mut by_crc: FxHashMap<u32, SmallVec<[&Append; 1]>> = FxHashMap::default();
         for append in &self.appends {
             by_crc.entry(append.batch.crc).or_default().push(append);
         }
-        let attempts =
-            self.records.iter().flat_map(|(value, record)| record.attempts.iter().map(|attempt| (*value, attempt)));
+        let attempts = self
+            .records
+            .iter()
+            .flat_map(|(value, record)| record.attempts.iter().map(|attempt| (*value, attempt)));
         let sent = attempts.flat_map(|(value, attempt)| {
             let appends = by_crc.get(&attempt.crc).into_iter().flatten();
-            appends.map(move |append| (value, append.batch.base_offset + i64::from(attempt.index), *append))
+            appends.map(move |append| {
+                (value, append.batch.base_offset + i64::from(attempt.index), *append)
+            })
         });
-        let seen = self
-            .seen
-            .iter()
-            .filter_map(|(offset, value)| Some((*value, *offset, *self.copies(*value, *offset).first()?)));
+        let seen = self.seen.iter().filter_map(|(offset, value)| {
+            Some((*value, *offset, *self.copies(*value, *offset).first()?))
+        });
         sent.chain(seen).collect()
     }
 
     /// The append of the first marker behind a batch of a transaction.
     pub fn end_of_transaction(&self, append: &Append) -> EventId {
-        let markers = append.producer_id.and_then(|producer| self.markers.get(&producer)).into_iter().flatten();
-        let mut later =
-            markers.filter(|marker| marker.event > append.event && marker.batch.base_offset > append.batch.base_offset);
+        let markers = append
+            .producer_id
+            .and_then(|producer| self.markers.get(&producer))
+            .into_iter()
+            .flatten();
+        let mut later = markers.filter(|marker| {
+            marker.event > append.event && marker.batch.base_offset > append.batch.base_offset
+        });
         later
             .find(|marker| self.partition.is_some_and(|of| of.was_ever_committed(&marker.batch)))
             .map_or(append.event, |marker| marker.event)
@@ -438,13 +528,16 @@ impl<'a> Log<'a> {
 
     /// The last value whose producer was told that it is at this offset.
     pub fn acknowledged_at(&self, offset: Offset) -> Option<u64> {
-        let acknowledgement = |value: &u64| self.records.get(value)?.acknowledged.filter(|(at, _)| *at == offset);
+        let acknowledgement =
+            |value: &u64| self.records.get(value)?.acknowledged.filter(|(at, _)| *at == offset);
         self.seen_in(offset, offset + 1).iter().map(|(_, value)| *value).max_by_key(acknowledgement)
     }
 
     /// The commit of one of `members` since which their group has been past an offset.
     pub fn first_commit_beyond(&self, offset: Offset, members: &[Name]) -> EventId {
         let own = self.commits.iter().rev().filter(|(_, member, _)| members.contains(member));
-        own.take_while(|(.., committed)| *committed > offset).last().map_or(EventId::END, |(event, ..)| *event)
+        own.take_while(|(.., committed)| *committed > offset)
+            .last()
+            .map_or(EventId::END, |(event, ..)| *event)
     }
 }

@@ -1,8 +1,11 @@
-//! Decides before a run whether a client's settings are sane. Only then does it have the promise of progress.
+//! Decides before a run whether a client's settings are sane. Only then does it have the promise of
+//! progress.
 
 use std::time::Duration;
 
-use faultline_config::{BrokerConfig, ConsumerConfig, GroupProtocol, ProducerConfig, ReplicaSelector};
+use faultline_config::{
+    BrokerConfig, ConsumerConfig, GroupProtocol, ProducerConfig, ReplicaSelector,
+};
 use faultline_scenario::{Action, ProcessAction, Target, Variant, Workload, topology};
 
 use crate::Setting;
@@ -16,35 +19,54 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 /// The record of a small group fits into a batch of this size.
 const GROUP_RECORD_BYTES: u64 = 1_000;
 
-/// The setting that can keep a client from finishing in a cluster without faults, or `None` if its settings are sane.
+/// The setting that can keep a client from finishing in a cluster without faults, or `None` if its
+/// settings are sane.
 pub fn hostile_setting(variant: &Variant, workload: &Workload) -> Option<Setting> {
     let (cluster, brokers) = (&variant.cluster, &variant.cluster.config);
-    let latencies = cluster.links.iter().filter_map(|link| link.latency).map(|latency| latency.slow());
+    let latencies =
+        cluster.links.iter().filter_map(|link| link.latency).map(|latency| latency.slow());
     let round_trip = latencies.fold(cluster.link.latency.slow(), Duration::max) * 2;
     // Connecting, ApiVersions and the request are three round trips.
     let first_request = round_trip * 3;
-    let is_in_vain = |timeout: Duration, backoff: Duration| timeout <= first_request || backoff > BACKOFF_MAX;
-    let may_expire = workload.transactional_id().is_some() && brokers.transactions.id_expiration < IDLE_MAX;
+    let is_in_vain =
+        |timeout: Duration, backoff: Duration| timeout <= first_request || backoff > BACKOFF_MAX;
+    let may_expire =
+        workload.transactional_id().is_some() && brokers.transactions.id_expiration < IDLE_MAX;
     let own = match workload {
         Workload::Produce { config, .. } => {
-            vec![(is_in_vain(config.request_timeout, config.reconnect_backoff), Setting::ClientTimeouts)]
+            vec![(
+                is_in_vain(config.request_timeout, config.reconnect_backoff),
+                Setting::ClientTimeouts,
+            )]
         }
         Workload::Consume { config, membership, .. } => {
-            let held = if config.fetch_min_bytes > 1 { config.fetch_max_wait } else { Duration::ZERO };
+            let held =
+                if config.fetch_min_bytes > 1 { config.fetch_max_wait } else { Duration::ZERO };
             let transfer = largest_fetch_time(variant, workload, config).unwrap_or(Duration::ZERO);
-            let reads_followers = brokers.replica_selector != ReplicaSelector::Leader && !config.client_rack.is_empty();
-            let followers_time_out = brokers.replica_socket_timeout <= brokers.replica_fetch_wait_max + first_request;
-            let output =
-                variant.topics.iter().find(|topic| membership.iter().any(|of| of.output.as_ref() == Some(&topic.name)));
-            let segment_bytes = output.map(|topic| topic.effective_config(brokers).log.segment_bytes as usize);
+            let reads_followers = brokers.replica_selector != ReplicaSelector::Leader
+                && !config.client_rack.is_empty();
+            let followers_time_out =
+                brokers.replica_socket_timeout <= brokers.replica_fetch_wait_max + first_request;
+            let output = variant
+                .topics
+                .iter()
+                .find(|topic| membership.iter().any(|of| of.output.as_ref() == Some(&topic.name)));
+            let segment_bytes =
+                output.map(|topic| topic.effective_config(brokers).log.segment_bytes as usize);
             vec![
                 (
-                    is_in_vain(config.request_timeout.saturating_sub(held + transfer), config.reconnect_backoff),
+                    is_in_vain(
+                        config.request_timeout.saturating_sub(held + transfer),
+                        config.reconnect_backoff,
+                    ),
                     Setting::ClientTimeouts,
                 ),
                 (reads_followers && followers_time_out, Setting::FetcherTimeouts),
                 (membership.is_some() && may_be_rejected(variant, config), Setting::MemberRejected),
-                (membership.is_some() && may_never_form(variant, config), Setting::CoordinatorLimits),
+                (
+                    membership.is_some() && may_never_form(variant, config),
+                    Setting::CoordinatorLimits,
+                ),
                 (
                     membership.is_some() && may_expire_while_joining(variant, config, round_trip),
                     Setting::CoordinatorLimits,
@@ -60,44 +82,69 @@ pub fn hostile_setting(variant: &Variant, workload: &Workload) -> Option<Setting
     all.find_map(|(is_hostile, setting)| is_hostile.then_some(setting))
 }
 
-/// The time that the largest response to a consumer spends on its link. `None` if no bandwidth limits that link.
-fn largest_fetch_time(variant: &Variant, consumer: &Workload, config: &ConsumerConfig) -> Option<Duration> {
+/// The time that the largest response to a consumer spends on its link. `None` if no bandwidth
+/// limits that link.
+fn largest_fetch_time(
+    variant: &Variant,
+    consumer: &Workload,
+    config: &ConsumerConfig,
+) -> Option<Duration> {
     let brokers = topology::names(&Target::Brokers, variant);
-    let bandwidth =
-        brokers.iter().filter_map(|broker| topology::link(variant, broker, consumer.name()).bandwidth).min()?;
+    let bandwidth = brokers
+        .iter()
+        .filter_map(|broker| topology::link(variant, broker, consumer.name()).bandwidth)
+        .min()?;
     let topic = variant.topics.iter().find(|topic| topic.name == consumer.topic())?;
     let loads = variant.producers().filter(|(name, ..)| **name == topic.name);
-    let written: f64 = loads.map(|(_, load, _)| load.records as f64 * load.value_bytes as f64).sum();
+    let written: f64 =
+        loads.map(|(_, load, _)| load.records as f64 * load.value_bytes as f64).sum();
     let limit = f64::from(config.max_partition_fetch_bytes) * f64::from(topic.partitions);
-    Some(Duration::from_secs_f64(written.min(limit).min(config.fetch_max_bytes.into()) / bandwidth as f64))
+    Some(Duration::from_secs_f64(
+        written.min(limit).min(config.fetch_max_bytes.into()) / bandwidth as f64,
+    ))
 }
 
-/// Whether the settings of the brokers may keep a coordinator from ever storing the generation of a member.
+/// Whether the settings of the brokers may keep a coordinator from ever storing the generation of a
+/// member.
 pub fn may_never_form(variant: &Variant, member: &ConsumerConfig) -> bool {
     let (brokers, groups) = (&variant.cluster.config, &variant.cluster.config.groups);
-    let held = if brokers.replica_fetch_min_bytes > 1 { brokers.replica_fetch_wait_max } else { Duration::ZERO };
+    let held = if brokers.replica_fetch_min_bytes > 1 {
+        brokers.replica_fetch_wait_max
+    } else {
+        Duration::ZERO
+    };
     // The leader and then its followers may flush.
     held + variant.cluster.disk.fsync * 2 >= groups.offsets_commit_timeout
         || brokers.log.max_message_bytes < GROUP_RECORD_BYTES
         || groups.initial_rebalance_delay >= member.max_poll_interval
 }
 
-/// Whether a session may end before the member's join is committed. With a tiny `replica.fetch.max.bytes`, followers
-/// copy one batch in each round trip. Every member that expires and rejoins then queues two more batches.
-fn may_expire_while_joining(variant: &Variant, member: &ConsumerConfig, round_trip: Duration) -> bool {
+/// Whether a session may end before the member's join is committed. With a tiny
+/// `replica.fetch.max.bytes`, followers copy one batch in each round trip. Every member that
+/// expires and rejoins then queues two more batches.
+fn may_expire_while_joining(
+    variant: &Variant,
+    member: &ConsumerConfig,
+    round_trip: Duration,
+) -> bool {
     let brokers = &variant.cluster.config;
     let session = match member.group_protocol {
         GroupProtocol::Classic => member.session_timeout,
         GroupProtocol::Consumer => brokers.groups.consumer_session_timeout,
     };
-    let members = variant.consumers().filter(|(.., membership)| membership.is_some()).count() as u32;
-    (brokers.replica_fetch_max_bytes as u64) < GROUP_RECORD_BYTES && session <= round_trip * 2 * members
+    let members =
+        variant.consumers().filter(|(.., membership)| membership.is_some()).count() as u32;
+    (brokers.replica_fetch_max_bytes as u64) < GROUP_RECORD_BYTES
+        && session <= round_trip * 2 * members
 }
 
-/// Whether a broker may reject a member, with its first settings or with those of a scheduled restart.
+/// Whether a broker may reject a member, with its first settings or with those of a scheduled
+/// restart.
 pub fn may_be_rejected(variant: &Variant, member: &ConsumerConfig) -> bool {
     let restarted = variant.faults.iter().filter_map(|fault| {
-        let Action::Process(ProcessAction::Restart { config: changes }) = &fault.action else { return None };
+        let Action::Process(ProcessAction::Restart { config: changes }) = &fault.action else {
+            return None;
+        };
         let mut config = variant.cluster.config.clone();
         for (key, value) in changes {
             config.set(key, value).expect("checked when the scenario was read");
@@ -105,14 +152,16 @@ pub fn may_be_rejected(variant: &Variant, member: &ConsumerConfig) -> bool {
         Some(config.groups)
     });
     let defaults = BrokerConfig::default().groups;
-    // Members that have crashed or missed a response count too, so any limit of the size can be reached.
+    // Members that have crashed or missed a response count too, so any limit of the size can be
+    // reached.
     restarted.chain([variant.cluster.config.groups.clone()]).any(|groups| {
-        let has_limit = groups.max_size < defaults.max_size || groups.consumer_max_size < defaults.consumer_max_size;
+        let has_limit = groups.max_size < defaults.max_size
+            || groups.consumer_max_size < defaults.consumer_max_size;
         has_limit
             || match member.group_protocol {
-                GroupProtocol::Classic => {
-                    !(groups.min_session_timeout..=groups.max_session_timeout).contains(&member.session_timeout)
-                }
+                GroupProtocol::Classic => !(groups.min_session_timeout
+                    ..=groups.max_session_timeout)
+                    .contains(&member.session_timeout),
                 GroupProtocol::Consumer => (member.group_remote_assignor.assignor())
                     .is_some_and(|wanted| !groups.consumer_assignors.assignors().contains(&wanted)),
             }
@@ -127,7 +176,8 @@ mod tests {
     fn is_sane(network: &str) -> bool {
         let text = format!(
             "# A claim.\n[cluster]\n{network}\n[[topic]]\nname = 't'\nreplication-factor = 3\n\
-             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 1000\nvalue-bytes = 1000\nacks = 'all'\n\
+             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 1000\nvalue-bytes = 1000\n\
+             acks = 'all'\n\
              [[workload]]\nkind = 'consume'\ntopic = 't'\n"
         );
         let variant = &faultline_scenario::parse("links", "", &text).unwrap().variants[0];
@@ -136,7 +186,9 @@ mod tests {
 
     #[test]
     fn only_the_link_that_carries_a_fetch_can_withdraw_progress() {
-        let link = |to, speed| format!("[[link]]\nfrom = 'brokers'\nto = 'client({to})'\nbandwidth = '{speed}'");
+        let link = |to, speed| {
+            format!("[[link]]\nfrom = 'brokers'\nto = 'client({to})'\nbandwidth = '{speed}'")
+        };
         assert!(!is_sane("bandwidth = '10kB/s'"));
         assert!(!is_sane(&link("consumer-1", "10kB/s")));
         assert!(is_sane(&link("consumer-1", "100kB/s")));

@@ -37,22 +37,26 @@ impl RunReport {
         self.metric(Anomaly::AbortedRead.name())
     }
 
-    /// Whether the order of records without a common key is worth a story. Nearly every group of several partitions
-    /// changes it, so it is only where a claim names it, or where the scenario has neither claims nor faults.
+    /// Whether the order of records without a common key is worth a story. Nearly every group of
+    /// several partitions changes it, so it is only where a claim names it, or where the scenario
+    /// has neither claims nor faults.
     pub fn is_about_order(&self) -> bool {
         let is_claimed = self.expectations.iter().any(|claim| claim.metric == "overtaken");
-        self.shown(Figure::Overtaken) > 0 && (is_claimed || (self.expectations.is_empty() && self.faults.is_empty()))
+        self.shown(Figure::Overtaken) > 0
+            && (is_claimed || (self.expectations.is_empty() && self.faults.is_empty()))
     }
 
-    /// Adds the accounts of harm to records and clients, the worst first. A topic whose claim is refuted comes before
-    /// others.
+    /// Adds the accounts of harm to records and clients, the worst first. A topic whose claim is
+    /// refuted comes before others.
     pub(crate) fn add_accounts(&mut self, variant: &Variant, run: &Run<'_>) {
         let is_refuted = |partition: &str| self.refutes_topic(topic_of(partition));
         let has_lost = self.counts.lost + self.counts.gone > 0;
         let mut all = Vec::from_iter(has_lost.then(|| run.first_lost(is_refuted)).flatten());
         if self.has_harmed_clients() {
             all.extend(
-                run.noticed(is_refuted).into_iter().filter(|it| it.kind != Kind::Overtaken || self.is_about_order()),
+                run.noticed(is_refuted)
+                    .into_iter()
+                    .filter(|it| it.kind != Kind::Overtaken || self.is_about_order()),
             );
         }
         all.retain(|story| self.concerns_clients(story));
@@ -65,24 +69,33 @@ impl RunReport {
                 self.rank(|harm| harm.is_told_by(it.kind)),
             )
         });
-        // A member did process the input of an aborted transaction, so only the violation shows that it was skipped.
-        let is_untold =
-            variant.has_transactions() && self.destroyed() == 0 && all.iter().all(|it| it.kind != Kind::Skipped);
+        // A member did process the input of an aborted transaction, so only the violation shows
+        // that it was skipped.
+        let is_untold = variant.has_transactions()
+            && self.destroyed() == 0
+            && all.iter().all(|it| it.kind != Kind::Skipped);
         let told = all.first().and_then(Explanation::severity);
-        let skipped = self
-            .findings
-            .iter()
-            .find(|it| is_untold && it.rule == Rule::SkippedRecord.into() && it.ruling.severity() >= told);
+        let skipped = self.findings.iter().find(|it| {
+            is_untold && it.rule == Rule::SkippedRecord.into() && it.ruling.severity() >= told
+        });
         // The rule that the run is about leads. A bug does, whatever was lost beside it.
         let untold = self.worst_defect().filter(|worst| worst.ruling.severity() > told);
-        if let Some(story) = self.broken_rule().or(untold).or(skipped).and_then(|finding| run.broken(finding.rule)) {
-            // A group that never started is better explained by its own account than by the rule that noticed it.
-            let place =
-                usize::from(story.severity().is_none() && all.first().is_some_and(|it| it.kind == Kind::Unprocessed));
+        if let Some(story) =
+            self.broken_rule().or(untold).or(skipped).and_then(|finding| run.broken(finding.rule))
+        {
+            // A group that never started is better explained by its own account than by the rule
+            // that noticed it.
+            let place = usize::from(
+                story.severity().is_none()
+                    && all.first().is_some_and(|it| it.kind == Kind::Unprocessed),
+            );
             all.retain(|other| other.kind != story.kind);
             all.insert(place, story);
         }
-        if let Some(at) = self.harms.first().and_then(|first| all.iter().position(|it| first.kind.is_told_by(it.kind)))
+        if let Some(at) = self
+            .harms
+            .first()
+            .and_then(|first| all.iter().position(|it| first.kind.is_told_by(it.kind)))
         {
             all[..=at].rotate_right(1);
         }
@@ -94,6 +107,13 @@ impl Account {
     pub(crate) fn of(told: Explanation) -> Account {
         let worded = Worded(&told, Language::English);
         let (title, lines) = (worded.title(), worded.lines());
-        Account { title, partition: told.partition.clone(), offset: told.offset, value: told.value, lines, told }
+        Account {
+            title,
+            partition: told.partition.clone(),
+            offset: told.offset,
+            value: told.value,
+            lines,
+            told,
+        }
     }
 }

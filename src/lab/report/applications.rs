@@ -30,7 +30,8 @@ pub struct Application {
     /// The records that it processed more than once, with their partitions.
     #[serde(skip)]
     pub(crate) repeated: Vec<(Name, Identity)>,
-    /// Records that it never processed, although it committed, processed or began at a later offset.
+    /// Records that it never processed, although it committed, processed or began at a later
+    /// offset.
     pub skipped: u64,
     /// Records that it never reached.
     pub unprocessed: u64,
@@ -55,8 +56,10 @@ pub struct Application {
 impl Application {
     fn of(service: &Service<'_>, variant: &Variant, outcome: &RunOutcome) -> Application {
         let program = outcome.timeline.program(&service.machines);
-        let (trace, printed) =
-            (outcome.trace.whole().expect("a run with commands keeps its events"), program.printed());
+        let (trace, printed) = (
+            outcome.trace.whole().expect("a run with commands keeps its events"),
+            program.printed(),
+        );
         let line = |event: &usize| trace[*event].log_line(outcome.started_at);
         let mut application = Application {
             name: service.machines.join(" and "),
@@ -69,24 +72,32 @@ impl Application {
                 .map(ResultReport::of)
                 .collect(),
             remarks: program.remarks(),
-            output: printed[printed.len().saturating_sub(OUTPUT_LINES)..].iter().map(line).collect(),
+            output: printed[printed.len().saturating_sub(OUTPUT_LINES)..]
+                .iter()
+                .map(line)
+                .collect(),
             ..Application::default()
         };
         if application.is_measured {
             let records = outcome.timeline.final_records(&outcome.history, service.topic);
             let work = program.work(&records);
-            if let Some(story) =
-                application.count(&work).and_then(|harm| explain_program(variant, outcome, service, harm))
+            if let Some(story) = application
+                .count(&work)
+                .and_then(|harm| explain_program(variant, outcome, service, harm))
             {
                 application.tell(story);
             }
 
-            application.repeated =
-                work.repeated.iter().map(|(place, _)| (place.0, Identity::of(place.1, records[place]))).collect();
+            application.repeated = work
+                .repeated
+                .iter()
+                .map(|(place, _)| (place.0, Identity::of(place.1, records[place])))
+                .collect();
         }
         if application.told.is_none()
             && application.results.iter().any(ResultReport::is_wrong)
-            && let Some(story) = explain_program(variant, outcome, service, ProgramHarm::WrongResult)
+            && let Some(story) =
+                explain_program(variant, outcome, service, ProgramHarm::WrongResult)
         {
             application.tell(story);
         }
@@ -114,8 +125,12 @@ impl Application {
     /// A pattern that matches nothing would otherwise pass a test that expects no repetition.
     pub fn problem(&self) -> Option<String> {
         let Application { name, topic, .. } = self;
-        self.is_unmatched
-            .then(|| format!("no line of {name} fits `processed` and names a record that it had fetched from {topic}"))
+        self.is_unmatched.then(|| {
+            format!(
+                "no line of {name} fits `processed` and names a record that it had fetched from \
+                 {topic}"
+            )
+        })
     }
 
     /// One sentence with its figures and remarks.
@@ -123,8 +138,8 @@ impl Application {
         let Application { name, topic, reprocessed, skipped, unprocessed, .. } = self;
         let figures = match self.is_measured {
             true => format!(
-                "{name} processed {} of {topic}, {reprocessed} of them more than once. It skipped {skipped}, and never \
-                 reached {unprocessed}.",
+                "{name} processed {} of {topic}, {reprocessed} of them more than once. It skipped \
+                 {skipped}, and never reached {unprocessed}.",
                 count(self.processed, "record")
             ),
             false => format!("Without `processed`, the work of {name} is not counted."),
@@ -132,7 +147,8 @@ impl Application {
         let is_of_producer = |remark: &String| remark.starts_with("sends with");
         let has_several = self.remarks.iter().filter(|it| is_of_producer(it)).count() > 1;
         self.remarks.iter().fold(figures, |text, remark| {
-            let subject = if has_several && is_of_producer(remark) { "One of its producers" } else { "It" };
+            let subject =
+                if has_several && is_of_producer(remark) { "One of its producers" } else { "It" };
             format!("{text} {subject} {remark}.")
         })
     }
@@ -141,7 +157,8 @@ impl Application {
 impl RunReport {
     /// Reports on the commands, and adds their figures to those of their topics.
     pub(crate) fn add_applications(&mut self, variant: &Variant, outcome: &RunOutcome) {
-        self.applications = variant.services().iter().map(|of| Application::of(of, variant, outcome)).collect();
+        self.applications =
+            variant.services().iter().map(|of| Application::of(of, variant, outcome)).collect();
         if !self.applications.is_empty() {
             self.count_distinct(outcome);
         }
@@ -159,17 +176,30 @@ impl RunReport {
         for (name, topic) in &mut self.topics {
             let records = outcome.timeline.final_records(&outcome.history, name);
             let distinct = outcome.timeline.distinct(&records);
-            (topic.distinct, topic.redundant) = (Some(distinct as u64), Some((records.len() - distinct) as u64));
+            (topic.distinct, topic.redundant) =
+                (Some(distinct as u64), Some((records.len() - distinct) as u64));
         }
     }
 
-    /// Missing output matters more than a repetition, so it becomes the story of the service that writes it.
+    /// Missing output matters more than a repetition, so it becomes the story of the service that
+    /// writes it.
     pub(crate) fn tell_missing(&mut self, variant: &Variant, outcome: &RunOutcome) {
-        let Some(claim) = self.expectations.iter().find(|of| of.missing > 0 && self.counts.gone == 0) else { return };
+        let Some(claim) =
+            self.expectations.iter().find(|of| of.missing > 0 && self.counts.gone == 0)
+        else {
+            return;
+        };
         let Some(topic) = &claim.topic else { return };
         for (service, application) in variant.services().iter().zip(&mut self.applications) {
-            let story = explain_program(variant, outcome, service, ProgramHarm::Missing { topic: Name::of(topic) });
-            if let Some(story) = story.filter(|_| application.skipped + application.unprocessed == 0) {
+            let story = explain_program(
+                variant,
+                outcome,
+                service,
+                ProgramHarm::Missing { topic: Name::of(topic) },
+            );
+            if let Some(story) =
+                story.filter(|_| application.skipped + application.unprocessed == 0)
+            {
                 application.tell(story);
             }
         }
@@ -180,8 +210,10 @@ impl RunReport {
         let numbers = Vec::from_iter(self.stories().filter_map(|story| story.value));
         for (service, application) in variant.services().iter().zip(&mut self.applications) {
             let program = outcome.timeline.program(&service.machines);
-            application.records =
-                numbers.iter().filter_map(|it| Some((*it, program.text_of(*it)?.to_owned()))).collect();
+            application.records = numbers
+                .iter()
+                .filter_map(|it| Some((*it, program.text_of(*it)?.to_owned())))
+                .collect();
         }
     }
 
@@ -196,7 +228,11 @@ impl RunReport {
 
     /// The redundant records of the topics in which they refute the claim.
     pub fn repeated_outputs(&self) -> u64 {
-        self.expectations.iter().filter(|of| !of.passed && of.metric == "redundant").map(|of| of.actual).sum()
+        self.expectations
+            .iter()
+            .filter(|of| !of.passed && of.metric == "redundant")
+            .map(|of| of.actual)
+            .sum()
     }
 
     pub(crate) fn of_applications(&self, figure: fn(&Application) -> u64) -> u64 {

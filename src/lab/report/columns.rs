@@ -1,4 +1,5 @@
-//! The figures of a run. Every table has the same columns in the same units, and the other figures stand beside it.
+//! The figures of a run. Every table has the same columns in the same units, and the other figures
+//! stand beside it.
 
 use faultline_timeline::Figure;
 use faultline_timeline::seconds;
@@ -10,10 +11,10 @@ use super::topics::TopicReport;
 pub const NOT_MEASURED: &str = "n/a";
 
 /// The explanation below every table.
-pub const LEGEND: &str = "Records: gone = acknowledged or sent with acks=0, and neither deleted nor read back; skipped \
-    = by a consumer group; repeated = written or processed again; failed = rejected or unconfirmed. Times: no writes = \
-    pauses above 1 s, worst partition; no reads = longest stall of a group; latency = p99 of sends. n/a = not measured \
-    in this run.";
+pub const LEGEND: &str = "Records: gone = acknowledged or sent with acks=0, and neither deleted \
+    nor read back; skipped = by a consumer group; repeated = written or processed again; failed = \
+    rejected or unconfirmed. Times: no writes = pauses above 1 s, worst partition; no reads = \
+    longest stall of a group; latency = p99 of sends. n/a = not measured in this run.";
 
 /// One figure of a run.
 pub struct Column {
@@ -22,7 +23,8 @@ pub struct Column {
     /// Its name for people.
     pub title: &'static str,
     pub meaning: &'static str,
-    /// The figure counts harm to records or clients, so a report on many seeds says how often it happens.
+    /// The figure counts harm to records or clients, so a report on many seeds says how often it
+    /// happens.
     pub is_outcome: bool,
     pub figure: fn(&RunReport) -> u64,
     /// Formats the figure.
@@ -32,7 +34,8 @@ pub struct Column {
 
 #[derive(Clone, Copy)]
 pub(crate) enum Place {
-    /// The figure is a column of every table. The function gives it for one topic, if it is measured there.
+    /// The figure is a column of every table. The function gives it for one topic, if it is
+    /// measured there.
     Table(fn(&TopicReport) -> Option<u64>),
     /// The figure stands beside the table if it is above zero.
     Beside,
@@ -60,14 +63,20 @@ impl Column {
 impl RunReport {
     /// The run's cells in the table.
     pub(crate) fn cells(&self) -> Vec<String> {
-        let cell = |column: &Column| self.measured(column.name).is_some().then(|| (column.text)((column.figure)(self)));
-        Column::of_table().map(|column| cell(column).unwrap_or_else(|| NOT_MEASURED.to_owned())).collect()
+        let cell = |column: &Column| {
+            self.measured(column.name).is_some().then(|| (column.text)((column.figure)(self)))
+        };
+        Column::of_table()
+            .map(|column| cell(column).unwrap_or_else(|| NOT_MEASURED.to_owned()))
+            .collect()
     }
 
     /// The figures above zero that are not in the table, each with its text.
     pub(crate) fn other_figures(&self) -> impl Iterator<Item = (&'static Column, String)> {
         let others = COLUMNS.iter().filter(|column| !matches!(column.place, Place::Table(_)));
-        others.filter(|column| (column.figure)(self) > 0).map(|column| (column, (column.text)((column.figure)(self))))
+        others
+            .filter(|column| (column.figure)(self) > 0)
+            .map(|column| (column, (column.text)((column.figure)(self))))
     }
 }
 
@@ -75,35 +84,65 @@ impl TopicReport {
     /// The topic's cells in the table.
     pub(crate) fn cells(&self) -> Vec<String> {
         let cell = |column: &Column| match column.place {
-            Place::Table(figure) => Some(figure(self).map_or_else(|| NOT_MEASURED.to_owned(), column.text)),
+            Place::Table(figure) => {
+                Some(figure(self).map_or_else(|| NOT_MEASURED.to_owned(), column.text))
+            }
             Place::Beside | Place::Part => None,
         };
         COLUMNS.iter().filter_map(cell).collect()
     }
 }
 
-const fn harm(name: &'static str, place: Place, figure: fn(&RunReport) -> u64, meaning: &'static str) -> Column {
-    Column { name, title: name, meaning, is_outcome: true, figure, text: |count| count.to_string(), place }
+const fn harm(
+    name: &'static str,
+    place: Place,
+    figure: fn(&RunReport) -> u64,
+    meaning: &'static str,
+) -> Column {
+    Column {
+        name,
+        title: name,
+        meaning,
+        is_outcome: true,
+        figure,
+        text: |count| count.to_string(),
+        place,
+    }
 }
 
-const fn count(name: &'static str, place: Place, figure: fn(&RunReport) -> u64, meaning: &'static str) -> Column {
+const fn count(
+    name: &'static str,
+    place: Place,
+    figure: fn(&RunReport) -> u64,
+    meaning: &'static str,
+) -> Column {
     Column { is_outcome: false, ..harm(name, place, figure, meaning) }
 }
 
-const fn time(name: &'static str, place: Place, figure: fn(&RunReport) -> u64, meaning: &'static str) -> Column {
+const fn time(
+    name: &'static str,
+    place: Place,
+    figure: fn(&RunReport) -> u64,
+    meaning: &'static str,
+) -> Column {
     Column { text: seconds, ..count(name, place, figure, meaning) }
 }
 
 const COLUMNS: &[Column] = {
     use Place::{Beside, Part, Table};
     &[
-        count("sent", Table(|of| Some(of.counts.sent)), |run| run.counts.sent, "records that producers sent"),
+        count(
+            "sent",
+            Table(|of| Some(of.counts.sent)),
+            |run| run.counts.sent,
+            "records that producers sent",
+        ),
         harm(
             "gone",
             Table(|of| Some(of.counts.gone)),
             |run| run.counts.gone,
-            "records that were acknowledged or sent with acks=0, that nobody deleted, and that the final read did not \
-             return",
+            "records that were acknowledged or sent with acks=0, that nobody deleted, and that the \
+             final read did not return",
         ),
         harm(
             "skipped",
@@ -130,8 +169,8 @@ const COLUMNS: &[Column] = {
                 "unavailable",
                 Table(|of| of.unavailable_ms),
                 |run| run.unavailable_ms,
-                "the pauses above 1 s from a wish to send to the next acknowledgement, added up for the worst \
-                 partition",
+                "the pauses above 1 s from a wish to send to the next acknowledgement, added up \
+                 for the worst partition",
             )
         },
         Column {
@@ -156,8 +195,18 @@ const COLUMNS: &[Column] = {
             title: "acknowledged",
             ..count("acked", Beside, |run| run.counts.acked, "records that were acknowledged")
         },
-        harm("lost", Part, RunReport::destroyed, "the acknowledged records among those that are gone"),
-        harm("deleted", Beside, |run| run.counts.deleted, "acknowledged records that retention or a client deleted"),
+        harm(
+            "lost",
+            Part,
+            RunReport::destroyed,
+            "the acknowledged records among those that are gone",
+        ),
+        harm(
+            "deleted",
+            Beside,
+            |run| run.counts.deleted,
+            "acknowledged records that retention or a client deleted",
+        ),
         harm(
             "unconfirmed",
             Beside,
@@ -180,9 +229,24 @@ const COLUMNS: &[Column] = {
             title: "written more than once",
             ..harm("duplicated", Beside, RunReport::duplicated, "records at more than one offset")
         },
-        harm("aborted", Beside, |run| run.counts.aborted, "records of transactions that their application aborted"),
-        count("unknown", Part, |run| run.counts.unknown, "records without a certain outcome: acks=0, or a timeout"),
-        count("processed", Beside, |run| run.shown(Figure::Processed), "records that groups processed"),
+        harm(
+            "aborted",
+            Beside,
+            |run| run.counts.aborted,
+            "records of transactions that their application aborted",
+        ),
+        count(
+            "unknown",
+            Part,
+            |run| run.counts.unknown,
+            "records without a certain outcome: acks=0, or a timeout",
+        ),
+        count(
+            "processed",
+            Beside,
+            |run| run.shown(Figure::Processed),
+            "records that groups processed",
+        ),
         harm(
             "unprocessed",
             Beside,
@@ -212,7 +276,12 @@ const COLUMNS: &[Column] = {
         },
         Column {
             title: "processed more than once",
-            ..harm("reprocessed", Beside, |run| run.shown(Figure::Reprocessed), "records that a group processed again")
+            ..harm(
+                "reprocessed",
+                Beside,
+                |run| run.shown(Figure::Reprocessed),
+                "records that a group processed again",
+            )
         },
         harm(
             "out of order",
@@ -224,12 +293,33 @@ const COLUMNS: &[Column] = {
             "overtaken",
             Beside,
             |run| run.shown(Figure::Overtaken),
-            "records that a group processed after a later one of their producer, with another key or none",
+            "records that a group processed after a later one of their producer, with another key \
+             or none",
         ),
-        harm("mirror-missing", Beside, |run| run.shown(Figure::MirrorMissing), "written records that the target lacks"),
-        harm("mirror-duplicated", Beside, |run| run.shown(Figure::MirrorDuplicated), "records copied twice"),
-        harm("mirror-aborted", Beside, |run| run.shown(Figure::MirrorAborted), "aborted records on the target"),
-        harm("mirror-extra", Beside, |run| run.shown(Figure::MirrorExtra), "records that only the target has"),
+        harm(
+            "mirror-missing",
+            Beside,
+            |run| run.shown(Figure::MirrorMissing),
+            "written records that the target lacks",
+        ),
+        harm(
+            "mirror-duplicated",
+            Beside,
+            |run| run.shown(Figure::MirrorDuplicated),
+            "records copied twice",
+        ),
+        harm(
+            "mirror-aborted",
+            Beside,
+            |run| run.shown(Figure::MirrorAborted),
+            "aborted records on the target",
+        ),
+        harm(
+            "mirror-extra",
+            Beside,
+            |run| run.shown(Figure::MirrorExtra),
+            "records that only the target has",
+        ),
         harm(
             "failover-skipped",
             Beside,
@@ -242,7 +332,12 @@ const COLUMNS: &[Column] = {
             |run| run.shown(Figure::FailoverRepeated),
             "records processed again on the target",
         ),
-        count("pauses", Beside, |run| run.pauses.count, "the number of pauses that add up to the time without writes"),
+        count(
+            "pauses",
+            Beside,
+            |run| run.pauses.count,
+            "the number of pauses that add up to the time without writes",
+        ),
         time(
             "no owner",
             Beside,

@@ -11,15 +11,22 @@ use crate::RunReport;
 const ORDERS: &str = r#"{ name = "orders", replication-factor = 3 }"#;
 const EARLIEST: &str = r#"config = { "auto.offset.reset" = "earliest" }"#;
 
-/// Runs a producer of 40 records in 20 s, and the members of group `app`. `rest` has further keys of the scenario.
+/// Runs a producer of 40 records in 20 s, and the members of group `app`. `rest` has further keys
+/// of the scenario.
 fn run(topic: &str, members: &[&str], rest: &str) -> (RunReport, RunOutcome) {
-    let mut workloads = r#"{ kind = "produce", topic = "orders", records = 40, rate = 2, acks = "all" }"#.to_owned();
+    let mut workloads =
+        r#"{ kind = "produce", topic = "orders", records = 40, rate = 2, acks = "all" }"#
+            .to_owned();
     for member in members {
-        let earliest = if member.contains("config") { String::new() } else { format!(", {EARLIEST}") };
-        workloads += &format!(r#", {{ kind = "consume", topic = "orders", group = "app", {member}{earliest} }}"#);
+        let earliest =
+            if member.contains("config") { String::new() } else { format!(", {EARLIEST}") };
+        workloads += &format!(
+            r#", {{ kind = "consume", topic = "orders", group = "app", {member}{earliest} }}"#
+        );
     }
     let text = format!("# A test.\ntopic = [{topic}]\nworkload = [{workloads}]\n{rest}");
-    let scenario = faultline_scenario::parse("test", "", &text).unwrap_or_else(|error| panic!("{error:?}"));
+    let scenario =
+        faultline_scenario::parse("test", "", &text).unwrap_or_else(|error| panic!("{error:?}"));
     let outcome = run_one(&scenario, 0, 1);
     (RunReport::of(&scenario, 0, &outcome), outcome)
 }
@@ -58,14 +65,19 @@ fn records_that_latest_passes_over_are_skipped_only_if_the_group_commits() {
 #[test]
 fn deleted_records_are_not_unprocessed() {
     let deletion = r#"fault = [{ at = "25s", do = "delete-records", target = "orders-0", before-offset = 30 }]"#;
-    let (report, _) = run(ORDERS, &[r#"commit = "after", end = "stop", end-at = "9800ms""#], deletion);
+    let (report, _) =
+        run(ORDERS, &[r#"commit = "after", end = "stop", end-at = "9800ms""#], deletion);
     assert_eq!(figures(&report, ["processed", "deleted", "unprocessed"]), [20, 30, 10]);
 }
 
 #[test]
 fn the_wait_before_a_group_starts_is_a_delay_and_is_not_late() {
     let (report, _) = run(ORDERS, &[r#"start = "60s""#], "");
-    assert!(report.metric("processing-delay") > 60_000 && !report.is_late(), "{:?}", report.consumers);
+    assert!(
+        report.metric("processing-delay") > 60_000 && !report.is_late(),
+        "{:?}",
+        report.consumers
+    );
 }
 
 #[test]
@@ -74,38 +86,62 @@ fn a_run_waits_for_a_slow_group_or_says_that_it_did_not() {
     let (waited, _) = run(ORDERS, &[slow], "");
     assert_eq!(waited.headline(), "group app up to 303 s behind, nothing lost");
     let (cut, _) = run(ORDERS, &[r#"processing = "20s""#], r#"duration = "25s""#);
-    assert!(cut.headline().ends_with("records not yet processed when the run ended"), "{}", cut.headline());
-    let (stuck, _) = run(ORDERS, &[r#"commit = "after", poison = 20, on-poison = "crash""#], r#"duration = "25s""#);
+    assert!(
+        cut.headline().ends_with("records not yet processed when the run ended"),
+        "{}",
+        cut.headline()
+    );
+    let (stuck, _) = run(
+        ORDERS,
+        &[r#"commit = "after", poison = 20, on-poison = "crash""#],
+        r#"duration = "25s""#,
+    );
     assert_eq!(stuck.headline(), "20 records never processed");
 }
 
 #[test]
 fn the_coordinator_says_who_caused_each_rebalance_in_both_protocols() {
     for protocol in ["classic", "consumer"] {
-        let member = |keys: &str| format!(r#"{keys}, config = {{ "group.protocol" = "{protocol}" }}"#);
+        let member =
+            |keys: &str| format!(r#"{keys}, config = {{ "group.protocol" = "{protocol}" }}"#);
         let leaves = member(r#"start = "10s", end = "stop", end-at = "20s""#);
         let dies = member(r#"start = "30s", end = "crash", end-at = "40s""#);
-        let (_, outcome) = run(ORDERS, &[&member(r#"start = "0s""#), &leaves, &dies], r#"duration = "100s""#);
+        let (_, outcome) =
+            run(ORDERS, &[&member(r#"start = "0s""#), &leaves, &dies], r#"duration = "100s""#);
         let reasons = outcome.trace.iter().filter_map(|event| match &event.what {
-            TraceKind::Observed(Observation::Group(_, GroupEvent::Rebalance { client, reason })) => {
-                Some(reason.text(client))
-            }
+            TraceKind::Observed(Observation::Group(
+                _,
+                GroupEvent::Rebalance { client, reason },
+            )) => Some(reason.text(client)),
             _ => None,
         });
         let expired = "consumer-3 sent no heartbeat within its session timeout";
-        let expected = ["consumer-1 joined", "consumer-2 joined", "consumer-2 left", "consumer-3 joined", expired];
+        let expected = [
+            "consumer-1 joined",
+            "consumer-2 joined",
+            "consumer-2 left",
+            "consumer-3 joined",
+            expired,
+        ];
         assert_eq!(reasons.collect::<Vec<_>>(), expected, "{protocol}");
     }
 }
 
-/// Checks that the account of this kind has these statements. Each is given by some values of its fields.
+/// Checks that the account of this kind has these statements. Each is given by some values of its
+/// fields.
 #[track_caller]
 fn tells((report, _): (RunReport, RunOutcome), kind: Kind, statements: &[&str]) {
-    let account = report.accounts.iter().find(|account| account.told.kind == kind).expect("the run has this account");
+    let account = report
+        .accounts
+        .iter()
+        .find(|account| account.told.kind == kind)
+        .expect("the run has this account");
     for wanted in statements {
         let is_it = |statement| {
             let fields = serde_json::json!(statement);
-            let values = Vec::from_iter(fields.as_object().unwrap().values().map(|it| it.to_string().replace('"', "")));
+            let values = Vec::from_iter(
+                fields.as_object().unwrap().values().map(|it| it.to_string().replace('"', "")),
+            );
             wanted.split(' ').all(|value| values.iter().any(|it| it == value))
         };
         assert!(account.told.statements.iter().any(is_it), "{wanted}: {:#?}", account.lines);
@@ -115,12 +151,23 @@ fn tells((report, _): (RunReport, RunOutcome), kind: Kind, statements: &[&str]) 
 #[test]
 fn the_account_of_unprocessed_records_names_what_stopped_the_group() {
     let of = |member: &str| run(ORDERS, &[member], r#"duration = "40s""#);
-    tells(of(r#"end = "stop", end-at = "9s""#), Kind::Unprocessed, &["cause member-ended consumer-1"]);
-    tells(of(r#"commit = "after", start = "30s", config = {}"#), Kind::Unprocessed, &["cause placed latest"]);
+    tells(
+        of(r#"end = "stop", end-at = "9s""#),
+        Kind::Unprocessed,
+        &["cause member-ended consumer-1"],
+    );
+    tells(
+        of(r#"commit = "after", start = "30s", config = {}"#),
+        Kind::Unprocessed,
+        &["cause placed latest"],
+    );
     let poison = of(r#"commit = "after", poison = 20, on-poison = "crash""#);
     tells(poison, Kind::Unprocessed, &["cause processing-failed 20"]);
-    let alone =
-        run(r#"{ name = "orders", replication-factor = 1 }"#, &[r#"start = "0s""#], "cluster = { brokers = 1 }");
+    let alone = run(
+        r#"{ name = "orders", replication-factor = 1 }"#,
+        &[r#"start = "0s""#],
+        "cluster = { brokers = 1 }",
+    );
     tells(
         alone,
         Kind::Unprocessed,
@@ -129,7 +176,8 @@ fn the_account_of_unprocessed_records_names_what_stopped_the_group() {
 }
 
 /// Lets the processing of group `app` fail from 5 s to 9 s, in which 8 records arrive.
-const OUTAGE: &str = r#"fault = [{ at = "4900ms", do = "processing-fails", target = "group(app)", for = "4s" }]"#;
+const OUTAGE: &str =
+    r#"fault = [{ at = "4900ms", do = "processing-fails", target = "group(app)", for = "4s" }]"#;
 
 #[test]
 fn each_reaction_to_an_outage_has_its_own_count() {
@@ -162,7 +210,8 @@ fn a_retry_topic_survives_a_crash_and_needs_a_member() {
 #[test]
 fn a_crash_skips_queued_records_only_if_they_were_committed() {
     let skipped = |commit: &str| {
-        let member = r#"queue = 100, processing = "1s", end = "crash", end-at = "15s", back-after = "1s""#;
+        let member =
+            r#"queue = 100, processing = "1s", end = "crash", end-at = "15s", back-after = "1s""#;
         let (report, _) = run(ORDERS, &[&format!(r#"{member}, commit = "{commit}""#)], "");
         assert_eq!(report.metric("processed") + report.metric("skipped"), 40, "{commit}");
         report.metric("skipped") > 0
@@ -174,7 +223,11 @@ fn a_crash_skips_queued_records_only_if_they_were_committed() {
 fn a_full_queue_keeps_a_slow_member_in_its_group() {
     let config = r#"config = { "auto.offset.reset" = "earliest", "max.poll.interval.ms" = 5000 }"#;
     let rebalances = |queue: &str| {
-        let (report, _) = run(ORDERS, &[&format!(r#"{queue}processing = "6s", {config}"#)], r#"duration = "60s""#);
+        let (report, _) = run(
+            ORDERS,
+            &[&format!(r#"{queue}processing = "6s", {config}"#)],
+            r#"duration = "60s""#,
+        );
         report.metric("rebalances")
     };
     assert!(rebalances("queue = 2, ") == 1 && rebalances("") > 1);
@@ -183,32 +236,48 @@ fn a_full_queue_keeps_a_slow_member_in_its_group() {
 #[test]
 fn a_job_makes_a_last_checkpoint_when_it_stops_but_not_when_it_crashes() {
     let job = r#"commit = "checkpoint", checkpoint-interval = "6s", end-at = "9900ms", back-after = "1s""#;
-    let repeated = |end: &str| run(ORDERS, &[&format!(r#"{job}, end = "{end}""#)], "").0.metric("reprocessed");
+    let repeated =
+        |end: &str| run(ORDERS, &[&format!(r#"{job}, end = "{end}""#)], "").0.metric("reprocessed");
     assert_eq!(["stop", "crash"].map(repeated), [0, 8]);
 }
 
 #[test]
 fn a_resend_of_records_that_were_never_written_repeats_none() {
-    let text =
-        include_str!("../../../scenarios/applications/send-result-ignored.toml").replace("\"ignore\"", "\"resend\"");
+    let text = include_str!("../../../scenarios/applications/send-result-ignored.toml")
+        .replace("\"ignore\"", "\"resend\"");
     let scenario = faultline_scenario::parse("test", "", &text).expect("it is valid");
     let report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, 1));
     assert_eq!(figures(&report, ["acked", "gone", "failed", "duplicate"]), [600, 0, 0, 0]);
-    assert!(report.accounts.iter().all(|it| crate::Harm::of(it.told.kind) != Some(crate::Harm::Repeated)));
+    assert!(
+        report
+            .accounts
+            .iter()
+            .all(|it| crate::Harm::of(it.told.kind) != Some(crate::Harm::Repeated))
+    );
 }
 
 #[test]
 fn the_account_of_a_late_record_names_what_it_waited_for() {
     let of = |members: &[&str]| run(ORDERS, members, "");
     tells(of(&[r#"processing = "2s""#]), Kind::Late, &["waited consumer-1 processing"]);
-    tells(of(&[r#"pause-at = "5s", pause-for = "30s""#]), Kind::Late, &["waited consumer-1 resume orders-0"]);
+    tells(
+        of(&[r#"pause-at = "5s", pause-for = "30s""#]),
+        Kind::Late,
+        &["waited consumer-1 resume orders-0"],
+    );
     let dead = of(&[r#"end = "crash", end-at = "8s", back-after = "1s""#]);
     tells(dead, Kind::Late, &["rebalanced session-expired", "session.timeout.ms=45000"]);
-    // A member that closes its consumer leaves at once, so the group waits for a rebalance and not for a session.
+    // A member that closes its consumer leaves at once, so the group waits for a rebalance and not
+    // for a session.
     let slow = r#"cluster = { config = { "group.initial.rebalance.delay.ms" = 9000 } }"#;
     let closed = run(ORDERS, &[r#"end = "stop", end-at = "12s", back-after = "14s""#], slow);
-    tells(closed, Kind::Late, &["waited restart", "waited rebalance", "member-ended consumer-1 true"]);
-    let crash = r#"fault = [{ at = "5s", do = "crash", target = "leader(orders-0)", for = "30s" }]"#;
+    tells(
+        closed,
+        Kind::Late,
+        &["waited restart", "waited rebalance", "member-ended consumer-1 true"],
+    );
+    let crash =
+        r#"fault = [{ at = "5s", do = "crash", target = "leader(orders-0)", for = "30s" }]"#;
     let outage = run(r#"{ name = "orders", replication-factor = 1 }"#, &[r#"start = "0s""#], crash);
     tells(outage, Kind::Late, &["waited producer-1", "leaderless orders-0"]);
 }

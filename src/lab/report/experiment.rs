@@ -1,4 +1,5 @@
-//! The results of experiments on a run, and their statements. `faultline-experiment` carries the experiments out.
+//! The results of experiments on a run, and their statements. `faultline-experiment` carries the
+//! experiments out.
 
 use faultline_explain::{Explanation, Kind};
 use faultline_judge::check::Anomaly;
@@ -18,7 +19,8 @@ use crate::{Account, Language, MirrorHarm, RunReport, TopicReport, count};
 /// A kind of damage that can be measured in every run. It is serialized as its name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Harm {
-    /// The cases of a broken rule that have at least this [severity](faultline_judge::Ruling::severity).
+    /// The cases of a broken rule that have at least this
+    /// [severity](faultline_judge::Ruling::severity).
     Rule(Damage, Option<Class>),
     Gone,
     Skipped,
@@ -33,7 +35,8 @@ pub enum Harm {
     /// A group had records waiting and finished none, for much longer than one record takes.
     Stalled,
     Late,
-    /// Retention deleted records. That is damage only if they were old on arrival, or a group missed them.
+    /// Retention deleted records. That is damage only if they were old on arrival, or a group
+    /// missed them.
     Deleted,
     /// Records were harmed between two clusters.
     Across(MirrorHarm),
@@ -43,16 +46,32 @@ impl Harm {
     /// The kinds that count in a run with one cluster, the worst first.
     pub const ALL: [Harm; 11] = {
         use Harm::*;
-        [Gone, Skipped, Unprocessed, Repeated, DeadLettered, Failed, Aborted, Reordered, Paused, Stalled, Late]
+        [
+            Gone,
+            Skipped,
+            Unprocessed,
+            Repeated,
+            DeadLettered,
+            Failed,
+            Aborted,
+            Reordered,
+            Paused,
+            Stalled,
+            Late,
+        ]
     };
 
     /// The kinds that count in this run.
     pub fn all_in(run: &RunReport) -> impl Iterator<Item = Harm> {
-        MirrorHarm::ALL.map(Harm::Across).into_iter().chain(Harm::ALL).filter(|harm| harm.counts_in(run))
+        MirrorHarm::ALL
+            .map(Harm::Across)
+            .into_iter()
+            .chain(Harm::ALL)
+            .filter(|harm| harm.counts_in(run))
     }
 
-    /// After a failover, no client sees what the source has lost or has not delivered. Without the result across
-    /// both clusters, the source was not read either.
+    /// After a failover, no client sees what the source has lost or has not delivered. Without the
+    /// result across both clusters, the source was not read either.
     pub(crate) fn counts_in(self, run: &RunReport) -> bool {
         match self {
             Harm::Across(_) => run.has_mirror,
@@ -91,9 +110,9 @@ impl Harm {
             Kind::Unprocessed => Harm::Unprocessed,
             Kind::Reprocessed | Kind::Found(Damage::Anomaly(Anomaly::Duplicate)) => Harm::Repeated,
             Kind::Failed | Kind::Unconfirmed => Harm::Failed,
-            Kind::OutOfOrder | Kind::Overtaken | Kind::Found(Damage::Anomaly(Anomaly::NonmonotonicSend)) => {
-                Harm::Reordered
-            }
+            Kind::OutOfOrder
+            | Kind::Overtaken
+            | Kind::Found(Damage::Anomaly(Anomaly::NonmonotonicSend)) => Harm::Reordered,
             Kind::Unavailable => Harm::Paused,
             Kind::Late => Harm::Late,
             Kind::Across(harm) => Harm::Across(harm),
@@ -101,7 +120,8 @@ impl Harm {
         })
     }
 
-    /// Whether a story of this kind tells this damage. A stall is told by the record that waited longest.
+    /// Whether a story of this kind tells this damage. A stall is told by the record that waited
+    /// longest.
     pub fn is_told_by(self, kind: Kind) -> bool {
         match self {
             Harm::Stalled => matches!(kind, Kind::Late | Kind::Unprocessed),
@@ -124,7 +144,10 @@ impl Harm {
             _ if let Some(damage) = Damage::named(metric) => Harm::of(Kind::Found(damage)),
             "rto" => Some(Harm::Across(MirrorHarm::Outage)),
             "rpo" => Some(Harm::Across(MirrorHarm::Missing)),
-            _ => Harm::ALL.into_iter().chain(MirrorHarm::ALL.map(Harm::Across)).find(|harm| harm.name() == metric),
+            _ => Harm::ALL
+                .into_iter()
+                .chain(MirrorHarm::ALL.map(Harm::Across))
+                .find(|harm| harm.name() == metric),
         }
     }
 
@@ -158,12 +181,15 @@ impl Harm {
                     it.rule == Anomaly::NonmonotonicSend.into()
                         && matches!(it.ruling.cause(), Some(RetryOvertaken | NewProducerEpoch))
                 };
-                run.shown(Figure::OutOfOrder).max(run.findings.iter().filter(is_retry).map(|it| it.count).sum())
+                run.shown(Figure::OutOfOrder)
+                    .max(run.findings.iter().filter(is_retry).map(|it| it.count).sum())
             }
             Harm::Paused => run.unavailable_ms,
             Harm::Stalled => run.consumers.stalled().map_or(0, |stall| stall.unread_ms),
             // The time before the group's start does not count, because no remedy changes it.
-            Harm::Late => run.consumers.latest().map_or(0, |(_, wait)| wait.lasted.as_millis() as u64),
+            Harm::Late => {
+                run.consumers.latest().map_or(0, |(_, wait)| wait.lasted.as_millis() as u64)
+            }
         }
     }
 
@@ -200,14 +226,18 @@ impl Harm {
             Harm::Late => format!("a record waited {} for its group", seconds(amount)),
             Harm::Unprocessed => format!("{} never processed", count(amount, "record")),
             Harm::Failed => format!("{} not written", count(amount, "record")),
-            Harm::Across(_) => Language::English.say("damage", json!({ "harm": self, "amount": amount })),
+            Harm::Across(_) => {
+                Language::English.say("damage", json!({ "harm": self, "amount": amount }))
+            }
             _ => format!("{} {}", count(amount, "record"), self.name()),
         }
     }
 
     /// Its name in statements. A loss has one name there, whichever check has found it.
     fn stated(self) -> String {
-        if matches!(self, Harm::Rule(rule, _) if rule.is_loss()) { Harm::Gone } else { self }.name().to_owned()
+        if matches!(self, Harm::Rule(rule, _) if rule.is_loss()) { Harm::Gone } else { self }
+            .name()
+            .to_owned()
     }
 }
 
@@ -226,7 +256,12 @@ impl Effect {
     fn amounts(&self) -> Amounts {
         let Effect { damage, before, after } = *self;
         let floor = if damage == Harm::Paused { PAUSE_BEYOND } else { LATE };
-        Amounts { harm: damage.stated(), before, after, floor_ms: damage.is_time().then_some(floor.as_millis() as u64) }
+        Amounts {
+            harm: damage.stated(),
+            before,
+            after,
+            floor_ms: damage.is_time().then_some(floor.as_millis() as u64),
+        }
     }
 }
 
@@ -245,7 +280,8 @@ pub struct Remedy {
     pub costs: Vec<Effect>,
     /// The rise of the producers' p99 latency in a run without faults.
     pub p99_rise_ms: u64,
-    /// A known price that these runs need not show. Each is a name in the table of words, or a client's own note.
+    /// A known price that these runs need not show. Each is a name in the table of words, or a
+    /// client's own note.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "in_english")]
     pub caveats: Vec<&'static str>,
     /// The text of the changed scenario.
@@ -254,7 +290,11 @@ pub struct Remedy {
 }
 
 fn in_english<S: serde::Serializer>(caveats: &[&str], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(caveats.iter().map(|it| Language::English.listed("caveats", it).unwrap_or((*it).to_owned())))
+    serializer.collect_seq(
+        caveats
+            .iter()
+            .map(|it| Language::English.listed("caveats", it).unwrap_or((*it).to_owned())),
+    )
 }
 
 impl Remedy {
@@ -297,11 +337,12 @@ impl Factor {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Causes {
-    /// The damage was too rare, or the budget too small, or the trace does not link the faults that the damage needs.
+    /// The damage was too rare, or the budget too small, or the trace does not link the faults that
+    /// the damage needs.
     #[default]
     NotKnown,
-    /// Each of these sets does the damage, and needs all of its members for that. An empty set means that the settings
-    /// and the load do the damage alone.
+    /// Each of these sets does the damage, and needs all of its members for that. An empty set
+    /// means that the settings and the load do the damage alone.
     Sets(Vec<Vec<Factor>>),
 }
 
@@ -311,14 +352,15 @@ pub struct Experiment {
     pub damage: Harm,
     /// The amount in the run itself.
     pub amount: u64,
-    /// The seeds on which the unchanged scenario was run, and on how many of them it did this damage.
+    /// The seeds on which the unchanged scenario was run, and on how many of them it did this
+    /// damage.
     pub seeds: usize,
     pub recurs: usize,
     /// The damage recurs often enough to tell an effect from chance.
     pub is_testable: bool,
     pub causes: Causes,
-    /// If there are several sets of causes and the budget has lasted: the damage with all factors, and with each set
-    /// alone.
+    /// If there are several sets of causes and the budget has lasted: the damage with all factors,
+    /// and with each set alone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub alone: Vec<Effect>,
     /// A workload ends or crashes a client. That is no factor, so it stays in every trial.
@@ -352,34 +394,58 @@ impl RunReport {
 
     /// Names the defects that the damage of a story needs as its first causes.
     pub fn revise(&self, story: &mut Explanation) {
-        let Some(Experiment { causes: Causes::Sets(sets), .. }) = self.experiment_on(story) else { return };
-        let defects = sets.iter().flatten().filter(|factor| factor.fault().is_none()).sorted().dedup();
+        let Some(Experiment { causes: Causes::Sets(sets), .. }) = self.experiment_on(story) else {
+            return;
+        };
+        let defects =
+            sets.iter().flatten().filter(|factor| factor.fault().is_none()).sorted().dedup();
         let defects = Vec::from_iter(defects.map(|factor| {
             let defect = self.suspect(*factor);
-            let release = self.settings.release.filter(|it| Defects::of(*it).iter().any(|it| it.name() == defect.name));
-            let (release, does) = (release.map(|it| it.to_string()), self.settings.defects.get(&defect.name).cloned());
-            let fact = Fact::Needed { need: Need::Defect, factors: vec![defect], alone: None, release, does };
+            let release = self
+                .settings
+                .release
+                .filter(|it| Defects::of(*it).iter().any(|it| it.name() == defect.name));
+            let (release, does) = (
+                release.map(|it| it.to_string()),
+                self.settings.defects.get(&defect.name).cloned(),
+            );
+            let fact = Fact::Needed {
+                need: Need::Defect,
+                factors: vec![defect],
+                alone: None,
+                release,
+                does,
+            };
             Statement { fact, role: Role::Cause, anchor: None }
         }));
         if !defects.is_empty() {
-            story.statements.retain(|it| !matches!(it.fact, Fact::Unknown { .. } | Fact::Needed { .. }));
+            story
+                .statements
+                .retain(|it| !matches!(it.fact, Fact::Unknown { .. } | Fact::Needed { .. }));
             let first = story.statements.partition_point(|it| it.role < Role::Cause);
             story.statements.splice(first..first, defects);
         }
     }
 
-    /// Gives a cause to each wrong result that has none. `experiment` receives the index of a service, and returns the
-    /// numbers of the faults without any one of which its result is right.
+    /// Gives a cause to each wrong result that has none. `experiment` receives the index of a
+    /// service, and returns the numbers of the faults without any one of which its result is right.
     pub fn blame_wrong_results(&mut self, experiment: impl Fn(usize) -> Vec<usize>) {
         for index in 0..self.applications.len() {
             let application = &self.applications[index];
             let is_wrong = application.results.iter().any(crate::ResultReport::is_wrong);
-            let Some(mut story) = application.told.clone().filter(|it| is_wrong && !it.is_known) else { continue };
+            let Some(mut story) = application.told.clone().filter(|it| is_wrong && !it.is_known)
+            else {
+                continue;
+            };
             story.root = experiment(index);
             if story.root.is_empty() {
                 continue;
             }
-            let fact = self.needed(Need::All, &Vec::from_iter(story.root.iter().copied().map(Factor::Fault)), None);
+            let fact = self.needed(
+                Need::All,
+                &Vec::from_iter(story.root.iter().copied().map(Factor::Fault)),
+                None,
+            );
             story.statements.retain(|it| !matches!(it.fact, Fact::Unknown { .. }));
             let first = story.statements.partition_point(|it| it.role < Role::Cause);
             story.statements.insert(first, Statement { fact, role: Role::Cause, anchor: None });
@@ -405,24 +471,40 @@ impl RunReport {
 
     /// States the faults and defects that do the damage.
     pub(crate) fn needs(&self, Experiment { causes, alone, .. }: &Experiment) -> Vec<Fact> {
-        let Causes::Sets(sets) = causes else { return vec![self.needed(Need::NotKnown, &[], None)] };
+        let Causes::Sets(sets) = causes else {
+            return vec![self.needed(Need::NotKnown, &[], None)];
+        };
         let need = |set: &[Factor]| match (set, sets.len()) {
             ([], _) => Need::Nothing,
             (_, 1) => Need::All,
             _ => Need::Enough,
         };
-        sets.iter().enumerate().map(|(nth, set)| self.needed(need(set), set, alone.get(nth))).collect()
+        sets.iter()
+            .enumerate()
+            .map(|(nth, set)| self.needed(need(set), set, alone.get(nth)))
+            .collect()
     }
 
     /// States how often the damage recurs, and its causes.
     pub(crate) fn cause_facts(&self, experiment: &Experiment) -> Vec<Fact> {
-        let Experiment { damage, amount, seeds, recurs, is_testable, ref worsened_by, .. } = *experiment;
+        let Experiment { damage, amount, seeds, recurs, is_testable, ref worsened_by, .. } =
+            *experiment;
         let (harm, keeps_endings) = (damage.stated(), is_testable && experiment.keeps_endings);
         let is_cut_short = experiment.is_cut_short && !is_testable;
-        let mut facts = vec![Fact::Recurs { harm, amount, seeds, recurs, is_testable, keeps_endings, is_cut_short }];
+        let mut facts = vec![Fact::Recurs {
+            harm,
+            amount,
+            seeds,
+            recurs,
+            is_testable,
+            keeps_endings,
+            is_cut_short,
+        }];
         if is_testable {
             facts.extend(self.needs(experiment));
-            facts.extend((!worsened_by.is_empty()).then(|| self.needed(Need::Worsens, worsened_by, None)));
+            facts.extend(
+                (!worsened_by.is_empty()).then(|| self.needed(Need::Worsens, worsened_by, None)),
+            );
         }
         facts
     }
@@ -435,18 +517,28 @@ impl RunReport {
     pub(crate) fn remedy_facts(&self, experiment: &Experiment) -> Vec<Fact> {
         let Experiment { ref in_vain, others_in_vain: others, is_cut_short, .. } = *experiment;
         match Vec::from_iter(self.remedies_of(experiment).map(Remedy::fact)) {
-            none if none.is_empty() => vec![Fact::NoRemedy { tried: in_vain.clone(), others, is_cut_short }],
+            none if none.is_empty() => {
+                vec![Fact::NoRemedy { tried: in_vain.clone(), others, is_cut_short }]
+            }
             remedies => remedies,
         }
     }
 
-    /// Says what the experiments showed. Each kind of damage has a paragraph, and each of its remedies an item.
+    /// Says what the experiments showed. Each kind of damage has a paragraph, and each of its
+    /// remedies an item.
     pub fn tried(&self, language: Language) -> Vec<String> {
         let mut lines = Vec::new();
         for experiment in &self.experiments {
-            lines.push(language.paragraph(self.cause_facts(experiment).iter().map(|fact| language.fact(fact))));
+            lines
+                .push(language.paragraph(
+                    self.cause_facts(experiment).iter().map(|fact| language.fact(fact)),
+                ));
             if experiment.is_testable {
-                lines.extend(self.remedy_facts(experiment).iter().map(|fact| format!("- {}", language.fact(fact))));
+                lines.extend(
+                    self.remedy_facts(experiment)
+                        .iter()
+                        .map(|fact| format!("- {}", language.fact(fact))),
+                );
             }
         }
         lines

@@ -35,8 +35,8 @@ impl Fates {
         Fates::of(outcome, |&Record { partition, value, offset, outcome: of_send, .. }| {
             let offset = match of_send {
                 Some(Outcome::Acked) => offset,
-                // A producer with acks=0 never learns the offset. It matters only if the log has removed records on
-                // purpose.
+                // A producer with acks=0 never learns the offset. It matters only if the log has
+                // removed records on purpose.
                 _ if outcome.timeline.has_cleaned_up(partition) => {
                     Some(judge().copies_of(&partition, value?).last()?.offset.0)
                 }
@@ -46,8 +46,8 @@ impl Fates {
         })
     }
 
-    /// `rule_on` rules on a missing record that its application treats as written. A run that did not complete has
-    /// none.
+    /// `rule_on` rules on a missing record that its application treats as written. A run that did
+    /// not complete has none.
     pub fn of(outcome: &RunOutcome, rule_on: impl Fn(&Record) -> Option<Ruling>) -> Fates {
         let mut fates = Fates::default();
         for record in outcome.timeline.records() {
@@ -55,8 +55,9 @@ impl Fates {
             counts.read += u64::from(record.is_read_back);
             let Some(of_send) = record.outcome else { continue };
             counts.sent += 1;
-            counts.written_unacknowledged +=
-                u64::from(record.is_read_back && matches!(of_send, Outcome::Open | Outcome::InDoubt));
+            counts.written_unacknowledged += u64::from(
+                record.is_read_back && matches!(of_send, Outcome::Open | Outcome::InDoubt),
+            );
             match of_send {
                 Outcome::Acked => counts.acked += 1,
                 Outcome::Failed => counts.failed += 1,
@@ -90,7 +91,9 @@ impl Fates {
                 counts.deleted += u64::from(fate != Fate::Gone);
                 let Record { partition: key, value, offset, .. } = *record;
                 self.lost.push(LostRecord { key, value, offset, acked_at: acked.at });
-                if fate == Fate::Gone && self.loss.as_ref().map(Ruling::class) < ruling.as_ref().map(Ruling::class) {
+                if fate == Fate::Gone
+                    && self.loss.as_ref().map(Ruling::class) < ruling.as_ref().map(Ruling::class)
+                {
                     self.loss.clone_from(&ruling);
                 }
             }
@@ -111,7 +114,8 @@ pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord]) -> Vec<Time> {
     let (mut partitions, mut times) = (FxHashMap::default(), Vec::new());
     for &LostRecord { key, offset, acked_at, .. } in lost {
         let holdings = partitions.entry(key).or_insert_with(|| outcome.timeline.holdings(key));
-        let gone_at = offset.map_or(Some(acked_at), |offset| holdings.gone_at(Offset(offset), acked_at));
+        let gone_at =
+            offset.map_or(Some(acked_at), |offset| holdings.gone_at(Offset(offset), acked_at));
         times.push(gone_at.unwrap_or(outcome.ended_at));
     }
     times.sort_unstable();

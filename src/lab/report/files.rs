@@ -1,5 +1,5 @@
-//! Writes the directory of a report: `report.json`, `report.html` and the charts. On request it adds the histories and
-//! traces of the runs that the page shows.
+//! Writes the directory of a report: `report.json`, `report.html` and the charts. On request it
+//! adds the histories and traces of the runs that the page shows.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -65,8 +65,8 @@ impl Kept {
     }
 }
 
-/// Writes the files of one scenario into `directory`, which it creates, and notes their names in `runs`. `kept` has the
-/// runs that are shown in detail, each with its index in `runs`.
+/// Writes the files of one scenario into `directory`, which it creates, and notes their names in
+/// `runs`. `kept` has the runs that are shown in detail, each with its index in `runs`.
 pub fn write(
     directory: &Path,
     runs: &mut [RunReport],
@@ -77,11 +77,14 @@ pub fn write(
     fs::create_dir_all(directory)?;
     for (run, of_run) in &kept {
         let report = &mut runs[*run];
-        let suffix = if kept.len() == 1 { String::new() } else { format!("-{}", file_label(report)) };
+        let suffix =
+            if kept.len() == 1 { String::new() } else { format!("-{}", file_label(report)) };
         report.event_digests.clone_from(&of_run.event_digests);
         let save = |what: &str, text: &Option<Vec<u8>>| {
             let name = format!("{what}{suffix}.jsonl");
-            text.as_ref().map(|text| fs::write(directory.join(&name), text).map(|()| name)).transpose()
+            text.as_ref()
+                .map(|text| fs::write(directory.join(&name), text).map(|()| name))
+                .transpose()
         };
         report.history = save("history", &of_run.history)?;
         report.trace = save("trace", &of_run.trace)?;
@@ -92,15 +95,24 @@ pub fn write(
         return Ok(());
     }
     let samples: Vec<Sample> = runs.iter().map(Sample::of).collect();
-    let name = format!("{}{}", runs[0].scenario, if runs[0].has_mirror { ", only the source" } else { "" });
+    let name = format!(
+        "{}{}",
+        runs[0].scenario,
+        if runs[0].has_mirror { ", only the source" } else { "" }
+    );
     let OfRuns { durability, latency } = chart::of_runs(&name, &runs[0].assumed, &samples);
     let leading = told(&detailed);
-    let course = kept.iter().find(|(run, _)| runs[*run].label == leading.label).and_then(|(_, of)| of.course.as_ref());
+    let course = kept
+        .iter()
+        .find(|(run, _)| runs[*run].label == leading.label)
+        .and_then(|(_, of)| of.course.as_ref());
     let timeline = course.map(|course| ("timeline", course.draw()));
     let lagging = detailed.iter().rev().max_by_key(|run| run.shown(Figure::Lag));
     let lag = lagging.and_then(|run| chart::lag(run)).map(|picture| ("lag", picture));
     let mut charts = BTreeMap::new();
-    for (name, picture) in [("durability", durability), ("latency", latency)].into_iter().chain(timeline).chain(lag) {
+    for (name, picture) in
+        [("durability", durability), ("latency", latency)].into_iter().chain(timeline).chain(lag)
+    {
         picture.save(directory, name, kept[0].1.png)?;
         let element = match packing {
             Packing::Standalone => picture.html(),
@@ -121,23 +133,34 @@ pub fn write_shared(directory: &Path) -> io::Result<()> {
     fs::write(directory.join(player::SHARED_FILE), player::shared_script())
 }
 
-/// Writes `report.json`, `index.html` and the chart of several scenarios. `directory` is the parent of their own
-/// directories.
-pub fn write_combined(directory: &Path, json: &str, scenarios: &[Row], origin: Origin, png: bool) -> io::Result<()> {
-    let picture = chart::of_scenarios(&scenarios.iter().map(|row| &row.samples[..]).collect::<Vec<_>>());
+/// Writes `report.json`, `index.html` and the chart of several scenarios. `directory` is the parent
+/// of their own directories.
+pub fn write_combined(
+    directory: &Path,
+    json: &str,
+    scenarios: &[Row],
+    origin: Origin,
+    png: bool,
+) -> io::Result<()> {
+    let picture =
+        chart::of_scenarios(&scenarios.iter().map(|row| &row.samples[..]).collect::<Vec<_>>());
     picture.save(directory, "index", png)?;
     fs::write(directory.join("report.json"), json)?;
-    let durability = |row: &Row| chart::of_example(&row.scenario, &row.assumed, &row.acks_samples).html();
+    let durability =
+        |row: &Row| chart::of_example(&row.scenario, &row.assumed, &row.acks_samples).html();
     let origin = Origin { neighbours: Some(Neighbours::beside("index.svg")), ..origin };
-    let page = index::page(scenarios, index::start(scenarios).map(durability), &picture.html(), &origin);
+    let page =
+        index::page(scenarios, index::start(scenarios).map(durability), &picture.html(), &origin);
     fs::write(directory.join("index.html"), page.map_err(io::Error::other)?)
 }
 
-/// Records the anomalies that the judge expected, so that `check` agrees when it reads the saved history.
+/// Records the anomalies that the judge expected, so that `check` agrees when it reads the saved
+/// history.
 fn config_of(report: &RunReport) -> HistoryConfig {
     let expected = report.findings.iter().filter(|finding| report.severity(finding.rule).is_none());
-    let reasons: serde_json::Map<String, serde_json::Value> =
-        expected.map(|finding| (finding.rule.to_string(), report.ruling_text(finding.rule).into())).collect();
+    let reasons: serde_json::Map<String, serde_json::Value> = expected
+        .map(|finding| (finding.rule.to_string(), report.ruling_text(finding.rule).into()))
+        .collect();
     let not_known: Vec<&str> = report.not_known().map(Damage::name).collect();
     let mut config = HistoryConfig::default();
     config.set("expected", reasons);

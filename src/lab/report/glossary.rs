@@ -1,6 +1,7 @@
 //! The terms that docs/concepts.md explains, for `faultline help isr`, for accounts and for pages.
 
-/// The document has a heading `### Term` for each term, then some sentences and the scenario that shows it.
+/// The document has a heading `### Term` for each term, then some sentences and the scenario that
+/// shows it.
 const CONCEPTS: &str = include_str!("../../../docs/concepts.md");
 
 /// One term with its explanation.
@@ -23,9 +24,13 @@ pub fn concepts() -> impl Iterator<Item = Concept> {
 /// Finds a concept by its name, its abbreviation, or the beginning or last word of its name.
 /// Case and a plural are ignored.
 pub fn find(word: &str) -> Option<Concept> {
-    let fold = |text: &str| text.to_lowercase().replace(['-', '_'], " ").trim_end_matches(['e', 's']).to_owned();
+    let fold = |text: &str| {
+        text.to_lowercase().replace(['-', '_'], " ").trim_end_matches(['e', 's']).to_owned()
+    };
     let wanted = fold(word.trim());
-    let is = |test: &dyn Fn(&str) -> bool| concepts().find(|concept| concept.names().any(|name| test(&fold(name))));
+    let is = |test: &dyn Fn(&str) -> bool| {
+        concepts().find(|concept| concept.names().any(|name| test(&fold(name))))
+    };
     is(&|name| name == wanted)
         .or_else(|| is(&|name| name.starts_with(&wanted)).filter(|_| wanted.len() >= 3))
         .or_else(|| is(&|name| name.rsplit(' ').next() == Some(&wanted)))
@@ -54,7 +59,10 @@ fn plain(markdown: &str) -> String {
     let mut rest = markdown;
     while let Some((before, link)) = rest.split_once('[') {
         text += before;
-        match link.split_once("](").and_then(|(name, target)| Some((name, target.split_once(')')?.1))) {
+        match link
+            .split_once("](")
+            .and_then(|(name, target)| Some((name, target.split_once(')')?.1)))
+        {
             Some((name, after)) => {
                 text += name;
                 rest = after;
@@ -109,7 +117,11 @@ mod tests {
         assert!(all.len() > 25, "{}", all.len());
         for concept in &all {
             let meaning = concept.meaning();
-            assert!(meaning.len() > 40 && !meaning.contains(['[', '`']), "{}: {meaning}", concept.name);
+            assert!(
+                meaning.len() > 40 && !meaning.contains(['[', '`']),
+                "{}: {meaning}",
+                concept.name
+            );
         }
         assert!(all.iter().filter(|concept| concept.scenario().is_some()).count() > 15);
     }

@@ -1,6 +1,8 @@
-//! Says the result of a run and of a scenario in a few words: what happened to the data, and whether the claim holds.
+//! Says the result of a run and of a scenario in a few words: what happened to the data, and
+//! whether the claim holds.
 //!
-//! The two never mix. A claim *holds* or is *refuted*. Harm is *expected* with some settings, or it is a bug.
+//! The two never mix. A claim *holds* or is *refuted*. Harm is *expected* with some settings, or it
+//! is a bug.
 
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Damage, Finding, Ruling};
@@ -37,17 +39,21 @@ impl Claim {
         }
     }
 
-    /// The claim of a scenario. Its expectation of a metric counts as checked if one of its runs could check it.
+    /// The claim of a scenario. Its expectation of a metric counts as checked if one of its runs
+    /// could check it.
     pub fn of(runs: &[RunReport]) -> Claim {
         let has = |claim| runs.iter().any(|run| run.claim() == claim);
         let all = || runs.iter().flat_map(|run| &run.expectations);
-        let is_checked =
-            |one: &ExpectationReport| one.checked || all().any(|of| of.checked && of.subject() == one.subject());
+        let is_checked = |one: &ExpectationReport| {
+            one.checked || all().any(|of| of.checked && of.subject() == one.subject())
+        };
         if has(Claim::Refuted) {
             Claim::Refuted
         } else if !has(Claim::Holds) && !has(Claim::PartlyChecked) {
             if has(Claim::Unchecked) { Claim::Unchecked } else { Claim::None }
-        } else if all().all(is_checked) && runs.iter().all(|run| run.is_as_written() && run.not_observed.is_empty()) {
+        } else if all().all(is_checked)
+            && runs.iter().all(|run| run.is_as_written() && run.not_observed.is_empty())
+        {
             Claim::Holds
         } else {
             Claim::PartlyChecked
@@ -73,14 +79,20 @@ impl RunReport {
 
     /// The first kind of damage of which the run has more than its claim allows.
     pub fn refuted_by(&self) -> Option<Harm> {
-        self.expectations.iter().filter(|of| !of.passed && !of.is_positive).find_map(|of| Harm::counted_by(&of.metric))
+        self.expectations
+            .iter()
+            .filter(|of| !of.passed && !of.is_positive)
+            .find_map(|of| Harm::counted_by(&of.metric))
     }
 
-    /// The first account, unless a program did the damage. Accounts then tell only of the cluster beside it.
+    /// The first account, unless a program did the damage. Accounts then tell only of the cluster
+    /// beside it.
     pub fn refuting_account(&self) -> Option<&crate::Account> {
-        let is_of_cluster = |harm: Harm| self.applications.is_empty() || matches!(harm, Harm::Gone | Harm::Paused);
+        let is_of_cluster =
+            |harm: Harm| self.applications.is_empty() || matches!(harm, Harm::Gone | Harm::Paused);
         let is_told = |it: &&crate::Account| {
-            self.refuted_by().is_none_or(|harm| is_of_cluster(harm) || Harm::of(it.told.kind) == Some(harm))
+            self.refuted_by()
+                .is_none_or(|harm| is_of_cluster(harm) || Harm::of(it.told.kind) == Some(harm))
         };
         self.accounts.first().filter(is_told)
     }
@@ -108,7 +120,11 @@ impl RunReport {
         self.topic_claim(topic) == Claim::Refuted
     }
 
-    fn claim_on<'a>(&self, judged: impl Iterator<Item = &'a ExpectationReport> + Clone, hidden: usize) -> Claim {
+    fn claim_on<'a>(
+        &self,
+        judged: impl Iterator<Item = &'a ExpectationReport> + Clone,
+        hidden: usize,
+    ) -> Claim {
         // Harm that was claimed and did not come refutes nothing if its fault did not come either.
         if judged.clone().any(|of| !of.passed && (!of.is_positive || self.is_as_written())) {
             return Claim::Refuted;
@@ -124,16 +140,19 @@ impl RunReport {
 
     /// Whether the run reached its end, and every fault took effect.
     fn is_as_written(&self) -> bool {
-        self.verdict < Verdict::Unfinished && self.faults.iter().all(|of| of.at_ms.is_some() && of.refused.is_none())
+        self.verdict < Verdict::Unfinished
+            && self.faults.iter().all(|of| of.at_ms.is_some() && of.refused.is_none())
     }
 
     /// The metrics of `[expect]` that this run could not check.
     pub(crate) fn unchecked(&self) -> Vec<String> {
-        let unchecked = self.expectations.iter().filter(|of| !of.checked).map(ExpectationReport::subject);
+        let unchecked =
+            self.expectations.iter().filter(|of| !of.checked).map(ExpectationReport::subject);
         unchecked.chain(self.not_observed.iter().cloned()).collect()
     }
 
-    /// Says what happened to the data, after the reason why the run failed if it did: `refuted: 25 records gone`.
+    /// Says what happened to the data, after the reason why the run failed if it did: `refuted: 25
+    /// records gone`.
     pub fn headline(&self) -> String {
         match (self.failure(), self.verdict) {
             (Some(failure), Verdict::Unfinished | Verdict::Panicked) => failure,
@@ -153,14 +172,31 @@ impl RunReport {
                     "repeated",
                     "wrong-results",
                 ];
-                let said_time = self.harms.first().filter(|first| first.kind.is_time()).map(|first| first.amount);
-                let other = self.expectations.iter().filter(|of| !of.passed).find_map(|of| match of.actual {
-                    0 => Some(format!(", although the claim is {} {}", of.subject(), of.expected)),
-                    _ if matches!(Harm::counted_by(&of.metric), Some(harm @ Harm::Across(_)) if harm.name() == of.metric) => None,
-_ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
-                    amount if of.topic.is_none() && Some(amount) == said_time => None,
-                    _ => Some(format!(", and {} is {}", of.subject(), of.found())),
-                });
+                let said_time = self
+                    .harms
+                    .first()
+                    .filter(|first| first.kind.is_time())
+                    .map(|first| first.amount);
+                let other =
+                    self.expectations.iter().filter(|of| !of.passed).find_map(|of| {
+                        match of.actual {
+                            0 => Some(format!(
+                                ", although the claim is {} {}",
+                                of.subject(),
+                                of.expected
+                            )),
+                            _ if matches!(
+                                Harm::counted_by(&of.metric),
+                                Some(harm @ Harm::Across(_)) if harm.name() == of.metric
+                            ) =>
+                            {
+                                None
+                            }
+                            _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
+                            amount if of.topic.is_none() && Some(amount) == said_time => None,
+                            _ => Some(format!(", and {} is {}", of.subject(), of.found())),
+                        }
+                    });
                 format!("{failure}: {}{}", self.result(), other.unwrap_or_default())
             }
             (None, _) => self.result(),
@@ -174,19 +210,24 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
             Verdict::Unfinished => "did not finish",
             Verdict::Panicked => "panicked",
             Verdict::Unexpected if self.claim() == Claim::Refuted => "refuted",
-            Verdict::Unexpected if self.applications.iter().any(|of| of.problem().is_some()) => "nothing processed",
+            Verdict::Unexpected if self.applications.iter().any(|of| of.problem().is_some()) => {
+                "nothing processed"
+            }
             Verdict::Unexpected if self.misses_claimed_recovery() => "a group never continued",
-            Verdict::Unexpected => match self.unexpected_defect().map(|found| &found.ruling).or(self.loss.as_ref()) {
-                Some(Ruling::Bug(_)) if self.bug() == Bug::Certain => "bug",
-                Some(Ruling::Bug(_)) => "broken rule",
-                Some(Ruling::KnownDefect(_)) => "known defect",
-                Some(Ruling::Expected(_) | Ruling::Unknown) | None => "a fault did not happen",
-            },
+            Verdict::Unexpected => {
+                match self.unexpected_defect().map(|found| &found.ruling).or(self.loss.as_ref()) {
+                    Some(Ruling::Bug(_)) if self.bug() == Bug::Certain => "bug",
+                    Some(Ruling::Bug(_)) => "broken rule",
+                    Some(Ruling::KnownDefect(_)) => "known defect",
+                    Some(Ruling::Expected(_) | Ruling::Unknown) | None => "a fault did not happen",
+                }
+            }
         };
         Some(failure.to_owned())
     }
 
-    /// Whether the results of its programs are as without faults, and no loss matters more than that.
+    /// Whether the results of its programs are as without faults, and no loss matters more than
+    /// that.
     pub(crate) fn has_right_result(&self) -> bool {
         self.figure(Figure::WrongResults) == Some(0)
             && self.verdict == Verdict::AsExpected
@@ -202,24 +243,32 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
             && self.consumers.stalled().is_none()
     }
 
-    /// What happened to the data, and the rule that the run is about if it has one. The first harm leads.
+    /// What happened to the data, and the rule that the run is about if it has one. The first harm
+    /// leads.
     fn result(&self) -> String {
-        let (data, first) = (self.harm().unwrap_or_else(|| self.without_harm()), self.harms.first());
+        let (data, first) =
+            (self.harm().unwrap_or_else(|| self.without_harm()), self.harms.first());
         let data = match first.and_then(|first| self.lead(*first)) {
             Some(lead) => format!("{lead}, {data}"),
             None => data,
         };
         let data = match self.figure(Figure::WrongResults) {
             _ if self.has_right_result() => "the result is right".to_owned(),
-            Some(1..) => {
-                self.harm().into_iter().fold("the result is wrong".to_owned(), |all, harm| format!("{all}, {harm}"))
-            }
+            Some(1..) => self
+                .harm()
+                .into_iter()
+                .fold("the result is wrong".to_owned(), |all, harm| format!("{all}, {harm}")),
             _ => data,
         };
         let Some(Finding { rule, ruling, .. }) = self.broken_rule() else { return data };
-        let check = format!("the check {rule} failed ({})", self.blame(Some(ruling)).as_deref().unwrap_or("no bug"));
+        let check = format!(
+            "the check {rule} failed ({})",
+            self.blame(Some(ruling)).as_deref().unwrap_or("no bug")
+        );
         match first {
-            Some(Harmed { kind: Harm::Rule(first, _), .. }) if first == rule => format!("{check}, {data}"),
+            Some(Harmed { kind: Harm::Rule(first, _), .. }) if first == rule => {
+                format!("{check}, {data}")
+            }
             _ => format!("{data}, and {check}"),
         }
     }
@@ -234,11 +283,15 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
                 Some(format!("{} read", count(amount, "aborted record")))
             }
             Harm::Paused => Some(format!("no writes for {seconds} s")),
-            Harm::Stalled => Some(format!("group {} stalled for {seconds} s", self.consumers.stalled()?.group)),
+            Harm::Stalled => {
+                Some(format!("group {} stalled for {seconds} s", self.consumers.stalled()?.group))
+            }
             Harm::Late if self.consumers.latest()?.1.is_of_producer() => {
                 Some(format!("records up to {seconds} s late from slow writes"))
             }
-            Harm::Late => Some(format!("group {} up to {seconds} s behind", self.consumers.latest()?.0.group)),
+            Harm::Late => {
+                Some(format!("group {} up to {seconds} s behind", self.consumers.latest()?.0.group))
+            }
             _ => None,
         }
     }
@@ -249,20 +302,28 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
             return format!("{} read", count(self.aborted_reads(), "aborted record"));
         }
         if self.counts.deleted > 0 {
-            let (deleted, readings) = (count(self.counts.deleted, "record"), &self.consumers.partitions);
+            let (deleted, readings) =
+                (count(self.counts.deleted, "record"), &self.consumers.partitions);
             let Some(first) = readings.iter().find(|of| of.missed > 0) else {
                 return format!("{deleted} deleted, nothing else lost");
             };
-            let missed: u64 = readings.iter().filter(|of| of.group == first.group).map(|of| of.missed).sum();
+            let missed: u64 =
+                readings.iter().filter(|of| of.group == first.group).map(|of| of.missed).sum();
             return format!("{deleted} deleted, and group {} missed {missed}", first.group);
         }
         let readings = self.consumers.partitions.iter().filter(|_| self.counts.compacted > 0);
         if let Some(first) = readings.clone().find(|of| of.missed > 0) {
             let missed = readings.filter(|of| of.group == first.group).map(|of| of.missed).sum();
-            return format!("{} compacted before group {} read them", count(missed, "record"), first.group);
+            return format!(
+                "{} compacted before group {} read them",
+                count(missed, "record"),
+                first.group
+            );
         }
-        let lacks_records =
-            self.expectations.iter().any(|of| !of.passed && matches!(of.metric.as_str(), "sent" | "read"));
+        let lacks_records = self
+            .expectations
+            .iter()
+            .any(|of| !of.passed && matches!(of.metric.as_str(), "sent" | "read"));
         if lacks_records { "no sent record lost" } else { "nothing lost" }.to_owned()
     }
 
@@ -273,12 +334,19 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
         }
         let mut text = match (self.counts.sent, self.counts.acked) {
             (0, _) => return "nothing was sent".to_owned(),
-            (_, 0) => "no record is missing, duplicated or wrongly read, but none was acknowledged".to_owned(),
+            (_, 0) => "no record is missing, duplicated or wrongly read, but none was acknowledged"
+                .to_owned(),
             _ => "nothing was lost, duplicated, wrongly read or written out of order".to_owned(),
         };
-        let is_done =
-            self.counts.unprocessed + self.shown(Figure::Skipped) + self.counts.lost + self.counts.compacted == 0;
-        if is_done && self.shown(Figure::DeadLettered) == 0 && self.consumers.partitions.iter().any(|of| of.acked > 0) {
+        let is_done = self.counts.unprocessed
+            + self.shown(Figure::Skipped)
+            + self.counts.lost
+            + self.counts.compacted
+            == 0;
+        if is_done
+            && self.shown(Figure::DeadLettered) == 0
+            && self.consumers.partitions.iter().any(|of| of.acked > 0)
+        {
             text += ". Every group processed all acknowledged records of its topics";
         }
         if let overtaken @ 1.. = self.shown(Figure::Overtaken) {
@@ -290,7 +358,8 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
 
     /// The result, if it says more than the run's figures do.
     pub(crate) fn remark(&self) -> Option<String> {
-        let is_blamed = self.harmed_records().iter().any(|(.., ruling)| self.blame(*ruling).is_some());
+        let is_blamed =
+            self.harmed_records().iter().any(|(.., ruling)| self.blame(*ruling).is_some());
         let is_behind = self.consumers.is_cut_short() || self.rank(|harm| harm == Harm::Late) == 0;
         let says_more = is_blamed
             || is_behind
@@ -304,7 +373,8 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
 
     /// Whether the remark already has the figure of this column.
     pub(crate) fn remarks_on(&self, column: &Column) -> bool {
-        let has_result = matches!(self.verdict, Verdict::AsExpected | Verdict::Unexpected) && self.remark().is_some();
+        let has_result = matches!(self.verdict, Verdict::AsExpected | Verdict::Unexpected)
+            && self.remark().is_some();
         match column.name.replace(' ', "-").parse() {
             Ok(Figure::Unconfirmed | Figure::Unprocessed | Figure::DeadLettered) => has_result,
             Ok(Figure::OutOfOrder) => has_result && self.named_reordered() == self.out_of_order,
@@ -312,7 +382,8 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
         }
     }
 
-    /// Retries reorder a few records in most failovers, so these are named only if nothing worse happened.
+    /// Retries reorder a few records in most failovers, so these are named only if nothing worse
+    /// happened.
     fn named_reordered(&self) -> u64 {
         match self.harms.first() {
             Some(Harmed { kind: Harm::Reordered, amount }) => *amount,
@@ -325,22 +396,35 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
         if self.has_failed_over() {
             return self.harm_across();
         }
-        self.harm_across().into_iter().chain(self.harm_on_source()).reduce(|across, own| format!("{across}; {own}"))
+        self.harm_across()
+            .into_iter()
+            .chain(self.harm_on_source())
+            .reduce(|across, own| format!("{across}; {own}"))
     }
 
     fn harm_on_source(&self) -> Option<String> {
         let harmed = self.harmed_records();
-        let blamed = |what: &str| match self.blame(harmed.iter().find(|of| of.1 == what).and_then(|of| of.2)) {
+        let blamed = |what: &str| match self
+            .blame(harmed.iter().find(|of| of.1 == what).and_then(|of| of.2))
+        {
             Some(blame) => format!(" ({blame})"),
             None => String::new(),
         };
-        let places = match self.topic_rows().iter().filter(|(_, topic)| topic.counts.gone > 0).collect::<Vec<_>>()[..] {
+        let places = match self
+            .topic_rows()
+            .iter()
+            .filter(|(_, topic)| topic.counts.gone > 0)
+            .collect::<Vec<_>>()[..]
+        {
             [] => String::new(),
             [(name, _)] => format!(" in topic {name}"),
             ref several => format!(" in {} topics", several.len()),
         };
-        let gone =
-            if self.is_unread() { format!("unreadable{places}") } else { format!("gone{places}{}", blamed("lost")) };
+        let gone = if self.is_unread() {
+            format!("unreadable{places}")
+        } else {
+            format!("gone{places}{}", blamed("lost"))
+        };
         let unprocessed = match self.consumers.is_cut_short() {
             true => "not yet processed when the run ended",
             false => "never processed",
@@ -348,7 +432,11 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
         let mut harm = [
             (Harm::Gone, self.counts.gone, gone),
             // A record that is gone is missing too.
-            (Harm::Gone, self.missing().saturating_sub(self.counts.gone), "missing in the output".to_owned()),
+            (
+                Harm::Gone,
+                self.missing().saturating_sub(self.counts.gone),
+                "missing in the output".to_owned(),
+            ),
             (Harm::Skipped, self.shown(Figure::Skipped), format!("skipped{}", blamed("skipped"))),
             (Harm::Unprocessed, self.counts.unprocessed, unprocessed.to_owned()),
             (Harm::DeadLettered, self.shown(Figure::DeadLettered), "dead-lettered".to_owned()),
@@ -360,10 +448,14 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
             (Harm::Reordered, self.named_reordered(), "out of order".to_owned()),
         ];
         harm.sort_by_key(|(kind, ..)| Some(*kind) != self.refuted_by());
-        let mut harm = harm.into_iter().map(|(_, records, what)| (records, what)).filter(|(records, _)| *records > 0);
+        let mut harm = harm
+            .into_iter()
+            .map(|(_, records, what)| (records, what))
+            .filter(|(records, _)| *records > 0);
         match harm.next() {
             Some((records, what)) => {
-                let rest: String = harm.map(|(records, what)| format!(", {records} {what}")).collect();
+                let rest: String =
+                    harm.map(|(records, what)| format!(", {records} {what}")).collect();
                 Some(format!("{} {what}{rest}", count(records, "record")))
             }
             None if self.counts.sent == 0 => Some("nothing sent".to_owned()),
@@ -374,7 +466,12 @@ _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
     /// Orders runs by how much attention they need.
     pub(crate) fn attention(&self) -> impl Ord + use<> {
         let is_refuted = self.claim() == Claim::Refuted;
-        let harm = [self.counts.gone, self.shown(Figure::Skipped), self.counts.unprocessed, self.repeated()];
+        let harm = [
+            self.counts.gone,
+            self.shown(Figure::Skipped),
+            self.counts.unprocessed,
+            self.repeated(),
+        ];
         (
             self.verdict,
             is_refuted,
@@ -393,12 +490,14 @@ pub(crate) fn worst<'a>(runs: impl DoubleEndedIterator<Item = &'a RunReport>) ->
     runs.rev().max_by_key(|run| run.attention()).expect("a scenario has runs")
 }
 
-/// The result of all runs of one scenario: `33 records gone with acks=1; nothing lost with acks=all`. It names only the
-/// worst variant if a run failed, or if there are many.
+/// The result of all runs of one scenario: `33 records gone with acks=1; nothing lost with
+/// acks=all`. It names only the worst variant if a run failed, or if there are many.
 pub fn title(runs: &[RunReport]) -> String {
     const VARIANTS_MAX: usize = 3;
-    let variants: Vec<Said<'_>> = runs.chunk_by(|a, b| a.label == b.label).map(|own| Said::of(own, runs)).collect();
-    let first = variants.iter().rev().max_by_key(|of| of.run.attention()).expect("a scenario has runs");
+    let variants: Vec<Said<'_>> =
+        runs.chunk_by(|a, b| a.label == b.label).map(|own| Said::of(own, runs)).collect();
+    let first =
+        variants.iter().rev().max_by_key(|of| of.run.attention()).expect("a scenario has runs");
     let with = |same: &[Said<'_>]| {
         let names: Vec<&str> = same.iter().map(|of| of.name.as_str()).collect();
         format!("{} with {}", same[0].text, names.join(" or "))
@@ -410,10 +509,13 @@ pub fn title(runs: &[RunReport]) -> String {
     } else if variants.len() <= VARIANTS_MAX {
         variants.chunk_by(|a, b| a.text == b.text).map(with).join("; ")
     } else {
-        let others = match variants.iter().filter(|of| of.run.is_harmless()).collect::<Vec<_>>()[..] {
+        let others = match variants.iter().filter(|of| of.run.is_harmless()).collect::<Vec<_>>()[..]
+        {
             [] => String::new(),
             [only] => format!("; nothing lost with {}", only.name),
-            ref several => format!("; nothing lost in {} of {} variants", several.len(), variants.len()),
+            ref several => {
+                format!("; nothing lost in {} of {} variants", several.len(), variants.len())
+            }
         };
         format!("at worst {} with {}{others}", first.run.headline(), first.name)
     };
@@ -435,7 +537,10 @@ impl<'a> Said<'a> {
         let run = worst(own.iter());
         let mut text = run.headline();
         if run.verdict == Verdict::AsExpected && own.iter().any(|other| other.headline() != text) {
-            text.insert_str(0, if text.starts_with(|c: char| c.is_ascii_digit()) { "up to " } else { "at worst " });
+            text.insert_str(
+                0,
+                if text.starts_with(|c: char| c.is_ascii_digit()) { "up to " } else { "at worst " },
+            );
         }
         Said { run, text, name: variant_name(run, all) }
     }
@@ -443,8 +548,11 @@ impl<'a> Said<'a> {
 
 /// The settings in which the variant of a run differs from the others.
 pub(crate) fn variant_name(run: &RunReport, all: &[RunReport]) -> String {
-    let differs = |(axis, value): &(&String, &String)| all.iter().any(|of| of.variant.get(*axis) != Some(value));
-    let name: Vec<String> = run.variant.iter().filter(differs).map(|(axis, value)| format!("{axis}={value}")).collect();
+    let differs = |(axis, value): &(&String, &String)| {
+        all.iter().any(|of| of.variant.get(*axis) != Some(value))
+    };
+    let name: Vec<String> =
+        run.variant.iter().filter(differs).map(|(axis, value)| format!("{axis}={value}")).collect();
     // The two sides of a comparison differ only in their labels.
     if name.is_empty() { run.label.clone() } else { name.join(", ") }
 }

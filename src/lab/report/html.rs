@@ -67,8 +67,8 @@ struct FoundRow<'a> {
     is_of_loss: bool,
 }
 
-/// Renders the page on `all` runs of one scenario. It has details of `runs`, and the player shows `tabs`. `charts`
-/// has the charts as HTML, by name.
+/// Renders the page on `all` runs of one scenario. It has details of `runs`, and the player shows
+/// `tabs`. `charts` has the charts as HTML, by name.
 pub fn html(
     runs: &[&RunReport],
     tabs: &[Tab],
@@ -92,7 +92,8 @@ pub fn html(
         scenario => first.scenario.as_str(),
         title => title(all),
         is_bilingual => true,
-        answer => Value::from(Serde(in_all_languages(|language| Opening::of(leading, all, language)))),
+        answer => Value::from(
+            Serde(in_all_languages(|language| Opening::of(leading, all, language)))),
         says => first.title.as_str(),
         assumed => first.assumed.as_str(),
         claim => Claim::of(all).sentence(),
@@ -117,7 +118,10 @@ fn origin(all: &[RunReport], neighbours: Neighbours) -> Origin {
     let seeds = all.iter().filter(|run| run.label == first.label).count() as u64;
     let more = if seeds > 1 { format!(" --seeds {seeds}") } else { String::new() };
     Origin {
-        input: format!("the scenario {}", if first.file.is_empty() { &first.scenario } else { &first.file }),
+        input: format!(
+            "the scenario {}",
+            if first.file.is_empty() { &first.scenario } else { &first.file }
+        ),
         seeds: Some(page::seeds(first.seed, seeds)),
         command: first.command().map(|command| command + &more),
         neighbours: Some(neighbours),
@@ -130,7 +134,9 @@ pub(crate) fn told<'a>(runs: &[&'a RunReport]) -> &'a RunReport {
 }
 
 fn page(run: &RunReport) -> RunPage<'_> {
-    let claim = |of: &ExpectationReport| (format!("{} {}", of.subject(), of.expected), of.found(), result(of));
+    let claim = |of: &ExpectationReport| {
+        (format!("{} {}", of.subject(), of.expected), of.found(), result(of))
+    };
     RunPage {
         id: format!("{}-{}", run.label, run.seed),
         name: run_name(&run.label.replace(',', ", "), run.seed),
@@ -139,12 +145,18 @@ fn page(run: &RunReport) -> RunPage<'_> {
         class: class(run),
         command: run.command().filter(|_| run.verdict != Verdict::AsExpected),
         topics: if run.topics.len() > TOPICS_MAX { Line::of(run, usize::MAX) } else { Vec::new() },
-        figures: run.other_figures().map(|(column, figure)| (column.title, figure, column.meaning)).collect(),
+        figures: run
+            .other_figures()
+            .map(|(column, figure)| (column.title, figure, column.meaning))
+            .collect(),
         claims: run.expectations.iter().map(claim).collect(),
         faults: fault_rows(run),
         found: found_rows(run),
         stories: in_all_languages(|language| {
-            run.stories().map(|story| Worded(story, language)).map(|story| (story.title(), story.lines())).collect()
+            run.stories()
+                .map(|story| Worded(story, language))
+                .map(|story| (story.title(), story.lines()))
+                .collect()
         }),
         tried: in_all_languages(|language| run.tried(language)),
     }
@@ -158,14 +170,19 @@ fn result(expectation: &ExpectationReport) -> &'static str {
     }
 }
 
-/// Prepares a run for the player. It shows the records of the first account, or else the first partition. With `at`, it
-/// shows the records around that time instead.
+/// Prepares a run for the player. It shows the records of the first account, or else the first
+/// partition. With `at`, it shows the records around that time instead.
 pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Tab> {
-    let faults = run.faults.iter().map(|fault| format!("{} {}", fault.action, fault.target).trim_end().to_owned());
+    let faults = run
+        .faults
+        .iter()
+        .map(|fault| format!("{} {}", fault.action, fault.target).trim_end().to_owned());
     let faults = faults.map(|text| Texts::from([("en", text)]));
     let account = run.accounts.first();
     let (partition, offset, story) = match account {
-        Some(account) => (account.partition.clone(), account.offset.map(Offset), Story::of(&account.told)),
+        Some(account) => {
+            (account.partition.clone(), account.offset.map(Offset), Story::of(&account.told))
+        }
         None => (format!("{}-0", run.settings.topics.keys().next()?), None, Story::default()),
     };
     let about = account.and_then(|account| {
@@ -182,8 +199,13 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
     let part = outcome.ended_at.since(outcome.started_at) / PARTS + Duration::from_nanos(1);
     let lost_at = if run.counts.lost > 0 { lost_times(outcome, &run.lost) } else { Vec::new() };
     let scene = player::scene(&run.settings, outcome, &focus);
-    // At the decisive stop the logs may not have reached the offsets that the player shows. It then opens later.
-    let filled = scene.changes.iter().find(|(_, change)| matches!(change, Change::Has(..))).map_or(0, |(at, _)| *at);
+    // At the decisive stop the logs may not have reached the offsets that the player shows. It then
+    // opens later.
+    let filled = scene
+        .changes
+        .iter()
+        .find(|(_, change)| matches!(change, Change::Has(..)))
+        .map_or(0, |(at, _)| *at);
     let is_filled = |stop: &usize| scene.from == Offset::ZERO || story.stops[*stop].at >= filled;
     let opens = (story.decisive..story.stops.len()).find(is_filled).unwrap_or(story.decisive);
     Some(Tab {
@@ -212,25 +234,40 @@ fn found_rows(run: &RunReport) -> Vec<FoundRow<'_>> {
     let judged = |name: Damage| {
         let expected = run.expectations.iter().find(|expectation| expectation.damage == Some(name));
         match expected {
-            Some(claim) => format!("the claim {} {}; {}", claim.expected, result(claim), run.ruling_text(name)),
+            Some(claim) => {
+                format!("the claim {} {}; {}", claim.expected, result(claim), run.ruling_text(name))
+            }
             None => run.ruling_text(name),
         }
     };
     let loss = run.loss.as_ref().and_then(Ruling::severity);
-    let is_of_loss = |name: Damage| run.counts.gone > 0 && name.follows_from_loss() && run.severity(name) <= loss;
-    let anomalies = run.anomalies.iter().filter(|(_, count)| **count > 0).map(|(name, count)| FoundRow {
-        name: name.name(),
-        count: *count,
-        judged: judged(Damage::Anomaly(*name)),
-        is_of_loss: is_of_loss(Damage::Anomaly(*name)),
-        detail: run.evidence.get(name).and_then(|cases| cases.first()).map(ToString::to_string).unwrap_or_default(),
-    });
+    let is_of_loss = |name: Damage| {
+        run.counts.gone > 0 && name.follows_from_loss() && run.severity(name) <= loss
+    };
+    let anomalies =
+        run.anomalies.iter().filter(|(_, count)| **count > 0).map(|(name, count)| FoundRow {
+            name: name.name(),
+            count: *count,
+            judged: judged(Damage::Anomaly(*name)),
+            is_of_loss: is_of_loss(Damage::Anomaly(*name)),
+            detail: run
+                .evidence
+                .get(name)
+                .and_then(|cases| cases.first())
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+        });
     let violations = run.violations.iter().map(|violation| FoundRow {
         name: violation.name.name(),
         count: violation.count,
         judged: judged(violation.name.into()),
         is_of_loss: is_of_loss(violation.name.into()),
-        detail: format!("{} in {}: {}", seconds(violation.at_ms), violation.partition, violation.detail),
+        detail: format!(
+            "{} in {}: {}",
+            seconds(violation.at_ms),
+            violation.partition,
+            violation.detail
+        ),
     });
     anomalies.chain(violations).collect()
 }

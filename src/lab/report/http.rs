@@ -24,8 +24,9 @@ pub type HttpResponse = (&'static str, &'static str, String);
 
 /// Listens on 127.0.0.1, and also returns the URL for a browser. Port 0 means any free one.
 pub fn listen(port: u16) -> io::Result<(TcpListener, String)> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .map_err(|error| io::Error::new(error.kind(), format!("cannot listen on 127.0.0.1:{port}: {error}")))?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| {
+        io::Error::new(error.kind(), format!("cannot listen on 127.0.0.1:{port}: {error}"))
+    })?;
     let address = format!("http://{}/", listener.local_addr()?);
     Ok((listener, address))
 }
@@ -37,7 +38,8 @@ pub fn serve(listener: &TcpListener, handle: impl Fn(&HttpRequest) -> HttpRespon
         let (status, kind, body) = respond(&connection, listener.local_addr()?.port(), &handle)?;
         write!(
             connection,
-            "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {}\r\nCache-Control: no-store\r\n\
+            "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {}\r\n\
+             Cache-Control: no-store\r\n\
              X-Frame-Options: DENY\r\nConnection: close\r\n\r\n{body}",
             body.len()
         )
@@ -45,21 +47,28 @@ pub fn serve(listener: &TcpListener, handle: impl Fn(&HttpRequest) -> HttpRespon
     std::thread::scope(|scope| {
         for connection in listener.incoming().flatten() {
             // A browser that went away is no error, and one that gets no thread tries again.
-            let _ = std::thread::Builder::new().spawn_scoped(scope, move || serve_connection(connection));
+            let _ = std::thread::Builder::new()
+                .spawn_scoped(scope, move || serve_connection(connection));
         }
     });
 }
 
-/// Reads one request, and rejects it if it may come from another site. Such a site could use a name of its own that
-/// leads to this address (DNS rebinding), or send a form here.
-pub fn respond(from: impl Read, port: u16, handle: impl Fn(&HttpRequest) -> HttpResponse) -> io::Result<HttpResponse> {
+/// Reads one request, and rejects it if it may come from another site. Such a site could use a name
+/// of its own that leads to this address (DNS rebinding), or send a form here.
+pub fn respond(
+    from: impl Read,
+    port: u16,
+    handle: impl Fn(&HttpRequest) -> HttpResponse,
+) -> io::Result<HttpResponse> {
     let hosts = ["127.0.0.1", "localhost"].map(|host| format!("{host}:{port}"));
     Ok(match HttpRequest::read(from)? {
         Err(status) => (status, TEXT, status.to_owned()),
         Ok(request) if !hosts.iter().any(|host| request.header("host") == Some(host)) => {
             ("403 Forbidden", TEXT, "this page is for this machine only".to_owned())
         }
-        Ok(request) if request.route().0 == "POST" && request.header("content-type") != Some(JSON) => {
+        Ok(request)
+            if request.route().0 == "POST" && request.header("content-type") != Some(JSON) =>
+        {
             ("415 Unsupported Media Type", TEXT, "a request must be JSON".to_owned())
         }
         Ok(request) => handle(&request),
@@ -89,8 +98,13 @@ impl HttpRequest {
             }
         }
         let headers = head.iter().skip(1).filter_map(|line| line.split_once(':'));
-        let headers = headers.map(|(name, value)| (name.to_lowercase(), value.trim().to_owned())).collect();
-        let mut request = HttpRequest { line: head.first().cloned().unwrap_or_default(), headers, body: Vec::new() };
+        let headers =
+            headers.map(|(name, value)| (name.to_lowercase(), value.trim().to_owned())).collect();
+        let mut request = HttpRequest {
+            line: head.first().cloned().unwrap_or_default(),
+            headers,
+            body: Vec::new(),
+        };
         let length = request.header("content-length").map_or(Ok(0), str::parse::<usize>);
         match length {
             Err(_) => return Ok(Err("400 Bad Request")),

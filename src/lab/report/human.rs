@@ -35,7 +35,11 @@ impl Look {
     }
 
     pub fn paint(self, code: &str, text: &str) -> String {
-        if self.color && !code.is_empty() { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+        if self.color && !code.is_empty() {
+            format!("\x1b[{code}m{text}\x1b[0m")
+        } else {
+            text.to_owned()
+        }
     }
 
     pub fn bold(self, text: &str) -> String {
@@ -66,11 +70,12 @@ pub const LINES_MAX: usize = 48;
 const LINES_WANTED: usize = 24;
 const EVENTS_MIN: usize = 5;
 
-/// Reports on all runs. For one scenario it says what happened and why. For several it says how many behaved as they
-/// claim, and where to start.
+/// Reports on all runs. For one scenario it says what happened and why. For several it says how
+/// many behaved as they claim, and where to start.
 pub fn human(runs: &[RunReport], look: Look, detail: Detail) -> String {
     let mut text = String::new();
-    let scenarios: Vec<&[RunReport]> = runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)).collect();
+    let scenarios: Vec<&[RunReport]> =
+        runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)).collect();
     match scenarios.as_slice() {
         [one] => write_scenario(&mut text, one, look, detail),
         several => write_several(&mut text, several, look),
@@ -87,14 +92,22 @@ const TOPICS_MAX: usize = 8;
 /// One line per folder, the runs that failed, the tally, and the scenario to start with.
 fn write_several(text: &mut String, scenarios: &[&[RunReport]], look: Look) {
     let rows: Vec<Row> = scenarios.iter().map(|runs| Row::of(runs, String::new())).collect();
-    let mut lines = vec![Line::new("folder", ["scenarios", "as claimed", "failed", "not fully checked"])];
+    let mut lines =
+        vec![Line::new("folder", ["scenarios", "as claimed", "failed", "not fully checked"])];
     for Folder { name, rows, as_claimed, failed } in index::folders(&rows) {
-        lines.push(Line::new(name, [rows.len(), as_claimed, failed, rows.len() - as_claimed - failed]));
+        lines.push(Line::new(
+            name,
+            [rows.len(), as_claimed, failed, rows.len() - as_claimed - failed],
+        ));
     }
     table::write(text, &lines, look);
     text.push('\n');
     let failed = write_failed(text, scenarios.iter().copied().flatten(), true, look);
-    look.write(text, if failed > 0 { color(Verdict::Unexpected, false) } else { "1" }, &format!("{}.", tally(&rows)));
+    look.write(
+        text,
+        if failed > 0 { color(Verdict::Unexpected, false) } else { "1" },
+        &format!("{}.", tally(&rows)),
+    );
     if let Some(start) = index::start(&rows) {
         text.push('\n');
         wrap(text, &format!("Start with {}. {}", start.scenario, start.says), "", look);
@@ -122,8 +135,11 @@ fn write_failed<'a>(
         write_problems(text, run, look, Detail::Brief);
     }
     if failed.len() > FAILED_MAX {
-        let _ =
-            writeln!(text, "{} failed. The report says why.\n", count((failed.len() - FAILED_MAX) as u64, "more run"));
+        let _ = writeln!(
+            text,
+            "{} failed. The report says why.\n",
+            count((failed.len() - FAILED_MAX) as u64, "more run")
+        );
     }
     failed.len()
 }
@@ -143,16 +159,20 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
     if detail == Detail::Everything {
         look.write(text, "2", first.legend());
     }
-    // Most clusters before Kafka 4.0 have ZooKeeper, so their users must hear that the run has KRaft.
-    if detail == Detail::Everything || runs.iter().any(|run| run.settings.release.is_some_and(|it| it.0 < 4)) {
+    // Most clusters before Kafka 4.0 have ZooKeeper, so their users must hear that the run has
+    // KRaft.
+    if detail == Detail::Everything
+        || runs.iter().any(|run| run.settings.release.is_some_and(|it| it.0 < 4))
+    {
         look.write(text, "2", &format!("Assumed: {}", first.assumed));
     }
     if !first.title.is_empty() && (detail == Detail::Everything || claim == Claim::Refuted) {
         wrap(text, &format!("{} claims: {}", first.scenario, first.title), "", look);
     }
     text.push('\n');
-    let detailed =
-        runs.iter().filter(|run| one_seed || run.verdict != Verdict::AsExpected || !run.experiments.is_empty());
+    let detailed = runs.iter().filter(|run| {
+        one_seed || run.verdict != Verdict::AsExpected || !run.experiments.is_empty()
+    });
     if detail == Detail::Everything {
         for run in detailed {
             write_problems(text, run, look, detail);
@@ -177,8 +197,11 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
     }
     write_applications(text, answering, look);
     if let Some(command) = first.command().filter(|_| one_seed) {
-        let more =
-            if detail == Detail::Brief && command.len() + 35 <= look.width { "  # --verbose says more" } else { "" };
+        let more = if detail == Detail::Brief && command.len() + 35 <= look.width {
+            "  # --verbose says more"
+        } else {
+            ""
+        };
         let _ = writeln!(text, "{} {command}{more}", look.bold("Reproduce:"));
     }
     let failed = match runs.iter().filter(|run| run.verdict != Verdict::AsExpected).count() {
@@ -188,7 +211,11 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
     let code = if failed.is_empty() { "" } else { color(Verdict::Unexpected, false) };
     let is_apart = !failed.is_empty() && claim == Claim::Holds;
     let joint = if is_apart { ", although" } else { ":" };
-    look.write(text, code, &format!("{}{failed}{joint} {}", count(runs.len() as u64, "run"), claim.sentence()));
+    look.write(
+        text,
+        code,
+        &format!("{}{failed}{joint} {}", count(runs.len() as u64, "run"), claim.sentence()),
+    );
 }
 
 /// Writes why one run of a program failed. The caller has its own table and total.
@@ -223,7 +250,10 @@ pub fn write_answer(text: &mut String, runs: &[RunReport], look: Look) {
 fn write_briefly(text: &mut String, run: &RunReport, story: &Explanation, look: Look) {
     // The command to reproduce the run and the summary follow.
     const TAIL_LINES: usize = 2;
-    let (story, room) = (Worded(story, look.language), LINES_WANTED.saturating_sub(text.lines().count() + TAIL_LINES));
+    let (story, room) = (
+        Worded(story, look.language),
+        LINES_WANTED.saturating_sub(text.lines().count() + TAIL_LINES),
+    );
     let with = |events: usize| {
         let mut written = String::new();
         look.write(&mut written, "1", &format!("{}: {}", heading(run), story.title()));
@@ -233,18 +263,26 @@ fn write_briefly(text: &mut String, run: &RunReport, story: &Explanation, look: 
         }
         written + "\n"
     };
-    let fitting = (EVENTS_MIN..=EVENTS_MAX).rev().map(with).find(|written| written.lines().count() <= room);
+    let fitting =
+        (EVENTS_MIN..=EVENTS_MAX).rev().map(with).find(|written| written.lines().count() <= room);
     text.push_str(&fitting.unwrap_or_else(|| with(EVENTS_MIN)));
 }
 
-/// Writes what each command did. Its output is shown if the run failed for a reason that no story tells.
+/// Writes what each command did. Its output is shown if the run failed for a reason that no story
+/// tells.
 pub fn write_applications(text: &mut String, run: &RunReport, look: Look) {
     let has_story = run.applications.iter().any(|of| !of.story.is_empty());
-    for application in run.applications.iter().filter(|of| !has_story || of.is_measured || !of.story.is_empty()) {
+    for application in
+        run.applications.iter().filter(|of| !has_story || of.is_measured || !of.story.is_empty())
+    {
         look.write(text, "1", &format!("{}: {}", heading(run), application.name));
         wrap(text, &application.summary(), "  ", look);
         // A wrong result is among the problems of a failed run.
-        for result in application.results.iter().filter(|it| !it.is_wrong() || run.verdict == Verdict::AsExpected) {
+        for result in application
+            .results
+            .iter()
+            .filter(|it| !it.is_wrong() || run.verdict == Verdict::AsExpected)
+        {
             wrap(text, &result.sentence(), "  ", look);
             text.extend(result.lines().iter().map(|line| format!("    {line}\n")));
         }
@@ -254,7 +292,9 @@ pub fn write_applications(text: &mut String, run: &RunReport, look: Look) {
         if let Some(story) = &application.told {
             Worded(story, look.language).write(text, look);
         }
-        if let Some((number, record)) = run.first_story().and_then(|it| application.records.get_key_value(&it.value?)) {
+        if let Some((number, record)) =
+            run.first_story().and_then(|it| application.records.get_key_value(&it.value?))
+        {
             let _ = writeln!(text, "  Record {number} is: {record}");
         }
         for line in application.output.iter().filter(|_| is_open) {
@@ -270,9 +310,18 @@ pub fn write_tried(text: &mut String, run: &RunReport, look: Look) {
     if lines.is_empty() {
         return;
     }
-    look.write(text, "1", &format!("{}: {}", heading(run), look.language.listed("title", "tried").unwrap_or_default()));
+    look.write(
+        text,
+        "1",
+        &format!(
+            "{}: {}",
+            heading(run),
+            look.language.listed("title", "tried").unwrap_or_default()
+        ),
+    );
     for line in &lines {
-        let (lead, prose) = line.strip_prefix("- ").map_or(("  ", line.as_str()), |rest| ("  - ", rest));
+        let (lead, prose) =
+            line.strip_prefix("- ").map_or(("  ", line.as_str()), |rest| ("  - ", rest));
         wrap(text, prose, lead, look);
     }
     text.push('\n');
@@ -302,7 +351,8 @@ fn write_problems(text: &mut String, run: &RunReport, look: Look, detail: Detail
     text.push('\n');
 }
 
-/// Writes one line for each cause, with the variants and rules that share it, under the heading of its class.
+/// Writes one line for each cause, with the variants and rules that share it, under the heading of
+/// its class.
 fn write_findings(text: &mut String, runs: &[RunReport], look: Look) {
     let mut causes: IndexMap<Cause, (IndexSet<&str>, IndexSet<&str>)> = IndexMap::new();
     for run in runs {
@@ -318,31 +368,45 @@ fn write_findings(text: &mut String, runs: &[RunReport], look: Look) {
         (Class::Settings, "Found, and expected with these settings"),
         (Class::Operator, "Found, and caused by the operator"),
     ];
-    for (class, heading) in headings.into_iter().filter(|(class, _)| causes.keys().any(|cause| cause.class() == *class))
+    for (class, heading) in
+        headings.into_iter().filter(|(class, _)| causes.keys().any(|cause| cause.class() == *class))
     {
         let _ = writeln!(text, "{}", look.bold(heading));
         for (cause, (labels, rules)) in causes.iter().filter(|(cause, _)| cause.class() == class) {
-            let (labels, rules) = (Vec::from_iter(labels.iter().copied()), Vec::from_iter(rules.iter().copied()));
-            let who = if labels == ["-"] { String::new() } else { format!("{}: ", labels.join(" and ")) };
+            let (labels, rules) =
+                (Vec::from_iter(labels.iter().copied()), Vec::from_iter(rules.iter().copied()));
+            let who =
+                if labels == ["-"] { String::new() } else { format!("{}: ", labels.join(" and ")) };
             let help = cause.help().map(|help| format!(" See `{help}`.")).unwrap_or_default();
-            wrap(text, &format!("{who}{}. {}{help}", rules.join(", "), rule_of(*cause)), "  - ", look);
+            wrap(
+                text,
+                &format!("{who}{}. {}{help}", rules.join(", "), rule_of(*cause)),
+                "  - ",
+                look,
+            );
         }
     }
 }
 
-/// Appends `prose` after `lead`, wrapped to the width of `look`. Continuation lines are indented as far as `lead`.
+/// Appends `prose` after `lead`, wrapped to the width of `look`. Continuation lines are indented as
+/// far as `lead`.
 pub fn wrap(text: &mut String, prose: &str, lead: &str, look: Look) {
     let (indent, width) = (" ".repeat(lead.width()), look.width.max(40));
     let (mut line, mut is_empty) = (lead.to_owned(), true);
     let mut words = prose.split_whitespace().peekable();
     while let Some(word) = words.next() {
         // A number stays with its unit.
-        let unit = words.next_if(|next| matches!(next.trim_end_matches([',', '.', ')']), "s" | "ms"));
+        let unit =
+            words.next_if(|next| matches!(next.trim_end_matches([',', '.', ')']), "s" | "ms"));
         let word = unit.map_or_else(|| word.to_owned(), |unit| format!("{word} {unit}"));
-        // A setting that is longer than a line breaks before its value. A path stays whole, so that it can be copied.
-        let is_long = indent.len() + word.width() > width && !word.contains('/') && word.matches('=').count() == 1;
+        // A setting that is longer than a line breaks before its value. A path stays whole, so that
+        // it can be copied.
+        let is_long = indent.len() + word.width() > width
+            && !word.contains('/')
+            && word.matches('=').count() == 1;
         let letters = Vec::from_iter(word.chars());
-        let pieces = letters.chunk_by(|one, next| !(breaks_between(*one, *next) || (is_long && *one == '=')));
+        let pieces = letters
+            .chunk_by(|one, next| !(breaks_between(*one, *next) || (is_long && *one == '=')));
         for (nth, piece) in pieces.map(String::from_iter).enumerate() {
             let blank = if nth == 0 && !is_empty { " " } else { "" };
             if !is_empty && line.width() + blank.len() + piece.width() > width {
@@ -358,9 +422,12 @@ pub fn wrap(text: &mut String, prose: &str, lead: &str, look: Look) {
     let _ = writeln!(text, "{}", line.trim_end());
 }
 
-/// Chinese has no blanks, so a line may end at any of its characters. Punctuation stays with its text.
+/// Chinese has no blanks, so a line may end at any of its characters. Punctuation stays with its
+/// text.
 fn breaks_between(one: char, next: char) -> bool {
-    [one, next].iter().any(|letter| letter.width() == Some(2)) && one != '（' && !"，。、；：）".contains(next)
+    [one, next].iter().any(|letter| letter.width() == Some(2))
+        && one != '（'
+        && !"，。、；：）".contains(next)
 }
 
 /// `a, b and c`

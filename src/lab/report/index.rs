@@ -1,5 +1,5 @@
-//! Sums up several scenarios, for the terminal and for `index.html`. It counts scenarios and never records, because
-//! the records of unrelated scenarios have no meaningful sum.
+//! Sums up several scenarios, for the terminal and for `index.html`. It counts scenarios and never
+//! records, because the records of unrelated scenarios have no meaningful sum.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -17,9 +17,15 @@ use crate::count;
 use crate::page::{self, Origin};
 use crate::{Sample, modules, script};
 
-/// The shipped scenarios that a newcomer should read first. Each shows another way to lose or repeat records.
-const FIRST: [&str; 5] =
-    ["leader-power-loss", "min-isr-1", "rack-unaware-power-loss", "commit-before-processing", "slow-link-duplicates"];
+/// The shipped scenarios that a newcomer should read first. Each shows another way to lose or
+/// repeat records.
+const FIRST: [&str; 5] = [
+    "leader-power-loss",
+    "min-isr-1",
+    "rack-unaware-power-loss",
+    "commit-before-processing",
+    "slow-link-duplicates",
+];
 
 /// One scenario of several.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -49,9 +55,10 @@ impl Row {
     pub fn of(runs: &[RunReport], page: String) -> Row {
         let (first, worst) = (&runs[0], worst(runs.iter()));
         let variants = || runs.chunk_by(|a, b| a.label == b.label).map(|runs| &runs[0]);
-        let is_by_acks =
-            !first.has_mirror && variants().map(|run| run.label.as_str()).eq(["acks=0", "acks=1", "acks=all"]);
-        let folder = Path::new(&first.file).parent().and_then(Path::file_name).and_then(OsStr::to_str);
+        let is_by_acks = !first.has_mirror
+            && variants().map(|run| run.label.as_str()).eq(["acks=0", "acks=1", "acks=all"]);
+        let folder =
+            Path::new(&first.file).parent().and_then(Path::file_name).and_then(OsStr::to_str);
         Row {
             scenario: first.scenario.clone(),
             folder: first.shipped_in.or(folder).unwrap_or("scenarios").to_owned(),
@@ -104,36 +111,49 @@ pub(crate) fn folders<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Folder
 
 /// `250 of 256 scenarios behaved as they claim; 2 failed; 4 have no claim that was checked in full`
 pub fn tally(rows: &[Row]) -> String {
-    let (good, failed) =
-        (rows.iter().filter(|row| row.is_as_claimed()).count(), rows.iter().filter(|row| row.has_failed()).count());
+    let (good, failed) = (
+        rows.iter().filter(|row| row.is_as_claimed()).count(),
+        rows.iter().filter(|row| row.has_failed()).count(),
+    );
     let all = count(rows.len() as u64, "scenario");
-    let others = [(failed, "failed"), (rows.len() - good - failed, "without a fully checked claim")];
-    let others: String = others.iter().filter(|of| of.0 > 0).map(|(rows, what)| format!("; {rows} {what}")).collect();
+    let others =
+        [(failed, "failed"), (rows.len() - good - failed, "without a fully checked claim")];
+    let others: String = others
+        .iter()
+        .filter(|of| of.0 > 0)
+        .map(|(rows, what)| format!("; {rows} {what}"))
+        .collect();
     format!("{good} of {all} behaved as claimed{others}")
 }
 
 /// The scenario to read first: one that compares acks=0, 1 and all.
 pub(crate) fn start(rows: &[Row]) -> Option<&Row> {
     let candidates = rows.iter().filter(|row| !row.by_acks.is_empty());
-    candidates.min_by_key(|row| (row.scenario != FIRST[0], row.has_planted_defect, row.class == "good"))
+    candidates
+        .min_by_key(|row| (row.scenario != FIRST[0], row.has_planted_defect, row.class == "good"))
 }
 
-/// Five scenarios without planted defects, or none if the whole list is hardly longer. Where [`FIRST`] did not run, the
-/// folders take turns, and harm comes first.
+/// Five scenarios without planted defects, or none if the whole list is hardly longer. Where
+/// [`FIRST`] did not run, the folders take turns, and harm comes first.
 fn first_five(rows: &[Row]) -> Vec<&Row> {
     let mut ranked = Vec::new();
-    for mut folder in folders(rows.iter().filter(|row| !row.has_planted_defect && !row.has_failed())) {
+    for mut folder in
+        folders(rows.iter().filter(|row| !row.has_planted_defect && !row.has_failed()))
+    {
         folder.rows.sort_by_key(|row| row.class == "good");
-        let named = |row: &Row| FIRST.iter().position(|name| *name == row.scenario).unwrap_or(FIRST.len());
-        ranked.extend(folder.rows.into_iter().enumerate().map(|(turn, row)| ((named(row), turn), row)));
+        let named =
+            |row: &Row| FIRST.iter().position(|name| *name == row.scenario).unwrap_or(FIRST.len());
+        ranked.extend(
+            folder.rows.into_iter().enumerate().map(|(turn, row)| ((named(row), turn), row)),
+        );
     }
     ranked.sort_by_key(|(rank, _)| *rank);
     let is_long = rows.len() > FIRST.len() && ranked.len() >= FIRST.len();
     ranked.into_iter().take(if is_long { FIRST.len() } else { 0 }).map(|(_, row)| row).collect()
 }
 
-/// The page that lists several scenarios. `durability` is the chart of the one to [`start`] with, and `chart` that of
-/// all.
+/// The page that lists several scenarios. `durability` is the chart of the one to [`start`] with,
+/// and `chart` that of all.
 pub(crate) fn page(
     rows: &[Row],
     durability: Option<String>,
@@ -141,7 +161,9 @@ pub(crate) fn page(
     origin: &Origin,
 ) -> Result<String, minijinja::Error> {
     let failed: Vec<&Row> = rows.iter().filter(|row| row.has_failed()).collect();
-    let part = |is_planted| Value::from(Serde(folders(rows.iter().filter(|row| row.has_planted_defect == is_planted))));
+    let part = |is_planted| {
+        Value::from(Serde(folders(rows.iter().filter(|row| row.has_planted_defect == is_planted))))
+    };
     let values = context! {
         durability,
         chart,

@@ -1,4 +1,5 @@
-//! The report as JUnit XML: a suite per scenario, a case per run, and one for each topic of a run that has several.
+//! The report as JUnit XML: a suite per scenario, a case per run, and one for each topic of a run
+//! that has several.
 
 use std::time::Duration;
 
@@ -9,15 +10,17 @@ use super::headline::{Claim, run_name};
 use super::model::{ExpectationReport, RunReport, Verdict};
 use super::topics::TopicReport;
 
-/// The XML of all runs. Unexpected runs are failures, runs that panicked or did not finish are errors. A topic without
-/// a checked claim is skipped.
+/// The XML of all runs. Unexpected runs are failures, runs that panicked or did not finish are
+/// errors. A topic without a checked claim is skipped.
 pub fn junit(runs: &[RunReport]) -> Result<String, SerializeError> {
     let mut report = Report::new("faultline");
     for scenario in runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)) {
         let mut suite = TestSuite::new(scenario[0].scenario.as_str());
         for run in scenario {
             suite.add_test_case(run_case(run));
-            suite.add_test_cases(run.topics.iter().filter(|_| run.topics.len() > 1).map(|of| topic_case(run, of)));
+            suite.add_test_cases(
+                run.topics.iter().filter(|_| run.topics.len() > 1).map(|of| topic_case(run, of)),
+            );
         }
         report.add_test_suite(suite);
     }
@@ -50,7 +53,8 @@ fn topic_case(run: &RunReport, (name, topic): (&String, &TopicReport)) -> TestCa
     } else {
         problems.join("; ")
     });
-    let mut case = TestCase::new(format!("{}, topic {name}", run_name(&run.label, run.seed)), status);
+    let mut case =
+        TestCase::new(format!("{}, topic {name}", run_name(&run.label, run.seed)), status);
     case.set_classname(run.scenario.as_str());
     case.set_system_out(figures(topic.cells(), run.topic_claim(name)));
     case
@@ -58,8 +62,10 @@ fn topic_case(run: &RunReport, (name, topic): (&String, &TopicReport)) -> TestCa
 
 /// `sent: 500, gone: 33, …, claim: holds`
 fn figures(cells: Vec<String>, claim: Claim) -> String {
-    let cells: String =
-        Column::of_table().zip(cells).map(|(column, cell)| format!("{}: {cell}, ", column.title)).collect();
+    let cells: String = Column::of_table()
+        .zip(cells)
+        .map(|(column, cell)| format!("{}: {cell}, ", column.title))
+        .collect();
     format!("{cells}claim: {}", claim.text())
 }
 

@@ -1,7 +1,8 @@
-//! Reports on runs ([`RunReport::of`]) and their formats: a table for the terminal, JSON, JUnit, and a directory with
-//! an HTML page, the history and the trace.
+//! Reports on runs ([`RunReport::of`]) and their formats: a table for the terminal, JSON, JUnit,
+//! and a directory with an HTML page, the history and the trace.
 //!
-//! Plain data in, text out. Only [`files`] and [`chart::Picture::save`] write anything, and only [`http`] opens a port.
+//! Plain data in, text out. Only [`files`] and [`chart::Picture::save`] write anything, and only
+//! [`http`] opens a port.
 
 mod accounts;
 mod answer;
@@ -51,13 +52,15 @@ pub use harms::Harmed;
 pub use headline::{Claim, run_name, title};
 pub use html::tab;
 pub use human::{
-    Detail, LINES_MAX, Look, count, human, list, wrap, write_answer, write_applications, write_failure, write_tried,
+    Detail, LINES_MAX, Look, count, human, list, wrap, write_answer, write_applications,
+    write_failure, write_tried,
 };
 pub use index::{Row, tally};
 pub use junit::junit;
 pub use markdown::markdown;
 pub use model::{
-    Account, Counts, ExpectationReport, FaultReport, Report, RunReport, SCHEMA, Summary, Verdict, ViolationReport,
+    Account, Counts, ExpectationReport, FaultReport, Report, RunReport, SCHEMA, Summary, Verdict,
+    ViolationReport,
 };
 pub use results::ResultReport;
 pub use run::counts;

@@ -8,12 +8,14 @@ use super::headline::run_name;
 use super::model::RunReport;
 use super::table::Line;
 
-/// A heading, the answer and a table for each scenario, and the first account of each run that has one, folded.
+/// A heading, the answer and a table for each scenario, and the first account of each run that has
+/// one, folded.
 pub fn markdown(runs: &[RunReport]) -> String {
     let mut text = String::new();
     for scenario in runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)) {
         let (first, header) = (&scenario[0], Line::header_of(&scenario[0]));
-        let Opening { harm, parts } = Opening::of(answering(scenario.iter()), scenario, Language::English);
+        let Opening { harm, parts } =
+            Opening::of(answering(scenario.iter()), scenario, Language::English);
         let _ = writeln!(text, "### {}\n\n**{}.**\n", first.scenario, harm.trim_end_matches('.'));
         for (label, prose) in parts {
             let _ = writeln!(text, "**{label}:** {prose}\n");
@@ -26,14 +28,25 @@ pub fn markdown(runs: &[RunReport]) -> String {
             header.cells.join(" | "),
             "---:|".repeat(header.cells.len())
         );
-        for Line { name, is_topic, cells, note } in scenario.iter().flat_map(|run| Line::of(run, usize::MAX)) {
+        for Line { name, is_topic, cells, note } in
+            scenario.iter().flat_map(|run| Line::of(run, usize::MAX))
+        {
             let note = if note.is_empty() { note } else { format!(" ({note})") };
-            let _ = writeln!(text, "| {}{name}{note} | {} |", if is_topic { "topic " } else { "" }, cells.join(" | "));
+            let _ = writeln!(
+                text,
+                "| {}{name}{note} | {} |",
+                if is_topic { "topic " } else { "" },
+                cells.join(" | ")
+            );
         }
         let _ = writeln!(text, "\n{}\n", first.legend());
         for (run, account) in scenario.iter().filter_map(|run| Some((run, run.accounts.first()?))) {
-            let _ =
-                writeln!(text, "<details><summary>{}: {}</summary>\n", run_name(&run.label, run.seed), account.title);
+            let _ = writeln!(
+                text,
+                "<details><summary>{}: {}</summary>\n",
+                run_name(&run.label, run.seed),
+                account.title
+            );
             for line in &account.lines {
                 let _ = writeln!(text, "1. {line}");
             }

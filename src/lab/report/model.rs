@@ -33,7 +33,8 @@ pub const SCHEMA: u32 = 1;
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     AsExpected,
-    /// An expectation failed, no expectation names a bug or a known defect, or a fault did not take effect.
+    /// An expectation failed, no expectation names a bug or a known defect, or a fault did not take
+    /// effect.
     Unexpected,
     /// The run did not end within the limit of simulated time.
     Unfinished,
@@ -65,23 +66,27 @@ pub struct Counts {
     pub unknown: u64,
     /// Distinct values that the final read returned.
     pub read: u64,
-    /// Acknowledged records that the final read did not return, unless the judge rules that compaction removed them.
+    /// Acknowledged records that the final read did not return, unless the judge rules that
+    /// compaction removed them.
     pub lost: u64,
     /// Lost records that were deleted by retention, by a client or with their topic.
     pub deleted: u64,
     /// Acknowledged records that compaction has removed: tombstones, and older values of a key.
     pub compacted: u64,
-    /// Unknown sends that the final read did not return. With acks=0, these are all missing records.
+    /// Unknown sends that the final read did not return. With acks=0, these are all missing
+    /// records.
     pub sent_and_missing: u64,
-    /// Records that the producer reported as done, that nobody deleted, and that the final read did not return. They
-    /// were acknowledged, or sent with acks=0 or by an application that ignores errors.
+    /// Records that the producer reported as done, that nobody deleted, and that the final read did
+    /// not return. They were acknowledged, or sent with acks=0 or by an application that ignores
+    /// errors.
     pub gone: u64,
     /// Records of `sent_and_missing` whose send timed out or never ended.
     pub unconfirmed: u64,
     /// The part of `unknown` that is in the log at the end, although its producer waited in vain.
     #[serde(default)]
     pub written_unacknowledged: u64,
-    /// Written records in the log that a group has neither processed nor skipped, counted once for each group.
+    /// Written records in the log that a group has neither processed nor skipped, counted once for
+    /// each group.
     pub unprocessed: u64,
 }
 
@@ -124,7 +129,8 @@ impl Counts {
         self.unprocessed += unprocessed;
     }
 
-    /// The value of a figure, if it is one of these counts. A loss is not measured if there was no record to lose.
+    /// The value of a figure, if it is one of these counts. A loss is not measured if there was no
+    /// record to lose.
     pub(crate) fn figure(&self, figure: Figure) -> Option<u64> {
         Some(match figure {
             Figure::Sent => self.sent,
@@ -181,7 +187,8 @@ pub struct ExpectationReport {
     #[serde(skip)]
     pub missing: u64,
     pub passed: bool,
-    /// False if it passed only because the run cannot measure the metric, such as `unavailable` with acks=0.
+    /// False if it passed only because the run cannot measure the metric, such as `unavailable`
+    /// with acks=0.
     pub checked: bool,
     /// A value of zero does not meet this expectation.
     #[serde(skip)]
@@ -191,7 +198,10 @@ pub struct ExpectationReport {
 impl ExpectationReport {
     /// `gone`, or `gone in topic payments`
     pub(crate) fn subject(&self) -> String {
-        self.topic.as_ref().map_or_else(|| self.metric.clone(), |topic| format!("{} in topic {topic}", self.metric))
+        self.topic.as_ref().map_or_else(
+            || self.metric.clone(),
+            |topic| format!("{} in topic {topic}", self.metric),
+        )
     }
 
     /// The actual value in the unit of the tables.
@@ -201,7 +211,12 @@ impl ExpectationReport {
     }
 
     pub(crate) fn problem(&self) -> String {
-        format!("the claim is {} {}, but the run has {}", self.subject(), self.expected, self.found())
+        format!(
+            "the claim is {} {}, but the run has {}",
+            self.subject(),
+            self.expected,
+            self.found()
+        )
     }
 }
 
@@ -262,7 +277,8 @@ pub struct RunReport {
     /// The reasons for a verdict other than `as-expected`, one sentence each.
     pub problems: Vec<String>,
     pub counts: Counts,
-    /// The result across two clusters, if a run with a mirror has reached its end. All other figures are the source's.
+    /// The result across two clusters, if a run with a mirror has reached its end. All other
+    /// figures are the source's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<faultline_timeline::mirror::Failover>,
     #[serde(skip)]
@@ -283,7 +299,8 @@ pub struct RunReport {
     pub violations: Vec<ViolationReport>,
     /// The judge's ruling on each anomaly and violation.
     pub findings: Vec<Finding>,
-    /// If the run shows a bug: the defects that were on, and that a decision reached. They need not have caused it.
+    /// If the run shows a bug: the defects that were on, and that a decision reached. They need not
+    /// have caused it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub defects_reached: Vec<&'static str>,
     /// Records that consumers fetched from a follower (KIP-392).
@@ -304,22 +321,26 @@ pub struct RunReport {
     /// What the scenario's commands did.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub applications: Vec<crate::Application>,
-    /// All harm, the worst first. The headline, the accounts and the experiments begin with the first entry.
+    /// All harm, the worst first. The headline, the accounts and the experiments begin with the
+    /// first entry.
     pub harms: Vec<crate::Harmed>,
     /// A sign that the scenario may not test what its author intended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// [`Figure::Unread`] of the worst group. It is `null` without a group, and for users' programs.
+    /// [`Figure::Unread`] of the worst group. It is `null` without a group, and for users'
+    /// programs.
     pub unread_ms: Option<u64>,
     /// [`Figure::Unavailable`]
     pub unavailable_ms: u64,
-    /// False if no producer waits for acknowledgements: `unavailable_ms` is then 0 and means nothing.
+    /// False if no producer waits for acknowledgements: `unavailable_ms` is then 0 and means
+    /// nothing.
     pub unavailable_measured: bool,
     /// The pauses that add up to `unavailable_ms`.
     pub pauses: Pauses,
     /// `null` if nothing was acknowledged.
     pub produce_latency_ms: Option<Percentiles>,
-    /// The longest time that a consumer needed to read an acknowledged record, if there are transactions.
+    /// The longest time that a consumer needed to read an acknowledged record, if there are
+    /// transactions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_delay_ms: Option<u64>,
     /// The time in which at least one partition had fewer in-sync replicas than replicas.
@@ -343,7 +364,8 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leading_events: Vec<String>,
     pub digest: String,
-    /// A digest for every thousand events of the trace, if the page shows this run. `replay` compares with them.
+    /// A digest for every thousand events of the trace, if the page shows this run. `replay`
+    /// compares with them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub event_digests: Vec<String>,
     pub sim_ms: u64,
@@ -359,14 +381,19 @@ pub struct RunReport {
 }
 
 impl RunReport {
-    /// The command that runs this scenario again under the same seed; `None` for a generated scenario.
+    /// The command that runs this scenario again under the same seed; `None` for a generated
+    /// scenario.
     pub fn command(&self) -> Option<String> {
         let on = match self.on.as_deref().map(|on| on.strip_prefix("Kafka ")) {
             None => String::new(),
             Some(Some(kafka)) => {
                 let release = Vec::from_iter(kafka.split('.').take(2)).join(".");
-                let release = if release == "4.4" { String::new() } else { format!(" --kafka {release}") };
-                format!(" --on kafka{release}{}", if kafka.ends_with("Java client") { " --java-client" } else { "" })
+                let release =
+                    if release == "4.4" { String::new() } else { format!(" --kafka {release}") };
+                format!(
+                    " --on kafka{release}{}",
+                    if kafka.ends_with("Java client") { " --java-client" } else { "" }
+                )
             }
             Some(None) => " --on serve".to_owned(),
         };
@@ -376,7 +403,8 @@ impl RunReport {
 
     /// Whether its variant switches a defect on, or the run reached one that did damage.
     pub(crate) fn has_planted_defect(&self) -> bool {
-        self.variant.get("defects").is_some_and(|defects| defects != "none") || !self.defects_reached.is_empty()
+        self.variant.get("defects").is_some_and(|defects| defects != "none")
+            || !self.defects_reached.is_empty()
     }
 
     /// Acknowledged records that are gone although nobody deleted them.
@@ -384,7 +412,8 @@ impl RunReport {
         self.counts.lost - self.counts.deleted
     }
 
-    /// Whether a record waited longer than [`LATE`](faultline_timeline::groups::LATE) for a group that had started.
+    /// Whether a record waited longer than [`LATE`](faultline_timeline::groups::LATE) for a group
+    /// that had started.
     pub fn is_late(&self) -> bool {
         self.consumers.latest().is_some()
     }
@@ -410,7 +439,10 @@ impl RunReport {
 
     /// The damage on which the judge could not rule.
     pub fn not_known(&self) -> impl Iterator<Item = Damage> {
-        self.findings.iter().filter(|finding| finding.ruling == Ruling::Unknown).map(|finding| finding.rule)
+        self.findings
+            .iter()
+            .filter(|finding| finding.ruling == Ruling::Unknown)
+            .map(|finding| finding.rule)
     }
 
     /// The first bug that made the run unexpected, or else the first known defect that did.
@@ -423,10 +455,15 @@ impl RunReport {
         self.on.is_none() && self.loss == Some(Ruling::Unknown)
     }
 
-    /// The records that were lost, skipped and duplicated, each with the worst ruling on them. The worst come first.
+    /// The records that were lost, skipped and duplicated, each with the worst ruling on them. The
+    /// worst come first.
     pub(crate) fn harmed_records(&self) -> Vec<(u64, &'static str, Option<&Ruling>)> {
         let worst = |rule: Damage| {
-            let rulings = self.findings.iter().filter(|finding| finding.rule == rule).map(|finding| &finding.ruling);
+            let rulings = self
+                .findings
+                .iter()
+                .filter(|finding| finding.rule == rule)
+                .map(|finding| &finding.ruling);
             rulings.max_by_key(|ruling| ruling.class())
         };
         let mut harm = vec![
@@ -447,8 +484,12 @@ impl RunReport {
                 Some(Class::Settings) => "expected with these settings".to_owned(),
                 _ => ruling.to_string(),
             };
-            let after = event.map(|event| format!(", after event {event} of the trace")).unwrap_or_default();
-            format!("{class}{after}. {}", ruling.cause().map(rule_of).unwrap_or_default()).trim_end().to_owned()
+            let after = event
+                .map(|event| format!(", after event {event} of the trace"))
+                .unwrap_or_default();
+            format!("{class}{after}. {}", ruling.cause().map(rule_of).unwrap_or_default())
+                .trim_end()
+                .to_owned()
         });
         texts.collect::<Vec<_>>().join(" Also ")
     }
@@ -509,7 +550,8 @@ impl<'a> Report<'a> {
 
     /// The JSON, with a final newline.
     pub fn to_json(&self) -> String {
-        let mut text = serde_json::to_string_pretty(self).expect("a report has string keys and finite numbers");
+        let mut text = serde_json::to_string_pretty(self)
+            .expect("a report has string keys and finite numbers");
         text.push('\n');
         text
     }

@@ -1,5 +1,6 @@
-//! The frame of every HTML page: the common styles, the header with the way home, and the footer that says what the
-//! page was made from. A page has no date, so the same input gives the same bytes.
+//! The frame of every HTML page: the common styles, the header with the way home, and the footer
+//! that says what the page was made from. A page has no date, so the same input gives the same
+//! bytes.
 //!
 //! A template extends `page.html`, and fills its blocks `title`, `kind`, `style` and `body`.
 
@@ -27,8 +28,8 @@ pub struct Origin {
 pub struct Neighbours {
     /// The page that lists this one.
     pub home: Option<&'static str>,
-    /// A picture among them, which is the only kind of file that a page on a disk can test for. If the picture is
-    /// missing, the page was sent on alone, and it removes its links to other files.
+    /// A picture among them, which is the only kind of file that a page on a disk can test for. If
+    /// the picture is missing, the page was sent on alone, and it removes its links to other files.
     pub picture: &'static str,
 }
 
@@ -49,7 +50,8 @@ pub enum Packing {
 }
 
 impl Packing {
-    /// Chooses by the number of scenarios. A standalone report takes about 230 kB, and a compact one 90 kB.
+    /// Chooses by the number of scenarios. A standalone report takes about 230 kB, and a compact
+    /// one 90 kB.
     pub fn of(scenarios: usize) -> Packing {
         const STANDALONE_MAX: usize = 20;
         if scenarios <= STANDALONE_MAX { Packing::Standalone } else { Packing::Compact }
@@ -81,7 +83,8 @@ pub fn quote(word: &str) -> String {
     }
 }
 
-/// Renders a template in the frame. If `values` has `site.navigation`, this HTML replaces the header.
+/// Renders a template in the frame. If `values` has `site.navigation`, this HTML replaces the
+/// header.
 ///
 /// # Errors
 /// Only if a built-in template is broken.

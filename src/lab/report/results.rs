@@ -39,22 +39,27 @@ impl Lines {
         for line in others {
             *owed.entry(line).or_default() += 1;
         }
-        let left =
-            Vec::from_iter(all.iter().filter(|line| *owed.entry(line).and_modify(|n| *n -= 1).or_insert(-1) < 0));
-        Lines { count: left.len(), first: left.iter().take(LINES_MAX).map(|line| line.trim_end().to_owned()).collect() }
+        let left = Vec::from_iter(
+            all.iter().filter(|line| *owed.entry(line).and_modify(|n| *n -= 1).or_insert(-1) < 0),
+        );
+        Lines {
+            count: left.len(),
+            first: left.iter().take(LINES_MAX).map(|line| line.trim_end().to_owned()).collect(),
+        }
     }
 
     /// Each line after `mark`, and the number of those that are left out.
     pub fn shown(&self, mark: &str) -> Vec<String> {
-        let rest =
-            (self.count > LINES_MAX).then(|| format!("… and {}", count((self.count - LINES_MAX) as u64, "more line")));
+        let rest = (self.count > LINES_MAX)
+            .then(|| format!("… and {}", count((self.count - LINES_MAX) as u64, "more line")));
         self.first.iter().chain(&rest).map(|line| format!("{mark}{line}")).collect()
     }
 }
 
 impl ResultReport {
     pub fn of(ProgramResult { topic, found, expected, .. }: &ProgramResult) -> ResultReport {
-        let (lines, found) = expected.as_deref().map(|lines| (lines, &found[..])).unwrap_or_default();
+        let (lines, found) =
+            expected.as_deref().map(|lines| (lines, &found[..])).unwrap_or_default();
         ResultReport {
             topic: topic.clone(),
             is_right: expected.is_ok().then_some(lines == found),
@@ -77,8 +82,12 @@ impl ResultReport {
         };
         let verdict = match (self.unjudged, self.is_wrong()) {
             (Some(Unjudged::NoKeys), _) => "cannot be judged, because the records have no keys.",
-            (Some(Unjudged::DependsOnTiming), _) => "cannot be judged, because it depends on timing or on chance.",
-            (Some(Unjudged::OtherInput), _) => "cannot be judged, because the faults have changed the input.",
+            (Some(Unjudged::DependsOnTiming), _) => {
+                "cannot be judged, because it depends on timing or on chance."
+            }
+            (Some(Unjudged::OtherInput), _) => {
+                "cannot be judged, because the faults have changed the input."
+            }
             (None, false) => "is the same as without faults:",
             (None, true) if self.lines().is_empty() => {
                 "has its lines in a different order. Sort them if that is no harm."

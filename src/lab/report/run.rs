@@ -1,5 +1,5 @@
-//! Builds the report on one run: the outcome of the records, the findings with the judge's rulings, and the verdict
-//! against the scenario's expectations.
+//! Builds the report on one run: the outcome of the records, the findings with the judge's rulings,
+//! and the verdict against the scenario's expectations.
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -34,9 +34,10 @@ const LEADING_EVENTS_MAX: usize = 12;
 impl RunReport {
     /// Reports on run `outcome` of `scenario`'s variant number `variant`.
     ///
-    /// A metric that an expectation names is judged by the expectation alone. Every other anomaly or violation that the
-    /// judge calls a bug or a known defect makes the run unexpected. So does a fault that never took effect or that the
-    /// cluster refused, because the scenario did not happen as written.
+    /// A metric that an expectation names is judged by the expectation alone. Every other anomaly
+    /// or violation that the judge calls a bug or a known defect makes the run unexpected. So does
+    /// a fault that never took effect or that the cluster refused, because the scenario did not
+    /// happen as written.
     pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> RunReport {
         RunReport::judged(scenario, &scenario.variants[variant], outcome, true)
     }
@@ -46,7 +47,12 @@ impl RunReport {
         RunReport::judged(scenario, &scenario.variants[variant], outcome, false)
     }
 
-    fn judged(scenario: &Scenario, variant: &Variant, outcome: &RunOutcome, has_accounts: bool) -> RunReport {
+    fn judged(
+        scenario: &Scenario,
+        variant: &Variant,
+        outcome: &RunOutcome,
+        has_accounts: bool,
+    ) -> RunReport {
         let (anomalies, judge) = (anomalies_of(outcome), LazyCell::new(|| Judge::of(outcome)));
         let judge = || &*judge;
         let findings = faultline_judge::findings_by(
@@ -58,7 +64,8 @@ impl RunReport {
         let fates = Fates::judged(outcome, judge);
         let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings, fates);
         if report.findings.iter().any(|finding| finding.ruling.is_bug()) {
-            let reached = variant.cluster.defects.iter().filter(|defect| outcome.asked.contains(*defect));
+            let reached =
+                variant.cluster.defects.iter().filter(|defect| outcome.asked.contains(*defect));
             report.defects_reached = reached.map(|defect| defect.name()).collect();
         }
         report.conclude(outcome, &variant.expect);
@@ -67,7 +74,10 @@ impl RunReport {
         if has_accounts && report.has_story() {
             let subject = subject_of_stories(variant, outcome, &anomalies);
             let trace = outcome.events_of(&subject);
-            report.add_accounts(variant, &Run::of(variant, outcome, (&subject, &trace), &anomalies, &judge));
+            report.add_accounts(
+                variant,
+                &Run::of(variant, outcome, (&subject, &trace), &anomalies, &judge),
+            );
         }
         if has_accounts {
             report.quote_records(variant, outcome);
@@ -76,16 +86,25 @@ impl RunReport {
         report
     }
 
-    /// Reports on a run on real processes, which `on` names. Expectations that only a simulation can check are skipped
-    /// and listed.
-    pub fn on_real_processes(scenario: &Scenario, variant: usize, outcome: &RunOutcome, on: String) -> RunReport {
+    /// Reports on a run on real processes, which `on` names. Expectations that only a simulation
+    /// can check are skipped and listed.
+    pub fn on_real_processes(
+        scenario: &Scenario,
+        variant: usize,
+        outcome: &RunOutcome,
+        on: String,
+    ) -> RunReport {
         let variant = &scenario.variants[variant];
         let anomalies = anomalies_of(outcome);
         let findings = faultline_judge::findings_from_outside(variant, outcome, &anomalies);
-        let is_seen = |expectation: &Expectation| faultline_judge::is_seen_from_outside(&expectation.metric);
-        let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) = variant.expect.iter().cloned().partition(is_seen);
-        let losses = findings.iter().filter(|finding| finding.rule.is_loss()).map(|finding| &finding.ruling);
-        let worst = losses.filter(|ruling| ruling.severity().is_some()).max_by_key(|ruling| ruling.class());
+        let is_seen =
+            |expectation: &Expectation| faultline_judge::is_seen_from_outside(&expectation.metric);
+        let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) =
+            variant.expect.iter().cloned().partition(is_seen);
+        let losses =
+            findings.iter().filter(|finding| finding.rule.is_loss()).map(|finding| &finding.ruling);
+        let worst =
+            losses.filter(|ruling| ruling.severity().is_some()).max_by_key(|ruling| ruling.class());
         let superseded = faultline_judge::Superseded::of(&outcome.state, &outcome.history);
         let mut fates = Fates::of(outcome, |record| {
             superseded
@@ -113,18 +132,21 @@ impl RunReport {
         let (groups, readings) = (self.groups, self.consumers.partitions.iter());
         let has_programs = self.applications.iter().any(|of| of.is_measured);
         let with_programs = |of_groups: Option<u64>, of_program: fn(&crate::Application) -> u64| {
-            (of_groups.is_some() || has_programs).then(|| of_groups.unwrap_or(0) + self.of_applications(of_program))
+            (of_groups.is_some() || has_programs)
+                .then(|| of_groups.unwrap_or(0) + self.of_applications(of_program))
         };
         match figure {
-            Sent | Acked | Failed | Aborted | Unknown | Read | Gone | Lost | Deleted | Compacted | SentAndMissing
-            | Unconfirmed => self.counts.figure(figure),
+            Sent | Acked | Failed | Aborted | Unknown | Read | Gone | Lost | Deleted
+            | Compacted | SentAndMissing | Unconfirmed => self.counts.figure(figure),
             Unprocessed => (has_programs || readings.len() > 0).then_some(self.counts.unprocessed),
             Processed => with_programs(groups.map(|of| of.processed), |of| of.processed),
             Reprocessed => with_programs(groups.map(|of| of.reprocessed), |of| of.reprocessed),
             Skipped => with_programs(groups.map(|of| of.skipped), |of| of.skipped),
             MirrorMissing => across.filter(|it| it.written > 0).map(|it| it.missing),
             // Records that were written to the target itself have no age on the source.
-            Rpo => across.filter(|it| it.written > 0 && (it.rpo_ms > 0 || it.missing == 0)).map(|it| it.rpo_ms),
+            Rpo => across
+                .filter(|it| it.written > 0 && (it.rpo_ms > 0 || it.missing == 0))
+                .map(|it| it.rpo_ms),
             MirrorDuplicated => Some(across?.duplicated),
             MirrorAborted => Some(across?.aborted),
             MirrorExtra => across?.extra,
@@ -134,10 +156,15 @@ impl RunReport {
             FailoverUnconfirmed => across?.unconfirmed,
             Rto => across?.rto_ms,
             Repeated => Some(self.repeated()),
-            Distinct | Redundant => {
-                self.topics.values().filter_map(|topic| topic.figure(figure)).reduce(u64::strict_add)
-            }
-            WrongResults => self.results().filter_map(|it| Some(u64::from(!it.is_right?))).reduce(u64::strict_add),
+            Distinct | Redundant => self
+                .topics
+                .values()
+                .filter_map(|topic| topic.figure(figure))
+                .reduce(u64::strict_add),
+            WrongResults => self
+                .results()
+                .filter_map(|it| Some(u64::from(!it.is_right?)))
+                .reduce(u64::strict_add),
             DeadLettered => groups.map(|of| of.dead_lettered),
             Rebalances => groups.map(|of| of.rebalances),
             Windows => groups.map(|of| of.windows),
@@ -157,7 +184,9 @@ impl RunReport {
             Unread => self.unread_ms,
             P99 => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
             ReadDelay => self.read_delay_ms,
-            Reordered => (groups.is_some() || self.counts.acked > 0).then(|| Harm::Reordered.amount(self)),
+            Reordered => {
+                (groups.is_some() || self.counts.acked > 0).then(|| Harm::Reordered.amount(self))
+            }
             Stalled => self.unread_ms.map(|_| Harm::Stalled.amount(self)),
             // Nobody knows how late an unprocessed record would have been.
             Late => self
@@ -167,8 +196,8 @@ impl RunReport {
         }
     }
 
-    /// How much of something the run has shown. That is nothing if it was not measured, so a claim must use
-    /// [`RunReport::figure`].
+    /// How much of something the run has shown. That is nothing if it was not measured, so a claim
+    /// must use [`RunReport::figure`].
     pub fn shown(&self, figure: Figure) -> u64 {
         self.figure(figure).unwrap_or(0)
     }
@@ -186,12 +215,16 @@ impl RunReport {
             }
             Some(Damage::Anomaly(anomaly)) => {
                 let could_show = match anomaly {
-                    Anomaly::LostWrite | Anomaly::Unseen | Anomaly::LostLatest => self.counts.acked > 0,
-                    // The check follows processes, so it does not see what a group skips across a restart.
+                    Anomaly::LostWrite | Anomaly::Unseen | Anomaly::LostLatest => {
+                        self.counts.acked > 0
+                    }
+                    // The check follows processes, so it does not see what a group skips across a
+                    // restart.
                     Anomaly::TombstoneMissed => self.shown(Figure::Skipped) == 0,
                     _ => true,
                 };
-                Some(self.anomalies.get(&anomaly).copied().unwrap_or(0)).filter(|cases| *cases > 0 || could_show)
+                Some(self.anomalies.get(&anomaly).copied().unwrap_or(0))
+                    .filter(|cases| *cases > 0 || could_show)
             }
         }
     }
@@ -216,11 +249,15 @@ impl RunReport {
             state.isr.len() < state.replicas.len()
                 && variant.topics.iter().any(|topic| topic.name == state.partition.topic.as_str())
         });
-        // A record that compaction has removed is not lost, so it counts neither here nor in `counts.lost`.
+        // A record that compaction has removed is not lost, so it counts neither here nor in
+        // `counts.lost`.
         let compacted = |name| {
             let of_name = findings.iter().filter(|finding| finding.rule == Damage::Anomaly(name));
             let is_loss = matches!(name, Anomaly::LostWrite | Anomaly::Unseen);
-            of_name.filter(|of| is_loss && of.ruling.cause() == Some(Cause::Compacted)).map(|of| of.count).sum::<u64>()
+            of_name
+                .filter(|of| is_loss && of.ruling.cause() == Some(Cause::Compacted))
+                .map(|of| of.count)
+                .sum::<u64>()
         };
         let mut report = RunReport {
             scenario: scenario.name.clone(),
@@ -248,7 +285,8 @@ impl RunReport {
             findings,
             defects_reached: Vec::new(),
             shipped_in: None,
-            read_from_followers: (variant.cluster.config.replica_selector != ReplicaSelector::Leader)
+            read_from_followers: (variant.cluster.config.replica_selector
+                != ReplicaSelector::Leader)
                 .then(|| outcome.timeline.read_from_followers()),
             groups: outcome.groups,
             repeated: 0,
@@ -267,9 +305,15 @@ impl RunReport {
             accounts: Vec::new(),
             experiments: Vec::new(),
             remedies: Vec::new(),
-            pauses: if waits_for_acks(variant, outcome, None) { Pauses::worst(pauses) } else { Pauses::default() },
+            pauses: if waits_for_acks(variant, outcome, None) {
+                Pauses::worst(pauses)
+            } else {
+                Pauses::default()
+            },
             produce_latency_ms: service::produce_latency(outcome),
-            read_delay_ms: variant.has_transactions().then(|| faultline_timeline::reads::read_delay(&outcome.history)),
+            read_delay_ms: variant
+                .has_transactions()
+                .then(|| faultline_timeline::reads::read_delay(&outcome.history)),
             under_replicated_ms: under_replicated.as_millis() as u64,
             out_of_order: 0,
             leading_events: Vec::new(),
@@ -314,7 +358,9 @@ impl RunReport {
     fn conclude(&mut self, outcome: &RunOutcome, expect: &[Expectation]) {
         (self.verdict, self.problems) = match &outcome.end {
             End::Panicked(message) => (Verdict::Panicked, vec![format!("panicked: {message}")]),
-            End::Unfinished(waiting) => (Verdict::Unfinished, vec![format!("did not finish: {waiting}")]),
+            End::Unfinished(waiting) => {
+                (Verdict::Unfinished, vec![format!("did not finish: {waiting}")])
+            }
             End::Complete => self.judge_complete(expect),
         };
     }
@@ -324,12 +370,13 @@ impl RunReport {
         // A result must be right, unless the scenario says otherwise.
         let metric = Figure::WrongResults.name();
         let has_result = self.results().any(|it| it.is_right.is_some() || it.topic.is_none());
-        let implied = (has_result && expect.iter().all(|it| it.metric != metric)).then(|| Expectation {
-            metric: metric.to_owned(),
-            topic: None,
-            compare: Comparison::Eq,
-            value: 0,
-        });
+        let implied =
+            (has_result && expect.iter().all(|it| it.metric != metric)).then(|| Expectation {
+                metric: metric.to_owned(),
+                topic: None,
+                compare: Comparison::Eq,
+                value: 0,
+            });
         for expectation in expect.iter().chain(&implied) {
             let judged = judge_expectation(expectation, self);
             if !judged.passed {
@@ -347,7 +394,9 @@ impl RunReport {
         let wrong = self.results().filter(|it| it.is_wrong() && implied.is_some());
         problems.extend(wrong.map(|it| [vec![it.sentence()], it.lines()].concat().join("\n")));
         if self.misses_claimed_recovery() {
-            problems.push("the claim limits rto, but a group has processed nothing on the target".to_owned());
+            problems.push(
+                "the claim limits rto, but a group has processed nothing on the target".to_owned(),
+            );
         }
         problems.extend(self.defect_problems());
         problems.extend(self.applications.iter().filter_map(crate::Application::problem));
@@ -357,13 +406,16 @@ impl RunReport {
                 (None, None) => "never took effect".to_owned(),
                 (None, Some(_)) => continue,
             };
-            let place = if fault.line > 0 { format!(", line {}", fault.line) } else { String::new() };
+            let place =
+                if fault.line > 0 { format!(", line {}", fault.line) } else { String::new() };
             let what = [fault.action.as_str(), fault.target.as_str()].join(" ");
             problems.push(format!("fault {} ({}{place}) {went_wrong}", index + 1, what.trim_end()));
         }
         if !problems.is_empty() && !self.defects_reached.is_empty() {
-            problems
-                .push(format!("defects that were on and that the run reached: {}", self.defects_reached.join(", ")));
+            problems.push(format!(
+                "defects that were on and that the run reached: {}",
+                self.defects_reached.join(", ")
+            ));
         }
         (if problems.is_empty() { Verdict::AsExpected } else { Verdict::Unexpected }, problems)
     }
@@ -375,7 +427,10 @@ impl RunReport {
             ruling.cause().and_then(|cause| Some((cause, cause.help()?))),
         ) {
             (_, Some((cause, help))) => {
-                format!("a known defect of Kafka: {rule}, found {count}: {first}. {} See `{help}`", rule_of(cause))
+                format!(
+                    "a known defect of Kafka: {rule}, found {count}: {first}. {} See `{help}`",
+                    rule_of(cause)
+                )
             }
             (Ruling::Bug(site), _) if !site.is_empty() => {
                 format!("{}: {rule} ({site}), found {count}: {first}", self.bug())
@@ -390,28 +445,35 @@ impl RunReport {
         problems
     }
 
-    /// Formats the value of a metric of `[expect]`. The suffix `-s` gives a time in seconds: `unavailable-s`.
+    /// Formats the value of a metric of `[expect]`. The suffix `-s` gives a time in seconds:
+    /// `unavailable-s`.
     pub fn number(&self, metric: &str) -> Option<String> {
-        let time = metric.strip_suffix("-s").filter(|name| faultline_scenario::metric(name).is_some());
+        let time =
+            metric.strip_suffix("-s").filter(|name| faultline_scenario::metric(name).is_some());
         if let Some(time) = time {
             return Some(format!("{:.1}", self.metric(time) as f64 / 1000.0));
         }
         faultline_scenario::metric(metric).map(|_| self.metric(metric).to_string())
     }
 
-    /// The finding that this run is about: a bug or a known defect, an invariant that the scenario claims to break, or
-    /// one that kept everything from being sent. `None` if records were lost, skipped or duplicated for a reason at
-    /// least as bad. An aborted read always counts, unless its consumer asked for uncommitted records.
+    /// The finding that this run is about: a bug or a known defect, an invariant that the scenario
+    /// claims to break, or one that kept everything from being sent. `None` if records were lost,
+    /// skipped or duplicated for a reason at least as bad. An aborted read always counts, unless
+    /// its consumer asked for uncommitted records.
     pub fn broken_rule(&self) -> Option<&Finding> {
         let worst = self.worst_defect();
         if let Some((.., ruling)) = self.harmed_records().first() {
-            return worst.filter(|worst| worst.ruling.severity() > ruling.and_then(Ruling::severity));
+            return worst
+                .filter(|worst| worst.ruling.severity() > ruling.and_then(Ruling::severity));
         }
-        let is_claimed = |rule| self.expectations.iter().any(|claim| claim.damage == Some(rule) && claim.is_positive);
+        let is_claimed = |rule| {
+            self.expectations.iter().any(|claim| claim.damage == Some(rule) && claim.is_positive)
+        };
         let matters = |finding: &&Finding| match finding.rule {
             Damage::Violation(_) => is_claimed(finding.rule) || self.counts.sent == 0,
             Damage::Anomaly(anomaly) => {
-                anomaly == Anomaly::AbortedRead && finding.ruling.cause() != Some(Cause::ReadUncommitted)
+                anomaly == Anomaly::AbortedRead
+                    && finding.ruling.cause() != Some(Cause::ReadUncommitted)
             }
         };
         worst.or_else(|| self.findings.iter().find(matters))
@@ -425,17 +487,26 @@ impl RunReport {
 
     /// Whether a consumer went back in a partition on its own.
     pub fn has_rewound(&self) -> bool {
-        self.findings
-            .iter()
-            .any(|finding| finding.rule == Anomaly::NonmonotonicPoll.into() && !finding.ruling.is_wanted_move())
+        self.findings.iter().any(|finding| {
+            finding.rule == Anomaly::NonmonotonicPoll.into() && !finding.ruling.is_wanted_move()
+        })
     }
 
     /// The bugs that no expectation names, and then the known defects.
     pub fn unnamed_defects(&self) -> Vec<&Finding> {
-        // A claimed loss stands for its consequences, unless they are of a worse class than the loss itself.
-        let claims = self.expectations.iter().filter(|claim| claim.is_positive).filter_map(|claim| claim.damage);
+        // A claimed loss stands for its consequences, unless they are of a worse class than the
+        // loss itself.
+        let claims = self
+            .expectations
+            .iter()
+            .filter(|claim| claim.is_positive)
+            .filter_map(|claim| claim.damage);
         let lost = self.loss.as_ref().filter(|_| self.claims_lost()).and_then(Ruling::severity);
-        let claimed = claims.filter(|rule| rule.is_loss()).filter_map(|rule| self.severity(rule)).max().max(lost);
+        let claimed = claims
+            .filter(|rule| rule.is_loss())
+            .filter_map(|rule| self.severity(rule))
+            .max()
+            .max(lost);
         let is_unnamed = |finding: &&Finding| {
             finding.ruling.severity() > claimed.filter(|_| finding.rule.follows_from_loss())
                 && self.expectations.iter().all(|claim| claim.damage != Some(finding.rule))
@@ -447,11 +518,14 @@ impl RunReport {
 
     /// Whether the scenario expects `lost` to be above zero.
     fn claims_lost(&self) -> bool {
-        self.expectations.iter().any(|claim| claim.is_positive && claim.subject() == Kind::Lost.name())
+        self.expectations
+            .iter()
+            .any(|claim| claim.is_positive && claim.subject() == Kind::Lost.name())
     }
 }
 
-/// Finds the anomalies. Only the final read tells a lost record from an unread one, so an incomplete run has no losses.
+/// Finds the anomalies. Only the final read tells a lost record from an unread one, so an
+/// incomplete run has no losses.
 fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
     let mut anomalies = check::analyze(&outcome.history);
     if outcome.end != End::Complete {
@@ -487,8 +561,8 @@ fn written(name: &str, value: u64) -> String {
     metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(value))
 }
 
-/// Returns only [`RunReport::counts`] and [`RunReport::loss`], which is faster than a whole report. It leaves
-/// `unprocessed` at zero.
+/// Returns only [`RunReport::counts`] and [`RunReport::loss`], which is faster than a whole report.
+/// It leaves `unprocessed` at zero.
 pub fn counts(outcome: &RunOutcome) -> (Counts, Option<Ruling>) {
     let judge = LazyCell::new(|| Judge::of(outcome));
     let fates = Fates::judged(outcome, || &judge);
@@ -498,12 +572,17 @@ pub fn counts(outcome: &RunOutcome) -> (Counts, Option<Ruling>) {
 /// The lost records below the offset at which the final reader had to begin.
 fn below_log_start(outcome: &RunOutcome, lost: &[LostRecord]) -> Vec<LostRecord> {
     let starts = &outcome.state.final_read_from;
-    let is_below = |lost: &&LostRecord| lost.offset.zip(starts.get(&lost.key)).is_some_and(|(at, start)| at < start.0);
+    let is_below = |lost: &&LostRecord| {
+        lost.offset.zip(starts.get(&lost.key)).is_some_and(|(at, start)| at < start.0)
+    };
     lost.iter().filter(is_below).copied().collect()
 }
 
 fn first_evidence(anomalies: &Anomalies) -> BTreeMap<Anomaly, Vec<Evidence>> {
-    anomalies.iter().map(|(name, evidence)| (name, evidence.iter().take(EVIDENCE_MAX).cloned().collect())).collect()
+    anomalies
+        .iter()
+        .map(|(name, evidence)| (name, evidence.iter().take(EVIDENCE_MAX).cloned().collect()))
+        .collect()
 }
 
 fn group_violations(violations: &[Violation], started_at: Time) -> Vec<ViolationReport> {
@@ -531,11 +610,13 @@ fn leading_events(outcome: &RunOutcome) -> Vec<String> {
         None if outcome.end == End::Complete => return Vec::new(),
         None => (outcome.timeline.now(), None),
     };
-    let trace = outcome.events_of(&Subject::Partitions(partition.iter().map(|name| Name::of(name)).collect()));
+    let trace = outcome
+        .events_of(&Subject::Partitions(partition.iter().map(|name| Name::of(name)).collect()));
     trace.leading_up_to(until, partition.as_deref(), LEADING_EVENTS_MAX)
 }
 
-/// Warns of faults that began when no client had anything left to do. They can destroy records, but delay nobody.
+/// Warns of faults that began when no client had anything left to do. They can destroy records, but
+/// delay nobody.
 fn late_faults(outcome: &RunOutcome) -> Option<String> {
     let ended_ms = outcome.timeline.work_ended_at()?.since(outcome.started_at).as_millis() as u64;
     let late = outcome.faults.iter().filter(|fault| fault.at.as_millis() > ended_ms);
@@ -545,7 +626,11 @@ fn late_faults(outcome: &RunOutcome) -> Option<String> {
         1 => "fault",
         _ => "faults",
     };
-    Some(format!("{faults} {} began after all work had ended at {}", list(&numbers), seconds(ended_ms)))
+    Some(format!(
+        "{faults} {} began after all work had ended at {}",
+        list(&numbers),
+        seconds(ended_ms)
+    ))
 }
 
 fn fault_reports(variant: &Variant, outcome: &RunOutcome) -> Vec<FaultReport> {

@@ -36,7 +36,9 @@ impl Sample {
         let unreadable = if run.is_unread() { run.destroyed() } else { 0 };
         let label = match run.label.as_str() {
             "-" => acks(run).unwrap_or_else(|| "all clients".to_owned()),
-            label => label.replace(',', ", ").replace(&format!("flush.messages={}", i64::MAX), "flush.messages=never"),
+            label => label
+                .replace(',', ", ")
+                .replace(&format!("flush.messages={}", i64::MAX), "flush.messages=never"),
         };
         Sample {
             label,
@@ -52,7 +54,9 @@ impl Sample {
             reprocessed: groups.reprocessed,
             deleted: run.counts.deleted,
             pause_us: run.unavailable_measured.then_some(run.unavailable_ms * 1_000),
-            latency_us: run.produce_latency_ms.map(|of| [of.p50, of.p99, of.max].map(|ms| (ms * 1e3).round() as u64)),
+            latency_us: run
+                .produce_latency_ms
+                .map(|of| [of.p50, of.p99, of.max].map(|ms| (ms * 1e3).round() as u64)),
         }
     }
 
@@ -63,7 +67,9 @@ impl Sample {
             let Some(label) = acks(run) else { continue };
             let sample = Sample { label: label.clone(), ..Sample::of(run) };
             let harm = |of: &Sample| (of.gone(), of.pause_us);
-            if sample.is_finished && worst.get(&label).is_none_or(|known| harm(known) < harm(&sample)) {
+            if sample.is_finished
+                && worst.get(&label).is_none_or(|known| harm(known) < harm(&sample))
+            {
                 worst.insert(label, sample);
             }
         }

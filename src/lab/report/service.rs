@@ -1,4 +1,5 @@
-//! Sums up the service that clients got: the latency of sends, and the pauses without an acknowledgement.
+//! Sums up the service that clients got: the latency of sends, and the pauses without an
+//! acknowledgement.
 
 use std::time::Duration;
 
@@ -47,7 +48,9 @@ impl Pauses {
 
 /// The time from the application's wish to send to the acknowledgement, in milliseconds.
 pub fn produce_latency(outcome: &RunOutcome) -> Option<Percentiles> {
-    Percentiles::of(outcome.timeline.latencies().map(|latency| latency.took.as_nanos() as u64).collect())
+    Percentiles::of(
+        outcome.timeline.latencies().map(|latency| latency.took.as_nanos() as u64).collect(),
+    )
 }
 
 /// Counts sends, acknowledgements and losses over the whole run, in intervals of length `part`.
@@ -55,9 +58,12 @@ pub fn rates(outcome: &RunOutcome, lost_at: &[Time], part: Duration) -> Rates {
     let length = outcome.ended_at.since(outcome.started_at).as_nanos() as u64;
     let part = (part.as_nanos() as u64).max(1);
     let parts = length.div_ceil(part).max(1) as usize;
-    let place = |at: u64| ((at.saturating_sub(outcome.started_at.as_nanos()) / part) as usize).min(parts - 1);
+    let place = |at: u64| {
+        ((at.saturating_sub(outcome.started_at.as_nanos()) / part) as usize).min(parts - 1)
+    };
     let none = || vec![0; parts];
-    let mut rates = Rates { part: part / 1000, sent: none(), acked: none(), lost: none(), p99_ms: none() };
+    let mut rates =
+        Rates { part: part / 1000, sent: none(), acked: none(), lost: none(), p99_ms: none() };
     for sent in outcome.timeline.records().filter_map(|record| record.sent) {
         rates.sent[place(sent.wanted_at.as_nanos())] += 1;
     }

@@ -77,7 +77,8 @@ pub struct TopicSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
     Certain,
-    /// The run reached a defect of this release. Only an experiment can tell whether that defect broke the rule.
+    /// The run reached a defect of this release. Only an experiment can tell whether that defect
+    /// broke the rule.
     OrKnownIn(Release),
 }
 
@@ -98,11 +99,17 @@ impl Settings {
     }
 
     pub fn of(variant: &Variant) -> Settings {
-        let defects = variant.cluster.defects.iter().map(|d| (d.name().to_owned(), d.sentence().to_owned()));
+        let defects =
+            variant.cluster.defects.iter().map(|d| (d.name().to_owned(), d.sentence().to_owned()));
         let mut settings = Settings {
             defects: defects.collect(),
             release: variant.cluster.release,
-            offsets_retention_minutes: variant.cluster.config.groups.offsets_retention_minutes.into(),
+            offsets_retention_minutes: variant
+                .cluster
+                .config
+                .groups
+                .offsets_retention_minutes
+                .into(),
             forgets_idle_ms: variant
                 .cluster
                 .links
@@ -132,11 +139,16 @@ impl Settings {
                     settings.producers.insert(name.clone(), producer);
                 }
                 Workload::Consume { name, config, membership, .. } => {
-                    let auto_offset_reset = format!("{:?}", config.auto_offset_reset).to_lowercase();
+                    let auto_offset_reset =
+                        format!("{:?}", config.auto_offset_reset).to_lowercase();
                     let group_id = membership.as_ref().map(|membership| membership.group.clone());
                     settings.consumers.insert(
                         name.clone(),
-                        ConsumerSettings { client: config.client.name, auto_offset_reset, group_id },
+                        ConsumerSettings {
+                            client: config.client.name,
+                            auto_offset_reset,
+                            group_id,
+                        },
                     );
                 }
             }

@@ -1,4 +1,5 @@
-//! Statistics over runs: the share in which something happened, its confidence interval, and the amounts.
+//! Statistics over runs: the share in which something happened, its confidence interval, and the
+//! amounts.
 
 use serde::Serialize;
 
@@ -66,14 +67,18 @@ pub struct Outcome<'a> {
 }
 
 impl<'a> Outcome<'a> {
-    /// The kinds of harm that occurred in the `runs` of one variant. Records that are gone or lost are always included.
+    /// The kinds of harm that occurred in the `runs` of one variant. Records that are gone or lost
+    /// are always included.
     pub fn all(runs: &[&'a RunReport]) -> Vec<Outcome<'a>> {
         Outcome::figures(runs).into_iter().filter(|of| of.column.is_outcome).collect()
     }
 
-    /// Every figure that is above zero in one of these runs. Records that are gone are also counted for each topic.
+    /// Every figure that is above zero in one of these runs. Records that are gone are also counted
+    /// for each topic.
     fn figures(runs: &[&'a RunReport]) -> Vec<Outcome<'a>> {
-        let of = |column: &'static Column, topic: Option<&'a str>, figure: &dyn Fn(&RunReport) -> u64| {
+        let of = |column: &'static Column,
+                  topic: Option<&'a str>,
+                  figure: &dyn Fn(&RunReport) -> u64| {
             let mut sorted: Vec<u64> = runs.iter().map(|run| figure(run)).collect();
             sorted.sort_unstable();
             let happened = sorted.iter().filter(|figure| **figure > 0).count() as u64;
@@ -93,32 +98,48 @@ impl<'a> Outcome<'a> {
         };
         let mut all = Vec::new();
         // After a failover, the figures of the source alone would mislead.
-        let is_across = |column: &Column| column.name.starts_with("mirror-") || column.name.starts_with("failover-");
-        for column in Column::all().iter().filter(|column| !runs[0].has_failed_over() || is_across(column)) {
+        let is_across = |column: &Column| {
+            column.name.starts_with("mirror-") || column.name.starts_with("failover-")
+        };
+        for column in
+            Column::all().iter().filter(|column| !runs[0].has_failed_over() || is_across(column))
+        {
             all.push(of(column, None, &column.figure));
-            for topic in runs[0].topics.keys().filter(|_| column.name == "gone" && runs[0].topics.len() > 1) {
+            for topic in
+                runs[0].topics.keys().filter(|_| column.name == "gone" && runs[0].topics.len() > 1)
+            {
                 all.push(of(column, Some(topic), &|run| run.topics[topic].counts.gone));
             }
         }
-        all.retain(|of| of.happened > 0 || (of.topic.is_none() && ["gone", "lost"].contains(&of.outcome)));
+        all.retain(|of| {
+            of.happened > 0 || (of.topic.is_none() && ["gone", "lost"].contains(&of.outcome))
+        });
         all
     }
 
-    /// The table of how often something happens, with its header. It has only harm, unless it `is_complete`.
+    /// The table of how often something happens, with its header. It has only harm, unless it
+    /// `is_complete`.
     pub(crate) fn table(runs: &[RunReport], is_complete: bool) -> Vec<Line> {
-        let mut lines = vec![Line::new("", ["happened in", "chance (95 % sure)", "least", "median", "most"])];
+        let mut lines =
+            vec![Line::new("", ["happened in", "chance (95 % sure)", "least", "median", "most"])];
         for variant in runs.chunk_by(|a, b| a.label == b.label) {
             let share = |hits| {
                 let share = Share::of(hits, variant.len() as u64);
                 [format!("{} runs", share.text()), share.interval_text()]
             };
             let name = |what: &str| {
-                if variant[0].label == "-" { what.to_owned() } else { format!("{}: {what}", variant[0].label) }
+                if variant[0].label == "-" {
+                    what.to_owned()
+                } else {
+                    format!("{}: {what}", variant[0].label)
+                }
             };
             for of in Outcome::figures(&variant.iter().collect::<Vec<_>>()) {
                 let Column { title, is_outcome, text, .. } = *of.column;
                 if is_complete || (is_outcome && !of.column.is_part()) {
-                    let what = of.topic.map_or_else(|| title.to_owned(), |topic| format!("{title} in {topic}"));
+                    let what = of
+                        .topic
+                        .map_or_else(|| title.to_owned(), |topic| format!("{title} in {topic}"));
                     let share = if is_outcome { share(of.happened) } else { Default::default() };
                     lines.push(Line::new(
                         &name(&what),
@@ -126,7 +147,8 @@ impl<'a> Outcome<'a> {
                     ));
                 }
             }
-            let failed = variant.iter().filter(|run| run.verdict != Verdict::AsExpected).count() as u64;
+            let failed =
+                variant.iter().filter(|run| run.verdict != Verdict::AsExpected).count() as u64;
             lines.extend((failed > 0).then(|| Line::new(&name("the run failed"), share(failed))));
         }
         lines

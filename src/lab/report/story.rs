@@ -32,11 +32,13 @@ pub(crate) fn is_decisive(story: &Explanation, statement: &Statement) -> bool {
     statement.anchor.is_some_and(|anchor| Some(anchor.event) == story.decisive)
 }
 
-/// At most so many events of a story in their order, each with its time. Mere steps are left out first.
+/// At most so many events of a story in their order, each with its time. Mere steps are left out
+/// first.
 pub(crate) fn life(story: &Explanation, most: usize) -> Vec<(u64, &Statement)> {
     let mut life = Vec::from_iter(story.statements.iter().filter_map(|it| Some((moment(it)?, it))));
-    let is_routine =
-        |it: &Statement| matches!(it.fact, Fact::Sent { .. } | Fact::Attempted { .. } | Fact::Replicated { .. });
+    let is_routine = |it: &Statement| {
+        matches!(it.fact, Fact::Sent { .. } | Fact::Attempted { .. } | Fact::Replicated { .. })
+    };
     life.sort_by_key(|(_, it)| (!is_decisive(story, it), it.role, is_routine(it)));
     life.truncate(most);
     // A stop and the copy that it destroys are one event, and the stop comes first.
@@ -70,7 +72,8 @@ impl Worded<'_> {
 
     /// The statements of these roles that are no events, as a paragraph.
     pub fn timeless(self, roles: &[Role]) -> Option<String> {
-        let chosen = self.0.statements.iter().filter(|it| roles.contains(&it.role) && moment(it).is_none());
+        let chosen =
+            self.0.statements.iter().filter(|it| roles.contains(&it.role) && moment(it).is_none());
         Some(self.1.paragraph(chosen.map(|it| self.1.sentence(it)))).filter(|text| !text.is_empty())
     }
 
@@ -98,21 +101,26 @@ impl Worded<'_> {
             true => json!(first),
             false => json!({ "first": first, "last": last, "more": 0 }),
         });
-        let more = (offsets.len() > RANGES_MAX).then(|| json!({ "more": offsets.len() - RANGES_MAX }));
-        let (offsets, partition) = (Vec::from_iter(ranges.chain(more)), Some(partition).filter(|it| !it.is_empty()));
-        Some(
-            self.1.say(
-                "same-fate",
-                json!({ "fate": fate, "partition": partition, "offsets": offsets, "amount": records }),
-            ),
-        )
+        let more =
+            (offsets.len() > RANGES_MAX).then(|| json!({ "more": offsets.len() - RANGES_MAX }));
+        let (offsets, partition) =
+            (Vec::from_iter(ranges.chain(more)), Some(partition).filter(|it| !it.is_empty()));
+        Some(self.1.say(
+            "same-fate",
+            json!({ "fate": fate, "partition": partition, "offsets": offsets, "amount": records }),
+        ))
     }
 
     /// The lines that follow the events.
     fn ending(self) -> impl Iterator<Item = String> {
-        [self.why(), self.timeless(&[Role::Step, Role::Note]), self.same_fate(), left_out([self.0], self.1)]
-            .into_iter()
-            .flatten()
+        [
+            self.why(),
+            self.timeless(&[Role::Step, Role::Note]),
+            self.same_fate(),
+            left_out([self.0], self.1),
+        ]
+        .into_iter()
+        .flatten()
     }
 
     /// At most so many events, each with its time in seconds.
@@ -122,7 +130,10 @@ impl Worded<'_> {
 
     /// The harm, the events, the causes and the rules.
     pub fn lines(self) -> Vec<String> {
-        let events = self.timed(EVENTS_MAX).into_iter().map(|(time, it)| format!("{time} {}", self.1.entry(it)));
+        let events = self
+            .timed(EVENTS_MAX)
+            .into_iter()
+            .map(|(time, it)| format!("{time} {}", self.1.entry(it)));
         self.timeless(&[Role::Subject]).into_iter().chain(events).chain(self.ending()).collect()
     }
 
@@ -131,7 +142,8 @@ impl Worded<'_> {
         let life = self.timed(most);
         let width = life.last().map_or(0, |(time, _)| time.len());
         for (time, statement) in life {
-            let (mark, code) = if is_decisive(self.0, statement) { ("▶", "1;33") } else { (" ", "") };
+            let (mark, code) =
+                if is_decisive(self.0, statement) { ("▶", "1;33") } else { (" ", "") };
             let mut wrapped = String::new();
             wrap(&mut wrapped, &self.1.entry(statement), &format!("{mark} {time:>width$} "), look);
             let _ = writeln!(text, "{}", look.paint(code, wrapped.trim_end()));
@@ -151,7 +163,10 @@ impl Worded<'_> {
 }
 
 /// Says how many statements of these stories the verifier has rejected, if any.
-pub(crate) fn left_out<'a>(stories: impl IntoIterator<Item = &'a Explanation>, language: Language) -> Option<String> {
+pub(crate) fn left_out<'a>(
+    stories: impl IntoIterator<Item = &'a Explanation>,
+    language: Language,
+) -> Option<String> {
     let amount: usize = stories.into_iter().map(|story| story.rejected.len()).sum();
     (amount > 0).then(|| language.say("left-out", json!({ "amount": amount })))
 }
@@ -159,7 +174,9 @@ pub(crate) fn left_out<'a>(stories: impl IntoIterator<Item = &'a Explanation>, l
 /// `lost orders-0@151 (value 151)`
 fn address(story: &Explanation) -> String {
     // A loss has one name for people, whichever check has found it.
-    let name = |kind: &Kind| if matches!(kind, Kind::Found(_)) && kind.is_loss() { Kind::Lost } else { *kind }.name();
+    let name = |kind: &Kind| {
+        if matches!(kind, Kind::Found(_)) && kind.is_loss() { Kind::Lost } else { *kind }.name()
+    };
     let kinds = std::iter::once(&story.kind).chain(&story.also).map(name).join(", ");
     let mut text = format!("{kinds} {}", story.transaction.as_ref().unwrap_or(&story.partition));
     text.extend(story.offset.map(|offset| format!("@{offset}")));

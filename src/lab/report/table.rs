@@ -50,25 +50,40 @@ impl Line {
             ("-", _) => "all topics",
             (label, _) => label,
         };
-        let also =
-            run.other_figures().filter(|(column, _)| column.is_outcome && !column.is_part() && !run.remarks_on(column));
+        let also = run.other_figures().filter(|(column, _)| {
+            column.is_outcome && !column.is_part() && !run.remarks_on(column)
+        });
         let also = also.map(|(column, text)| format!("{text} {}", column.title));
         let unchecked = Some(run.unchecked()).filter(|metrics| !metrics.is_empty());
         let unchecked = unchecked.map(|metrics| format!("not checked: {}", metrics.join(", ")));
         let idle = Some(&run.consumers.idle_members).filter(|members| !members.is_empty());
         let idle = idle.map(|members| format!("no partition for {}", crate::list(members)));
-        let notes: Vec<String> =
-            run.remark().into_iter().chain(also).chain(idle).chain(unchecked).chain(run.warning.clone()).collect();
-        let with_claim = |cells: Vec<String>, claim: Claim| cells.into_iter().chain([claim.text().to_owned()]);
-        let mut lines = vec![Line { note: notes.join("; "), ..Line::new(name, with_claim(run.cells(), run.claim())) }];
+        let notes: Vec<String> = run
+            .remark()
+            .into_iter()
+            .chain(also)
+            .chain(idle)
+            .chain(unchecked)
+            .chain(run.warning.clone())
+            .collect();
+        let with_claim =
+            |cells: Vec<String>, claim: Claim| cells.into_iter().chain([claim.text().to_owned()]);
+        let mut lines = vec![Line {
+            note: notes.join("; "),
+            ..Line::new(name, with_claim(run.cells(), run.claim()))
+        }];
         let topics = run.topic_rows();
         let (shown, others) = topics.split_at(topics_max.min(topics.len()));
         for (name, topic) in shown {
-            lines.push(Line { is_topic: true, ..Line::new(name, with_claim(topic.cells(), run.topic_claim(name))) });
+            lines.push(Line {
+                is_topic: true,
+                ..Line::new(name, with_claim(topic.cells(), run.topic_claim(name)))
+            });
         }
         if let Some(last) = lines.last_mut().filter(|last| last.is_topic && !others.is_empty()) {
-            let harmed =
-                |kinds: usize| others.iter().filter(|(_, of)| of.harm()[..kinds].iter().any(|n| *n > 0)).count();
+            let harmed = |kinds: usize| {
+                others.iter().filter(|(_, of)| of.harm()[..kinds].iter().any(|n| *n > 0)).count()
+            };
             last.note = format!(
                 "and {} more topics: {} with records gone, {} with any harm",
                 others.len(),
@@ -80,12 +95,15 @@ impl Line {
     }
 }
 
-/// Writes a table whose first line is the header. A name that leaves no room for the cells gets a line of its own.
+/// Writes a table whose first line is the header. A name that leaves no room for the cells gets a
+/// line of its own.
 pub(crate) fn write(text: &mut String, lines: &[Line], look: Look) {
-    let name = |line: &Line| if line.is_topic { format!("  {}", line.name) } else { line.name.clone() };
+    let name =
+        |line: &Line| if line.is_topic { format!("  {}", line.name) } else { line.name.clone() };
     let (lines, widths) = fitted(lines, look.width.saturating_sub(SHORT_NAME));
     let room = look.width.saturating_sub(widths.iter().sum());
-    let names = lines.iter().map(|line| name(line).len()).filter(|width| *width <= room).max().unwrap_or(0);
+    let names =
+        lines.iter().map(|line| name(line).len()).filter(|width| *width <= room).max().unwrap_or(0);
     for (index, line) in lines.iter().enumerate() {
         let mut name = name(line);
         if name.len() > names {
@@ -97,7 +115,9 @@ pub(crate) fn write(text: &mut String, lines: &[Line], look: Look) {
             let code = match (lines[0].cells.get(column).map(String::as_str), cell.as_str()) {
                 _ if cell == Claim::Refuted.text() => color(Verdict::Unexpected, false),
                 (_, "0" | NOT_MEASURED) => "",
-                (Some("gone" | "skipped" | "repeated" | "failed"), _) if index > 0 => color(Verdict::AsExpected, false),
+                (Some("gone" | "skipped" | "repeated" | "failed"), _) if index > 0 => {
+                    color(Verdict::AsExpected, false)
+                }
                 _ => "",
             };
             let _ = write!(text, "{:1$}{2}", "", width - cell.len(), look.paint(code, cell));
@@ -113,12 +133,14 @@ pub(crate) fn write(text: &mut String, lines: &[Line], look: Look) {
     }
 }
 
-/// The lines and the widths of their columns. If these exceed `room`, the last column without any measurement is left
-/// out. If that is not enough, the columns move closer together.
+/// The lines and the widths of their columns. If these exceed `room`, the last column without any
+/// measurement is left out. If that is not enough, the columns move closer together.
 fn fitted(lines: &[Line], room: usize) -> (Vec<Line>, Vec<usize>) {
     let cells = |column: usize| lines.iter().filter_map(move |line| line.cells.get(column));
-    let mut widths: Vec<usize> = (0..).map_while(|column| cells(column).map(|cell| cell.len() + 2).max()).collect();
-    let empty = (0..widths.len()).rfind(|column| cells(*column).skip(1).all(|cell| cell == NOT_MEASURED));
+    let mut widths: Vec<usize> =
+        (0..).map_while(|column| cells(column).map(|cell| cell.len() + 2).max()).collect();
+    let empty =
+        (0..widths.len()).rfind(|column| cells(*column).skip(1).all(|cell| cell == NOT_MEASURED));
     let mut lines = lines.to_vec();
     if let Some(column) = empty.filter(|_| widths.iter().sum::<usize>() > room) {
         widths.remove(column);
@@ -128,7 +150,8 @@ fn fitted(lines: &[Line], room: usize) -> (Vec<Line>, Vec<usize>) {
     }
     if widths.iter().sum::<usize>() > room {
         // One blank is enough between titles of one word.
-        let is_one_word = |column: usize| lines[0].cells.get(column).is_none_or(|title| !title.contains(' '));
+        let is_one_word =
+            |column: usize| lines[0].cells.get(column).is_none_or(|title| !title.contains(' '));
         for (column, width) in widths.iter_mut().enumerate() {
             *width -= usize::from(is_one_word(column) && is_one_word(column.saturating_sub(1)));
         }

@@ -47,8 +47,12 @@ const LOOK: Look = Look::plain(100);
 const TAIL: std::ops::Range<i64> = 3..5;
 
 fn scenario() -> Scenario {
-    faultline_scenario::parse("a_leader_loses_power", "scenarios/a_leader_loses_power.toml", SCENARIO)
-        .expect("a good scenario")
+    faultline_scenario::parse(
+        "a_leader_loses_power",
+        "scenarios/a_leader_loses_power.toml",
+        SCENARIO,
+    )
+    .expect("a good scenario")
 }
 
 fn variant_of(scenario: &Scenario, acks: &str) -> usize {
@@ -70,8 +74,8 @@ fn traced(operation: &HistoryEvent) -> Option<TraceEvent> {
     Some(at(operation.time / 1_000_000, "producer-1", what))
 }
 
-/// A run in which broker-1 leads, acknowledges ten records' worth of history, loses power at 0.5 s, and
-/// broker-2 continues without [`TAIL`].
+/// A run in which broker-1 leads, acknowledges ten records' worth of history, loses power at 0.5 s,
+/// and broker-2 continues without [`TAIL`].
 struct RunOf {
     acks: &'static str,
     loses_tail: bool,
@@ -80,16 +84,23 @@ struct RunOf {
 impl RunOf {
     fn outcome(&self) -> RunOutcome {
         let (trace, scenario) = (self.trace(), scenario());
-        let state = ClusterState::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace);
+        let state =
+            ClusterState::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace);
         let mut history = self.history();
         for operation in &mut history {
-            operation.after_event = trace.partition_point(|event| event.at.as_nanos() <= operation.time) - 1;
+            operation.after_event =
+                trace.partition_point(|event| event.at.as_nanos() <= operation.time) - 1;
         }
         let history = history.into_iter().collect();
         RunOutcome {
             results: Vec::new(),
             dropped: None,
-            timeline: Timeline::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace, &history).into(),
+            timeline: Timeline::replay(
+                &scenario.variants[variant_of(&scenario, self.acks)],
+                &trace,
+                &history,
+            )
+            .into(),
             contents: faultline_trace::outcome::Contents::new(),
             seed: 7,
             end: End::Complete,
@@ -118,8 +129,8 @@ impl RunOf {
         }
     }
 
-    /// Values 0 to 4 before the power loss, 5 to 9 after the election; the lost ones share offsets with
-    /// later values.
+    /// Values 0 to 4 before the power loss, 5 to 9 after the election; the lost ones share offsets
+    /// with later values.
     fn offset(&self, value: i64) -> i64 {
         if value < 5 || !self.loses_tail { value } else { value - (TAIL.end - TAIL.start) }
     }
@@ -149,8 +160,10 @@ impl RunOf {
     }
 
     fn trace(&self) -> Vec<TraceEvent> {
-        let mut trace =
-            vec![at(900, "controller", elected(1, 0, &[1, 2, 3])), at(1_000, "lab", TraceKind::Phase(Phase::Workload))];
+        let mut trace = vec![
+            at(900, "controller", elected(1, 0, &[1, 2, 3])),
+            at(1_000, "lab", TraceKind::Phase(Phase::Workload)),
+        ];
         for value in 0..5 {
             let sent = 1_000 + 100 * value as u64;
             trace.push(at(
@@ -169,7 +182,11 @@ impl RunOf {
             }
         }
         trace.extend([
-            at(1_500, "lab", TraceKind::FaultStarted { index: 0, targets: vec!["broker-1".to_owned()] }),
+            at(
+                1_500,
+                "lab",
+                TraceKind::FaultStarted { index: 0, targets: vec!["broker-1".to_owned()] },
+            ),
             at(1_500, "broker-1", TraceKind::Stopped { power_lost: true }),
             at(3_900, "controller", elected(2, 1, &[2, 3])),
             at(3_900, "broker-2", leads(1, if self.loses_tail { TAIL.start } else { TAIL.end })),
@@ -184,7 +201,12 @@ impl RunOf {
             trace.push(at(sent, "producer-1", TraceKind::Sent { partition, value: value as u64 }));
             trace.push(at(sent + 1, "broker-2", appended(true, 1, self.offset(value))));
         }
-        trace.extend(self.history().iter().filter(|operation| operation.kind != EventType::Invoke).filter_map(traced));
+        trace.extend(
+            self.history()
+                .iter()
+                .filter(|operation| operation.kind != EventType::Invoke)
+                .filter_map(traced),
+        );
         trace.push(at(7_900, "lab", TraceKind::Phase(Phase::FinalRead)));
         trace.push(at(9_000, "lab", TraceKind::Phase(Phase::Done)));
         trace.sort_by_key(|event| event.at);
@@ -194,7 +216,12 @@ impl RunOf {
 
 fn push(history: &mut Vec<HistoryEvent>, kind: EventType, ms: u64, op: MicroOp) {
     let f = if matches!(op, MicroOp::Send { .. }) { Function::Send } else { Function::Poll };
-    let event = HistoryEvent::new(i64::from(f == Function::Poll), kind, f, Some(Value::Ops(vec![op].into())));
+    let event = HistoryEvent::new(
+        i64::from(f == Function::Poll),
+        kind,
+        f,
+        Some(Value::Ops(vec![op].into())),
+    );
     history.push(HistoryEvent { index: history.len() as u64, time: ms * 1_000_000, ..event });
 }
 
@@ -212,7 +239,12 @@ fn orders() -> TopicPartition {
 
 fn batch(offset: i64, epoch: i32) -> BatchInfo {
     let crc = offset as u32 * 1_000 + epoch as u32;
-    BatchInfo { base_offset: Offset(offset), last_offset: Offset(offset), leader_epoch: LeaderEpoch(epoch), crc }
+    BatchInfo {
+        base_offset: Offset(offset),
+        last_offset: Offset(offset),
+        leader_epoch: LeaderEpoch(epoch),
+        crc,
+    }
 }
 
 fn appended(as_leader: bool, epoch: i32, offset: i64) -> TraceKind {
@@ -240,12 +272,22 @@ fn high_watermark(offset: i64) -> TraceKind {
 }
 
 fn elected(leader: i32, epoch: i32, isr: &[i32]) -> TraceKind {
-    TraceKind::Observed(faultline_testkit::partition_changed(orders(), leader, (epoch, epoch), isr, false))
+    TraceKind::Observed(faultline_testkit::partition_changed(
+        orders(),
+        leader,
+        (epoch, epoch),
+        isr,
+        false,
+    ))
 }
 
 fn leads(epoch: i32, log_end: i64) -> TraceKind {
-    let (leader_epoch, log_end, isr) = (LeaderEpoch(epoch), Offset(log_end), vec![BrokerId(2), BrokerId(3)]);
-    TraceKind::Observed(Observation::Replica(orders(), ReplicaEvent::BecameLeader { leader_epoch, log_end, isr }))
+    let (leader_epoch, log_end, isr) =
+        (LeaderEpoch(epoch), Offset(log_end), vec![BrokerId(2), BrokerId(3)]);
+    TraceKind::Observed(Observation::Replica(
+        orders(),
+        ReplicaEvent::BecameLeader { leader_epoch, log_end, isr },
+    ))
 }
 
 fn loaded(log_end: i64) -> TraceKind {
@@ -264,7 +306,10 @@ fn loaded(log_end: i64) -> TraceKind {
 
 fn truncated(from: i64, to: i64) -> TraceKind {
     let reason = TruncationReason::DivergingEpoch;
-    TraceKind::Observed(Observation::Log(orders(), LogEvent::Truncated { from: Offset(from), to: Offset(to), reason }))
+    TraceKind::Observed(Observation::Log(
+        orders(),
+        LogEvent::Truncated { from: Offset(from), to: Offset(to), reason },
+    ))
 }
 
 /// Adds a breach that nothing allows.
@@ -311,11 +356,13 @@ fn an_expectation_that_is_not_met_is_unexpected() {
 
 #[test]
 fn a_claim_that_was_not_checked_is_not_said_to_hold() {
-    let report = RunReport { not_observed: vec!["quorum-superset".to_owned()], ..judged("1", true) };
+    let report =
+        RunReport { not_observed: vec!["quorum-superset".to_owned()], ..judged("1", true) };
     let text = human(&[report], LOOK, Detail::Brief);
     assert!(text.ends_with("and the rest was not checked\n"), "{text}");
     let claim = |expect: &str, acks: &'static str, has_fault: bool| {
-        let text = format!("{}[expect]\n{expect}", SCENARIO.split("[expect]").next().expect("a scenario"));
+        let text =
+            format!("{}[expect]\n{expect}", SCENARIO.split("[expect]").next().expect("a scenario"));
         let scenario = faultline_scenario::parse("claim", "", &text).expect("a good scenario");
         let mut outcome = RunOf { acks, loses_tail: false }.outcome();
         outcome.faults.retain(|_| has_fault);
@@ -325,7 +372,11 @@ fn a_claim_that_was_not_checked_is_not_said_to_hold() {
     assert_eq!(claim("'*' = { lost = 0 }", "1", true), "holds");
     assert_eq!(claim("'*' = { lost = 0 }", "0", true), "unchecked", "nothing was acknowledged");
     assert_eq!(claim("'*' = { lost = 0 }", "1", false), "unchecked", "the fault did not happen");
-    assert_eq!(claim("'*' = { lost = 0, skipped = 0 }", "1", true), "holds in part", "there is no group");
+    assert_eq!(
+        claim("'*' = { lost = 0, skipped = 0 }", "1", true),
+        "holds in part",
+        "there is no group"
+    );
     assert_eq!(claim("'topic=orders' = { unavailable = '< 1s' }", "0", true), "unchecked");
 }
 
@@ -334,7 +385,10 @@ fn acks_0_counts_what_was_sent_and_is_missing() {
     let report = judged("0", true);
     assert_eq!(report.verdict, Verdict::AsExpected);
     let counts = report.counts;
-    assert_eq!((counts.sent, counts.acked, counts.unknown, counts.sent_and_missing, counts.lost), (10, 0, 10, 2, 0));
+    assert_eq!(
+        (counts.sent, counts.acked, counts.unknown, counts.sent_and_missing, counts.lost),
+        (10, 0, 10, 2, 0)
+    );
     assert!(!report.unavailable_measured);
     assert_eq!(report.headline(), "2 records gone");
 }
@@ -351,7 +405,8 @@ fn an_anomaly_that_nothing_explains_is_unexpected() {
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
     assert_eq!(
         report.problems,
-        ["a bug: aborted-read, found 1: orders-0: operation 22 read 99@10, and operation 21, which sent it, failed"]
+        ["a bug: aborted-read, found 1: orders-0: operation 22 read 99@10, and operation 21, \
+             which sent it, failed"]
     );
 }
 
@@ -368,7 +423,9 @@ fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
         .final_read_from
         .insert(orders().name, faultline_protocol::Offset(3));
     let variant = variant_of(&scenario, "all");
-    outcome.timeline = Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history).into();
+    outcome.timeline =
+        Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history)
+            .into();
     let report = RunReport::on_real_processes(&scenario, variant, &outcome, "Kafka".to_owned());
     assert_eq!((report.counts.deleted, report.destroyed(), report.counts.gone), (3, 2, 2));
 }
@@ -376,7 +433,10 @@ fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
 #[test]
 fn retention_excuses_what_it_deleted_and_no_other_loss() {
     let text = SCENARIO.split("[expect]").next().expect("a scenario");
-    let text = text.replace("replication-factor = 3", "replication-factor = 3\nconfig = { 'retention.ms' = 1000 }");
+    let text = text.replace(
+        "replication-factor = 3",
+        "replication-factor = 3\nconfig = { 'retention.ms' = 1000 }",
+    );
     let scenario = faultline_scenario::parse("retention", "", &text).expect("a good scenario");
     let read_beyond_the_first_five_with_log_start_at = |to| {
         let mut outcome = RunOf { acks: "1", loses_tail: false }.outcome();
@@ -385,20 +445,29 @@ fn retention_excuses_what_it_deleted_and_no_other_loss() {
         let poll = MicroOp::Poll { records: [("orders-0".into(), records)].into_iter().collect() };
         edit_history(&mut outcome, |history| push(history, EventType::Ok, 8_000, poll));
         let (partition, from, reason) = (orders(), Offset(0), LogStartReason::RetentionTime);
-        let moved = Observation::Log(partition, LogEvent::StartMoved { from, to: Offset(to), reason, log_bytes: 0 });
+        let moved = Observation::Log(
+            partition,
+            LogEvent::StartMoved { from, to: Offset(to), reason, log_bytes: 0 },
+        );
         let mut trace = outcome.trace.kept().to_vec();
         trace.insert(trace.len() - 2, at(7_000, "broker-2", TraceKind::Observed(moved)));
         trace.retain(|event| !matches!(event.what, TraceKind::Stopped { .. }));
         outcome.trace = Arc::new(trace.into());
         let variant = variant_of(&scenario, "1");
-        outcome.state = ClusterState::replay(&scenario.variants[variant], outcome.trace.kept()).into();
-        outcome.timeline = Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history).into();
+        outcome.state =
+            ClusterState::replay(&scenario.variants[variant], outcome.trace.kept()).into();
+        outcome.timeline =
+            Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history)
+                .into();
         let report = RunReport::of(&scenario, variant, &outcome);
         (report.problems, report.accounts[0].value)
     };
     assert_eq!(read_beyond_the_first_five_with_log_start_at(5), (Vec::new(), 0.into()));
     let (problems, first) = read_beyond_the_first_five_with_log_start_at(3);
-    assert!(problems.len() == 2 && problems.iter().all(|problem| problem.contains("found 2")), "{problems:?}");
+    assert!(
+        problems.len() == 2 && problems.iter().all(|problem| problem.contains("found 2")),
+        "{problems:?}"
+    );
     assert_eq!(first, Some(3), "the account is of a record that nobody deleted");
 }
 
@@ -413,8 +482,8 @@ fn a_violation_and_a_fault_that_never_fired_are_unexpected() {
     assert_eq!(
         report.problems,
         [
-            "a bug: log-matching, found 1: at 1.000s in orders-0: compaction on broker-2 left a batch at 4 that was \
-             not there",
+            "a bug: log-matching, found 1: at 1.000s in orders-0: compaction on broker-2 left a \
+             batch at 4 that was not there",
             "fault 1 (power-loss leader(orders-0), line 14) never took effect",
         ]
     );
@@ -427,15 +496,26 @@ fn a_claimed_loss_explains_what_follows_from_it() {
     let mut outcome = RunOf { acks: "1", loses_tail: true }.outcome();
     let mut trace = outcome.trace.kept().to_vec();
     for event in &mut trace {
-        if let TraceKind::Observed(Observation::Response(_, ResponseEvent::Acknowledged { required_acks, .. })) =
-            &mut event.what
+        if let TraceKind::Observed(Observation::Response(
+            _,
+            ResponseEvent::Acknowledged { required_acks, .. },
+        )) = &mut event.what
         {
             *required_acks = -1;
         }
     }
     outcome.trace = Arc::new(trace.into());
-    outcome.state = ClusterState::replay(&scenario.variants[variant_of(&scenario, "all")], outcome.trace.kept()).into();
-    let breach = Breach::LeaderLacks { broker: BrokerId(2), epoch: LeaderEpoch(1), from: Offset(3), end: Offset(4) };
+    outcome.state = ClusterState::replay(
+        &scenario.variants[variant_of(&scenario, "all")],
+        outcome.trace.kept(),
+    )
+    .into();
+    let breach = Breach::LeaderLacks {
+        broker: BrokerId(2),
+        epoch: LeaderEpoch(1),
+        from: Offset(3),
+        end: Offset(4),
+    };
     violate(&mut outcome, 4_900, breach);
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
     assert_eq!((report.verdict, report.problems), (Verdict::AsExpected, Vec::new()));
@@ -459,7 +539,8 @@ fn a_pause_runs_from_the_first_wish_to_the_next_acknowledgement() {
     let history = &mut Vec::new();
     push(history, EventType::Invoke, 1_000, send(0, None));
     push(history, EventType::Ok, 1_900, send(0, Some(0)));
-    // Nobody tries between 1.9 s and 5 s; then one try fails after 2 s and the next succeeds after 0.5 s.
+    // Nobody tries between 1.9 s and 5 s; then one try fails after 2 s and the next succeeds after
+    // 0.5 s.
     push(history, EventType::Invoke, 5_000, send(1, None));
     push(history, EventType::Fail, 7_000, send(1, None));
     history[3].error = Some(OperationError::TIMEOUT);
@@ -467,7 +548,12 @@ fn a_pause_runs_from_the_first_wish_to_the_next_acknowledgement() {
     push(history, EventType::Ok, 8_500, send(2, Some(1)));
     let trace: Vec<TraceEvent> = history.iter().filter_map(traced).collect();
     assert_eq!(
-        crate::Pauses::of(&Timeline::replay(&scenario.variants[1], &trace, &history.iter().cloned().collect())).sum_ms,
+        crate::Pauses::of(&Timeline::replay(
+            &scenario.variants[1],
+            &trace,
+            &history.iter().cloned().collect()
+        ))
+        .sum_ms,
         3_500
     );
 }
@@ -525,10 +611,18 @@ fn a_report_directory_holds_page_history_and_trace() {
     let mut reports: Vec<RunReport> =
         (0..3).map(|variant| RunReport::of(&scenario, variant, &outcomes[variant])).collect();
     let keep = Keep { trace: true, history: true, png: false };
-    let kept = |variant: usize| (variant, Kept::of(&reports[variant], &outcomes[variant], keep).expect("memory"));
+    let kept = |variant: usize| {
+        (variant, Kept::of(&reports[variant], &outcomes[variant], keep).expect("memory"))
+    };
     let kept: Vec<(usize, Kept)> = (0..3).map(kept).collect();
-    files::write(directory.path(), &mut reports, kept, files::LISTED, crate::page::Packing::Standalone)
-        .expect("the directory is writable");
+    files::write(
+        directory.path(),
+        &mut reports,
+        kept,
+        files::LISTED,
+        crate::page::Packing::Standalone,
+    )
+    .expect("the directory is writable");
     let mut names: Vec<String> = std::fs::read_dir(directory.path())
         .expect("it was just written")
         .map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned())
@@ -547,9 +641,12 @@ fn a_report_directory_holds_page_history_and_trace() {
     trace-acks=1-7.jsonl
     trace-acks=all-7.jsonl
     ");
-    let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).expect("it was just written");
+    let read = |name: &str| {
+        std::fs::read_to_string(directory.path().join(name)).expect("it was just written")
+    };
     let (config, history) =
-        faultline_trace::history::read(read("history-acks=1-7.jsonl").as_bytes()).expect("our own history");
+        faultline_trace::history::read(read("history-acks=1-7.jsonl").as_bytes())
+            .expect("our own history");
     let expected = config.texts("expected").expect("what the judge expects");
     assert!(expected["lost-write"].contains("acks=1"), "{expected:?}");
     assert_eq!(history.len(), outcomes[1].history.len());
@@ -567,21 +664,27 @@ fn without_charts(page: &str) -> String {
     let mut parts = page.split("<figure");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |page, part| {
-        let title = part.split_once("<title>").and_then(|(_, rest)| rest.split_once("</title>")).expect("a title").0;
+        let title = part
+            .split_once("<title>")
+            .and_then(|(_, rest)| rest.split_once("</title>"))
+            .expect("a title")
+            .0;
         format!("{page}[chart: {title}]{}", part.split_once("</figure>").expect("a figure ends").1)
     })
 }
 
 /// Cuts out the player, which `tests/suites/pages/run` tests in a browser.
 fn without_player(page: &str) -> String {
-    let (before, rest) = page.split_once("<style>\n.player").expect("a player begins with its styles");
+    let (before, rest) =
+        page.split_once("<style>\n.player").expect("a player begins with its styles");
     let (_, after) = rest.rsplit_once("</script>").expect("a player ends with its script");
     format!("{before}[player]{after}")
 }
 
 #[test]
 fn every_cause_of_the_judge_has_a_rule_in_every_language() {
-    for (cause, language) in itertools::iproduct!(faultline_judge::Cause::ALL, crate::Language::ALL) {
+    for (cause, language) in itertools::iproduct!(faultline_judge::Cause::ALL, crate::Language::ALL)
+    {
         let rule = language.listed("allowed_by", serde_json::json!(cause).as_str().unwrap());
         let rule = rule.unwrap_or_else(|| panic!("{language:?} lacks {cause:?}"));
         assert!(![" had ", " did ", " were "].iter().any(|past| rule.contains(past)), "{rule}");
@@ -593,14 +696,20 @@ fn a_report_says_that_it_has_left_out_a_rejected_statement() {
     let mut report = judged("1", true);
     let story = &mut report.accounts[0].told;
     story.rejected = story.statements.drain(..1).collect();
-    assert!(human(&[report], Look::plain(1_000), Detail::Brief).contains("1 statement failed its check"));
+    assert!(
+        human(&[report], Look::plain(1_000), Detail::Brief)
+            .contains("1 statement failed its check")
+    );
 }
 
 #[test]
 fn the_note_of_a_row_has_each_figure_once() {
-    for verdict in [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished, Verdict::Panicked] {
+    for verdict in
+        [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished, Verdict::Panicked]
+    {
         let mut report = RunReport { verdict, out_of_order: 701, ..judged("1", true) };
-        (report.counts.unconfirmed, report.counts.unprocessed, report.counts.aborted) = (702, 703, 704);
+        (report.counts.unconfirmed, report.counts.unprocessed, report.counts.aborted) =
+            (702, 703, 704);
         let note = &crate::table::Line::of(&report, 0)[0].note;
         for figure in ["701", "702", "703", "704"] {
             assert_eq!(note.matches(figure).count(), 1, "{verdict:?}: {note}");

@@ -18,8 +18,8 @@ use serde::Serialize;
 use super::model::{Counts, RunReport};
 use super::service::Pauses;
 
-/// What happened to the records of one topic. The fields mean the same as those of a [`RunReport`]. A figure is `None`
-/// if the topic has no client that could show it.
+/// What happened to the records of one topic. The fields mean the same as those of a [`RunReport`].
+/// A figure is `None` if the topic has no client that could show it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct TopicReport {
     pub counts: Counts,
@@ -44,7 +44,8 @@ pub struct TopicReport {
 }
 
 impl TopicReport {
-    /// Reports on the topics of a variant, in the order of its file. `counts` and `pauses` are those of partitions.
+    /// Reports on the topics of a variant, in the order of its file. `counts` and `pauses` are
+    /// those of partitions.
     pub(crate) fn all(
         variant: &Variant,
         outcome: &RunOutcome,
@@ -56,7 +57,8 @@ impl TopicReport {
             let unavailable_ms = waits_for_acks(variant, outcome, Some(name)).then_some(0);
             (name.clone(), TopicReport { unavailable_ms, ..TopicReport::default() })
         };
-        let mut topics: IndexMap<_, _> = variant.topics.iter().map(|topic| begin(&topic.name)).collect();
+        let mut topics: IndexMap<_, _> =
+            variant.topics.iter().map(|topic| begin(&topic.name)).collect();
         let mut update = |partition: &str, change: &mut dyn FnMut(&mut TopicReport)| {
             if let Some(topic) = topics.get_mut(topic_of(partition).as_str()) {
                 change(topic);
@@ -66,24 +68,36 @@ impl TopicReport {
             update(&partition, &mut |topic| topic.counts.add(&counts));
         }
         for of in pauses {
-            update(&of.partition, &mut |topic| topic.unavailable_ms = topic.unavailable_ms.map(|ms| ms.max(of.sum_ms)));
+            update(&of.partition, &mut |topic| {
+                topic.unavailable_ms = topic.unavailable_ms.map(|ms| ms.max(of.sum_ms))
+            });
         }
-        let duplicates = anomalies.iter().filter(|(name, _)| *name == Anomaly::Duplicate).flat_map(|(_, cases)| cases);
+        let duplicates = anomalies
+            .iter()
+            .filter(|(name, _)| *name == Anomaly::Duplicate)
+            .flat_map(|(_, cases)| cases);
         for partition in duplicates.filter_map(|case| case.key()) {
             update(partition, &mut |topic| topic.duplicated += 1);
         }
         let superseded = faultline_judge::Superseded::of(&outcome.state, &outcome.history);
-        for (name, groups) in outcome.timeline.group_figures(|of, offset| superseded.is_replaced(of, offset)) {
+        for (name, groups) in
+            outcome.timeline.group_figures(|of, offset| superseded.is_replaced(of, offset))
+        {
             let Some(topic) = topics.get_mut(name.as_str()) else { continue };
-            (topic.processed, topic.reprocessed) = (Some(groups.processed), Some(groups.reprocessed));
+            (topic.processed, topic.reprocessed) =
+                (Some(groups.processed), Some(groups.reprocessed));
             topic.skipped = Some(groups.skipped);
             topic.dead_lettered = Some(groups.dead_lettered).filter(|records| *records > 0);
         }
         let mut latencies: BTreeMap<Name, Vec<u64>> = BTreeMap::new();
-        // The caller gives an only topic the latency of the run, which saves a pass over the records.
+        // The caller gives an only topic the latency of the run, which saves a pass over the
+        // records.
         if topics.len() > 1 {
             for latency in outcome.timeline.latencies() {
-                latencies.entry(topic_of(&latency.partition)).or_default().push(latency.took.as_nanos() as u64);
+                latencies
+                    .entry(topic_of(&latency.partition))
+                    .or_default()
+                    .push(latency.took.as_nanos() as u64);
             }
         }
         for (name, topic) in &mut topics {
@@ -100,12 +114,17 @@ impl TopicReport {
             }
         }
         for reading in &consumers.partitions {
-            let Some(topic) = topics.get_mut(topic_of(&reading.partition).as_str()) else { continue };
+            let Some(topic) = topics.get_mut(topic_of(&reading.partition).as_str()) else {
+                continue;
+            };
             topic.counts.unprocessed += reading.unprocessed;
             topic.lag = topic.lag.max(Some(reading.lag));
-            topic.processing_delay_ms = topic
-                .processing_delay_ms
-                .max(reading.longest.or(reading.first_unprocessed).and(Some(reading.processing_delay_ms)));
+            topic.processing_delay_ms = topic.processing_delay_ms.max(
+                reading
+                    .longest
+                    .or(reading.first_unprocessed)
+                    .and(Some(reading.processing_delay_ms)),
+            );
             *topic.overtaken.get_or_insert(0) += reading.overtaken;
             // A group that has processed nothing has these figures too.
             for figure in [&mut topic.processed, &mut topic.reprocessed, &mut topic.skipped] {
@@ -119,7 +138,8 @@ impl TopicReport {
         self.repeated
     }
 
-    /// The value of one of the [`TOPIC_METRICS`](faultline_scenario::TOPIC_METRICS), if the run measured it.
+    /// The value of one of the [`TOPIC_METRICS`](faultline_scenario::TOPIC_METRICS), if the run
+    /// measured it.
     pub fn metric(&self, metric: &str) -> Option<u64> {
         if metric == Anomaly::Duplicate.name() {
             return Some(self.duplicated);
@@ -163,14 +183,19 @@ impl TopicReport {
 }
 
 impl RunReport {
-    /// Counts the repeated records of the run and of each topic. A sum of the parts would count some of them twice.
+    /// Counts the repeated records of the run and of each topic. A sum of the parts would count
+    /// some of them twice.
     pub(crate) fn count_repeated(&mut self, outcome: &RunOutcome, anomalies: &Anomalies) {
-        let duplicated = anomalies.evidence(Anomaly::Duplicate).iter().filter_map(|case| match case {
-            Evidence::Duplicate(of) => Some((Name::of(&of.key), Identity::of(of.offsets[0], of.value.as_u64()))),
-            _ => None,
-        });
+        let duplicated =
+            anomalies.evidence(Anomaly::Duplicate).iter().filter_map(|case| match case {
+                Evidence::Duplicate(of) => {
+                    Some((Name::of(&of.key), Identity::of(of.offsets[0], of.value.as_u64())))
+                }
+                _ => None,
+            });
         let of_programs = self.applications.iter().flat_map(|of| of.repeated.iter().copied());
-        let records: FxHashSet<_> = duplicated.chain(outcome.timeline.reprocessed()).chain(of_programs).collect();
+        let records: FxHashSet<_> =
+            duplicated.chain(outcome.timeline.reprocessed()).chain(of_programs).collect();
         for (partition, _) in records {
             self.repeated += 1;
             if let Some(topic) = self.topics.get_mut(topic_of(&partition).as_str()) {
@@ -183,13 +208,20 @@ impl RunReport {
     pub(crate) fn topic_rows(&self) -> Vec<(&str, &TopicReport)> {
         let topics = self.topics.iter().filter(|_| self.topics.len() > 1);
         let mut topics: Vec<_> = topics.map(|(name, topic)| (name.as_str(), topic)).collect();
-        topics.sort_by_cached_key(|(name, topic)| std::cmp::Reverse((self.refutes_topic(name), topic.harm())));
+        topics.sort_by_cached_key(|(name, topic)| {
+            std::cmp::Reverse((self.refutes_topic(name), topic.harm()))
+        });
         topics
     }
 }
 
-/// Whether a producer waits for acknowledgements, of `topic` or of any topic. A command shows that by getting one.
-pub(crate) fn waits_for_acks(variant: &Variant, outcome: &RunOutcome, topic: Option<&String>) -> bool {
+/// Whether a producer waits for acknowledgements, of `topic` or of any topic. A command shows that
+/// by getting one.
+pub(crate) fn waits_for_acks(
+    variant: &Variant,
+    outcome: &RunOutcome,
+    topic: Option<&String>,
+) -> bool {
     let is_wanted = |own: &str| topic.is_none_or(|topic| topic == own);
     let mut acked = outcome.timeline.latencies();
     variant.producers().any(|(own, _, config)| config.acks != Acks::Zero && is_wanted(own))

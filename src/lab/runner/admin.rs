@@ -21,7 +21,13 @@ pub struct AdminContext {
 }
 
 /// Sends the request that `action` stands for.
-pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminContext, net: &mut Endpoint) {
+pub fn send(
+    action: &AdminAction,
+    admin: &mut Admin,
+    now: Time,
+    context: &AdminContext,
+    net: &mut Endpoint,
+) {
     let AdminContext { partitions, topics, brokers, controllers } = context;
     let name = |topic: &String| TopicName(StrBytes::from_string(topic.clone()));
     match action {
@@ -30,9 +36,17 @@ pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminC
             admin.create_partitions(now, &BTreeMap::from([(name(topic), *count)]), net);
         }
         AdminAction::MoveReplica { broker, log_dir, .. } => {
-            admin.move_replicas(now, brokers[*broker as usize - 1].clone(), format!("data-{log_dir}"), partitions, net);
+            admin.move_replicas(
+                now,
+                brokers[*broker as usize - 1].clone(),
+                format!("data-{log_dir}"),
+                partitions,
+                net,
+            );
         }
-        AdminAction::UnregisterBroker(id) => drop(admin.unregister_broker(now, BrokerId(*id as i32), net)),
+        AdminAction::UnregisterBroker(id) => {
+            admin.unregister_broker(now, BrokerId(*id as i32), net);
+        }
         AdminAction::AddController(number) => {
             let (id, address) = controllers[*number as usize - 1].clone();
             admin.change_voter(now, id, Some(address), net);
@@ -48,7 +62,10 @@ pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminC
         }
         AdminAction::DeleteTopic { topic } => drop(admin.delete_topics(now, &[name(topic)], net)),
         AdminAction::CreateTopic { topic, partitions, replication_factor } => {
-            let known = topics.iter().find(|known| known.name == *topic).expect("checked when the scenario was read");
+            let known = topics
+                .iter()
+                .find(|known| known.name == *topic)
+                .expect("checked when the scenario was read");
             let new = NewTopic {
                 assignments: Vec::new(),
                 name: topic.clone(),
@@ -60,7 +77,8 @@ pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminC
         }
         AdminAction::DeleteRecords { before, .. } => {
             let before = before.map(|offset| Offset(i64::try_from(offset).unwrap_or(i64::MAX)));
-            let offsets = partitions.iter().map(|partition| (*partition, before.unwrap_or(HIGH_WATERMARK)));
+            let offsets =
+                partitions.iter().map(|partition| (*partition, before.unwrap_or(HIGH_WATERMARK)));
             admin.delete_records(now, offsets.collect(), net);
         }
         AdminAction::ResetOffsets { group, to, .. } => {
@@ -72,7 +90,8 @@ pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminC
         }
         AdminAction::CancelReassignment { .. } => drop(admin.reassign(now, partitions, None, net)),
         AdminAction::AlterConfig { topic, config } => {
-            let configs = config.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+            let configs =
+                config.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
             admin.alter_configs(now, topic.as_ref().map(name).as_ref(), &configs, net);
         }
     }

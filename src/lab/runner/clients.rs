@@ -1,12 +1,14 @@
-//! The Kafka clients that a workload drives: ours, or external ones that a testbed provides, such as Kafka's own in a
-//! JVM. The application around a client is the same code in both cases, so both write the same history.
+//! The Kafka clients that a workload drives: ours, or external ones that a testbed provides, such
+//! as Kafka's own in a JVM. The application around a client is the same code in both cases, so both
+//! write the same history.
 
 use std::rc::Rc;
 use std::vec::Drain;
 
 use faultline_client::{
-    Attempt, ClientError, CommitId, CommitResult, ConsumerError, ConsumerGroupMetadata, ConsumerRecord, DeliveryReport,
-    GroupError, GroupNotice, PositionReset, ProducerRecord, RebalanceEvent, RecordId, TransactionState, Wait,
+    Attempt, ClientError, CommitId, CommitResult, ConsumerError, ConsumerGroupMetadata,
+    ConsumerRecord, DeliveryReport, GroupError, GroupNotice, PositionReset, ProducerRecord,
+    RebalanceEvent, RecordId, TransactionState, Wait,
 };
 use faultline_config::{ConsumerConfig, ProducerConfig};
 use faultline_protocol::detail::PositionStep;
@@ -20,9 +22,18 @@ use crate::testbed::Testbed;
 
 /// A client library that runs outside this process.
 pub trait ExternalClients {
-    fn producer(self: Rc<Self>, machine: Name, config: &ProducerConfig) -> Box<dyn ExternalProducer>;
-    fn consumer(self: Rc<Self>, machine: Name, config: &ConsumerConfig) -> Box<dyn ExternalConsumer>;
-    /// Runs a process whose clients are all external. The process takes a step for each of their replies.
+    fn producer(
+        self: Rc<Self>,
+        machine: Name,
+        config: &ProducerConfig,
+    ) -> Box<dyn ExternalProducer>;
+    fn consumer(
+        self: Rc<Self>,
+        machine: Name,
+        config: &ConsumerConfig,
+    ) -> Box<dyn ExternalConsumer>;
+    /// Runs a process whose clients are all external. The process takes a step for each of their
+    /// replies.
     fn drive(
         self: Rc<Self>,
         machine: Name,
@@ -43,24 +54,34 @@ pub enum Clients {
 impl Clients {
     pub fn producer(&self, world: &World, config: ProducerConfig) -> Producer {
         match self {
-            Clients::Own(bootstrap) => Producer::Own(faultline_client::Producer::new(world, config, bootstrap.clone())),
-            Clients::External(library, machine) => Producer::External(library.clone().producer(*machine, &config)),
+            Clients::Own(bootstrap) => {
+                Producer::Own(faultline_client::Producer::new(world, config, bootstrap.clone()))
+            }
+            Clients::External(library, machine) => {
+                Producer::External(library.clone().producer(*machine, &config))
+            }
         }
     }
 
     pub fn consumer(&self, world: &World, config: ConsumerConfig) -> Consumer {
         match self {
-            Clients::Own(bootstrap) => Consumer::Own(faultline_client::Consumer::new(world, config, bootstrap.clone())),
-            Clients::External(library, machine) => Consumer::External(library.clone().consumer(*machine, &config)),
+            Clients::Own(bootstrap) => {
+                Consumer::Own(faultline_client::Consumer::new(world, config, bootstrap.clone()))
+            }
+            Clients::External(library, machine) => {
+                Consumer::External(library.clone().consumer(*machine, &config))
+            }
         }
     }
 }
 
-/// Declares a client that passes each method on to ours or to an external one, and the trait of the external one. After
-/// `else` comes the result for an external client, which then needs no such method.
+/// Declares a client that passes each method on to ours or to an external one, and the trait of the
+/// external one. After `else` comes the result for an external client, which then needs no such
+/// method.
 macro_rules! either {
     ($type:ident, $external:ident {$(
-        fn $name:ident(self: $this:ty $(, $argument:ident: $kind:ty)*) $(-> $result:ty)? $({ else $fallback:expr })?;
+        fn $name:ident(self: $this:ty $(, $argument:ident: $kind:ty)*) $(-> $result:ty)? $(
+            { else $fallback:expr })?;
     )*}) => {
         #[allow(clippy::large_enum_variant, reason = "a run has few clients")]
         pub enum $type {
@@ -71,7 +92,8 @@ macro_rules! either {
         /// Each method does what the method with the same name does in `faultline_client`.
         #[allow(unused_variables, reason = "a fallback ignores its arguments")]
         pub trait $external {
-            $(either!(@method [fn $name(self: $this $(, $argument: $kind)*) $(-> $result)?] $($fallback)?);)*
+            $(either!(@method [fn $name(self: $this $(, $argument: $kind)*) $(-> $result)?] $(
+                $fallback)?);)*
 
             /// Stops the client as a crash does.
             fn kill(&mut self);
@@ -115,7 +137,8 @@ either!(Producer, ExternalProducer {
     fn init_transactions(self: &mut Self, now: Time, net: &mut Endpoint);
     fn begin_transaction(self: &mut Self);
     fn send_offsets_to_transaction(
-        self: &mut Self, now: Time, group: ConsumerGroupMetadata, offsets: Offsets, net: &mut Endpoint
+        self: &mut Self, now: Time, group: ConsumerGroupMetadata, offsets: Offsets,
+            net: &mut Endpoint
     );
     fn end_transaction(self: &mut Self, now: Time, is_commit: bool, net: &mut Endpoint);
     fn may_have_committed(self: &Self) -> bool;
@@ -141,7 +164,12 @@ either!(Consumer, ExternalConsumer {
         self: &mut Self, now: Time, offsets: Option<Offsets>, is_sync: bool, net: &mut Endpoint
     ) -> Option<CommitId>;
     fn is_committing(self: &Self, id: CommitId) -> bool;
-    fn store(self: &mut Self, partition: &TopicPartition, next: Offset, epoch: LeaderEpoch) { else () };
+    fn store(
+        self: &mut Self,
+        partition: &TopicPartition,
+        next: Offset,
+        epoch: LeaderEpoch
+    ) { else () };
     fn rejoin_in_background(self: &mut Self, now: Time, net: &mut Endpoint) { else () };
     fn close(self: &mut Self, now: Time, net: &mut Endpoint);
     fn is_closed(self: &Self) -> bool;

@@ -37,7 +37,8 @@ pub struct Cluster {
     pub brokers: u32,
     /// The machine names of the controllers.
     pub controllers: Vec<String>,
-    /// The broker and the controller of each combined node. They are two machines that suffer the same faults.
+    /// The broker and the controller of each combined node. They are two machines that suffer the
+    /// same faults.
     pub combined: Vec<(String, String)>,
     configs: Configs,
     admins: Rc<Cell<u32>>,
@@ -73,8 +74,14 @@ impl Configs {
 
 impl Cluster {
     /// Describes the cluster of a variant. The caller starts its servers with `configs`.
-    pub fn new(testbed: Rc<dyn Testbed>, recorder: Recorder, variant: &Variant, configs: Configs) -> Cluster {
-        let (brokers, controllers) = (variant.cluster.brokers, controllers(variant.cluster.controllers));
+    pub fn new(
+        testbed: Rc<dyn Testbed>,
+        recorder: Recorder,
+        variant: &Variant,
+        configs: Configs,
+    ) -> Cluster {
+        let (brokers, controllers) =
+            (variant.cluster.brokers, controllers(variant.cluster.controllers));
         Cluster {
             testbed,
             recorder,
@@ -98,14 +105,18 @@ impl Cluster {
         }
         recorder.state().cluster.quorum.voters = voters.len();
         let first = &voters[..voters.len() - variant.cluster.observers as usize];
-        let initial = (config.kraft_version > 0)
-            .then(|| faultline_controller::initial_voters(first, Testbed::rng(sim, "initial-voters")));
-        let log_dir = if variant.cluster.is_combined { &variant.cluster.log_dirs[0] } else { "data" };
+        let initial = (config.kraft_version > 0).then(|| {
+            faultline_controller::initial_voters(first, Testbed::rng(sim, "initial-voters"))
+        });
+        let log_dir =
+            if variant.cluster.is_combined { &variant.cluster.log_dirs[0] } else { "data" };
         for (node_id, listen) in voters.clone() {
             let machine = listen.host.clone();
             let controller = ControllerConfig::new(node_id, &voters, config.clone(), log_dir);
-            // Only the first disk is formatted with voters. A controller with a later one is an observer.
-            let to_format = Rc::new(Cell::new(initial.clone().filter(|_| first.contains(&(node_id, listen)))));
+            // Only the first disk is formatted with voters. A controller with a later one is an
+            // observer.
+            let to_format =
+                Rc::new(Cell::new(initial.clone().filter(|_| first.contains(&(node_id, listen)))));
             let (sink, latest) = (observer.clone(), configs.clone());
             sim.add_machine(&machine.clone(), true, move |world, net| {
                 let (controller, sink) = (controller.clone(), sink.clone());
@@ -128,7 +139,11 @@ impl Cluster {
                 controllers: voters.clone(),
                 config: config.clone(),
                 log_dirs: variant.cluster.log_dirs.clone(),
-                rack: variant.cluster.rack_aware.then(|| variant.cluster.racks.get(i).cloned()).flatten(),
+                rack: variant
+                    .cluster
+                    .rack_aware
+                    .then(|| variant.cluster.racks.get(i).cloned())
+                    .flatten(),
             };
             let (sink, latest, place) = (observer.clone(), configs.clone(), sim.clone());
             let machine = recorder.host(&machine_of(id));
@@ -159,9 +174,13 @@ impl Cluster {
         }
     }
 
-    /// The value of `bootstrap.servers`. It has host names, which stay valid when a broker changes its address.
+    /// The value of `bootstrap.servers`. It has host names, which stay valid when a broker changes
+    /// its address.
     pub fn bootstrap(&self) -> Vec<HostPort> {
-        self.broker_machines().into_iter().map(|m| HostPort::new(self.recorder.host(&m), BROKER_PORT)).collect()
+        self.broker_machines()
+            .into_iter()
+            .map(|m| HostPort::new(self.recorder.host(&m), BROKER_PORT))
+            .collect()
     }
 
     pub fn broker_machines(&self) -> Vec<String> {
@@ -183,37 +202,45 @@ impl Cluster {
         }
     }
 
-    pub fn admin_context(&self, partitions: Vec<TopicPartition>, topics: Vec<Topic>) -> AdminContext {
+    pub fn admin_context(
+        &self,
+        partitions: Vec<TopicPartition>,
+        topics: Vec<Topic>,
+    ) -> AdminContext {
         let nodes = faultline_protocol::controller_nodes(self.controllers.len() as u32).into_iter();
-        let controllers = nodes.map(|(id, machine)| (id, HostPort::new(machine, CONTROLLER_PORT))).collect();
+        let controllers =
+            nodes.map(|(id, machine)| (id, HostPort::new(machine, CONTROLLER_PORT))).collect();
         AdminContext { partitions, topics, brokers: self.bootstrap(), controllers }
     }
 
-    /// Sends one administrative request from a new machine, and returns that machine's name. The result appears in
-    /// `admin_done` under this name.
+    /// Sends one administrative request from a new machine, and returns that machine's name. The
+    /// result appears in `admin_done` under this name.
     pub fn administer(&self, request: AdminRequest) -> String {
         self.admins.set(self.admins.get() + 1);
         let name = format!("admin-{}", self.admins.get());
         let machine = name.clone();
         self.add_client(&name, Duration::ZERO, move |world, bootstrap, recorder| {
-            let (give_up_at, admin) = (world.now() + ADMIN_TIMEOUT, Admin::new(&world, &machine, bootstrap));
+            let (give_up_at, admin) =
+                (world.now() + ADMIN_TIMEOUT, Admin::new(&world, &machine, bootstrap));
             AdminProcess { admin, world, request, recorder, machine, give_up_at, finished: false }
         });
         name
     }
 
-    /// Adds the machine of a client, whose process begins after `delay`. `open` makes the process from the machine's
-    /// world and `bootstrap.servers`, again at each boot.
+    /// Adds the machine of a client, whose process begins after `delay`. `open` makes the process
+    /// from the machine's world and `bootstrap.servers`, again at each boot.
     pub fn add_client<P: Process + 'static>(
         &self,
         name: &str,
         delay: Duration,
         open: impl FnOnce(World, Vec<HostPort>, Recorder) -> P + Clone + 'static,
     ) {
-        let (testbed, bootstrap, recorder) = (self.testbed.clone(), self.bootstrap(), self.recorder.clone());
+        let (testbed, bootstrap, recorder) =
+            (self.testbed.clone(), self.bootstrap(), self.recorder.clone());
         let start = testbed.now() + delay;
         let boot = move |world, net| -> ProcessFuture {
-            let (testbed, bootstrap, recorder) = (testbed.clone(), bootstrap.clone(), recorder.clone());
+            let (testbed, bootstrap, recorder) =
+                (testbed.clone(), bootstrap.clone(), recorder.clone());
             let open = open.clone();
             let program = program(net, move || Some(open(world, bootstrap, recorder)));
             if testbed.now() >= start {
@@ -232,7 +259,8 @@ impl Cluster {
         self.testbed.add_machine(&host, false, Box::new(boot));
     }
 
-    /// Adds the machine of a later client. A link that is cut before that client starts is then cut for it too.
+    /// Adds the machine of a later client. A link that is cut before that client starts is then cut
+    /// for it too.
     pub fn reserve(&self, name: &str) {
         self.reserved.borrow_mut().insert(name.to_owned(), None);
         let (reserved, own) = (self.reserved.clone(), name.to_owned());
@@ -253,7 +281,8 @@ impl Cluster {
         open: impl FnOnce(World, Clients, Recorder) -> P + Clone + 'static,
     ) {
         let Some(library) = self.testbed.external_clients() else {
-            let open = move |world, bootstrap, recorder| open(world, Clients::Own(bootstrap), recorder);
+            let open =
+                move |world, bootstrap, recorder| open(world, Clients::Own(bootstrap), recorder);
             return self.add_client(&name, delay, open);
         };
         let captured = (self.testbed.clone(), self.recorder.clone(), library, open);
@@ -276,9 +305,12 @@ pub fn voters(variant: &Variant, port: u16) -> Vec<(BrokerId, HostPort)> {
     nodes.map(|(id, machine)| (id, HostPort::new(machine, port))).collect()
 }
 
-/// Runs the process that `open` returns, if any, until it finishes. This is a single future without nested ones,
-/// because it is polled for every event.
-fn program<P: Process + 'static>(mut net: Endpoint, open: impl FnOnce() -> Option<P> + 'static) -> ProcessFuture {
+/// Runs the process that `open` returns, if any, until it finishes. This is a single future without
+/// nested ones, because it is polled for every event.
+fn program<P: Process + 'static>(
+    mut net: Endpoint,
+    open: impl FnOnce() -> Option<P> + 'static,
+) -> ProcessFuture {
     if let Endpoint::Real(_) = net {
         return Box::pin(async move {
             if let Some(mut process) = open() {
@@ -326,13 +358,21 @@ struct AdminProcess {
 impl AdminProcess {
     /// No server reports a reset of offsets, because it looks like any commit there.
     fn record(&self, outcome: &AdminOutcome) {
-        let AdminRequest::Act(fault, AdminAction::ResetOffsets { group, .. }, _) = &self.request else { return };
+        let AdminRequest::Act(fault, AdminAction::ResetOffsets { group, .. }, _) = &self.request
+        else {
+            return;
+        };
         let AdminOutcome::OffsetsReset(offsets) = outcome else { return };
         let mut state = self.recorder.state();
         for (partition, offset) in offsets {
             let (group, partition) = (Name::of(group), state.topics.latest(partition.plain()).name);
             let what = TraceKind::OffsetReset { group, partition, offset: offset.0 };
-            state.push_because(self.world.now(), Name::of(&self.machine), what, Some(Because::Fault(*fault as u32)));
+            state.push_because(
+                self.world.now(),
+                Name::of(&self.machine),
+                what,
+                Some(Because::Fault(*fault as u32)),
+            );
         }
     }
 
@@ -361,7 +401,9 @@ impl Process for AdminProcess {
             AdminRequest::CreateTopics(topics) => {
                 self.admin.create_topics(now, topics, net);
             }
-            AdminRequest::Act(_, action, context) => admin::send(action, &mut self.admin, now, context, net),
+            AdminRequest::Act(_, action, context) => {
+                admin::send(action, &mut self.admin, now, context, net)
+            }
         }
         self.step();
     }

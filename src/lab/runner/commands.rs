@@ -1,7 +1,8 @@
 //! The interface to users' commands, which run as machines of a simulation.
 //!
-//! Running a command needs a tracer of system calls and TLS, which take long to build. So `faultline-services`
-//! implements [`Launcher`], and only the programs that need it link that crate and [`install`] it.
+//! Running a command needs a tracer of system calls and TLS, which take long to build. So
+//! `faultline-services` implements [`Launcher`], and only the programs that need it link that crate
+//! and [`install`] it.
 
 use std::pin::Pin;
 use std::sync::OnceLock;
@@ -26,7 +27,8 @@ pub trait Launcher: Sync {
     ) -> Result<(), String>;
 }
 
-/// Lets the commands finish their work, runs their checks, and ends them. The run awaits it after all faults are healed.
+/// Lets the commands finish their work, runs their checks, and ends them. The run awaits it after
+/// all faults are healed.
 pub type Finish = Pin<Box<dyn Future<Output = ()>>>;
 
 static LAUNCHER: OnceLock<&dyn Launcher> = OnceLock::new();
@@ -43,5 +45,8 @@ pub fn is_installed() -> bool {
 
 /// The error says what the run waits for in vain.
 pub(crate) fn launcher() -> Result<&'static dyn Launcher, String> {
-    LAUNCHER.get().copied().ok_or_else(|| "a command, which only `faultline-tools` can start".to_owned())
+    LAUNCHER
+        .get()
+        .copied()
+        .ok_or_else(|| "a command, which only `faultline-tools` can start".to_owned())
 }

@@ -1,4 +1,5 @@
-//! Runs a scenario on a simulated cluster or another [`testbed`], with workloads, a nemesis and an invariant checker.
+//! Runs a scenario on a simulated cluster or another [`testbed`], with workloads, a nemesis and an
+//! invariant checker.
 //!
 //! [`run::run_one`] takes a scenario, a variant and a seed, and returns a
 //! [`RunOutcome`](faultline_judge::RunOutcome).

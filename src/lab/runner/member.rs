@@ -1,5 +1,6 @@
-//! The application around the consumer of one group member. It polls, processes the records for as long as the scenario
-//! says, and commits before or after that. It may stop, fail or crash, and then restart.
+//! The application around the consumer of one group member. It polls, processes the records for as
+//! long as the scenario says, and commits before or after that. It may stop, fail or crash, and
+//! then restart.
 
 mod application;
 
@@ -7,8 +8,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use faultline_client::{CommitId, CommitResult, GroupError, GroupNotice, ProducerRecord, RebalanceEvent, Wait};
-use faultline_config::{Commits, ConsumerConfig, GroupProtocol, Heartbeats, OffsetReset, ProducerConfig, Stores};
+use faultline_client::{
+    CommitId, CommitResult, GroupError, GroupNotice, ProducerRecord, RebalanceEvent, Wait,
+};
+use faultline_config::{
+    Commits, ConsumerConfig, GroupProtocol, Heartbeats, OffsetReset, ProducerConfig, Stores,
+};
 use faultline_judge::state::groups::DeliveryGuarantee;
 use faultline_protocol::detail::Detail;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
@@ -24,7 +29,9 @@ use serde_json::Value as Json;
 use super::clients::{Clients, Consumer};
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
 use super::transactions::{End, RESTART_DELAY, Writer};
-use super::workload::{into_value, number_of, payload, sample_of, sample_value, trace_resets_and_errors};
+use super::workload::{
+    into_value, number_of, payload, sample_of, sample_value, trace_resets_and_errors,
+};
 
 /// The settings of one member.
 #[derive(Clone, Debug)]
@@ -38,8 +45,8 @@ pub struct MemberSpec {
     pub config: ConsumerConfig,
     /// The time at which the workloads began.
     pub started_at: Time,
-    /// Idle connections are dropped or closed sooner than a rebalance may take, so every JoinGroup response can get
-    /// lost.
+    /// Idle connections are dropped or closed sooner than a rebalance may take, so every JoinGroup
+    /// response can get lost.
     pub loses_idle_connections: bool,
 }
 
@@ -47,10 +54,12 @@ impl MemberSpec {
     fn guarantee(&self) -> DeliveryGuarantee {
         let Membership { commit, ending, seek, workers, output, queue, .. } = &self.membership;
         let most = self.membership.processing + self.membership.processing_spread;
-        let batch = most.saturating_mul(u32::try_from(self.config.max_poll_records).unwrap_or(u32::MAX));
+        let batch =
+            most.saturating_mul(u32::try_from(self.config.max_poll_records).unwrap_or(u32::MAX));
         let commits_too_much = match commit {
             CommitStyle::Before => true,
-            // Workers commit past the last finished record, even if earlier ones are still in progress.
+            // Workers commit past the last finished record, even if earlier ones are still in
+            // progress.
             CommitStyle::After if *workers > 1 => true,
             // The offsets are committed together with the output.
             CommitStyle::Transaction => false,
@@ -71,14 +80,16 @@ impl MemberSpec {
         let reads_all = self.config.auto_offset_reset == OffsetReset::Earliest && !passes_over;
         let loses_session = self.config.client.heartbeats == Heartbeats::BetweenRecords
             && batch + self.config.heartbeat_interval >= self.config.session_timeout;
-        let stays_paused = self.membership.pause.is_some_and(|pause| pause.lasts > Duration::from_secs(300));
+        let stays_paused =
+            self.membership.pause.is_some_and(|pause| pause.lasts > Duration::from_secs(300));
         DeliveryGuarantee {
             keeps_up: !stays_paused
                 && !self.loses_idle_connections
                 && batch < self.config.max_poll_interval
                 && !loses_session,
             is_at_least_once: reads_all && !commits_too_much,
-            // A member that writes continues to the end, because the final read waits for its records.
+            // A member that writes continues to the end, because the final read waits for its
+            // records.
             reaches_end: match output {
                 Some(_) => self.config.auto_offset_reset != OffsetReset::None,
                 None => reads_all && !commits_too_much,
@@ -135,7 +146,8 @@ pub struct Work {
     value: Json,
     /// The `value` of a JSON record.
     sample: Option<u64>,
-    /// The time at which its worker finishes it, if there are several workers. After a failure it is retried then.
+    /// The time at which its worker finishes it, if there are several workers. After a failure it
+    /// is retried then.
     done_at: Time,
     failures: u32,
     /// The member has not lost the partition since the poll, so it may commit the record.
@@ -161,8 +173,9 @@ pub struct MemberProcess {
     planned_calls: VecDeque<(Time, ConsumerCall)>,
     /// The offsets that its workers have committed.
     done: BTreeMap<TopicPartition, Offset>,
-    /// The leader epoch of the last polled record. A transaction commits it with the offset, so that the next owner
-    /// does not believe a deposed leader (`ConsumerRecords.nextOffsets`, KIP-1094).
+    /// The leader epoch of the last polled record. A transaction commits it with the offset, so
+    /// that the next owner does not believe a deposed leader (`ConsumerRecords.nextOffsets`,
+    /// KIP-1094).
     epochs: BTreeMap<TopicPartition, LeaderEpoch>,
     rng: Rng,
     /// The records that it has processed since it last printed.
@@ -188,7 +201,12 @@ pub struct MemberProcess {
 }
 
 impl MemberProcess {
-    pub fn new(world: World, spec: MemberSpec, clients: Clients, recorder: Recorder) -> MemberProcess {
+    pub fn new(
+        world: World,
+        spec: MemberSpec,
+        clients: Clients,
+        recorder: Recorder,
+    ) -> MemberProcess {
         let consumer = clients.consumer(&world, spec.config.clone());
         let process = recorder.new_process(world.now(), spec.name);
         let ending = spec.membership.ending;
@@ -242,12 +260,22 @@ impl MemberProcess {
     fn subscribe(&mut self) {
         let now = self.world.now();
         let topics = self.spec.copy.iter().chain([&self.spec.topic]);
-        self.consumer.subscribe(topics.clone().map(|topic| TopicName(StrBytes::from_string(topic.clone()))).collect());
+        self.consumer.subscribe(
+            topics.clone().map(|topic| TopicName(StrBytes::from_string(topic.clone()))).collect(),
+        );
         let mut state = self.recorder.state();
-        let partitions = Vec::from_iter(topics.flat_map(|topic| state.cluster.partitions_of(topic)));
-        let names: Vec<TopicPartition> = partitions.iter().map(|partition| partition.plain()).collect();
-        state.cluster.groups.add_member(self.who(), &names, self.spec.guarantee(), self.spec.keeps_place());
-        let (group, instance) = (Name::of(self.who().0), self.spec.config.group_instance_id.as_deref().map(Name::of));
+        let partitions =
+            Vec::from_iter(topics.flat_map(|topic| state.cluster.partitions_of(topic)));
+        let names: Vec<TopicPartition> =
+            partitions.iter().map(|partition| partition.plain()).collect();
+        state.cluster.groups.add_member(
+            self.who(),
+            &names,
+            self.spec.guarantee(),
+            self.spec.keeps_place(),
+        );
+        let (group, instance) =
+            (Name::of(self.who().0), self.spec.config.group_instance_id.as_deref().map(Name::of));
         state.note(now, self.spec.name, Detail::MemberStarted { group, instance });
         state.subscribed(now, self.process, &partitions, &self.spec.membership.group);
     }
@@ -255,7 +283,9 @@ impl MemberProcess {
     fn step(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
         self.restart_if_due(now);
-        if self.recorder.state().mirroring.failover.is_some() && !matches!(self.activity, Activity::Down) {
+        if self.recorder.state().mirroring.failover.is_some()
+            && !matches!(self.activity, Activity::Down)
+        {
             self.exit(now);
             self.recorder.state().mirroring.departed.push((self.spec.name, 0));
         }
@@ -274,14 +304,18 @@ impl MemberProcess {
                 Activity::Processing(until) if until <= now => self.process_next(now, net),
                 Activity::Processing(_) => self.fill_queue(now, net),
                 Activity::Writing => self.write(now, net),
-                Activity::Polling if self.spec.membership.queue.is_some() => self.fill_queue(now, net),
+                Activity::Polling if self.spec.membership.queue.is_some() => {
+                    self.fill_queue(now, net)
+                }
                 Activity::Polling => self.poll(now, net),
             };
             if !continues {
                 break;
             }
         }
-        self.recorder.state().note_waits(now, self.spec.name, &self.spec.topic, |waits| self.waits(waits));
+        self.recorder
+            .state()
+            .note_waits(now, self.spec.name, &self.spec.topic, |waits| self.waits(waits));
     }
 
     /// What the application waits for comes before the waits of its consumer.
@@ -328,16 +362,18 @@ impl MemberProcess {
         self.note_polled(now, &records);
         let samples = samples.into_iter().chain(std::iter::repeat(None));
         let queued = self.batch.len();
-        self.batch.extend(records.into_iter().zip(samples).map(|((partition, offset, value), sample)| Work {
-            placement: self.recorder.state().placement(self.spec.name, partition),
-            partition,
-            offset,
-            value,
-            sample,
-            done_at: now,
-            failures: 0,
-            is_owned: true,
-        }));
+        self.batch.extend(records.into_iter().zip(samples).map(
+            |((partition, offset, value), sample)| Work {
+                placement: self.recorder.state().placement(self.spec.name, partition),
+                partition,
+                offset,
+                value,
+                sample,
+                done_at: now,
+                failures: 0,
+                is_owned: true,
+            },
+        ));
         if self.spec.membership.workers > 1 {
             self.assign_to_workers(now, queued);
         }
@@ -346,7 +382,8 @@ impl MemberProcess {
             self.process_first(now);
         }
         let waits = self.spec.membership.queue.is_none();
-        let is_of_client = self.spec.config.enable_auto_commit && self.spec.config.commits() == Commits::BeforeReturn;
+        let is_of_client = self.spec.config.enable_auto_commit
+            && self.spec.config.commits() == Commits::BeforeReturn;
         if (self.spec.membership.commit == CommitStyle::Before || is_of_client)
             && let Some(id) = self.consumer.commit(now, None, waits, net).filter(|_| waits)
         {
@@ -355,11 +392,12 @@ impl MemberProcess {
         true
     }
 
-    /// Each record after the `queued` ones goes to the worker that is free first. The batch is in the order in which
-    /// they are done.
+    /// Each record after the `queued` ones goes to the worker that is free first. The batch is in
+    /// the order in which they are done.
     fn assign_to_workers(&mut self, now: Time, queued: usize) {
         let busy = self.batch.range(..queued).rev().map(|work| work.done_at.max(now));
-        let mut free_at = Vec::from_iter(busy.chain(std::iter::repeat(now)).take(self.spec.membership.workers));
+        let mut free_at =
+            Vec::from_iter(busy.chain(std::iter::repeat(now)).take(self.spec.membership.workers));
         for index in queued..self.batch.len() {
             let takes = self.draw_processing();
             let worker = free_at.iter_mut().min().expect("there is more than one");
@@ -372,7 +410,11 @@ impl MemberProcess {
     fn draw_processing(&mut self) -> Duration {
         let Membership { processing, processing_spread, .. } = &self.spec.membership;
         let more = u64::try_from(processing_spread.as_nanos()).unwrap_or(u64::MAX);
-        if more == 0 { *processing } else { *processing + Duration::from_nanos(self.rng.random_range(0..=more)) }
+        if more == 0 {
+            *processing
+        } else {
+            *processing + Duration::from_nanos(self.rng.random_range(0..=more))
+        }
     }
 
     /// Begins with the batch, or continues with it.
@@ -386,11 +428,23 @@ impl MemberProcess {
         self.activity = Activity::Processing(done_at);
     }
 
-    /// Commits the offset after a record that a worker has finished, unless a later one is committed already.
-    fn commit_done(&mut self, now: Time, partition: TopicPartition, next: Offset, net: &mut Endpoint) {
+    /// Commits the offset after a record that a worker has finished, unless a later one is
+    /// committed already.
+    fn commit_done(
+        &mut self,
+        now: Time,
+        partition: TopicPartition,
+        next: Offset,
+        net: &mut Endpoint,
+    ) {
         if self.done.get(&partition).is_none_or(|done| *done < next) {
             self.done.insert(partition, next);
-            self.consumer.commit(now, Some(vec![(partition.plain(), next, LeaderEpoch::NONE)]), false, net);
+            self.consumer.commit(
+                now,
+                Some(vec![(partition.plain(), next, LeaderEpoch::NONE)]),
+                false,
+                net,
+            );
         }
     }
 
@@ -399,7 +453,8 @@ impl MemberProcess {
         let state = &mut *state;
         let mut batches = Vec::new();
         for of_partition in records.chunk_by(|a, b| a.0 == b.0) {
-            let ((partition, first, _), (_, last, _)) = (&of_partition[0], &of_partition[of_partition.len() - 1]);
+            let ((partition, first, _), (_, last, _)) =
+                (&of_partition[0], &of_partition[of_partition.len() - 1]);
             batches.push((*partition, first.0..=last.0));
             state.cluster.groups.polled(&self.spec.membership.group, partition, *last + 1);
             if self.fresh.remove(&partition.plain()) {
@@ -460,7 +515,8 @@ impl MemberProcess {
             if self.writer.is_none() || number.is_none() {
                 state.cluster.groups.processed(group, &partition, offset, number);
             }
-            let what = TraceKind::Processed { partition: partition.name, offset: offset.0, value: number };
+            let what =
+                TraceKind::Processed { partition: partition.name, offset: offset.0, value: number };
             state.push_because(now, self.spec.name, what, placement);
         }
         if let Some(number) = number.filter(|_| self.writer.is_some()) {
@@ -475,8 +531,9 @@ impl MemberProcess {
         }
     }
 
-    /// Reports the consumer's positions once the workloads are over. Polled records do not always show them, because
-    /// the consumer may have begun after the last record, or a partition may end with transaction markers.
+    /// Reports the consumer's positions once the workloads are over. Polled records do not always
+    /// show them, because the consumer may have begun after the last record, or a partition may end
+    /// with transaction markers.
     fn note_positions(&self) {
         let mut state = self.recorder.state();
         if !state.cluster.groups.has_ended() {
@@ -486,7 +543,8 @@ impl MemberProcess {
         for partition in self.consumer.assignment() {
             if let Some(position) = self.consumer.position(&partition) {
                 let partition = state.topics.latest(partition);
-                is_further |= state.cluster.groups.polled(&self.spec.membership.group, &partition, position);
+                is_further |=
+                    state.cluster.groups.polled(&self.spec.membership.group, &partition, position);
             }
         }
         if is_further {
@@ -494,7 +552,8 @@ impl MemberProcess {
         }
     }
 
-    /// Writes the output of the last poll, in one transaction with the offsets after its records (KIP-447).
+    /// Writes the output of the last poll, in one transaction with the offsets after its records
+    /// (KIP-447).
     fn write(&mut self, now: Time, net: &mut Endpoint) -> bool {
         let next = self.next_offsets();
         let writer = self.writer.as_mut().expect("a member that writes has a writer");
@@ -511,13 +570,23 @@ impl MemberProcess {
         if !writer.is_ready() {
             return false;
         }
-        let output = self.spec.membership.output.as_deref().expect("a member that writes has a topic to write to");
+        let output = self
+            .spec
+            .membership
+            .output
+            .as_deref()
+            .expect("a member that writes has a topic to write to");
         let partitions = self.recorder.state().cluster.partitions_of(output);
-        // Each input partition has one output partition, so a duplicate output lands in the same partition as the
-        // first.
+        // Each input partition has one output partition, so a duplicate output lands in the same
+        // partition as the first.
         let write = |(from, _, value): &(TopicPartition, Offset, u64)| {
             // A compacted topic needs keys.
-            let sent = Sent { at: now, value: *value, record_key: Some(value.to_string()), tombstone: false };
+            let sent = Sent {
+                at: now,
+                value: *value,
+                record_key: Some(value.to_string()),
+                tombstone: false,
+            };
             Write::new(sent, partitions[from.partition as usize % partitions.len()])
         };
         writer.begin(now, self.unwritten.iter().map(write).collect());
@@ -531,19 +600,31 @@ impl MemberProcess {
         };
         while writer.send(now, record, net) {}
         let group = self.consumer.group_metadata().cloned();
-        let offset =
-            |(partition, next): (TopicPartition, Offset)| (partition.plain(), next, self.epochs[&partition.plain()]);
+        let offset = |(partition, next): (TopicPartition, Offset)| {
+            (partition.plain(), next, self.epochs[&partition.plain()])
+        };
         let offsets = next.into_iter().map(offset).collect();
         let is_exact = self.spec.membership.commit == CommitStyle::Transaction;
-        writer.end(now, End::Committed, group.filter(|_| is_exact).map(|group| (group, offsets)), net);
+        writer.end(
+            now,
+            End::Committed,
+            group.filter(|_| is_exact).map(|group| (group, offsets)),
+            net,
+        );
         true
     }
 
-    /// Counts the records of the last poll as processed, because their output is or may be committed.
+    /// Counts the records of the last poll as processed, because their output is or may be
+    /// committed.
     fn note_written(&self) {
         let mut state = self.recorder.state();
         for (partition, offset, number) in &self.unwritten {
-            state.cluster.groups.processed(&self.spec.membership.group, partition, *offset, Some(*number));
+            state.cluster.groups.processed(
+                &self.spec.membership.group,
+                partition,
+                *offset,
+                Some(*number),
+            );
         }
     }
 
@@ -601,7 +682,8 @@ impl MemberProcess {
     fn drop_work(&mut self) {
         {
             let mut state = self.recorder.state();
-            let unwritten = self.unwritten.iter().map(|(partition, offset, _)| (partition, *offset));
+            let unwritten =
+                self.unwritten.iter().map(|(partition, offset, _)| (partition, *offset));
             let unprocessed = self.batch.iter().map(|work| (&work.partition, work.offset));
             for (partition, offset) in unwritten.chain(unprocessed) {
                 state.cluster.groups.polls_again(&self.spec.membership.group, partition, offset);
@@ -634,8 +716,12 @@ impl MemberProcess {
                         SeekTo::Beginning => self.consumer.seek_to_beginning(&assigned),
                         SeekTo::End => self.consumer.seek_to_end(&assigned),
                         SeekTo::Time(time) => {
-                            let ago_ms = now.as_millis() as i64 - (self.spec.started_at + time).as_millis() as i64;
-                            let own = self.consumer.own().expect("`faultline-real` refuses this with the Java client");
+                            let ago_ms = now.as_millis() as i64
+                                - (self.spec.started_at + time).as_millis() as i64;
+                            let own = self
+                                .consumer
+                                .own()
+                                .expect("`faultline-real` refuses this with the Java client");
                             own.look_up(now, &assigned, self.world.wall_clock_ms() - ago_ms, net);
                             continue;
                         }
@@ -643,7 +729,11 @@ impl MemberProcess {
                     let mut state = self.recorder.state();
                     for partition in &assigned {
                         let partition = state.topics.latest(*partition);
-                        state.cluster.sought(self.who(), &partition, (to == SeekTo::Beginning).then_some(Offset::ZERO));
+                        state.cluster.sought(
+                            self.who(),
+                            &partition,
+                            (to == SeekTo::Beginning).then_some(Offset::ZERO),
+                        );
                     }
                 }
             }
@@ -655,7 +745,8 @@ impl MemberProcess {
         let Some(own) = self.consumer.own() else { return };
         let found = own.take_lookups().filter_map(|lookup| lookup.result.ok()).flatten();
         for (partition, offset) in found.collect::<Vec<_>>() {
-            let is_back = self.consumer.position(&partition).is_none_or(|position| offset < position);
+            let is_back =
+                self.consumer.position(&partition).is_none_or(|position| offset < position);
             let offset = Some(offset).filter(|offset| *offset >= Offset::ZERO);
             match offset {
                 Some(offset) => _ = self.consumer.seek(&partition, offset),
@@ -667,7 +758,8 @@ impl MemberProcess {
         }
     }
 
-    /// Continues once the synchronous commit has ended. The application does not retry a failed commit.
+    /// Continues once the synchronous commit has ended. The application does not retry a failed
+    /// commit.
     fn finish_commit(&mut self, now: Time, id: CommitId) -> bool {
         if self.consumer.is_committing(id) {
             return false;
@@ -690,8 +782,10 @@ impl MemberProcess {
         let Some(ending) = self.ending else { return };
         let is_due = self.spec.started_at + ending.at <= now;
         // An orderly stop lets the batch be finished.
-        let is_in_batch =
-            matches!(self.activity, Activity::Processing(_) | Activity::Committing(_) | Activity::Writing);
+        let is_in_batch = matches!(
+            self.activity,
+            Activity::Processing(_) | Activity::Committing(_) | Activity::Writing
+        );
         if !is_due || matches!(self.activity, Activity::Down | Activity::Closing) {
             return;
         }
@@ -720,8 +814,16 @@ impl MemberProcess {
             }
         }
         self.recorder.state().cluster.member_ended(now, self.who());
-        let ended = MemberEvent::Ended { closed: self.consumer.is_closed(), restarts: self.restart_at.is_some() };
-        self.recorder.state().push_because(now, self.spec.name, TraceKind::Member(ended), self.thrown.take());
+        let ended = MemberEvent::Ended {
+            closed: self.consumer.is_closed(),
+            restarts: self.restart_at.is_some(),
+        };
+        self.recorder.state().push_because(
+            now,
+            self.spec.name,
+            TraceKind::Member(ended),
+            self.thrown.take(),
+        );
         self.recorder.notify();
         self.activity = Activity::Down;
     }
@@ -754,9 +856,9 @@ impl MemberProcess {
         self.finish_work();
     }
 
-    /// An id that stays the same while the member is in its group without a break. In the classic protocol this is the
-    /// member id, which changes after a removal. In the consumer protocol a member rejoins with the same id, so a
-    /// counter is added.
+    /// An id that stays the same while the member is in its group without a break. In the classic
+    /// protocol this is the member id, which changes after a removal. In the consumer protocol a
+    /// member rejoins with the same id, so a counter is added.
     fn membership(&self) -> String {
         let id = self.consumer.member_id();
         match self.spec.config.group_protocol {
@@ -777,7 +879,8 @@ impl MemberProcess {
             let state = &mut *state;
             if joined >= 0 && (joined != before.0 || joins != self.joins) {
                 let coordinator = self.consumer.coordinator();
-                let coordinator = coordinator.and_then(|broker| state.cluster.coordinator_epoch(self.who().0, broker));
+                let coordinator = coordinator
+                    .and_then(|broker| state.cluster.coordinator_epoch(self.who().0, broker));
                 let membership = self.membership();
                 let asked_at = self.consumer.joined_asked_at();
                 state.cluster.groups.joined(self.who(), joined, &membership, coordinator, asked_at);
@@ -793,14 +896,19 @@ impl MemberProcess {
             self.note_rebalance(now, rebalance);
         }
         for CommitResult { offsets, result, is_retried, .. } in self.consumer.take_commits() {
-            // The coordinator applies the offsets to the current incarnation of the topic, whichever one the consumer
-            // has read.
-            let latest = |(partition, offset)| (self.recorder.state().topics.latest(partition), offset);
+            // The coordinator applies the offsets to the current incarnation of the topic,
+            // whichever one the consumer has read.
+            let latest =
+                |(partition, offset)| (self.recorder.state().topics.latest(partition), offset);
             let offsets: Vec<_> = offsets.into_iter().map(latest).collect();
             if is_retried || result.is_err() {
                 let mut state = self.recorder.state();
                 for (partition, offset) in &offsets {
-                    state.cluster.groups.maybe_committed(&self.spec.membership.group, partition, *offset);
+                    state.cluster.groups.maybe_committed(
+                        &self.spec.membership.group,
+                        partition,
+                        *offset,
+                    );
                 }
             }
             if result.is_ok() {
@@ -822,7 +930,8 @@ impl MemberProcess {
                 self.trace(now, MemberEvent::CommitFailed { error: error.into() });
             }
         }
-        let thrown = trace_resets_and_errors(now, self.spec.name, &mut self.consumer, &self.recorder);
+        let thrown =
+            trace_resets_and_errors(now, self.spec.name, &mut self.consumer, &self.recorder);
         let mut of_group = self.consumer.take_group_errors();
         of_group.extend(thrown.map(GroupError));
         if of_group.contains(&GroupError(ErrorCode::GroupMaxSizeReached)) {
@@ -832,7 +941,11 @@ impl MemberProcess {
         for error in &of_group {
             let what = TraceKind::ReadFailed { partition: None, error: error.to_string() };
             self.recorder.state().push(now, self.spec.name, what);
-            self.recorder.state().note(now, self.spec.name, Detail::MemberFailed { error: error.0.code() });
+            self.recorder.state().note(
+                now,
+                self.spec.name,
+                Detail::MemberFailed { error: error.0.code() },
+            );
         }
         // `poll` throws these errors, and the application does not catch them.
         if !of_group.is_empty() && !matches!(self.activity, Activity::Down) {
@@ -846,7 +959,9 @@ impl MemberProcess {
             let event = match notice {
                 GroupNotice::PollOverdue => MemberEvent::PollOverdue,
                 GroupNotice::Coordinator(broker) => MemberEvent::Coordinator { broker },
-                GroupNotice::NoCoordinator(error) => MemberEvent::NoCoordinator { error: error.map(Into::into) },
+                GroupNotice::NoCoordinator(error) => {
+                    MemberEvent::NoCoordinator { error: error.map(Into::into) }
+                }
             };
             self.trace(now, event);
         }
@@ -872,7 +987,8 @@ impl MemberProcess {
                 partitions
             }
         };
-        let partitions: Vec<TopicPartition> = partitions.into_iter().map(|p| state.topics.latest(p)).collect();
+        let partitions: Vec<TopicPartition> =
+            partitions.into_iter().map(|p| state.topics.latest(p)).collect();
         drop(state);
         self.trace(now, MemberEvent::Owns { partitions: self.names(&self.owned) });
         self.recorder.notify();
@@ -882,9 +998,14 @@ impl MemberProcess {
     }
 }
 
-/// Creates the producer of a member's output. Each member has its own `transactional.id`, so after a restart it ends
-/// the transaction that it left open.
-fn writer_of(spec: &MemberSpec, world: &World, clients: &Clients, recorder: &Recorder) -> Option<Writer> {
+/// Creates the producer of a member's output. Each member has its own `transactional.id`, so after
+/// a restart it ends the transaction that it left open.
+fn writer_of(
+    spec: &MemberSpec,
+    world: &World,
+    clients: &Clients,
+    recorder: &Recorder,
+) -> Option<Writer> {
     let transactional_id = spec.membership.transactional_id(&spec.name)?;
     let config = ProducerConfig {
         client_id: spec.name.to_string(),
@@ -940,10 +1061,16 @@ impl Process for MemberProcess {
         let work = match self.activity {
             Activity::Down => return self.restart_at,
             Activity::Processing(until) => Some(until),
-            Activity::Polling | Activity::Committing(_) | Activity::Writing | Activity::Closing => None,
+            Activity::Polling | Activity::Committing(_) | Activity::Writing | Activity::Closing => {
+                None
+            }
         };
         let writer = self.writer.as_ref().and_then(Writer::deadline);
-        let call = self.planned_calls.front().map(|(at, _)| *at).filter(|_| matches!(self.activity, Activity::Polling));
+        let call = self
+            .planned_calls
+            .front()
+            .map(|(at, _)| *at)
+            .filter(|_| matches!(self.activity, Activity::Polling));
         // An ending that waits for the batch needs no timer, because every step checks it.
         let ending = ending.filter(|at| *at > self.world.now());
         Time::earliest([

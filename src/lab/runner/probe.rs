@@ -1,11 +1,14 @@
-//! The probe is a client with default settings that tries a healed cluster: it writes to every partition, reads that
-//! back, joins a group, commits, and finishes a transaction. It uses only the coordinators that the run has started.
+//! The probe is a client with default settings that tries a healed cluster: it writes to every
+//! partition, reads that back, joins a group, commits, and finishes a transaction. It uses only the
+//! coordinators that the run has started.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use faultline_client::{ClientError, Consumer, Outcome, Producer, ProducerRecord, TransactionState};
+use faultline_client::{
+    ClientError, Consumer, Outcome, Producer, ProducerRecord, TransactionState,
+};
 use faultline_config::{BrokerConfig, ConsumerConfig, ProducerConfig};
 use faultline_judge::{ClusterState, sanity};
 use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
@@ -56,13 +59,19 @@ pub struct Plan {
 
 impl Plan {
     /// Returns `None` if nothing is promised, or if the cluster has already failed to recover.
-    pub fn of(variant: &Variant, state: &ClusterState, partitions: &[TopicPartition]) -> Option<Plan> {
+    pub fn of(
+        variant: &Variant,
+        state: &ClusterState,
+        partitions: &[TopicPartition],
+    ) -> Option<Plan> {
         let is_promised = |id: &&TopicPartition| {
             let partition = &state.partitions[*id];
             state.why_not_writable(partition).or(state.why_not_readable(partition)).is_none()
         };
         let partitions = Vec::from_iter(partitions.iter().filter(is_promised).map(|id| id.plain()));
-        let works = |topic| !state.partitions_of(topic).is_empty() && state.why_no_coordinator(topic, ID).is_none();
+        let works = |topic| {
+            !state.partitions_of(topic).is_empty() && state.why_no_coordinator(topic, ID).is_none()
+        };
         let member = ConsumerConfig::default();
         let timeout_max = variant.cluster.config.transactions.timeout_max;
         (!partitions.is_empty() && state.has_recovered()).then(|| Plan {
@@ -70,7 +79,8 @@ impl Plan {
             has_groups: works(OFFSETS_TOPIC)
                 && !sanity::may_be_rejected(variant, &member)
                 && !sanity::may_never_form(variant, &member),
-            has_transactions: works(TRANSACTION_TOPIC) && ProducerConfig::default().transaction_timeout <= timeout_max,
+            has_transactions: works(TRANSACTION_TOPIC)
+                && ProducerConfig::default().transaction_timeout <= timeout_max,
         })
     }
 }
@@ -83,7 +93,8 @@ pub struct Probe {
     producer: Producer,
     consumer: Consumer,
     task: Task,
-    /// The offset of its record in each partition that has responded, or `None` if the topic's settings reject it.
+    /// The offset of its record in each partition that has responded, or `None` if the topic's
+    /// settings reject it.
     written: BTreeMap<TopicPartition, Option<Offset>>,
 }
 
@@ -91,10 +102,20 @@ impl Probe {
     pub fn new(world: World, plan: Plan, bootstrap: Vec<HostPort>, recorder: Recorder) -> Probe {
         let producer = Producer::new(&world, producer_config(""), bootstrap.clone());
         let consumer = Consumer::new(&world, consumer_config(None), bootstrap.clone());
-        Probe { world, plan, bootstrap, recorder, producer, consumer, task: Task::Write, written: BTreeMap::new() }
+        Probe {
+            world,
+            plan,
+            bootstrap,
+            recorder,
+            producer,
+            consumer,
+            task: Task::Write,
+            written: BTreeMap::new(),
+        }
     }
 
-    /// The time for all tasks: the patience of a default producer, one change of an ISR, and one first rebalance.
+    /// The time for all tasks: the patience of a default producer, one change of an ISR, and one
+    /// first rebalance.
     pub fn bound(brokers: &BrokerConfig) -> Duration {
         ProducerConfig::default().delivery_timeout
             + brokers.replica_lag_time_max * 2
@@ -105,12 +126,22 @@ impl Probe {
         // A compacted topic needs a key.
         let (key, value) = (Some(Bytes::from_static(b"p")), Some(Bytes::new()));
         let (topic, partition) = (to.topic.clone(), Some(to.partition));
-        let record = ProducerRecord { topic, partition, key, value, headers: Vec::new(), timestamp_ms: None };
+        let record = ProducerRecord {
+            topic,
+            partition,
+            key,
+            value,
+            headers: Vec::new(),
+            timestamp_ms: None,
+        };
         self.producer.send(self.world.now(), record, net);
     }
 
     fn accepted(&self) -> Vec<(TopicPartition, Offset)> {
-        self.written.iter().filter_map(|(partition, offset)| Some((*partition, (*offset)?))).collect()
+        self.written
+            .iter()
+            .filter_map(|(partition, offset)| Some((*partition, (*offset)?)))
+            .collect()
     }
 
     fn begin(&mut self, task: Task, net: &mut Endpoint) {
@@ -123,22 +154,30 @@ impl Probe {
                 }
             }
             Task::Read => {
-                self.consumer.assign(self.accepted().iter().map(|(partition, _)| *partition).collect(), net);
+                self.consumer
+                    .assign(self.accepted().iter().map(|(partition, _)| *partition).collect(), net);
                 for (partition, offset) in self.accepted() {
                     self.consumer.seek(&partition, offset);
                 }
             }
             Task::Join if !self.plan.has_groups => self.begin(Task::BeginTransaction, net),
             Task::Join => {
-                self.consumer = Consumer::new(&self.world, consumer_config(Some(ID)), self.bootstrap.clone());
+                self.consumer =
+                    Consumer::new(&self.world, consumer_config(Some(ID)), self.bootstrap.clone());
                 self.consumer.subscribe(vec![first.topic.clone()]);
             }
             Task::Commit => {
-                _ = self.consumer.commit(now, Some(vec![(first, Offset::ZERO, LeaderEpoch::NONE)]), true, net)
+                _ = self.consumer.commit(
+                    now,
+                    Some(vec![(first, Offset::ZERO, LeaderEpoch::NONE)]),
+                    true,
+                    net,
+                )
             }
             Task::BeginTransaction if !self.plan.has_transactions => self.begin(Task::Done, net),
             Task::BeginTransaction => {
-                self.producer = Producer::new(&self.world, producer_config(ID), self.bootstrap.clone());
+                self.producer =
+                    Producer::new(&self.world, producer_config(ID), self.bootstrap.clone());
                 self.producer.init_transactions(now, net);
             }
             Task::EndTransaction => {
@@ -162,7 +201,9 @@ impl Probe {
                 Outcome::Failed {
                     error:
                         ClientError::Broker(
-                            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidTimestamp,
+                            ErrorCode::MessageTooLarge
+                            | ErrorCode::RecordListTooLarge
+                            | ErrorCode::InvalidTimestamp,
                         ),
                 } => None,
                 Outcome::Failed { .. } | Outcome::Unknown { .. } => continue,
@@ -170,15 +211,19 @@ impl Probe {
             self.written.extend(report.partition.map(|partition| (partition, offset)));
         }
         let is_ready = self.producer.transaction() == Some(TransactionState::Ready);
-        let is_read =
-            |(partition, offset): &(TopicPartition, Offset)| self.consumer.position(partition) > Some(*offset);
+        let is_read = |(partition, offset): &(TopicPartition, Offset)| {
+            self.consumer.position(partition) > Some(*offset)
+        };
         match self.task {
             Task::Write => (self.written.len() == self.plan.partitions.len()).then_some(Task::Read),
             Task::Read => self.accepted().iter().all(is_read).then_some(Task::Join),
             Task::Join => (!self.consumer.assignment().is_empty()).then_some(Task::Commit),
-            Task::Commit => {
-                self.consumer.take_commits().iter().any(|of| of.result.is_ok()).then_some(Task::BeginTransaction)
-            }
+            Task::Commit => self
+                .consumer
+                .take_commits()
+                .iter()
+                .any(|of| of.result.is_ok())
+                .then_some(Task::BeginTransaction),
             Task::BeginTransaction => is_ready.then_some(Task::EndTransaction),
             Task::EndTransaction => is_ready.then_some(Task::Done),
             Task::Done => None,
@@ -201,7 +246,11 @@ fn producer_config(transactional_id: &str) -> ProducerConfig {
 }
 
 fn consumer_config(group_id: Option<&str>) -> ConsumerConfig {
-    ConsumerConfig { client_id: ID.to_owned(), group_id: group_id.map(str::to_owned), ..ConsumerConfig::default() }
+    ConsumerConfig {
+        client_id: ID.to_owned(),
+        group_id: group_id.map(str::to_owned),
+        ..ConsumerConfig::default()
+    }
 }
 
 impl Process for Probe {

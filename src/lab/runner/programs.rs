@@ -1,5 +1,6 @@
-//! Decodes the sends, reads and commits of a user's program from its frames into the history, so that the judge knows
-//! them. The program is a command ([`commands`](super::commands)), or Rust code on madsim.
+//! Decodes the sends, reads and commits of a user's program from its frames into the history, so
+//! that the judge knows them. The program is a command ([`commands`](super::commands)), or Rust
+//! code on madsim.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,8 +19,8 @@ use faultline_world::name::Name;
 use faultline_world::{ConnId, Time};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{
-    ApiKey, DeleteRecordsRequest, EndTxnRequest, FetchRequest, FetchResponse, MetadataRequest, OffsetCommitRequest,
-    ProduceRequest, ProduceResponse, TopicName, TxnOffsetCommitRequest,
+    ApiKey, DeleteRecordsRequest, EndTxnRequest, FetchRequest, FetchResponse, MetadataRequest,
+    OffsetCommitRequest, ProduceRequest, ProduceResponse, TopicName, TxnOffsetCommitRequest,
 };
 use serde_json::Value as Json;
 use uuid::Uuid;
@@ -30,7 +31,8 @@ use super::workload::NUMBER_HEADER;
 pub use super::workload::value_of;
 use super::written::{Attempt, Stage};
 
-/// The programs, by the name of the workload that each one replaces. A program receives the brokers' addresses.
+/// The programs, by the name of the workload that each one replaces. A program receives the
+/// brokers' addresses.
 #[cfg(madsim)]
 pub type Programs = BTreeMap<String, std::sync::Arc<Program>>;
 
@@ -39,15 +41,17 @@ pub type Program = dyn Fn(Vec<String>) -> faultline_world::sim::Life + Send + Sy
 
 /// Records the requests and responses of one process of a program.
 ///
-/// A record that is retried is one operation, so a second copy of it is a duplicate. A record counts as read when its
-/// response arrives. A record of a transaction counts as acknowledged when the transaction is committed.
+/// A record that is retried is one operation, so a second copy of it is a duplicate. A record
+/// counts as read when its response arrives. A record of a transaction counts as acknowledged when
+/// the transaction is committed.
 pub struct ProgramRecorder {
     name: Name,
     process: ProcessId,
     recorder: Recorder,
     /// The configuration of the replaced workload, if that is a producer.
     config: Option<ProducerConfig>,
-    /// The events of a command that need to be in the trace only once. Other programs have no such events.
+    /// The events of a command that need to be in the trace only once. Other programs have no such
+    /// events.
     noted: Option<Vec<CommandEvent>>,
     /// The broker at the other end of each connection, if it is known.
     pub brokers: BTreeMap<ConnId, BrokerId>,
@@ -59,7 +63,8 @@ pub struct ProgramRecorder {
     topics: BTreeMap<Uuid, TopicName>,
     /// The offset that the program reads next, unless it seeks.
     positions: BTreeMap<TopicPartition, Offset>,
-    /// The last fetch offset of each partition. In a fetch session a request names only those that have changed.
+    /// The last fetch offset of each partition. In a fetch session a request names only those that
+    /// have changed.
     fetch_offsets: BTreeMap<TopicPartition, Offset>,
     committed: BTreeMap<TopicPartition, Offset>,
     /// The consumer group that the program commits for.
@@ -74,7 +79,8 @@ struct Open {
     partition: TopicPartition,
     sent: Sent,
     content: u64,
-    /// The producer id and the epoch of its transaction. A new epoch aborts a transaction without EndTxn.
+    /// The producer id and the epoch of its transaction. A new epoch aborts a transaction without
+    /// EndTxn.
     transaction: Option<(i64, i16)>,
     /// The CRC of its last batch, and the error with which that was rejected.
     last: (u32, Option<ErrorCode>),
@@ -88,12 +94,17 @@ impl Open {
     /// The error of its last attempt, if a leader returns that error only before it appends.
     fn rejection(&self) -> Option<ErrorCode> {
         use ErrorCode::{
-            InvalidRecord, InvalidTimestamp, MessageTooLarge, NotEnoughReplicas, TopicAuthorizationFailed,
+            InvalidRecord, InvalidTimestamp, MessageTooLarge, NotEnoughReplicas,
+            TopicAuthorizationFailed,
         };
         self.last.1.filter(|error| {
             matches!(
                 error,
-                InvalidRecord | InvalidTimestamp | MessageTooLarge | NotEnoughReplicas | TopicAuthorizationFailed
+                InvalidRecord
+                    | InvalidTimestamp
+                    | MessageTooLarge
+                    | NotEnoughReplicas
+                    | TopicAuthorizationFailed
             )
         })
     }
@@ -130,7 +141,12 @@ enum InFlight {
 }
 
 impl ProgramRecorder {
-    pub fn new(at: Time, name: Name, recorder: Recorder, config: Option<ProducerConfig>) -> ProgramRecorder {
+    pub fn new(
+        at: Time,
+        name: Name,
+        recorder: Recorder,
+        config: Option<ProducerConfig>,
+    ) -> ProgramRecorder {
         let process = recorder.new_process(at, name);
         ProgramRecorder {
             name,
@@ -152,7 +168,10 @@ impl ProgramRecorder {
     }
 
     pub fn of_command(at: Time, name: Name, recorder: Recorder) -> ProgramRecorder {
-        ProgramRecorder { noted: Some(Vec::new()), ..ProgramRecorder::new(at, name, recorder, None) }
+        ProgramRecorder {
+            noted: Some(Vec::new()),
+            ..ProgramRecorder::new(at, name, recorder, None)
+        }
     }
 
     fn note(&self, at: Time, event: CommandEvent) {
@@ -186,11 +205,19 @@ impl ProgramRecorder {
                 let request = request.body::<FetchRequest>().ok()?;
                 for topic in &request.topics {
                     for asked in &topic.partitions {
-                        let partition = self.partition(&topic.topic, topic.topic_id, asked.partition)?;
-                        if self.fetch_offsets.insert(partition, Offset(asked.fetch_offset)).is_none() {
+                        let partition =
+                            self.partition(&topic.topic, topic.topic_id, asked.partition)?;
+                        if self
+                            .fetch_offsets
+                            .insert(partition, Offset(asked.fetch_offset))
+                            .is_none()
+                        {
                             self.note(
                                 at,
-                                CommandEvent::Began { partition: partition.name, offset: asked.fetch_offset },
+                                CommandEvent::Began {
+                                    partition: partition.name,
+                                    offset: asked.fetch_offset,
+                                },
                             );
                         }
                     }
@@ -209,13 +236,18 @@ impl ProgramRecorder {
                 let mut offsets = BTreeMap::new();
                 for topic in &request.topics {
                     for commit in &topic.partitions {
-                        let partition = self.partition(&topic.name, topic.topic_id, commit.partition_index)?;
+                        let partition =
+                            self.partition(&topic.name, topic.topic_id, commit.partition_index)?;
                         offsets.insert(partition, Offset(commit.committed_offset));
                     }
                 }
-                for (partition, offset) in offsets.iter().filter(|(of, offset)| self.committed.get(of) != Some(offset))
+                for (partition, offset) in
+                    offsets.iter().filter(|(of, offset)| self.committed.get(of) != Some(offset))
                 {
-                    self.note(at, CommandEvent::AskedToCommit { partition: partition.name, offset: offset.0 });
+                    self.note(
+                        at,
+                        CommandEvent::AskedToCommit { partition: partition.name, offset: offset.0 },
+                    );
                 }
                 self.group = Some(request.group_id.to_string());
                 Some(InFlight::Commit(offsets))
@@ -258,14 +290,19 @@ impl ProgramRecorder {
             ApiKey::DeleteRecords => {
                 for topic in request.body::<DeleteRecordsRequest>().ok()?.topics {
                     for asked in &topic.partitions {
-                        let partition = TopicPartition::new(&topic.name, asked.partition_index).name;
-                        self.note(at, CommandEvent::AskedToDelete { partition, offset: asked.offset });
+                        let partition =
+                            TopicPartition::new(&topic.name, asked.partition_index).name;
+                        self.note(
+                            at,
+                            CommandEvent::AskedToDelete { partition, offset: asked.offset },
+                        );
                     }
                 }
                 None
             }
             ApiKey::Metadata => {
-                let topics = request.body::<MetadataRequest>().ok().and_then(|request| request.topics);
+                let topics =
+                    request.body::<MetadataRequest>().ok().and_then(|request| request.topics);
                 for name in topics.into_iter().flatten().filter_map(|topic| topic.name) {
                     self.note_once(at, CommandEvent::Asked { topic: Name::of(&name) });
                 }
@@ -275,24 +312,45 @@ impl ProgramRecorder {
         }
     }
 
-    /// Records the sends of a Produce request. With acks=0 they are over at once, and no response follows.
-    fn begin_sends(&mut self, at: Time, connection: ConnId, request: ProduceRequest) -> Option<InFlight> {
+    /// Records the sends of a Produce request. With acks=0 they are over at once, and no response
+    /// follows.
+    fn begin_sends(
+        &mut self,
+        at: Time,
+        connection: ConnId,
+        request: ProduceRequest,
+    ) -> Option<InFlight> {
         let mut partitions = Vec::new();
         for topic in request.topic_data {
             for data in topic.partition_data {
-                let Some(partition) = self.partition(&topic.name, topic.topic_id, data.index) else { continue };
+                let Some(partition) = self.partition(&topic.name, topic.topic_id, data.index)
+                else {
+                    continue;
+                };
                 let mut records = Vec::new();
-                for batch in batch::split(&data.records.unwrap_or_default(), true).unwrap_or_default() {
+                for batch in
+                    batch::split(&data.records.unwrap_or_default(), true).unwrap_or_default()
+                {
                     let is_idempotent = batch.header().producer_id >= 0;
                     self.note_once(at, CommandEvent::Sends { acks: request.acks, is_idempotent });
                     let first = self.recorder.state().written.last + 1;
-                    records.extend(self.begin_batch(at, connection, partition, &batch).unwrap_or_default());
-                    let (last, newest) = (self.recorder.state().written.last, batch.header().max_timestamp);
+                    records.extend(
+                        self.begin_batch(at, connection, partition, &batch).unwrap_or_default(),
+                    );
+                    let (last, newest) =
+                        (self.recorder.state().written.last, batch.header().max_timestamp);
                     // Retention goes by the time of the file if records have no timestamps
                     // (`LogSegment.largestTimestamp`).
-                    let age_ms = if newest < 0 { 0 } else { self.wall_clock_zero_ms + at.as_millis() as i64 - newest };
+                    let age_ms = if newest < 0 {
+                        0
+                    } else {
+                        self.wall_clock_zero_ms + at.as_millis() as i64 - newest
+                    };
                     if first <= last {
-                        self.note(at, CommandEvent::Stamped { first, last, age_ms: age_ms.max(0) as u64 });
+                        self.note(
+                            at,
+                            CommandEvent::Stamped { first, last, age_ms: age_ms.max(0) as u64 },
+                        );
                     }
                 }
                 partitions.push((partition, records));
@@ -305,7 +363,9 @@ impl ProgramRecorder {
         }
         let mut state = self.recorder.state();
         for (number, _) in partitions.iter().flat_map(|(_, records)| records) {
-            let Some(Open { partition, sent, content, .. }) = self.open.remove(number) else { continue };
+            let Some(Open { partition, sent, content, .. }) = self.open.remove(number) else {
+                continue;
+            };
             state.written.answered(partition.name, content, *number, Stage::Over, None);
             state.send_acked(at, self.process, &partition, &sent, None, false);
         }
@@ -319,15 +379,25 @@ impl ProgramRecorder {
         partition: TopicPartition,
         batch: &Batch,
     ) -> Option<Vec<(u64, u64)>> {
-        let (header, mut state, mut numbers, mut attempt) = (batch.header(), self.recorder.state(), Vec::new(), 1);
-        let (mut failed, mut records) = (BTreeMap::new(), Records::open(&header, &batch.bytes).ok()?);
+        let (header, mut state, mut numbers, mut attempt) =
+            (batch.header(), self.recorder.state(), Vec::new(), 1);
+        let (mut failed, mut records) =
+            (BTreeMap::new(), Records::open(&header, &batch.bytes).ok()?);
         while let Some(Ok(record)) = records.next() {
-            let part = |place: Option<Range<usize>>| place.map(|place| records.bytes().slice(place));
+            let part =
+                |place: Option<Range<usize>>| place.map(|place| records.bytes().slice(place));
             let sequence = header.base_sequence.wrapping_add(numbers.len() as i32);
-            let sequence = (header.producer_id >= 0).then_some((header.producer_id, header.producer_epoch, sequence));
+            let sequence = (header.producer_id >= 0).then_some((
+                header.producer_id,
+                header.producer_epoch,
+                sequence,
+            ));
             let content = value_of(part(record.value.clone()).as_ref());
-            let (value, attempts) =
-                state.written.sent(partition, content, Attempt { sender: self.name, connection, sequence });
+            let (value, attempts) = state.written.sent(
+                partition,
+                content,
+                Attempt { sender: self.name, connection, sequence },
+            );
             numbers.push((value, content));
             attempt = attempt.max(attempts);
             if let Some(open) = self.open.get_mut(&value) {
@@ -338,16 +408,30 @@ impl ProgramRecorder {
                 let record_key = key.as_ref().map(|key| String::from_utf8_lossy(key).into_owned());
                 if self.noted.is_some() {
                     let text = excerpt(key.as_ref(), part(record.value.clone()).as_ref()).into();
-                    state.push(at, self.name, TraceKind::Command(CommandEvent::Numbered { number: value, text }));
+                    state.push(
+                        at,
+                        self.name,
+                        TraceKind::Command(CommandEvent::Numbered { number: value, text }),
+                    );
                 }
-                let earlier = *state.written.firsts.entry((Name::of(&partition.topic), key, content)).or_insert(value);
+                let earlier = *state
+                    .written
+                    .firsts
+                    .entry((Name::of(&partition.topic), key, content))
+                    .or_insert(value);
                 if earlier != value && self.noted.is_some() {
-                    state.push(at, self.name, TraceKind::Command(CommandEvent::Equal { number: value, earlier }));
+                    state.push(
+                        at,
+                        self.name,
+                        TraceKind::Command(CommandEvent::Equal { number: value, earlier }),
+                    );
                 }
                 state.written.has_transactions |= header.is_transactional();
                 let sent = Sent { at, value, record_key, tombstone: record.value.is_none() };
                 state.send_invoked(at, self.process, &partition, &sent);
-                let transaction = header.is_transactional().then_some((header.producer_id, header.producer_epoch));
+                let transaction = header
+                    .is_transactional()
+                    .then_some((header.producer_id, header.producer_epoch));
                 self.open.insert(
                     value,
                     Open {
@@ -369,10 +453,16 @@ impl ProgramRecorder {
                 state.push(
                     at,
                     self.name,
-                    TraceKind::BatchRetried { partition: partition.name, crc, attempt: attempt - 1, error },
+                    TraceKind::BatchRetried {
+                        partition: partition.name,
+                        crc,
+                        attempt: attempt - 1,
+                        error,
+                    },
                 );
             }
-            let (partition, crc, values) = (partition.name, header.crc, numbers.iter().map(|of| of.0).collect());
+            let (partition, crc, values) =
+                (partition.name, header.crc, numbers.iter().map(|of| of.0).collect());
             state.push(
                 at,
                 self.name,
@@ -382,7 +472,8 @@ impl ProgramRecorder {
         Some(numbers)
     }
 
-    /// Panics if the program uses other acks than its workload, because the judge relies on the scenario.
+    /// Panics if the program uses other acks than its workload, because the judge relies on the
+    /// scenario.
     fn check(&self, request: &ProduceRequest) {
         let Some(config) = &self.config else { return };
         let asked = match request.acks {
@@ -399,20 +490,34 @@ impl ProgramRecorder {
         );
     }
 
-    fn end_sends(&mut self, at: Time, sent: &[(TopicPartition, Vec<(u64, u64)>)], response: &ProduceResponse) {
+    fn end_sends(
+        &mut self,
+        at: Time,
+        sent: &[(TopicPartition, Vec<(u64, u64)>)],
+        response: &ProduceResponse,
+    ) {
         let mut state = self.recorder.state();
         for topic in &response.responses {
             for result in &topic.partition_responses {
-                let Some(partition) = self.partition(&topic.name, topic.topic_id, result.index) else { continue };
-                let records = sent.iter().filter(|(of, _)| *of == partition).flat_map(|(_, records)| records);
+                let Some(partition) = self.partition(&topic.name, topic.topic_id, result.index)
+                else {
+                    continue;
+                };
+                let records =
+                    sent.iter().filter(|(of, _)| *of == partition).flat_map(|(_, records)| records);
                 for (&(number, content), offset) in records.zip(result.base_offset..) {
                     let offset = (result.error_code == 0).then_some(Offset(offset));
                     let stage = if offset.is_some() { Stage::Over } else { Stage::Rejected };
                     state.written.answered(partition.name, content, number, stage, offset);
                     let Some(open) = self.open.get_mut(&number) else { continue };
-                    (open.offset, open.last.1) = (offset.or(open.offset), ErrorCode::try_from_code(result.error_code));
+                    (open.offset, open.last.1) =
+                        (offset.or(open.offset), ErrorCode::try_from_code(result.error_code));
                     if offset.is_none() && self.noted.is_some() {
-                        state.push(at, self.name, TraceKind::Command(CommandEvent::Rejected { number }));
+                        state.push(
+                            at,
+                            self.name,
+                            TraceKind::Command(CommandEvent::Rejected { number }),
+                        );
                     }
                     if offset.is_some() && open.transaction.is_none() {
                         state.send_acked(at, self.process, &partition, &open.sent, offset, true);
@@ -423,24 +528,42 @@ impl ProgramRecorder {
         }
     }
 
-    /// Ends the open sends that `are_meant`. Without an error, those that have an offset are acknowledged.
-    fn close_sends(&mut self, at: Time, error: Option<OperationError>, are_meant: impl Fn(&Open) -> bool) {
+    /// Ends the open sends that `are_meant`. Without an error, those that have an offset are
+    /// acknowledged.
+    fn close_sends(
+        &mut self,
+        at: Time,
+        error: Option<OperationError>,
+        are_meant: impl Fn(&Open) -> bool,
+    ) {
         let mut state = self.recorder.state();
         for (number, open) in self.open.extract_if(.., |_, of| are_meant(of)) {
-            let rejection =
-                open.rejection().filter(|_| !open.may_be_written && error == Some(OperationError::Unanswered));
-            let last_error = open.last.1.filter(|_| open.transaction.is_none() || rejection.is_some());
+            let rejection = open
+                .rejection()
+                .filter(|_| !open.may_be_written && error == Some(OperationError::Unanswered));
+            let last_error =
+                open.last.1.filter(|_| open.transaction.is_none() || rejection.is_some());
             state.written.never_retried.extend(last_error.map(|_| number));
             let Open { partition, sent, content, offset, transaction, .. } = open;
-            if transaction.is_some() && rejection.is_none() && error == Some(OperationError::Unanswered) {
+            if transaction.is_some()
+                && rejection.is_none()
+                && error == Some(OperationError::Unanswered)
+            {
                 state.written.in_doubt.insert(number);
             }
             state.written.answered(partition.name, content, number, Stage::Over, None);
             match error.or(offset.is_none().then_some(OperationError::Unanswered)) {
-                _ if let Some(error) = last_error => {
-                    state.send_unacked(at, self.process, &partition, &sent, error.into(), rejection.is_some())
+                _ if let Some(error) = last_error => state.send_unacked(
+                    at,
+                    self.process,
+                    &partition,
+                    &sent,
+                    error.into(),
+                    rejection.is_some(),
+                ),
+                Some(error) => {
+                    state.send_unacked(at, self.process, &partition, &sent, error, false)
                 }
-                Some(error) => state.send_unacked(at, self.process, &partition, &sent, error, false),
                 None => state.send_acked(at, self.process, &partition, &sent, offset, true),
             }
         }
@@ -457,7 +580,9 @@ impl ProgramRecorder {
         let mut has_moved = false;
         for topic in response.responses {
             for data in topic.partitions {
-                let Some(partition) = self.partition(&topic.topic, topic.topic_id, data.partition_index) else {
+                let Some(partition) =
+                    self.partition(&topic.topic, topic.topic_id, data.partition_index)
+                else {
                     continue;
                 };
                 let known = self.positions.get(&partition).copied();
@@ -476,7 +601,11 @@ impl ProgramRecorder {
                 if let Some((first, last)) = records.get(before).zip(records.last()) {
                     self.note(
                         at,
-                        CommandEvent::Fetched { partition: partition.name, first: first.1.0, last: last.1.0 },
+                        CommandEvent::Fetched {
+                            partition: partition.name,
+                            first: first.1.0,
+                            last: last.1.0,
+                        },
                     );
                     has_moved |= known != Some(from);
                     self.positions.insert(partition, found.next_offset);
@@ -496,7 +625,12 @@ impl ProgramRecorder {
         state.polled(at, self.process, &records);
         let fetched = |(partition, offset, content): (TopicPartition, Offset, Json)| {
             let content = content.as_u64().expect("a number");
-            Fetched { partition, offset, content, value: state.written.read(partition.name, offset, content) }
+            Fetched {
+                partition,
+                offset,
+                content,
+                value: state.written.read(partition.name, offset, content),
+            }
         };
         records.into_iter().map(fetched).zip(payloads).collect()
     }
@@ -507,15 +641,30 @@ impl ProgramRecorder {
         type ById = Vec<(Uuid, Vec<(i32, i16)>)>;
         let topics: Vec<(TopicName, Vec<(i32, i16)>)> = if version >= OFFSET_COMMIT_HAS_IDS {
             // The body follows the correlation id and an empty list of tagged fields.
-            let (_throttle, topics): (i32, ById) = Reader::new(frame, 5, version, 0).decode().ok()?;
-            topics.into_iter().filter_map(|(id, results)| Some((self.topics.get(&id)?.clone(), results))).collect()
-        } else {
-            let topics = decode_response::<OffsetCommitRequest>(frame, version).ok()?.topics.into_iter();
+            let (_throttle, topics): (i32, ById) =
+                Reader::new(frame, 5, version, 0).decode().ok()?;
             topics
-                .map(|of| (of.name, of.partitions.iter().map(|of| (of.partition_index, of.error_code)).collect()))
+                .into_iter()
+                .filter_map(|(id, results)| Some((self.topics.get(&id)?.clone(), results)))
+                .collect()
+        } else {
+            let topics =
+                decode_response::<OffsetCommitRequest>(frame, version).ok()?.topics.into_iter();
+            topics
+                .map(|of| {
+                    (
+                        of.name,
+                        of.partitions
+                            .iter()
+                            .map(|of| (of.partition_index, of.error_code))
+                            .collect(),
+                    )
+                })
                 .collect()
         };
-        let results = topics.iter().flat_map(|(name, results)| results.iter().map(move |result| (name, result)));
+        let results = topics
+            .iter()
+            .flat_map(|(name, results)| results.iter().map(move |result| (name, result)));
         Some(
             results
                 .filter(|(_, (_, error))| *error == 0)
@@ -527,7 +676,10 @@ impl ProgramRecorder {
     fn commit(&mut self, at: Time, offsets: BTreeMap<TopicPartition, Offset>) {
         for (partition, offset) in &offsets {
             if self.committed.insert(*partition, *offset) != Some(*offset) {
-                self.note(at, CommandEvent::Committed { partition: partition.name, offset: offset.0 });
+                self.note(
+                    at,
+                    CommandEvent::Committed { partition: partition.name, offset: offset.0 },
+                );
             }
         }
         let mut state = self.recorder.state();
@@ -546,7 +698,12 @@ impl ProgramRecorder {
     }
 
     /// Returns the records in the response, with their payloads.
-    pub fn response(&mut self, at: Time, connection: ConnId, frame: &Bytes) -> Option<Vec<(Fetched, Bytes)>> {
+    pub fn response(
+        &mut self,
+        at: Time,
+        connection: ConnId,
+        frame: &Bytes,
+    ) -> Option<Vec<(Fetched, Bytes)>> {
         let correlation_id = i32::from_be_bytes(*frame.first_chunk()?);
         let (version, asked) = self.requests.remove(&(connection, correlation_id))?;
         self.recorder.notify();
@@ -568,7 +725,9 @@ impl ProgramRecorder {
                 self.commit(at, offsets);
             }
             InFlight::EndTransaction { id, producer, commits } => {
-                decode_response::<EndTxnRequest>(frame, version).ok().filter(|response| response.error_code == 0)?;
+                decode_response::<EndTxnRequest>(frame, version)
+                    .ok()
+                    .filter(|response| response.error_code == 0)?;
                 self.close_sends(at, (!commits).then_some(OperationError::Aborted), |open| {
                     open.transaction == Some(producer)
                 });
@@ -578,7 +737,9 @@ impl ProgramRecorder {
             InFlight::JoinGroup => {}
             InFlight::Metadata => {
                 let topics = decode_response::<MetadataRequest>(frame, version).ok()?.topics;
-                self.topics.extend(topics.into_iter().filter_map(|topic| Some((topic.topic_id, topic.name?))));
+                self.topics.extend(
+                    topics.into_iter().filter_map(|topic| Some((topic.topic_id, topic.name?))),
+                );
             }
         }
         None
@@ -586,7 +747,10 @@ impl ProgramRecorder {
 
     /// The connections on which the program has asked to join a group, without a response so far.
     pub fn joins(&self) -> impl Iterator<Item = ConnId> {
-        self.requests.iter().filter(|(_, (_, asked))| matches!(asked, InFlight::JoinGroup)).map(|((id, _), _)| *id)
+        self.requests
+            .iter()
+            .filter(|(_, (_, asked))| matches!(asked, InFlight::JoinGroup))
+            .map(|((id, _), _)| *id)
     }
 
     /// `is_orderly` is true if the program exited by itself.
@@ -603,7 +767,11 @@ impl ProgramRecorder {
 pub fn records_in(data: PartitionData, from: Offset, reads_committed: bool) -> FetchedRecords {
     let aborted = data.aborted_transactions.into_iter().flatten();
     let aborted = aborted.map(|of| (of.producer_id.0, Offset(of.first_offset))).collect();
-    FetchedRecords::new(data.records.unwrap_or_default(), from, reads_committed.then(|| Aborted::new(aborted)))
+    FetchedRecords::new(
+        data.records.unwrap_or_default(),
+        from,
+        reads_committed.then(|| Aborted::new(aborted)),
+    )
 }
 
 /// The identity of a record's value. Our tombstones have it in a header.

@@ -1,5 +1,5 @@
-//! Collects the history and the trace of a run, and the state that conditions read. The state lives outside the
-//! runtime, so that a run that panics still has a report.
+//! Collects the history and the trace of a run, and the state that conditions read. The state lives
+//! outside the runtime, so that a run that panics still has a report.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,7 +12,9 @@ use faultline_client::ConsumerRecord;
 use faultline_judge::breach::Breach;
 use faultline_judge::{ClusterState, EventId};
 use faultline_protocol::detail::Detail;
-use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent};
+use faultline_protocol::observe::{
+    BrokerEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent,
+};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_timeline::Timeline;
 use faultline_timeline::retention::{EVENTS_MAX, Retention};
@@ -20,7 +22,9 @@ use faultline_trace::history::{
     EventType, Function, History, HistoryEvent, MicroOp, Operation, Ops, Rebalance, Records, Value,
 };
 use faultline_trace::outcome::{Content, Contents, FiredFault};
-use faultline_trace::{Because, MirrorEvent, OperationError, Phase, SUPERVISOR, Trace, TraceEvent, TraceKind, log};
+use faultline_trace::{
+    Because, MirrorEvent, OperationError, Phase, SUPERVISOR, Trace, TraceEvent, TraceKind, log,
+};
 use faultline_world::name::Name;
 use faultline_world::{Time, is_logging};
 use serde_json::Value as Json;
@@ -33,13 +37,15 @@ use super::topics::Topics;
 use super::waits::Waits;
 use super::written::Written;
 
-/// Each record has two events in the history, its invocation and its completion. Polls rarely add more than two.
+/// Each record has two events in the history, its invocation and its completion. Polls rarely add
+/// more than two.
 const HISTORY_PER_RECORD: usize = 4;
 /// The trace events of a record in its own batch, with three replicas and a reader.
 const TRACE_PER_RECORD: usize = 11;
 /// The events that belong to no record, such as assignments, polls and the start of brokers.
 const OTHER_EVENTS: usize = 500;
-/// Addresses are reserved for at most this many records, and cost no memory until they are used. A browser has few.
+/// Addresses are reserved for at most this many records, and cost no memory until they are used. A
+/// browser has few.
 const RECORDS_RESERVED_MAX: usize = if usize::BITS < 64 { 50_000 } else { 10_000_000 };
 
 /// Shared between the supervisor, the workloads and the product's observers.
@@ -49,7 +55,8 @@ pub struct Recorder {
     changed: Rc<Notify>,
     /// Also receives every observation.
     pub(crate) watcher: Option<Observer>,
-    /// For the target of a mirror: the prefix of its machines' names, and the state of the whole run.
+    /// For the target of a mirror: the prefix of its machines' names, and the state of the whole
+    /// run.
     home: Option<(Name, Rc<RefCell<RunState>>)>,
 }
 
@@ -65,7 +72,8 @@ pub struct Tally {
 pub struct Prelude {
     /// The topics of coordinators to create. Otherwise brokers create them on demand.
     pub internal_topics: Vec<faultline_client::NewTopic>,
-    /// The time for which nothing happens afterwards. It decides in which phase the workloads meet periodic timers.
+    /// The time for which nothing happens afterwards. It decides in which phase the workloads meet
+    /// periodic timers.
     pub idle: Duration,
 }
 
@@ -97,7 +105,8 @@ pub struct RunState {
     pub written: Written,
     /// The reason why a command cannot continue, which ends the run.
     pub failure: Option<String>,
-    /// No condition waits for acknowledged or committed records, so a record need not wake the supervisor.
+    /// No condition waits for acknowledged or committed records, so a record need not wake the
+    /// supervisor.
     pub ignores_progress: bool,
     /// The workloads must stop sending, because the scenario's duration is over.
     pub stop_sending: bool,
@@ -109,7 +118,8 @@ pub struct RunState {
     key_places: BTreeMap<(String, String), i32>,
     /// The positions of consumers without a group.
     pub positions: BTreeMap<(Name, TopicPartition), Offset>,
-    /// The task at which the probe works, while there is one. Nothing that it does belongs to the run.
+    /// The task at which the probe works, while there is one. Nothing that it does belongs to the
+    /// run.
     pub(crate) probe: Option<Task>,
     /// Administrative requests that have completed, by machine.
     pub admin_done: BTreeMap<String, Result<(), String>>,
@@ -117,7 +127,8 @@ pub struct RunState {
     pub(crate) retry_topics: BTreeMap<String, VecDeque<Work>>,
     /// The end of the last pause of each machine that a fault has paused.
     pub(crate) resumed_at: BTreeMap<Name, Time>,
-    /// The brokers that must stay down, because `change-id` has retired their id or has not introduced it yet.
+    /// The brokers that must stay down, because `change-id` has retired their id or has not
+    /// introduced it yet.
     pub(crate) absent: BTreeSet<String>,
     placements: BTreeMap<(Name, TopicPartition), Because>,
     pub mirroring: crate::run::Mirroring,
@@ -126,7 +137,8 @@ pub struct RunState {
     processes: i64,
 }
 
-/// The records of a group member's poll, and the member's rebalances and commits since its last poll.
+/// The records of a group member's poll, and the member's rebalances and commits since its last
+/// poll.
 pub struct GroupPoll<'a> {
     pub records: &'a [(TopicPartition, Offset, Json)],
     pub rebalanced: Vec<Vec<TopicPartition>>,
@@ -143,12 +155,21 @@ pub struct ProcessId {
 
 impl Recorder {
     pub fn new(state: RunState) -> Recorder {
-        Recorder { state: Rc::new(RefCell::new(state)), changed: Rc::new(Notify::new()), watcher: None, home: None }
+        Recorder {
+            state: Rc::new(RefCell::new(state)),
+            changed: Rc::new(Notify::new()),
+            watcher: None,
+            home: None,
+        }
     }
 
     /// A recorder for the target of a mirror. It wakes the same supervisor.
     pub(crate) fn for_target(&self, prefix: Name, state: RunState) -> Recorder {
-        Recorder { changed: self.changed.clone(), home: Some((prefix, self.state.clone())), ..Recorder::new(state) }
+        Recorder {
+            changed: self.changed.clone(),
+            home: Some((prefix, self.state.clone())),
+            ..Recorder::new(state)
+        }
     }
 
     /// The name that a machine of this recorder's cluster has in the simulation.
@@ -161,7 +182,8 @@ impl Recorder {
         host.strip_prefix(self.home.as_ref()?.0.as_str())
     }
 
-    /// Adds what a client of a mirror's target has seen to the trace of the run. It does nothing for other clients.
+    /// Adds what a client of a mirror's target has seen to the trace of the run. It does nothing
+    /// for other clients.
     #[inline]
     pub(crate) fn relay(&self, at: Time, client: Name, event: impl FnOnce() -> MirrorEvent) {
         if let Some((_, home)) = &self.home {
@@ -178,7 +200,8 @@ impl Recorder {
         self.changed.notify_one();
     }
 
-    /// Resolves after the next [`Recorder::notify`], or at once if there was one since the last wait.
+    /// Resolves after the next [`Recorder::notify`], or at once if there was one since the last
+    /// wait.
     pub async fn changed(&self) {
         self.changed.notified().await;
     }
@@ -199,7 +222,9 @@ impl Recorder {
             if let Some(progress) = &state.progress {
                 progress.store(at.as_millis() / 1_000, Ordering::Relaxed);
             }
-            if matches!(observation, Observation::Controller(_)) && state.cluster.quorum.is_repeating(machine) {
+            if matches!(observation, Observation::Controller(_))
+                && state.cluster.quorum.is_repeating(machine)
+            {
                 return;
             }
             state.topics.name(machine, &mut observation);
@@ -266,7 +291,8 @@ pub struct Write {
     pub offset: Option<Offset>,
 }
 
-/// The outcome of a transaction in the history: committed (`Ok`), aborted (`Fail`) or unknown (`Info`).
+/// The outcome of a transaction in the history: committed (`Ok`), aborted (`Fail`) or unknown
+/// (`Info`).
 pub struct Completion {
     pub kind: EventType,
     pub error: Option<OperationError>,
@@ -287,15 +313,18 @@ impl Sent {
 }
 
 impl RunState {
-    /// Memory is reserved for the events of `records` records, because a vector that doubles copies everything.
+    /// Memory is reserved for the events of `records` records, because a vector that doubles copies
+    /// everything.
     pub fn new(cluster: ClusterState, timeline: Timeline, records: usize) -> RunState {
         let records = records.min(RECORDS_RESERVED_MAX);
         // Only a run that knows how to repeat itself may drop events.
-        let mut state = RunState { cluster, timeline, retention: Retention::ALL, ..RunState::default() };
+        let mut state =
+            RunState { cluster, timeline, retention: Retention::ALL, ..RunState::default() };
         state.history.reserve(records * HISTORY_PER_RECORD + OTHER_EVENTS);
         state.timeline.reserve(records);
         state.cluster.reserve(records);
-        state.trace = Vec::with_capacity((records * TRACE_PER_RECORD).min(EVENTS_MAX) + OTHER_EVENTS).into();
+        state.trace =
+            Vec::with_capacity((records * TRACE_PER_RECORD).min(EVENTS_MAX) + OTHER_EVENTS).into();
         state
     }
 
@@ -309,8 +338,15 @@ impl RunState {
         Because::Event(self.trace.count() as u32)
     }
 
-    /// Records an event that moves a consumer's position. The records that it delivers from there name that event.
-    pub fn push_placement(&mut self, at: Time, consumer: Name, partition: TopicPartition, what: TraceKind) {
+    /// Records an event that moves a consumer's position. The records that it delivers from there
+    /// name that event.
+    pub fn push_placement(
+        &mut self,
+        at: Time,
+        consumer: Name,
+        partition: TopicPartition,
+        what: TraceKind,
+    ) {
         self.placements.insert((consumer, partition.plain()), self.next_event());
         self.push(at, consumer, what);
     }
@@ -321,7 +357,13 @@ impl RunState {
     }
 
     /// As [`RunState::push`], with the cause of the event.
-    pub fn push_because(&mut self, at: Time, machine: Name, what: TraceKind, because: Option<Because>) {
+    pub fn push_because(
+        &mut self,
+        at: Time,
+        machine: Name,
+        what: TraceKind,
+        because: Option<Because>,
+    ) {
         let (id, event) = (EventId(self.trace.count()), TraceEvent { at, machine, what, because });
         if is_logging() {
             log::event(at, event.machine, &event.what);
@@ -338,7 +380,10 @@ impl RunState {
         if is_logging() {
             log::observation(at, machine, &observation);
         }
-        self.cluster.apply(last, &TraceEvent { at, machine, what: TraceKind::Observed(observation), because: None });
+        self.cluster.apply(
+            last,
+            &TraceEvent { at, machine, what: TraceKind::Observed(observation), because: None },
+        );
         self.trace_violations();
     }
 
@@ -382,7 +427,8 @@ impl RunState {
             let detail = violation.breach.to_string();
             let what = TraceKind::Violated { name, partition, detail };
             log::event(violation.at, SUPERVISOR.into(), &what);
-            let event = TraceEvent { at: violation.at, machine: SUPERVISOR.into(), what, because: None };
+            let event =
+                TraceEvent { at: violation.at, machine: SUPERVISOR.into(), what, because: None };
             self.retention.add(event, &mut self.trace, &self.timeline);
             self.traced_violations += 1;
         }
@@ -396,10 +442,21 @@ impl RunState {
         self.applied_operations = self.history.len();
     }
 
-    fn event(&mut self, at: Time, process: ProcessId, kind: EventType, f: Function, value: Option<Value>) {
+    fn event(
+        &mut self,
+        at: Time,
+        process: ProcessId,
+        kind: EventType,
+        f: Function,
+        value: Option<Value>,
+    ) {
         self.update_timeline();
         let (time, after_event) = (at.as_nanos(), self.trace.count().saturating_sub(1));
-        self.history.push(HistoryEvent { time, after_event, ..HistoryEvent::new(process.number, kind, f, value) });
+        self.history.push(HistoryEvent {
+            time,
+            after_event,
+            ..HistoryEvent::new(process.number, kind, f, value)
+        });
     }
 
     /// Checks that a producer has chosen the same partition for a key as before.
@@ -408,21 +465,35 @@ impl RunState {
             let place = (partition.topic.0.to_string(), record_key.clone());
             let known = *self.key_places.entry(place).or_insert(partition.partition);
             if known != partition.partition {
-                let breach = Breach::KeyMoved { producer: machine, key: record_key.clone(), before: known };
+                let breach =
+                    Breach::KeyMoved { producer: machine, key: record_key.clone(), before: known };
                 self.cluster.violate(at, *partition, breach);
             }
         }
     }
 
-    pub fn send_invoked(&mut self, at: Time, process: ProcessId, partition: &TopicPartition, sent: &Sent) {
+    pub fn send_invoked(
+        &mut self,
+        at: Time,
+        process: ProcessId,
+        partition: &TopicPartition,
+        sent: &Sent,
+    ) {
         let key = partition.name;
         self.tallies.entry(*partition).or_default().sent += 1;
         self.push(at, process.machine, TraceKind::Sent { partition: key, value: sent.value });
         let op = sent.micro_op(key, None);
-        self.event(at, process, EventType::Invoke, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
+        self.event(
+            at,
+            process,
+            EventType::Invoke,
+            Function::Send,
+            Some(Value::Ops(Ops::from_buf([op]))),
+        );
     }
 
-    /// Records an acknowledgement, with the offset if it is known. `is_promise` is false with acks=0.
+    /// Records an acknowledgement, with the offset if it is known. `is_promise` is false with
+    /// acks=0.
     pub fn send_acked(
         &mut self,
         at: Time,
@@ -438,16 +509,25 @@ impl RunState {
         // With acks=0 the producer counts a record as done once it is sent, and so do conditions.
         self.tallies.entry(*partition).or_default().acked += 1;
         if is_promise {
-            self.push(at, process.machine, TraceKind::Acked { partition: key, value: sent.value, offset });
+            self.push(
+                at,
+                process.machine,
+                TraceKind::Acked { partition: key, value: sent.value, offset },
+            );
         } else {
             let error = OperationError::NotAwaited;
-            self.push(at, process.machine, TraceKind::Unknown { partition: key, value: sent.value, error });
+            self.push(
+                at,
+                process.machine,
+                TraceKind::Unknown { partition: key, value: sent.value, error },
+            );
         }
         let op = sent.micro_op(key, offset);
         self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
     }
 
-    /// Records a send without an acknowledgement. `definite` means that the record was certainly not appended.
+    /// Records a send without an acknowledgement. `definite` means that the record was certainly
+    /// not appended.
     pub fn send_unacked(
         &mut self,
         at: Time,
@@ -469,15 +549,15 @@ impl RunState {
         self.history.edit_last().error = Some(error);
     }
 
-    /// Notes that the application does not look at the error of the send that has just ended. Only the trace has the
-    /// error.
+    /// Notes that the application does not look at the error of the send that has just ended. Only
+    /// the trace has the error.
     pub fn send_ignored(&mut self) {
         let event = self.history.edit_last();
         (event.kind, event.error) = (EventType::Info, Some(OperationError::Ignored));
     }
 
-    /// Records that a send now goes to another partition, because its topic was deleted and recreated. `may_be_there`
-    /// means that it may have reached the first one.
+    /// Records that a send now goes to another partition, because its topic was deleted and
+    /// recreated. `may_be_there` means that it may have reached the first one.
     pub fn sent_again(
         &mut self,
         process: ProcessId,
@@ -488,15 +568,21 @@ impl RunState {
     ) {
         self.update_timeline();
         let value = Json::from(sent.value);
-        let is_of =
-            |op: &MicroOp, of: Name| matches!(op, MicroOp::Send { key, value: v, .. } if *key == of && *v == value);
+        let is_of = |op: &MicroOp, of: Name| {
+            matches!(
+                op,
+                MicroOp::Send { key, value: v, .. } if *key == of && *v == value
+            )
+        };
         let has_record = |event: &Operation<'_>| {
             event.kind == EventType::Invoke
                 && event.sends().any(|of| of.key == from.name && of.value == sent.value.into())
         };
-        let invoked = self.history.iter().rfind(|event| event.process == process.number && has_record(event));
+        let invoked =
+            self.history.iter().rfind(|event| event.process == process.number && has_record(event));
         let Some(index) = invoked.map(|invoked| invoked.index as usize) else { return };
-        // An application that resends has several invocations with the record, and the others still count.
+        // An application that resends has several invocations with the record, and the others still
+        // count.
         if !may_be_there && self.history.iter().filter(has_record).count() == 1 {
             self.timeline.withdraw(from.name, sent.value);
         }
@@ -513,18 +599,23 @@ impl RunState {
 
     /// A transaction begins, in which these records will be sent.
     pub fn transaction_invoked(&mut self, at: Time, process: ProcessId, writes: &[Write]) {
-        let ops = writes.iter().map(|write| write.sent.micro_op(write.partition.name, None)).collect();
+        let ops =
+            writes.iter().map(|write| write.sent.micro_op(write.partition.name, None)).collect();
         self.event(at, process, EventType::Invoke, Function::Txn, Some(Value::Ops(ops)));
     }
 
     /// A record of a transaction is handed to the producer.
     pub fn sent_in_transaction(&mut self, at: Time, machine: Name, write: &Write) {
         self.tallies.entry(write.partition).or_default().sent += 1;
-        self.push(at, machine, TraceKind::Sent { partition: write.partition.name, value: write.sent.value });
+        self.push(
+            at,
+            machine,
+            TraceKind::Sent { partition: write.partition.name, value: write.sent.value },
+        );
     }
 
-    /// Records the end of a transaction. `sent` is the number of its writes that were handed to the producer. They
-    /// count as acknowledged only if it was committed.
+    /// Records the end of a transaction. `sent` is the number of its writes that were handed to the
+    /// producer. They count as acknowledged only if it was committed.
     pub fn transaction_ended(
         &mut self,
         at: Time,
@@ -539,9 +630,15 @@ impl RunState {
             let what = match kind {
                 EventType::Ok => {
                     self.tallies.entry(partition).or_default().acked += 1;
-                    TraceKind::Acked { partition: partition.name, value, offset: offset.map(|offset| offset.0) }
+                    TraceKind::Acked {
+                        partition: partition.name,
+                        value,
+                        offset: offset.map(|offset| offset.0),
+                    }
                 }
-                EventType::Info => TraceKind::Unknown { partition: partition.name, value, error: reason() },
+                EventType::Info => {
+                    TraceKind::Unknown { partition: partition.name, value, error: reason() }
+                }
                 EventType::Fail | EventType::Invoke => {
                     TraceKind::Failed { partition: partition.name, value, error: reason() }
                 }
@@ -550,8 +647,10 @@ impl RunState {
         }
         self.withdraw(process, &writes[sent..]);
         let offset_of = |write: &Write| write.offset.map(|offset| offset.0);
-        let ops =
-            writes[..sent].iter().map(|write| write.sent.micro_op(write.partition.name, offset_of(write))).collect();
+        let ops = writes[..sent]
+            .iter()
+            .map(|write| write.sent.micro_op(write.partition.name, offset_of(write)))
+            .collect();
         self.event(at, process, kind, Function::Txn, Some(Value::Ops(ops)));
         self.history.edit_last().error = error;
     }
@@ -562,9 +661,15 @@ impl RunState {
             return;
         }
         self.update_timeline();
-        let is_invocation =
-            |of: &Operation<'_>| (of.process, of.kind, of.f) == (process.number, EventType::Invoke, Function::Txn);
-        let index = self.history.iter().rfind(is_invocation).expect("a transaction begins before it ends").index;
+        let is_invocation = |of: &Operation<'_>| {
+            (of.process, of.kind, of.f) == (process.number, EventType::Invoke, Function::Txn)
+        };
+        let index = self
+            .history
+            .iter()
+            .rfind(is_invocation)
+            .expect("a transaction begins before it ends")
+            .index;
         if let Some(Value::Ops(ops)) = &mut self.history.edit(index as usize).value {
             ops.truncate(ops.len() - unsent.len());
         }
@@ -573,7 +678,13 @@ impl RunState {
         }
     }
 
-    pub fn assigned(&mut self, at: Time, process: ProcessId, partitions: &[TopicPartition], seek_to_beginning: bool) {
+    pub fn assigned(
+        &mut self,
+        at: Time,
+        process: ProcessId,
+        partitions: &[TopicPartition],
+        seek_to_beginning: bool,
+    ) {
         let keys: Vec<Name> = partitions.iter().map(|p| p.name).collect();
         for kind in [EventType::Invoke, EventType::Ok] {
             self.event(at, process, kind, Function::Assign, Some(Value::Keys(keys.clone())));
@@ -581,7 +692,12 @@ impl RunState {
         }
     }
 
-    pub fn polled(&mut self, at: Time, process: ProcessId, records: &[(TopicPartition, Offset, Json)]) {
+    pub fn polled(
+        &mut self,
+        at: Time,
+        process: ProcessId,
+        records: &[(TopicPartition, Offset, Json)],
+    ) {
         let mut by_key: Records = Records::new();
         for of_partition in records.chunk_by(|a, b| a.0 == b.0) {
             let key = of_partition[0].0.name;
@@ -595,21 +711,37 @@ impl RunState {
         }
         self.event(at, process, EventType::Invoke, Function::Poll, None);
         let op = MicroOp::Poll { records: by_key };
-        self.event(at, process, EventType::Ok, Function::Poll, Some(Value::Ops(Ops::from_buf([op]))));
+        self.event(
+            at,
+            process,
+            EventType::Ok,
+            Function::Poll,
+            Some(Value::Ops(Ops::from_buf([op]))),
+        );
     }
 
     /// Keeps the records of the final read, if a test needs them.
     pub fn note_contents(&mut self, records: &[ConsumerRecord]) {
         let Some(contents) = &mut self.contents else { return };
         for ConsumerRecord { partition, offset, key, value, .. } in records {
-            let record =
-                Content { partition: partition.partition, offset: offset.0, key: key.clone(), value: value.clone() };
+            let record = Content {
+                partition: partition.partition,
+                offset: offset.0,
+                key: key.clone(),
+                value: value.clone(),
+            };
             contents.entry(partition.topic.0.to_string()).or_default().push(record);
         }
     }
 
     /// A member of a group begins to read these partitions together with the others.
-    pub fn subscribed(&mut self, at: Time, process: ProcessId, partitions: &[TopicPartition], group: &str) {
+    pub fn subscribed(
+        &mut self,
+        at: Time,
+        process: ProcessId,
+        partitions: &[TopicPartition],
+        group: &str,
+    ) {
         let keys: Vec<Name> = partitions.iter().map(|p| p.name).collect();
         for kind in [EventType::Invoke, EventType::Ok] {
             self.event(at, process, kind, Function::Subscribe, Some(Value::Keys(keys.clone())));

@@ -1,5 +1,5 @@
-//! Compares what commands leave behind with what they leave without faults: the output of a check, and the last value
-//! of each key in their output topics.
+//! Compares what commands leave behind with what they leave without faults: the output of a check,
+//! and the last value of each key in their output topics.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -7,14 +7,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_judge::RunOutcome;
-use faultline_scenario::{Fault, ProcessAction, Scenario, Service, Target, Variant, When, Workload, is_private_topic};
+use faultline_scenario::{
+    Fault, ProcessAction, Scenario, Service, Target, Variant, When, Workload, is_private_topic,
+};
 use faultline_trace::outcome::End;
 use faultline_trace::{ProgramResult, Unjudged};
 
 use crate::pool::lock;
 use crate::run::{Options, run_without_results};
 
-/// No client minds a pause of this length, but its records then arrive in other batches and in another order.
+/// No client minds a pause of this length, but its records then arrive in other batches and in
+/// another order.
 const SHORT_PAUSE: Duration = Duration::from_secs(3);
 /// An error quotes at most this many lines of a check.
 const QUOTED_MAX: usize = 6;
@@ -25,15 +28,17 @@ pub struct Reference {
     results: Vec<ProgramResult>,
     /// The number of records in the topic of each service that reads one.
     inputs: BTreeMap<String, usize>,
-    /// The distinct and the redundant records of each topic after a short pause, if one has interrupted the work.
+    /// The distinct and the redundant records of each topic after a short pause, if one has
+    /// interrupted the work.
     pub after_pause: Option<BTreeMap<String, (u64, u64)>>,
 }
 
 /// Judges the results of a run.
 pub(crate) fn add(scenario: &Scenario, variant: usize, outcome: &mut RunOutcome) {
     let own = &scenario.variants[variant];
-    let needs_reference =
-        |result: &ProgramResult| result.topic.is_none() || (result.expected.is_ok() && !own.faults.is_empty());
+    let needs_reference = |result: &ProgramResult| {
+        result.topic.is_none() || (result.expected.is_ok() && !own.faults.is_empty())
+    };
     if outcome.end != End::Complete || !results_of(own, outcome).iter().any(needs_reference) {
         return;
     }
@@ -52,15 +57,19 @@ impl Reference {
         type Shared = Arc<OnceLock<Result<Reference, String>>>;
         static KNOWN: Mutex<BTreeMap<String, Shared>> = Mutex::new(BTreeMap::new());
         let calm = without_faults(scenario, variant);
-        let shared = lock(&KNOWN).entry(format!("{:?}", (&calm.variants, calm.duration))).or_default().clone();
+        let shared = lock(&KNOWN)
+            .entry(format!("{:?}", (&calm.variants, calm.duration)))
+            .or_default()
+            .clone();
         shared.get_or_init(|| Reference::of(&calm, &run(&calm, 1)?)).clone()
     }
 
-    /// `first` is the run of `calm` with seed 1, and that scenario has no faults. Up to three more runs show whether
-    /// its results can judge others.
+    /// `first` is the run of `calm` with seed 1, and that scenario has no faults. Up to three more
+    /// runs show whether its results can judge others.
     ///
     /// # Errors
-    /// A sentence for the user, if a check fails, changes from run to run, or does not depend on the input.
+    /// A sentence for the user, if a check fails, changes from run to run, or does not depend on
+    /// the input.
     pub fn of(calm: &Scenario, first: &RunOutcome) -> Result<Reference, String> {
         let variant = &calm.variants[0];
         let mut results = results_of(variant, first);
@@ -73,10 +82,19 @@ impl Reference {
             let paused = run(&with_pauses(calm, first), 2)?;
             let is_interrupted = |service: &Service<'_>| {
                 let fetches = first.timeline.program(&service.machines).activity().fetches;
-                fetches.first().zip(fetches.last()).is_none_or(|(from, until)| until.since(*from) > SHORT_PAUSE)
+                fetches
+                    .first()
+                    .zip(fetches.last())
+                    .is_none_or(|(from, until)| until.since(*from) > SHORT_PAUSE)
             };
-            after_pause = variant.services().iter().all(is_interrupted).then(|| record_counts(variant, &paused));
-            for result in results.iter_mut().filter(|it| is_keyed(it) && lines_of(it, &paused) != it.found) {
+            after_pause = variant
+                .services()
+                .iter()
+                .all(is_interrupted)
+                .then(|| record_counts(variant, &paused));
+            for result in
+                results.iter_mut().filter(|it| is_keyed(it) && lines_of(it, &paused) != it.found)
+            {
                 result.expected = Err(Unjudged::DependsOnTiming);
             }
         }
@@ -92,9 +110,13 @@ impl Reference {
     pub fn judge(&self, variant: &Variant, outcome: &mut RunOutcome) {
         for service in variant.services().iter().filter(|_| outcome.end == End::Complete) {
             let name = service.machines[0];
-            let is_comparable = self.inputs.get(name).is_none_or(|records| *records == records_of(service, outcome));
+            let is_comparable = self
+                .inputs
+                .get(name)
+                .is_none_or(|records| *records == records_of(service, outcome));
             for result in self.results.iter().filter(|result| result.service == name) {
-                let expected = if is_comparable { result.expected.clone() } else { Err(Unjudged::OtherInput) };
+                let expected =
+                    if is_comparable { result.expected.clone() } else { Err(Unjudged::OtherInput) };
                 let found = lines_of(result, outcome);
                 outcome.results.push(ProgramResult { found, expected, ..result.clone() });
             }
@@ -112,7 +134,12 @@ pub fn record_counts(
         let distinct = timeline.distinct(&records);
         (topic.to_owned(), (distinct as u64, (records.len() - distinct) as u64))
     };
-    variant.services().iter().flat_map(|it| timeline.topics_written_by(&it.machines)).map(count).collect()
+    variant
+        .services()
+        .iter()
+        .flat_map(|it| timeline.topics_written_by(&it.machines))
+        .map(count)
+        .collect()
 }
 
 /// Rejects a check that could only fail, or could not fail.
@@ -124,21 +151,29 @@ fn try_check(calm: &Scenario, service: &Service<'_>, first: &RunOutcome) -> Resu
         _ => format!("`{}`", lines[lines.len().saturating_sub(QUOTED_MAX)..].join(" | ")),
     };
     if first.timeline.program(&[name]).activity().check.is_none_or(|check| check.code != 0) {
-        return Err(format!("the check of {name} fails without any fault. It printed {}", quoted(&lines)));
+        return Err(format!(
+            "the check of {name} fails without any fault. It printed {}",
+            quoted(&lines)
+        ));
     }
     let again = check_of(name, &run(calm, 2)?);
-    if let Some(at) = (0..lines.len().max(again.len())).find(|at| lines.get(*at) != again.get(*at)) {
-        let [one, other] = [&lines, &again].map(|lines| quoted(lines.get(at..=at).unwrap_or_default()));
+    if let Some(at) = (0..lines.len().max(again.len())).find(|at| lines.get(*at) != again.get(*at))
+    {
+        let [one, other] =
+            [&lines, &again].map(|lines| quoted(lines.get(at..=at).unwrap_or_default()));
         return Err(format!(
-            "the check of {name} differs between two runs without faults, so it can rule nothing. Line {} was {one}, \
-             and then {other}. Sort its lines, and leave out times and random ids",
+            "the check of {name} differs between two runs without faults, so it can rule nothing. \
+             Line {} was {one}, and then {other}. Sort its lines, and leave out times and random \
+             ids",
             at + 1
         ));
     }
     // A program may fail without its input, which also shows that the input matters.
-    if run(&without_input(calm, service, first), 1).is_ok_and(|idle| check_of(name, &idle) == lines) {
+    if run(&without_input(calm, service, first), 1).is_ok_and(|idle| check_of(name, &idle) == lines)
+    {
         return Err(format!(
-            "the check of {name} prints the same with and without input, so it cannot see a loss. It printed {}",
+            "the check of {name} prints the same with and without input, so it cannot see a loss. \
+             It printed {}",
             quoted(&lines)
         ));
     }
@@ -151,16 +186,28 @@ fn results_of(variant: &Variant, outcome: &RunOutcome) -> Vec<ProgramResult> {
     for service in variant.services() {
         let name = service.machines[0];
         let mut add = |topic: Option<&str>, found: Vec<String>| {
-            let expected = if topic.is_some() && found.is_empty() { Err(Unjudged::NoKeys) } else { Ok(found.clone()) };
-            results.push(ProgramResult { service: name.to_owned(), topic: topic.map(str::to_owned), found, expected });
+            let expected = if topic.is_some() && found.is_empty() {
+                Err(Unjudged::NoKeys)
+            } else {
+                Ok(found.clone())
+            };
+            results.push(ProgramResult {
+                service: name.to_owned(),
+                topic: topic.map(str::to_owned),
+                found,
+                expected,
+            });
         };
         if service.command.check.is_some() {
             add(None, check_of(name, outcome));
         }
         // The output of a program that makes up its records is no function of an input.
         if is_reader(&service, outcome) {
-            for topic in
-                outcome.timeline.topics_written_by(&service.machines).into_iter().filter(|it| !is_private_topic(it))
+            for topic in outcome
+                .timeline
+                .topics_written_by(&service.machines)
+                .into_iter()
+                .filter(|it| !is_private_topic(it))
             {
                 add(Some(topic), last_values(topic, outcome));
             }
@@ -170,20 +217,35 @@ fn results_of(variant: &Variant, outcome: &RunOutcome) -> Vec<ProgramResult> {
 }
 
 fn lines_of(result: &ProgramResult, outcome: &RunOutcome) -> Vec<String> {
-    result.topic.as_ref().map_or_else(|| check_of(&result.service, outcome), |topic| last_values(topic, outcome))
+    result
+        .topic
+        .as_ref()
+        .map_or_else(|| check_of(&result.service, outcome), |topic| last_values(topic, outcome))
 }
 
 fn check_of(machine: &str, outcome: &RunOutcome) -> Vec<String> {
-    let Some(check) = outcome.timeline.program(&[machine]).activity().check else { return Vec::new() };
-    check.lines.into_iter().chain((check.code != 0).then(|| format!("(exit code {})", check.code))).collect()
+    let Some(check) = outcome.timeline.program(&[machine]).activity().check else {
+        return Vec::new();
+    };
+    check
+        .lines
+        .into_iter()
+        .chain((check.code != 0).then(|| format!("(exit code {})", check.code)))
+        .collect()
 }
 
 /// `key = value`, in the order of the keys.
 fn last_values(topic: &str, outcome: &RunOutcome) -> Vec<String> {
     let records = outcome.contents.get(topic).into_iter().flatten();
-    let last = BTreeMap::from_iter(records.filter_map(|it| Some(((it.key.as_ref()?, it.partition), &it.value))));
+    let last = BTreeMap::from_iter(
+        records.filter_map(|it| Some(((it.key.as_ref()?, it.partition), &it.value))),
+    );
     let line = |((key, _), value): (_, &Option<Bytes>)| {
-        format!("{} = {}", readable(key), value.as_ref().map_or_else(|| "(tombstone)".to_owned(), readable))
+        format!(
+            "{} = {}",
+            readable(key),
+            value.as_ref().map_or_else(|| "(tombstone)".to_owned(), readable)
+        )
     };
     last.into_iter().map(line).collect()
 }
@@ -242,7 +304,9 @@ fn without_faults(scenario: &Scenario, variant: usize) -> Scenario {
 fn with_pauses(calm: &Scenario, first: &RunOutcome) -> Scenario {
     let mut paused = calm.clone();
     for Service { machines, .. } in calm.variants[0].services() {
-        let Some(last) = first.timeline.program(&machines).activity().fetches.pop() else { continue };
+        let Some(last) = first.timeline.program(&machines).activity().fetches.pop() else {
+            continue;
+        };
         let at = When::At(last.since(first.started_at).saturating_sub(SHORT_PAUSE * 5 / 6));
         let target = Target::Client(machines[0].to_owned());
         paused.variants[0].faults.push(Fault::generated(
@@ -262,7 +326,8 @@ fn without_input(calm: &Scenario, service: &Service<'_>, first: &RunOutcome) -> 
     workloads.retain(|workload| !matches!(workload, Workload::Produce { .. }));
     for source in calm.variants[0].services().iter().filter(|it| !is_reader(it, first)) {
         let writes = !first.timeline.topics_written_by(&source.machines).is_empty();
-        for name in source.machines.iter().filter(|_| writes || source.machines == service.machines) {
+        for name in source.machines.iter().filter(|_| writes || source.machines == service.machines)
+        {
             commands.get_mut(*name).expect("it is a command").words = vec!["true".to_owned()];
         }
     }

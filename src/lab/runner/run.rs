@@ -1,4 +1,5 @@
-//! Takes one run through its phases: boot, topic creation, workloads under faults, healing and the final read.
+//! Takes one run through its phases: boot, topic creation, workloads under faults, healing and the
+//! final read.
 
 mod mirror;
 
@@ -21,7 +22,9 @@ use faultline_log::batch::{self, HEADER_BYTES, Header};
 use faultline_protocol::observe::Observation;
 use faultline_protocol::rpc::idle_limit;
 use faultline_protocol::{BrokerId, Offset, TopicPartition, defect};
-use faultline_scenario::{Action, AdminAction, Fault, ProcessAction, Scenario, Topic, Variant, When, Workload};
+use faultline_scenario::{
+    Action, AdminAction, Fault, ProcessAction, Scenario, Topic, Variant, When, Workload,
+};
 use faultline_timeline::Timeline;
 use faultline_timeline::logs::is_internal;
 use faultline_timeline::retention::Retention;
@@ -53,16 +56,16 @@ use super::workload::{ConsumeProcess, ProduceProcess, ProduceSpec};
 
 /// The simulated time that each of booting, creating topics, healing and the final read may take.
 const PHASE_MAX: Duration = Duration::from_secs(300);
-/// The simulated time by which workloads may exceed their schedule. A producer fails after its `delivery.timeout.ms`,
-/// so only a hang reaches this limit.
+/// The simulated time by which workloads may exceed their schedule. A producer fails after its
+/// `delivery.timeout.ms`, so only a hang reaches this limit.
 const OVERTIME_MAX: Duration = Duration::from_secs(3600);
 
 /// Without madsim, no program can replace a workload.
 #[cfg(not(madsim))]
 pub type Programs = BTreeMap<String, std::convert::Infallible>;
 
-/// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics, because a panic inside
-/// the run becomes the run's outcome.
+/// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics,
+/// because a panic inside the run becomes the run's outcome.
 pub fn run_one(scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
     run_one_with(Options::default(), scenario, variant, seed)
 }
@@ -79,15 +82,27 @@ pub struct Options {
 }
 
 /// As [`run_one`], with options.
-pub fn run_one_with(options: Options, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
+pub fn run_one_with(
+    options: Options,
+    scenario: &Scenario,
+    variant: usize,
+    seed: u64,
+) -> RunOutcome {
     let mut outcome = run_without_results(options, scenario, variant, seed);
     super::results::add(scenario, variant, &mut outcome);
     outcome
 }
 
-/// As [`run_one_with`], without the further runs that judge the [`results`](super::results) of commands.
-pub fn run_without_results(options: Options, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
-    // The run's thread must not allocate this, because its memory goes back to the system when it ends.
+/// As [`run_one_with`], without the further runs that judge the [`results`](super::results) of
+/// commands.
+pub fn run_without_results(
+    options: Options,
+    scenario: &Scenario,
+    variant: usize,
+    seed: u64,
+) -> RunOutcome {
+    // The run's thread must not allocate this, because its memory goes back to the system when it
+    // ends.
     let mut state = blank_state(&scenario.variants[variant]);
     state.progress = options.progress;
     if scenario.variants[variant].has_commands() {
@@ -114,7 +129,8 @@ pub fn run_with(programs: &Programs, scenario: &Scenario, variant: usize, seed: 
 /// The files of one log by their names, as the broker's page cache has them.
 pub type LogFiles = BTreeMap<String, Bytes>;
 
-/// As [`run_one`], and also returns the files of a partition's log after each change. Reading them changes no run.
+/// As [`run_one`], and also returns the files of a partition's log after each change. Reading them
+/// changes no run.
 pub fn run_with_files(
     scenario: &Scenario,
     variant: usize,
@@ -123,17 +139,23 @@ pub fn run_with_files(
 ) -> (RunOutcome, Vec<(Time, LogFiles)>) {
     let (sender, receiver) = mpsc::channel();
     let state = blank_state(&scenario.variants[variant]);
-    let outcome = run_in_thread(state, scenario, variant, seed, move |variant, duration, mut recorder| {
-        executor_for(variant, Executor::default()).block_on(seed, sim_config(variant), |sim| {
-            let watched = sim.clone();
-            recorder.watcher = Some(Rc::new(move |at, machine, observation| {
-                if matches!(observation, Observation::Log(of, _) if of == partition) {
-                    _ = sender.send((at, log_files(&watched.disk(&machine), partition)));
-                }
-            }));
-            supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, Programs::default())
-        })
-    });
+    let outcome =
+        run_in_thread(state, scenario, variant, seed, move |variant, duration, mut recorder| {
+            executor_for(variant, Executor::default()).block_on(seed, sim_config(variant), |sim| {
+                let watched = sim.clone();
+                recorder.watcher = Some(Rc::new(move |at, machine, observation| {
+                    if matches!(observation, Observation::Log(of, _) if of == partition) {
+                        _ = sender.send((at, log_files(&watched.disk(&machine), partition)));
+                    }
+                }));
+                supervise(
+                    Cluster::start(&sim, recorder, variant),
+                    variant.clone(),
+                    duration,
+                    Programs::default(),
+                )
+            })
+        });
     (outcome, receiver.try_iter().collect())
 }
 
@@ -142,7 +164,9 @@ fn log_files(disk: &SimDisk, partition: TopicPartition) -> LogFiles {
     let mut files = LogFiles::new();
     for dir in names("").iter().map(|log_dir| format!("{log_dir}/{partition}")) {
         for name in names(&dir) {
-            let content = disk.open(&format!("{dir}/{name}")).and_then(|file| file.read_at(0, file.len() as usize));
+            let content = disk
+                .open(&format!("{dir}/{name}"))
+                .and_then(|file| file.read_at(0, file.len() as usize));
             files.extend(content.map(|content| (name, content)));
         }
     }
@@ -176,7 +200,11 @@ pub fn run_in_thread(
     }
     let groups = state.cluster.groups.figures().map(|mut all| {
         let superseded = Superseded::of(&state.cluster, &state.history);
-        for of_topic in state.timeline.group_figures(|of, offset| superseded.is_replaced(of, offset)).into_values() {
+        for of_topic in state
+            .timeline
+            .group_figures(|of, offset| superseded.is_replaced(of, offset))
+            .into_values()
+        {
             all.add(of_topic);
         }
         all
@@ -184,10 +212,15 @@ pub fn run_in_thread(
     let dropped = state.trace.whole().is_none().then(|| {
         let (scenario, progress) = (scenario.clone(), state.progress);
         Arc::new(Dropped::new(state.retention, move |subject| {
-            let options =
-                Options { retention: Retention::Subject(subject), progress: progress.clone(), ..Options::default() };
-            // The log collects the lines of each run in such a span, so they are not printed a second time.
-            tracing::error_span!("run").in_scope(|| run_one_with(options, &scenario, number, seed).trace)
+            let options = Options {
+                retention: Retention::Subject(subject),
+                progress: progress.clone(),
+                ..Options::default()
+            };
+            // The log collects the lines of each run in such a span, so they are not printed a
+            // second time.
+            tracing::error_span!("run")
+                .in_scope(|| run_one_with(options, &scenario, number, seed).trace)
         }))
     });
     let (end, figures) = result.unwrap_or_else(|text| (End::Panicked(text), RunFigures::default()));
@@ -219,19 +252,24 @@ pub fn run_in_thread(
 
 /// Runs `work` on its own thread. Also returns the elapsed milliseconds.
 #[cfg(not(target_family = "wasm"))]
-fn on_own_thread<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Send + 'static) -> (T, u64) {
+fn on_own_thread<T: Send + 'static>(
+    seed: u64,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> (T, u64) {
     #[allow(clippy::disallowed_types, reason = "wall time is reported, never used")]
     let clock = std::time::Instant::now();
     install_panic_hook();
     // The log lines of the run belong to the caller's span.
     let span = tracing::Span::current();
     let work = move || span.in_scope(work);
-    let thread = std::thread::Builder::new().name(format!("run-{seed}")).stack_size(8 << 20).spawn(work);
+    let thread =
+        std::thread::Builder::new().name(format!("run-{seed}")).stack_size(8 << 20).spawn(work);
     let done = thread.expect("a thread can be spawned").join().expect("panics are caught inside");
     (done, u64::try_from(clock.elapsed().as_millis()).unwrap_or(u64::MAX))
 }
 
-/// A web page has neither threads nor a clock. It calls a fresh instance of the module for each scenario.
+/// A web page has neither threads nor a clock. It calls a fresh instance of the module for each
+/// scenario.
 #[cfg(target_family = "wasm")]
 fn on_own_thread<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
     (work(), 0)
@@ -239,22 +277,26 @@ fn on_own_thread<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
 
 /// The state of a run before it begins.
 pub fn blank_state(variant: &Variant) -> RunState {
-    let mut state = RunState::new(ClusterState::new(variant), Timeline::new(variant), records_of(variant));
+    let mut state =
+        RunState::new(ClusterState::new(variant), Timeline::new(variant), records_of(variant));
     let hashes = Vec::from_iter(variant.producers().map(|(.., config)| config.partitioner));
-    let has_one_hash = hashes.iter().all(|hash| *hash == hashes[0] && *hash != Partitioner::RoundRobin);
+    let has_one_hash =
+        hashes.iter().all(|hash| *hash == hashes[0] && *hash != Partitioner::RoundRobin);
     let adds_partitions = |fault: &Fault| match &fault.action {
         Action::Admin(action) => {
             matches!(action, AdminAction::CreatePartitions { .. } | AdminAction::DeleteTopic { .. })
         }
         _ => false,
     };
-    let producers = variant.workloads.iter().filter(|workload| matches!(workload, Workload::Produce { .. }));
+    let producers =
+        variant.workloads.iter().filter(|workload| matches!(workload, Workload::Produce { .. }));
     state.written.last = producers.count() as u64 * super::workload::VALUES_PER_PRODUCER;
     state.keys_stay = has_one_hash && !variant.faults.iter().any(adds_partitions);
     state
 }
 
-/// The processor time that this thread has used, if the system reports it. Linux does so in `schedstat`.
+/// The processor time that this thread has used, if the system reports it. Linux does so in
+/// `schedstat`.
 pub fn thread_cpu_time() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     text.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
@@ -274,14 +316,23 @@ pub fn scheduled_length(variant: &Variant) -> Duration {
     let of_workload = |workload: &Workload| match workload {
         Workload::Produce { start, load, .. } => {
             // The sum of random gaps hardly ever exceeds twice its mean by twenty more gaps.
-            let gaps =
-                if load.random_arrivals { load.records.saturating_mul(2).saturating_add(20) } else { load.records };
+            let gaps = if load.random_arrivals {
+                load.records.saturating_mul(2).saturating_add(20)
+            } else {
+                load.records
+            };
             let sending = load.rate.map_or(Duration::ZERO, |rate| rate.due(gaps));
-            *start + load.resumes_after().map(|after| after.max(sending)).or(load.exits_after).unwrap_or(sending)
+            *start
+                + load
+                    .resumes_after()
+                    .map(|after| after.max(sending))
+                    .or(load.exits_after)
+                    .unwrap_or(sending)
         }
         Workload::Consume { .. } => workload.last_scheduled_time(),
     };
-    let mut latest_start = variant.workloads.iter().map(of_workload).max().unwrap_or(Duration::ZERO);
+    let mut latest_start =
+        variant.workloads.iter().map(of_workload).max().unwrap_or(Duration::ZERO);
     // Faults can wait for each other, so their times add up.
     let mut of_faults = Duration::ZERO;
     for Fault { when, after, duration, leeway, .. } in &variant.faults {
@@ -313,11 +364,14 @@ pub fn simulate(
 ) -> (End, RunFigures) {
     // Async programs need madsim, even beside a command.
     let executor = if programs.is_empty() { executor_for(variant, executor) } else { executor };
-    let main = |sim| supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs);
+    let main = |sim| {
+        supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs)
+    };
     executor.block_on(seed, sim_config(variant), main)
 }
 
-/// A command is a process of the host, and madsim would give parallel runs the same names for its temporary files.
+/// A command is a process of the host, and madsim would give parallel runs the same names for its
+/// temporary files.
 fn executor_for(variant: &Variant, wanted: Executor) -> Executor {
     if variant.has_commands() { Executor::OwnLoop } else { wanted }
 }
@@ -343,8 +397,13 @@ pub async fn supervise(
         workload.draw_times(&mut rng);
     }
     let testbed = cluster.testbed.clone();
-    let supervisor =
-        Supervisor { testbed: testbed.clone(), recorder: cluster.recorder.clone(), cluster, variant, programs };
+    let supervisor = Supervisor {
+        testbed: testbed.clone(),
+        recorder: cluster.recorder.clone(),
+        cluster,
+        variant,
+        programs,
+    };
     let mut figures = RunFigures::default();
     let end = match supervisor.phases(duration, &mut figures).await {
         Ok(()) => End::Complete,
@@ -366,7 +425,11 @@ pub async fn supervise(
 }
 
 impl Supervisor {
-    async fn phases(&self, duration: Option<Duration>, figures: &mut RunFigures) -> Result<(), String> {
+    async fn phases(
+        &self,
+        duration: Option<Duration>,
+        figures: &mut RunFigures,
+    ) -> Result<(), String> {
         self.boot(&self.variant.topics).await?;
         self.write_past().await?;
         let mut remote = Remote::start(self).await?;
@@ -374,17 +437,20 @@ impl Supervisor {
         figures.started_at = started_at;
         self.enter(Phase::Workload);
         let mut needed = self.variant.workloads.iter().filter_map(Workload::program);
-        if let Some(program) =
-            needed.find(|name| !self.programs.contains_key(*name) && !self.variant.commands.contains_key(*name))
-        {
-            return Err(format!("the program `{program}`: a test has to run it (faultline help library.md)"));
+        if let Some(program) = needed.find(|name| {
+            !self.programs.contains_key(*name) && !self.variant.commands.contains_key(*name)
+        }) {
+            return Err(format!(
+                "the program `{program}`: a test has to run it (faultline help library.md)"
+            ));
         }
         self.start_workloads(false);
         let commands = match self.variant.commands.is_empty() {
             true => None,
             false => Some(commands::launcher()?.start(&self.cluster, &self.variant)?),
         };
-        let clients = self.variant.workloads.iter().map(|workload| workload.name().clone()).collect();
+        let clients =
+            self.variant.workloads.iter().map(|workload| workload.name().clone()).collect();
         let mut nemesis = Nemesis::new(self.cluster.clone(), &self.variant, clients, started_at);
         let until = duration.map(|d| started_at + d);
         nemesis.remote = remote.as_ref().map(|remote| Box::new(remote.begin()));
@@ -408,11 +474,14 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Lets a new client with default settings try all that is promised, in a benign world. The run is over by then, so
-    /// this changes no figure and no event.
+    /// Lets a new client with default settings try all that is promised, in a benign world. The run
+    /// is over by then, so this changes no figure and no event.
     async fn probe(&self, sim: &Simulation) {
         let partitions = self.partitions();
-        let Some(plan) = Plan::of(&self.variant, &self.recorder.state().cluster, &partitions) else { return };
+        let Some(plan) = Plan::of(&self.variant, &self.recorder.state().cluster, &partitions)
+        else {
+            return;
+        };
         let (ended_at, subject) = (sim.now(), plan.partitions[0]);
         self.recorder.state().probe = Some(Task::Write);
         let clients = self.variant.workloads.iter().map(|workload| workload.name().as_str());
@@ -426,10 +495,16 @@ impl Supervisor {
             Probe::new(world, plan, bootstrap, recorder)
         });
         let bound = Probe::bound(&self.variant.cluster.config);
-        let _ = self.wait("the probe", sim.now() + bound, |state| state.probe == Some(Task::Done)).await;
+        let _ = self
+            .wait("the probe", sim.now() + bound, |state| state.probe == Some(Task::Done))
+            .await;
         let state = &mut *self.recorder.state();
         if let Some(task) = state.probe.and_then(Task::words) {
-            state.cluster.violate(ended_at, subject, Breach::ProbeFailed { task, seconds: bound.as_secs() });
+            state.cluster.violate(
+                ended_at,
+                subject,
+                Breach::ProbeFailed { task, seconds: bound.as_secs() },
+            );
             state.trace_violations();
         }
     }
@@ -444,7 +519,12 @@ impl Supervisor {
     }
 
     /// Waits until `done` holds, and checks it whenever the recorder signals a change.
-    async fn wait(&self, what: &str, deadline: Time, done: impl Fn(&RunState) -> bool) -> Result<(), String> {
+    async fn wait(
+        &self,
+        what: &str,
+        deadline: Time,
+        done: impl Fn(&RunState) -> bool,
+    ) -> Result<(), String> {
         loop {
             if done(&self.recorder.state()) {
                 return Ok(());
@@ -475,13 +555,17 @@ impl Supervisor {
     async fn boot(&self, topics: &[Topic]) -> Result<(), String> {
         let deadline = self.testbed.now() + PHASE_MAX;
         let brokers = self.cluster.brokers as usize - self.variant.later_brokers().count();
-        self.wait("every broker to be unfenced at the start", deadline, |s| s.cluster.unfenced_brokers() == brokers)
-            .await?;
+        self.wait("every broker to be unfenced at the start", deadline, |s| {
+            s.cluster.unfenced_brokers() == brokers
+        })
+        .await?;
         let topics = topics.iter().map(|topic| new_topic(topic, &*self.testbed));
         let prelude = self.recorder.state().prelude.clone().unwrap_or_default();
-        let topics = topics.chain(prelude.internal_topics).map(|topic| self.testbed.accepted(topic));
+        let topics =
+            topics.chain(prelude.internal_topics).map(|topic| self.testbed.accepted(topic));
         let admin = self.cluster.administer(AdminRequest::CreateTopics(topics.collect()));
-        self.wait("the topics to be created", deadline, |s| s.admin_done.contains_key(&admin)).await?;
+        self.wait("the topics to be created", deadline, |s| s.admin_done.contains_key(&admin))
+            .await?;
         if let Some(Err(error)) = self.recorder.state().admin_done.get(&admin) {
             return Err(format!("the topics to be created: {error}"));
         }
@@ -505,7 +589,10 @@ impl Supervisor {
         // With acks=0 the last records are still on their way when the producer is done.
         const ARRIVAL: Duration = Duration::from_secs(1);
         self.start_workloads(true);
-        self.wait("the producers of the past", self.testbed.now() + OVERTIME_MAX, |s| s.busy.is_empty()).await?;
+        self.wait("the producers of the past", self.testbed.now() + OVERTIME_MAX, |s| {
+            s.busy.is_empty()
+        })
+        .await?;
         self.testbed.sleep_until(self.testbed.now() + ARRIVAL).await;
         self.testbed.poll();
         if !self.replicas_catch_up(&self.partitions()).await {
@@ -520,7 +607,9 @@ impl Supervisor {
 
     /// Starts the workloads of the past, or the others.
     fn start_workloads(&self, are_past: bool) {
-        for workload in self.variant.workloads.iter().filter(|workload| workload.is_past() == are_past) {
+        for workload in
+            self.variant.workloads.iter().filter(|workload| workload.is_past() == are_past)
+        {
             #[cfg(madsim)]
             if let Some(life) = self.programs.get(workload.name()) {
                 self.start_program(workload, life.clone());
@@ -533,11 +622,13 @@ impl Supervisor {
     /// The number of our own producers that the scenario has before this one.
     fn producers_before(&self, name: &str) -> u64 {
         let before = self.variant.workloads.iter().take_while(|workload| workload.name() != name);
-        let own = before.filter(|it| it.program().is_none() && !self.programs.contains_key(it.name()));
+        let own =
+            before.filter(|it| it.program().is_none() && !self.programs.contains_key(it.name()));
         own.filter(|workload| matches!(workload, Workload::Produce { .. })).count() as u64
     }
 
-    /// After a failover, a producer has `sent_before` records behind it, and a member also reads a `copy`.
+    /// After a failover, a producer has `sent_before` records behind it, and a member also reads a
+    /// `copy`.
     fn start_workload(&self, workload: &Workload, sent_before: u64, copy: Option<String>) {
         let defects = self.variant.cluster.defects;
         match workload {
@@ -564,8 +655,13 @@ impl Supervisor {
             Workload::Consume { name, topic, start, config, membership: Some(membership) } => {
                 let cluster = &self.variant.cluster;
                 let of_links = cluster.links.iter().filter_map(|link| link.forgets_idle);
-                let closes = [config.connections_max_idle_ms, cluster.config.connections_max_idle_ms].map(idle_limit);
-                let forgets = of_links.chain(cluster.link.forgets_idle).chain(closes.into_iter().flatten()).min();
+                let closes =
+                    [config.connections_max_idle_ms, cluster.config.connections_max_idle_ms]
+                        .map(idle_limit);
+                let forgets = of_links
+                    .chain(cluster.link.forgets_idle)
+                    .chain(closes.into_iter().flatten())
+                    .min();
                 let spec = MemberSpec {
                     name: Name::of(name),
                     topic: topic.clone(),
@@ -573,7 +669,8 @@ impl Supervisor {
                     membership: membership.clone(),
                     config: ConsumerConfig { defects, ..config.clone() },
                     started_at: self.testbed.now(),
-                    loses_idle_connections: forgets.is_some_and(|idle| idle < config.max_poll_interval),
+                    loses_idle_connections: forgets
+                        .is_some_and(|idle| idle < config.max_poll_interval),
                 };
                 self.cluster.add_workload(spec.name, *start, move |world, clients, recorder| {
                     MemberProcess::new(world, spec, clients, recorder)
@@ -609,9 +706,14 @@ impl Supervisor {
             Workload::Consume { .. } => None,
         };
         let recorder = self.recorder.clone();
-        self.cluster.simulation().add_program(workload.name(), &self.cluster.bootstrap(), life, move |world| {
-            Box::new(ProgramRecorder::new(world.now(), name, recorder.clone(), config.clone()))
-        });
+        self.cluster.simulation().add_program(
+            workload.name(),
+            &self.cluster.bootstrap(),
+            life,
+            move |world| {
+                Box::new(ProgramRecorder::new(world.now(), name, recorder.clone(), config.clone()))
+            },
+        );
     }
 
     /// Gives programs time to read the remaining records, and then ends them before the final read.
@@ -627,16 +729,24 @@ impl Supervisor {
         }
     }
 
-    /// Runs the workloads under the faults until both are over, or until `until` if the scenario has a duration.
-    /// Consumers must have begun all their timed actions. They read any remaining records after healing.
+    /// Runs the workloads under the faults until both are over, or until `until` if the scenario
+    /// has a duration. Consumers must have begun all their timed actions. They read any remaining
+    /// records after healing.
     async fn workload(
         &self,
         nemesis: &mut Nemesis,
         mut remote: Option<&mut Remote<'_>>,
         until: Option<Time>,
     ) -> Result<(), String> {
-        let bound = until.unwrap_or_else(|| self.testbed.now() + scheduled_length(&self.variant)) + OVERTIME_MAX;
-        let last_scheduled = self.variant.workloads.iter().map(Workload::last_scheduled_time).max().unwrap_or_default();
+        let bound = until.unwrap_or_else(|| self.testbed.now() + scheduled_length(&self.variant))
+            + OVERTIME_MAX;
+        let last_scheduled = self
+            .variant
+            .workloads
+            .iter()
+            .map(Workload::last_scheduled_time)
+            .max()
+            .unwrap_or_default();
         // The extra millisecond lets the last timed action happen first.
         let begun_at = self.testbed.now() + last_scheduled + Duration::from_millis(1);
         loop {
@@ -650,7 +760,10 @@ impl Supervisor {
             let over = match until {
                 Some(until) => now >= until,
                 None => {
-                    self.recorder.state().busy.is_empty() && !is_target_busy && nemesis.is_idle() && now >= begun_at
+                    self.recorder.state().busy.is_empty()
+                        && !is_target_busy
+                        && nemesis.is_idle()
+                        && now >= begun_at
                 }
             };
             self.recorder.state().ignores_progress = !over && nemesis.is_over();
@@ -659,10 +772,15 @@ impl Supervisor {
             }
             if now >= bound {
                 return Err(
-                    "the workloads to end, within the limit of one simulated hour beyond their schedule".to_owned()
+                    "the workloads to end, within the limit of one simulated hour beyond their \
+                     schedule"
+                        .to_owned(),
                 );
             }
-            let next = Time::earliest([nemesis.deadline(), until.or(Some(begun_at).filter(|at| *at > now))]);
+            let next = Time::earliest([
+                nemesis.deadline(),
+                until.or(Some(begun_at).filter(|at| *at > now)),
+            ]);
             self.changed_or(next.unwrap_or(bound)).await;
         }
     }
@@ -674,7 +792,12 @@ impl Supervisor {
     }
 
     /// Ends the workloads and every fault.
-    async fn heal(&self, nemesis: &mut Nemesis, remote: Option<&mut Remote<'_>>, deadline: Time) -> Result<(), String> {
+    async fn heal(
+        &self,
+        nemesis: &mut Nemesis,
+        remote: Option<&mut Remote<'_>>,
+        deadline: Time,
+    ) -> Result<(), String> {
         self.end_workloads();
         nemesis.heal_everything();
         if let Some(remote) = remote {
@@ -688,11 +811,14 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Waits until the cluster has recovered. A failure to recover is a liveness violation, and the run still continues
-    /// with the final read.
+    /// Waits until the cluster has recovered. A failure to recover is a liveness violation, and the
+    /// run still continues with the final read.
     async fn recover(&self, deadline: Time, awaits_slow_groups: bool) -> Result<(), String> {
-        let ended =
-            self.wait("the workloads to end after everything was healed", deadline, |s| s.busy.is_empty()).await;
+        let ended = self
+            .wait("the workloads to end after everything was healed", deadline, |s| {
+                s.busy.is_empty()
+            })
+            .await;
         if self.variant.producers().any(|(.., config)| config.acks == Acks::Zero) {
             self.await_unacknowledged().await;
         }
@@ -703,7 +829,8 @@ impl Supervisor {
             let now = self.testbed.now();
             let mut state = self.recorder.state();
             for id in &partitions {
-                let partition = state.cluster.partitions.get(id).filter(|partition| !partition.is_whole());
+                let partition =
+                    state.cluster.partitions.get(id).filter(|partition| !partition.is_whole());
                 if let Some(why) = partition.map(Partition::why_not_whole) {
                     state.cluster.violate(now, *id, why);
                 }
@@ -715,20 +842,29 @@ impl Supervisor {
             for producer in state.busy.clone() {
                 // A missing marker comes first, because it says why the producer waits.
                 state.cluster.check_markers(self.testbed.now());
-                state.cluster.violate(self.testbed.now(), log, Breach::ProducerBlocked { producer });
+                state.cluster.violate(
+                    self.testbed.now(),
+                    log,
+                    Breach::ProducerBlocked { producer },
+                );
             }
         } else {
-            // Only a transaction with a partition that has no leader may stay open, and that partition is a finding
-            // already.
+            // Only a transaction with a partition that has no leader may stay open, and that
+            // partition is a finding already.
             ended?;
         }
         let has_followers = |state: &RunState| state.cluster.quorum.is_whole();
-        if self.wait("every controller to follow", self.testbed.now() + PHASE_MAX, has_followers).await.is_err() {
+        if self
+            .wait("every controller to follow", self.testbed.now() + PHASE_MAX, has_followers)
+            .await
+            .is_err()
+        {
             let mut state = self.recorder.state();
             state.cluster.note_stuck_controllers(self.testbed.now());
             state.trace_violations();
         }
-        // A reader would believe the leader of a deleted topic, so that broker gets time to fetch the metadata.
+        // A reader would believe the leader of a deleted topic, so that broker gets time to fetch
+        // the metadata.
         if partitions.iter().any(|id| self.recorder.state().cluster.has_unheard_namesake(*id)) {
             self.testbed.sleep_until(self.testbed.now() + Duration::from_secs(15)).await;
         }
@@ -738,18 +874,26 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Waits until every replica is in sync. The timeout is extended while the lag shrinks, because small fetches or a
-    /// throttle can exceed any fixed timeout.
+    /// Waits until every replica is in sync. The timeout is extended while the lag shrinks, because
+    /// small fetches or a throttle can exceed any fixed timeout.
     async fn replicas_catch_up(&self, partitions: &[TopicPartition]) -> bool {
         const STALL_TIMEOUT: Duration = Duration::from_secs(60);
         let whole = |state: &RunState| {
-            partitions.iter().all(|p| state.cluster.partitions.get(p).is_some_and(Partition::is_whole))
+            partitions
+                .iter()
+                .all(|p| state.cluster.partitions.get(p).is_some_and(Partition::is_whole))
         };
         let (mut timeout, mut lag_before) = (PHASE_MAX - STALL_TIMEOUT, i64::MAX);
-        while self.wait("every replica to be in sync", self.testbed.now() + timeout, whole).await.is_err() {
+        while self
+            .wait("every replica to be in sync", self.testbed.now() + timeout, whole)
+            .await
+            .is_err()
+        {
             let lag = partitions
                 .iter()
-                .filter_map(|id| self.recorder.state().cluster.partitions.get(id).map(Partition::lag))
+                .filter_map(|id| {
+                    self.recorder.state().cluster.partitions.get(id).map(Partition::lag)
+                })
                 .sum();
             if lag >= lag_before {
                 return false;
@@ -761,21 +905,21 @@ impl Supervisor {
 
     /// Consumers without a group must read to the end too.
     async fn catch_up(&self) {
-        let plain = self
-            .variant
-            .consumers()
-            .filter(|(_, config, membership)| membership.is_none() && config.auto_offset_reset != OffsetReset::None);
+        let plain = self.variant.consumers().filter(|(_, config, membership)| {
+            membership.is_none() && config.auto_offset_reset != OffsetReset::None
+        });
         let readers: Vec<Name> = plain.map(|(name, ..)| Name::of(name)).collect();
         let behind = |state: &RunState| -> Vec<(TopicPartition, Breach)> {
             let is_meant = |reader: &Name| readers.contains(reader);
-            let positions = state
-                .positions
-                .iter()
-                .filter(|((reader, of), _)| is_meant(reader) && state.topics.latest(of.plain()) == *of);
+            let positions = state.positions.iter().filter(|((reader, of), _)| {
+                is_meant(reader) && state.topics.latest(of.plain()) == *of
+            });
             let is_behind = |partition: &TopicPartition, position: Offset| {
-                position < state.cluster.readable_end(partition) && !state.cluster.has_nothing_from(partition, position)
+                position < state.cluster.readable_end(partition)
+                    && !state.cluster.has_nothing_from(partition, position)
             };
-            let behind = positions.filter(|((_, partition), position)| is_behind(partition, **position));
+            let behind =
+                positions.filter(|((_, partition), position)| is_behind(partition, **position));
             behind
                 .map(|((reader, partition), position)| {
                     (*partition, Breach::ConsumerBehind { consumer: *reader, position: *position })
@@ -783,11 +927,15 @@ impl Supervisor {
                 .collect()
         };
         // A consumer with small fetches may be slow, so the timeout is extended while it advances.
-        let reached = || self.recorder.state().positions.values().map(|position| position.0).sum::<i64>();
+        let reached =
+            || self.recorder.state().positions.values().map(|position| position.0).sum::<i64>();
         loop {
             let (before, deadline) = (reached(), self.testbed.now() + PHASE_MAX);
             if readers.is_empty()
-                || self.wait("consumers to read to the end", deadline, |s| behind(s).is_empty()).await.is_ok()
+                || self
+                    .wait("consumers to read to the end", deadline, |s| behind(s).is_empty())
+                    .await
+                    .is_ok()
             {
                 return;
             }
@@ -803,7 +951,8 @@ impl Supervisor {
         state.trace_violations();
     }
 
-    /// Markers that are still missing are violations. Records that members still work on are not skipped.
+    /// Markers that are still missing are violations. Records that members still work on are not
+    /// skipped.
     fn note_unfinished(&self) {
         let now = self.testbed.now();
         let state = &mut *self.recorder.state();
@@ -815,13 +964,20 @@ impl Supervisor {
         }
     }
 
-    /// Checks that no log holds a batch with a wrong CRC, unless its disk has corrupted it. Recovery truncates torn
-    /// writes, and followers validate what they copy.
+    /// Checks that no log holds a batch with a wrong CRC, unless its disk has corrupted it.
+    /// Recovery truncates torn writes, and followers validate what they copy.
     fn check_copies(&self) {
         let may_tear = |fault: &Fault| {
-            matches!(fault.action, Action::Process(ProcessAction::PowerLoss { .. }) | Action::Disk { .. })
+            matches!(
+                fault.action,
+                Action::Process(ProcessAction::PowerLoss { .. }) | Action::Disk { .. }
+            )
         };
-        let Some(sim) = self.testbed.simulation().filter(|_| self.variant.faults.iter().any(may_tear)) else { return };
+        let Some(sim) =
+            self.testbed.simulation().filter(|_| self.variant.faults.iter().any(may_tear))
+        else {
+            return;
+        };
         let now = self.testbed.now();
         for broker in 1..=self.cluster.brokers {
             let machine = format!("broker-{broker}");
@@ -842,26 +998,37 @@ impl Supervisor {
         self.recorder.state().trace_violations();
     }
 
-    /// Waits until every group is stable and has read to the end. A group that fails to do so causes a violation.
+    /// Waits until every group is stable and has read to the end. A group that fails to do so
+    /// causes a violation.
     async fn settle_groups(&self, awaits_slow_groups: bool) {
         let settled = |state: &RunState| state.cluster.groups.are_settled();
-        // A member waits for a whole rebalance timeout if its JoinGroup went to a machine without power.
-        let longest =
-            self.variant.consumers().filter_map(|(_, config, membership)| membership.map(|_| config.max_poll_interval));
+        // A member waits for a whole rebalance timeout if its JoinGroup went to a machine without
+        // power.
+        let longest = self
+            .variant
+            .consumers()
+            .filter_map(|(_, config, membership)| membership.map(|_| config.max_poll_interval));
         let timeout = PHASE_MAX + longest.max().unwrap_or_default();
         if awaits_slow_groups && self.recorder.state().cluster.groups.has_slow_group() {
             self.await_slow_groups().await;
         }
         self.groups_follow_truncations().await;
-        let is_settled = self.wait("groups to come to rest", self.testbed.now() + timeout, settled).await.is_ok();
+        let is_settled = self
+            .wait("groups to come to rest", self.testbed.now() + timeout, settled)
+            .await
+            .is_ok();
         let is_caught_up = !is_settled || self.groups_read_to_the_end().await;
 
-        // A restarted member polls its uncommitted records again. If this wait times out, missing output shows in the
-        // final read, and unfinished records do not count as skipped.
-        let has_read = |state: &RunState| settled(state) && state.cluster.groups.behind(&state.cluster).is_empty();
-        let is_done =
-            |state: &RunState| state.cluster.groups.are_idle() && (!is_settled || !is_caught_up || has_read(state));
-        let _ = self.wait("members to finish their work", self.testbed.now() + timeout, is_done).await;
+        // A restarted member polls its uncommitted records again. If this wait times out, missing
+        // output shows in the final read, and unfinished records do not count as skipped.
+        let has_read = |state: &RunState| {
+            settled(state) && state.cluster.groups.behind(&state.cluster).is_empty()
+        };
+        let is_done = |state: &RunState| {
+            state.cluster.groups.are_idle() && (!is_settled || !is_caught_up || has_read(state))
+        };
+        let _ =
+            self.wait("members to finish their work", self.testbed.now() + timeout, is_done).await;
         let now = self.testbed.now();
         let mut state = self.recorder.state();
         let RunState { history, cluster, .. } = &mut *state;
@@ -871,8 +1038,9 @@ impl Supervisor {
         state.trace_violations();
     }
 
-    /// Lets the groups notice that their offsets name other records now. Until then, a position at or beyond the end
-    /// of a log proves nothing. A member may first have to time out its fetch from a broker that lost power.
+    /// Lets the groups notice that their offsets name other records now. Until then, a position at
+    /// or beyond the end of a log proves nothing. A member may first have to time out its fetch
+    /// from a broker that lost power.
     async fn groups_follow_truncations(&self) {
         let members = self.variant.consumers().filter(|(.., membership)| membership.is_some());
         let timeout = members.map(|(_, config, _)| config.request_timeout).max();
@@ -884,7 +1052,8 @@ impl Supervisor {
         }
     }
 
-    /// Waits until the logs stand still. A producer with acks=0 ends while its last records are on their way.
+    /// Waits until the logs stand still. A producer with acks=0 ends while its last records are on
+    /// their way.
     async fn await_unacknowledged(&self) {
         let ends = || {
             self.recorder
@@ -899,11 +1068,14 @@ impl Supervisor {
         let (mut before, deadline) = (Vec::new(), self.testbed.now() + PHASE_MAX);
         while before != ends() && self.testbed.now() < deadline {
             before = ends();
-            let _ = self.wait("the last records", self.testbed.now() + Duration::from_secs(1), |_| false).await;
+            let _ = self
+                .wait("the last records", self.testbed.now() + Duration::from_secs(1), |_| false)
+                .await;
         }
     }
 
-    /// Waits for groups that promise no progress, as long as they process new records and at most [`OVERTIME_MAX`].
+    /// Waits for groups that promise no progress, as long as they process new records and at most
+    /// [`OVERTIME_MAX`].
     async fn await_slow_groups(&self) {
         let bound = self.testbed.now() + OVERTIME_MAX;
         let is_done = |state: &RunState| state.cluster.groups.are_done(&state.cluster);
@@ -916,17 +1088,27 @@ impl Supervisor {
         }
     }
 
-    /// Waits for the groups as long as they advance. A group that commits each record over a slow link can exceed any
-    /// fixed timeout.
+    /// Waits for the groups as long as they advance. A group that commits each record over a slow
+    /// link can exceed any fixed timeout.
     async fn groups_read_to_the_end(&self) -> bool {
         let left = |state: &RunState| {
-            state.cluster.groups.behind(&state.cluster).iter().map(|(_, left, ..)| left).sum::<u64>()
+            state
+                .cluster
+                .groups
+                .behind(&state.cluster)
+                .iter()
+                .map(|(_, left, ..)| left)
+                .sum::<u64>()
         };
         let mut committed = self.recorder.state().cluster.groups.committed_sum();
         loop {
             let before = left(&self.recorder.state());
             let all_read = |state: &RunState| left(state) == 0;
-            if self.wait("groups to read to the end", self.testbed.now() + PHASE_MAX, all_read).await.is_ok() {
+            if self
+                .wait("groups to read to the end", self.testbed.now() + PHASE_MAX, all_read)
+                .await
+                .is_ok()
+            {
                 return true;
             }
             let state = self.recorder.state();
@@ -937,12 +1119,15 @@ impl Supervisor {
         }
     }
 
-    /// Reads every partition from its beginning. A partition that cannot be read to its end is a violation.
+    /// Reads every partition from its beginning. A partition that cannot be read to its end is a
+    /// violation.
     async fn final_read(&self) {
         // The reader may get the ends of the partitions from the state of the cluster.
         self.testbed.poll();
-        let partitions: Vec<TopicPartition> = self.partitions().into_iter().map(TopicPartition::plain).collect();
-        let has_transactions = self.variant.has_transactions() || self.recorder.state().written.has_transactions;
+        let partitions: Vec<TopicPartition> =
+            self.partitions().into_iter().map(TopicPartition::plain).collect();
+        let has_transactions =
+            self.variant.has_transactions() || self.recorder.state().written.has_transactions;
         self.recorder.state().unread = Some(partitions.iter().cloned().collect());
         self.cluster.add_client(FINAL_READER, Duration::ZERO, move |world, bootstrap, recorder| {
             ConsumeProcess::final_reader(world, partitions, has_transactions, bootstrap, recorder)
@@ -955,18 +1140,31 @@ impl Supervisor {
             for partition in state.unread.clone().unwrap_or_default() {
                 let partition = state.topics.latest(partition);
                 state.timeline.note_unreadable(partition.name);
-                state.cluster.violate(now, partition, Breach::Unreadable { seconds: PHASE_MAX.as_secs() });
+                state.cluster.violate(
+                    now,
+                    partition,
+                    Breach::Unreadable { seconds: PHASE_MAX.as_secs() },
+                );
             }
             state.trace_violations();
         }
     }
 
-    /// The current partitions of the scenario's topics, and of the other topics that programs have written to.
+    /// The current partitions of the scenario's topics, and of the other topics that programs have
+    /// written to.
     fn partitions(&self) -> Vec<TopicPartition> {
         let state = self.recorder.state();
         let declared = self.variant.topics.iter().map(|topic| &topic.name);
-        let others = state.written.topics.iter().filter(|topic| !declared.clone().any(|name| name == *topic));
-        declared.clone().chain(others).flat_map(|topic| state.cluster.partitions_of(topic)).collect()
+        let others = state
+            .written
+            .topics
+            .iter()
+            .filter(|topic| !declared.clone().any(|name| name == *topic));
+        declared
+            .clone()
+            .chain(others)
+            .flat_map(|topic| state.cluster.partitions_of(topic))
+            .collect()
     }
 }
 
@@ -980,7 +1178,9 @@ fn corrupt_batches(disk: &SimDisk) -> Vec<(TopicPartition, Offset)> {
             let dir = format!("{log_dir}/{name}");
             let segments = names(&dir).into_iter().filter(|file| file.ends_with(".log"));
             corrupt.extend(
-                segments.filter_map(|file| first_corrupt(disk, &format!("{dir}/{file}"))).map(|at| (partition, at)),
+                segments
+                    .filter_map(|file| first_corrupt(disk, &format!("{dir}/{file}")))
+                    .map(|at| (partition, at)),
             );
         }
     }
@@ -1010,7 +1210,8 @@ fn install_panic_hook() {
     ONCE.call_once(|| {
         let default = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            let of_a_run = std::thread::current().name().is_some_and(|name| name.starts_with("run-"));
+            let of_a_run =
+                std::thread::current().name().is_some_and(|name| name.starts_with("run-"));
             if of_a_run {
                 PANIC.with(|p| *p.borrow_mut() = Some(info.to_string()));
             } else {
@@ -1032,24 +1233,34 @@ mod tests {
 
     /// The task at which the probe fails if the leader of a topic hangs after the run.
     fn failed_task(topic: Option<&'static str>) -> Option<&'static str> {
-        let text = "# A claim.\n[cluster]\nbrokers = 6\n[cluster.config]\n'offsets.topic.num.partitions' = 1\n\
+        let text = "# A claim.\n[cluster]\nbrokers = 6\n[cluster.config]\n\
+            'offsets.topic.num.partitions' = 1\n\
             'offsets.topic.replication.factor' = 1\n'transaction.state.log.num.partitions' = 1\n\
             'transaction.state.log.replication.factor' = 1\n'transaction.state.log.min.isr' = 1\n\
             [[topic]]\nname = 't'\nreplicas = [[2]]\n\
             [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 1\nacks = 'all'\n\
             config = { 'transactional.id' = 'job' }\n";
-        // Both coordinators are on broker 1, so the probe only gets to its transaction if the run has no group.
+        // Both coordinators are on broker 1, so the probe only gets to its transaction if the run
+        // has no group.
         let group = "[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'app'";
-        let text = if topic == Some(TRANSACTION_TOPIC) { text.to_owned() } else { format!("{text}{group}") };
+        let text = if topic == Some(TRANSACTION_TOPIC) {
+            text.to_owned()
+        } else {
+            format!("{text}{group}")
+        };
         let scenario = faultline_scenario::parse("probed", "", &text).unwrap();
         let run = move |variant: &Variant, _, recorder: Recorder| {
             Simulation::block_on(1, sim_config(variant), |sim| async move {
-                let (cluster, mut figures) = (Cluster::start(&sim, recorder.clone(), variant), RunFigures::default());
-                let (testbed, variant, programs) = (cluster.testbed.clone(), variant.clone(), Programs::default());
+                let (cluster, mut figures) =
+                    (Cluster::start(&sim, recorder.clone(), variant), RunFigures::default());
+                let (testbed, variant, programs) =
+                    (cluster.testbed.clone(), variant.clone(), Programs::default());
                 let supervisor = Supervisor { testbed, cluster, recorder, variant, programs };
                 supervisor.phases(None, &mut figures).await.unwrap();
                 if let Some(topic) = topic {
-                    let leader = supervisor.recorder.state().cluster.partitions[&TopicPartition::new(topic, 0)].leader;
+                    let leader = supervisor.recorder.state().cluster.partitions
+                        [&TopicPartition::new(topic, 0)]
+                        .leader;
                     sim.pause(&faultline_trace::machine_of(leader));
                 }
                 supervisor.probe(&sim).await;
@@ -1073,10 +1284,17 @@ mod tests {
         let scenario = faultline_scenario::parse("sealed", "", text).unwrap();
         let readings = |executor| {
             let (sender, receiver) = mpsc::channel();
-            run_in_thread(blank_state(&scenario.variants[0]), &scenario, 0, 1, move |variant, _, mut recorder| {
-                recorder.watcher = Some(Rc::new(move |_, _, _| _ = sender.send(std::time::SystemTime::now())));
-                simulate(executor, variant, None, Programs::default(), 1, recorder)
-            });
+            run_in_thread(
+                blank_state(&scenario.variants[0]),
+                &scenario,
+                0,
+                1,
+                move |variant, _, mut recorder| {
+                    recorder.watcher =
+                        Some(Rc::new(move |_, _, _| _ = sender.send(std::time::SystemTime::now())));
+                    simulate(executor, variant, None, Programs::default(), 1, recorder)
+                },
+            );
             Vec::from_iter(receiver.try_iter())
         };
         assert_eq!(readings(Options::default().executor), readings(Options::default().executor));
@@ -1085,7 +1303,11 @@ mod tests {
 
     #[test]
     fn the_probe_names_the_task_that_a_cluster_cannot_do() {
-        let failed = [None, Some("t"), Some(OFFSETS_TOPIC), Some(TRANSACTION_TOPIC)].map(failed_task);
-        assert_eq!(failed, [Task::Done, Task::Write, Task::Join, Task::BeginTransaction].map(Task::words));
+        let failed =
+            [None, Some("t"), Some(OFFSETS_TOPIC), Some(TRANSACTION_TOPIC)].map(failed_task);
+        assert_eq!(
+            failed,
+            [Task::Done, Task::Write, Task::Join, Task::BeginTransaction].map(Task::words)
+        );
     }
 }

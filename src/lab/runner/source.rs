@@ -1,7 +1,8 @@
-//! The position of a producer that reads from a source, as a source connector or an outbox relay does.
+//! The position of a producer that reads from a source, as a source connector or an outbox relay
+//! does.
 //!
-//! The position passes a record only when that record and all earlier ones are acknowledged (`SubmittedRecords` in
-//! Kafka Connect). Positions are the values of records.
+//! The position passes a record only when that record and all earlier ones are acknowledged
+//! (`SubmittedRecords` in Kafka Connect). Positions are the values of records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,8 @@ pub(super) struct Source {
     pub stored: u64,
     /// The acknowledged values from `stored` on.
     acked: BTreeSet<u64>,
-    /// The partitions of the values from `stored` on. The history finds a duplicate only within one partition.
+    /// The partitions of the values from `stored` on. The history finds a duplicate only within one
+    /// partition.
     pub partitions: BTreeMap<u64, i32>,
     pub is_down: bool,
     /// The time of the next store, or of the restart while the program is down.
@@ -27,7 +29,8 @@ pub(super) struct Source {
 
 impl Source {
     pub fn new(resumption: Resumption, clients: Clients, first: u64, now: Time) -> Source {
-        let (acked, partitions, due) = (BTreeSet::new(), BTreeMap::new(), now + resumption.checkpoint_interval);
+        let (acked, partitions, due) =
+            (BTreeSet::new(), BTreeMap::new(), now + resumption.checkpoint_interval);
         Source { resumption, clients, stored: first, acked, partitions, is_down: false, due }
     }
 

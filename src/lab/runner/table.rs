@@ -1,7 +1,7 @@
 //! Runs a table of settings against incidents, for `assess`, `clients` and `durability`.
 //!
-//! A cell is one variant of a scenario. All cells run under the same seeds, so they meet their faults at the same
-//! moments. A run that does not finish is counted, and never measured.
+//! A cell is one variant of a scenario. All cells run under the same seeds, so they meet their
+//! faults at the same moments. A run that does not finish is counted, and never measured.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -40,7 +40,8 @@ pub struct Runs<T> {
     pub unfinished: u64,
 }
 
-/// Runs each cell under the seeds from 1 to `seeds`. `figures` gets the index of the cell and one of its runs.
+/// Runs each cell under the seeds from 1 to `seeds`. `figures` gets the index of the cell and one
+/// of its runs.
 pub fn measure<'a, T: Send>(
     pool: Pool<'_>,
     cells: impl IntoIterator<Item = (&'a Scenario, usize)>,

@@ -1,5 +1,5 @@
-//! A testbed is what a run happens on: a simulated world, or real processes on this machine (`faultline-real`). The
-//! supervisor, the nemesis and the clients are the same on both.
+//! A testbed is what a run happens on: a simulated world, or real processes on this machine
+//! (`faultline-real`). The supervisor, the nemesis and the clients are the same on both.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -9,7 +9,8 @@ use faultline_protocol::BrokerId;
 use faultline_scenario::Topic;
 use faultline_trace::Phase;
 use faultline_world::sim::{
-    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, ProcessFuture, RuleId, Simulation, Survivors,
+    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, ProcessFuture, RuleId,
+    Simulation, Survivors,
 };
 use faultline_world::{Endpoint, Rng, Time, World};
 
@@ -61,7 +62,8 @@ pub trait Testbed {
     /// Makes all files of a server durable, as if they were old.
     fn age_disk(&self, machine: &str);
 
-    /// The simulated world, if there is one. Only a simulation has bit rot, broken clocks and a digest.
+    /// The simulated world, if there is one. Only a simulation has bit rot, broken clocks and a
+    /// digest.
     fn simulation(&self) -> Option<&Simulation> {
         None
     }
@@ -71,7 +73,8 @@ pub trait Testbed {
         None
     }
 
-    /// The replicas that each partition of a new topic must get. If the list is empty, the controller decides.
+    /// The replicas that each partition of a new topic must get. If the list is empty, the
+    /// controller decides.
     fn assignments(&self, _topic: &Topic) -> Vec<Vec<BrokerId>> {
         Vec::new()
     }
@@ -81,8 +84,8 @@ pub trait Testbed {
         topic
     }
 
-    /// Brings the state of the cluster up to date. It sees real processes only at intervals, and a simulation at every
-    /// event.
+    /// Brings the state of the cluster up to date. It sees real processes only at intervals, and a
+    /// simulation at every event.
     fn poll(&self) {}
 
     /// Whether the brokers have had the time to load the first topics.
@@ -90,7 +93,8 @@ pub trait Testbed {
         true
     }
 
-    /// The total time for which faults have waited for servers to start. A simulated server starts at once.
+    /// The total time for which faults have waited for servers to start. A simulated server starts
+    /// at once.
     fn time_to_start(&self) -> Duration {
         Duration::ZERO
     }
@@ -109,7 +113,8 @@ pub trait Testbed {
     fn enter(&self, _phase: Phase) {}
 }
 
-/// Implements methods of [`Testbed`] by calling the inherent methods of [`Simulation`] with the same names.
+/// Implements methods of [`Testbed`] by calling the inherent methods of [`Simulation`] with the
+/// same names.
 macro_rules! delegate {
     ($(fn $name:ident(&self $(, $argument:ident: $kind:ty)*) $(-> $result:ty)?;)*) => {$(
         fn $name(&self $(, $argument: $kind)*) $(-> $result)? {

@@ -1,12 +1,14 @@
-//! Distinguishes topics that had the same name. A scenario may delete a topic and create it again, and the two share no
-//! records: `orders#2-0` is a different partition from `orders-0`. Brokers and clients know a partition by its name and
-//! the id of its topic (KIP-516).
+//! Distinguishes topics that had the same name. A scenario may delete a topic and create it again,
+//! and the two share no records: `orders#2-0` is a different partition from `orders-0`. Brokers and
+//! clients know a partition by its name and the id of its topic (KIP-516).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use faultline_protocol::detail::Detail;
-use faultline_protocol::observe::{ControllerEvent, GroupEvent, LogEvent, Observation, ResponseEvent};
+use faultline_protocol::observe::{
+    ControllerEvent, GroupEvent, LogEvent, Observation, ResponseEvent,
+};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_world::name::Name;
 use kafka_protocol::messages::TopicName;
@@ -16,7 +18,8 @@ use uuid::Uuid;
 pub struct Topics {
     /// The ids of the deleted topics of each name, in their order.
     deleted: BTreeMap<TopicName, Vec<Uuid>>,
-    /// The incarnation of the topic that each broker's replica belongs to, unless that is the first.
+    /// The incarnation of the topic that each broker's replica belongs to, unless that is the
+    /// first.
     hosted: BTreeMap<(Name, TopicPartition), TopicPartition>,
     /// The records that brokers have sent to consumers since a topic was deleted.
     served: Vec<(TopicPartition, Range<Offset>)>,
@@ -28,18 +31,20 @@ impl Topics {
         !self.deleted.is_empty()
     }
 
-    /// The partition of the topic with this id. A nil id means the topic that exists now, or will exist next.
+    /// The partition of the topic with this id. A nil id means the topic that exists now, or will
+    /// exist next.
     pub fn with_id(&self, partition: TopicPartition, id: Uuid) -> TopicPartition {
         let Some(deleted) = self.deleted.get(&partition.topic) else { return partition };
         let nth = deleted.iter().position(|deleted| *deleted == id).unwrap_or(deleted.len());
         partition.of_nth(nth as u32 + 1)
     }
 
-    /// The partition that a consumer's record comes from. A consumer without the id has fetched by name, perhaps from a
-    /// broker that has not heard of the deletion yet.
+    /// The partition that a consumer's record comes from. A consumer without the id has fetched by
+    /// name, perhaps from a broker that has not heard of the deletion yet.
     pub fn of_record(&self, partition: TopicPartition, id: Uuid, offset: Offset) -> TopicPartition {
         let mut served = self.served.iter().rev().take_while(|_| id.is_nil());
-        let source = served.find(|(of, offsets)| of.plain() == partition && offsets.contains(&offset));
+        let source =
+            served.find(|(of, offsets)| of.plain() == partition && offsets.contains(&offset));
         source.map_or_else(|| self.with_id(partition, id), |(of, _)| *of)
     }
 
@@ -48,9 +53,12 @@ impl Topics {
         self.with_id(partition, Uuid::nil())
     }
 
-    /// Rewrites the partition of an observation to the incarnation of the topic that its process means.
+    /// Rewrites the partition of an observation to the incarnation of the topic that its process
+    /// means.
     pub fn name(&mut self, machine: Name, observation: &mut Observation) {
-        if let Observation::Controller(ControllerEvent::PartitionDeleted { partition, topic_id }) = observation {
+        if let Observation::Controller(ControllerEvent::PartitionDeleted { partition, topic_id }) =
+            observation
+        {
             *partition = self.with_id(*partition, *topic_id);
             let deleted = self.deleted.entry(partition.topic.clone()).or_default();
             if !deleted.contains(topic_id) {
@@ -79,7 +87,8 @@ impl Topics {
                 *partition = self.hosted(machine, *partition);
             }
             Observation::Controller(
-                ControllerEvent::PartitionChanged { partition, .. } | ControllerEvent::ElrCleared { partition },
+                ControllerEvent::PartitionChanged { partition, .. }
+                | ControllerEvent::ElrCleared { partition },
             )
             | Observation::Group(
                 _,
@@ -133,15 +142,23 @@ mod tests {
             assert_eq!(named(&mut topics, broker, hosts(first)), orders(0));
         }
         for index in 0..2 {
-            let deleted = ControllerEvent::PartitionDeleted { partition: orders(index), topic_id: first };
-            assert_eq!(named(&mut topics, "controller", Observation::Controller(deleted)), orders(index));
+            let deleted =
+                ControllerEvent::PartitionDeleted { partition: orders(index), topic_id: first };
+            assert_eq!(
+                named(&mut topics, "controller", Observation::Controller(deleted)),
+                orders(index)
+            );
         }
         assert_eq!(named(&mut topics, "broker-1", hosts(second)), orders(0).of_nth(2));
         assert_eq!(named(&mut topics, "broker-1", flushed()), orders(0).of_nth(2));
         assert_eq!(named(&mut topics, "broker-2", flushed()), orders(0), "it has not heard of it");
         let served = ResponseEvent::Served { from: Offset(5), to: Offset(6) };
         named(&mut topics, "broker-2", Observation::Response(orders(0), served));
-        assert_eq!(topics.of_record(orders(0), Uuid::nil(), Offset(5)), orders(0), "it was fetched by name");
+        assert_eq!(
+            topics.of_record(orders(0), Uuid::nil(), Offset(5)),
+            orders(0),
+            "it was fetched by name"
+        );
         assert_eq!(topics.of_record(orders(0), second, Offset(5)), orders(0).of_nth(2));
         assert_eq!(topics.with_id(orders(1), first), orders(1));
         assert_eq!(topics.with_id(orders(1), second), orders(1).of_nth(2));

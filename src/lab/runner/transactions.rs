@@ -2,17 +2,23 @@
 
 use std::time::Duration;
 
-use faultline_client::{ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState, Wait};
+use faultline_client::{
+    ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState, Wait,
+};
 use faultline_config::{ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::history::{EventType, MicroOp, Records, Value};
-use faultline_trace::{Awaited, MirrorEvent, OperationError, SendEvent, TraceKind, TransactionCall};
+use faultline_trace::{
+    Awaited, MirrorEvent, OperationError, SendEvent, TraceKind, TransactionCall,
+};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, Process, Time, World};
 
 use super::clients::{Clients, Consumer, Producer};
 use super::recorder::{Completion, ProcessId, Recorder, Write};
-use super::workload::{Arrivals, ProduceSpec, into_value, note_fatal_error, trace_of, trace_resets_and_errors};
+use super::workload::{
+    Arrivals, ProduceSpec, into_value, note_fatal_error, trace_of, trace_resets_and_errors,
+};
 
 /// The delay before a program restarts after an exception.
 pub(super) const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -27,7 +33,8 @@ pub(super) enum End {
     Aborted,
 }
 
-/// A producer with a `transactional.id`, and its open transaction. Writes each transaction into the history.
+/// A producer with a `transactional.id`, and its open transaction. Writes each transaction into the
+/// history.
 pub(super) struct Writer {
     name: Name,
     /// `transactional.id`
@@ -62,7 +69,13 @@ struct Reader {
 type Polled = Vec<(TopicPartition, Offset, serde_json::Value)>;
 
 impl Writer {
-    pub fn new(world: &World, name: Name, config: ProducerConfig, clients: &Clients, recorder: Recorder) -> Writer {
+    pub fn new(
+        world: &World,
+        name: Name,
+        config: ProducerConfig,
+        clients: &Clients,
+        recorder: Recorder,
+    ) -> Writer {
         Writer {
             name,
             id: Name::of(&config.transactional_id),
@@ -118,9 +131,14 @@ impl Writer {
         (self.wanted, self.error, self.offsets) = (None, None, None);
     }
 
-    /// Hands the next record of the transaction to the producer. Returns false if none is left or the transaction has
-    /// failed.
-    pub fn send(&mut self, now: Time, record: impl FnOnce(&Write) -> ProducerRecord, net: &mut Endpoint) -> bool {
+    /// Hands the next record of the transaction to the producer. Returns false if none is left or
+    /// the transaction has failed.
+    pub fn send(
+        &mut self,
+        now: Time,
+        record: impl FnOnce(&Write) -> ProducerRecord,
+        net: &mut Endpoint,
+    ) -> bool {
         let Some(write) = self.writes.get(self.sent) else { return false };
         if self.producer.transaction() != Some(TransactionState::Open) {
             return false;
@@ -134,7 +152,8 @@ impl Writer {
         true
     }
 
-    /// Commits the transaction with these offsets, or aborts it. All its records must have been sent.
+    /// Commits the transaction with these offsets, or aborts it. All its records must have been
+    /// sent.
     pub fn end(&mut self, now: Time, end: End, offsets: Option<Offsets>, net: &mut Endpoint) {
         self.wanted = Some(end);
         self.offsets = offsets.map(|offsets| (offsets, false));
@@ -154,8 +173,14 @@ impl Writer {
         }
         self.producer.take_assigned();
         self.trace_requests(now);
-        self.has_failed =
-            self.has_failed || note_fatal_error(now, self.name, self.id, &self.producer, &mut self.recorder.state());
+        self.has_failed = self.has_failed
+            || note_fatal_error(
+                now,
+                self.name,
+                self.id,
+                &self.producer,
+                &mut self.recorder.state(),
+            );
         if !self.is_open {
             return None;
         }
@@ -180,7 +205,9 @@ impl Writer {
                     return Some(end);
                 }
                 // The end of the last transaction brings a new epoch.
-                TransactionState::Initializing | TransactionState::SendingOffsets | TransactionState::Ending => {
+                TransactionState::Initializing
+                | TransactionState::SendingOffsets
+                | TransactionState::Ending => {
                     return None;
                 }
                 TransactionState::FatalError(_) => {
@@ -201,16 +228,21 @@ impl Writer {
         self.trace_requests(now);
     }
 
-    /// Writes what the producer has sent into the trace, so that the judge knows the batch of each record.
+    /// Writes what the producer has sent into the trace, so that the judge knows the batch of each
+    /// record.
     fn trace_requests(&mut self, now: Time) {
-        let value_of = |id: RecordId| Some(self.writes.get(id.0.checked_sub(self.first.0)? as usize)?.sent.value);
+        let value_of = |id: RecordId| {
+            Some(self.writes.get(id.0.checked_sub(self.first.0)? as usize)?.sent.value)
+        };
         for attempt in self.producer.take_attempts() {
             let mut state = self.recorder.state();
-            // A member writes values in any order, so their order says nothing about sequence numbers.
+            // A member writes values in any order, so their order says nothing about sequence
+            // numbers.
             let what = trace_of(attempt, value_of);
             state.push(now, self.name, what);
         }
-        let was_sent = std::mem::replace(&mut self.is_commit_sent, self.producer.may_have_committed());
+        let was_sent =
+            std::mem::replace(&mut self.is_commit_sent, self.producer.may_have_committed());
         if self.is_commit_sent && !was_sent {
             self.trace(now, TransactionCall::CommitSent);
         }
@@ -238,8 +270,11 @@ impl Writer {
     fn record_end(&mut self, now: Time, completion: Completion) {
         let is_committed = completion.kind == EventType::Ok;
         let is_wanted = completion.error != Some(OperationError::Aborted);
-        for Write { sent, partition, offset } in self.writes[..self.sent].iter().filter(|_| is_wanted) {
-            let (copy, to) = (partition.name, offset.filter(|_| is_committed).map(|offset| offset.0));
+        for Write { sent, partition, offset } in
+            self.writes[..self.sent].iter().filter(|_| is_wanted)
+        {
+            let (copy, to) =
+                (partition.name, offset.filter(|_| is_committed).map(|offset| offset.0));
             self.recorder.relay(now, self.name, || MirrorEvent::Sent {
                 copy,
                 value: sent.value,
@@ -264,15 +299,20 @@ impl Writer {
         }
     }
 
-    /// Polls a topic as a part of the open transaction. `new` makes the consumer for the first poll.
+    /// Polls a topic as a part of the open transaction. `new` makes the consumer for the first
+    /// poll.
     fn poll(&mut self, now: Time, topic: &str, new: impl FnOnce() -> Consumer, net: &mut Endpoint) {
         let Reader { consumer, polls } = self.reader.get_or_insert_with(|| {
-            let (mut consumer, partitions) = (new(), self.recorder.state().cluster.partitions_of(topic));
+            let (mut consumer, partitions) =
+                (new(), self.recorder.state().cluster.partitions_of(topic));
             consumer.assign(partitions, net);
             Reader { consumer, polls: Vec::new() }
         });
         let records = consumer.poll(now, net).into_iter();
-        polls.push((self.sent, records.map(|record| into_value(record, &self.recorder.state().topics)).collect()));
+        polls.push((
+            self.sent,
+            records.map(|record| into_value(record, &self.recorder.state().topics)).collect(),
+        ));
         trace_resets_and_errors(now, self.name, consumer, &self.recorder);
     }
 
@@ -299,14 +339,18 @@ impl Writer {
     }
 
     pub fn deadline(&self) -> Option<Time> {
-        Time::earliest([self.producer.deadline(), self.reader.as_ref().and_then(|reader| reader.consumer.deadline())])
+        Time::earliest([
+            self.producer.deadline(),
+            self.reader.as_ref().and_then(|reader| reader.consumer.deadline()),
+        ])
     }
 }
 
 /// A produce workload whose producer has a `transactional.id`.
 pub struct TransactionalProcess {
     spec: ProduceSpec,
-    /// Other producers have the same `transactional.id`, so this one does not restart after it is fenced.
+    /// Other producers have the same `transactional.id`, so this one does not restart after it is
+    /// fenced.
     shares_id: bool,
     world: World,
     recorder: Recorder,
@@ -331,7 +375,8 @@ impl TransactionalProcess {
         clients: Clients,
         recorder: Recorder,
     ) -> TransactionalProcess {
-        let writer = Writer::new(&world, spec.name, spec.config.clone(), &clients, recorder.clone());
+        let writer =
+            Writer::new(&world, spec.name, spec.config.clone(), &clients, recorder.clone());
         TransactionalProcess {
             arrivals: Arrivals::new(&spec.load, &world),
             spec,
@@ -364,7 +409,10 @@ impl TransactionalProcess {
         let write = |number: u64| {
             // All records of a key go to one partition.
             let turn = self.spec.load.keys.map_or(number, |keys| number % keys);
-            Write::new(self.spec.record(number, now), partitions[(turn % partitions.len() as u64) as usize])
+            Write::new(
+                self.spec.record(number, now),
+                partitions[(turn % partitions.len() as u64) as usize],
+            )
         };
         (self.sent..self.sent + left.min(self.spec.load.transaction)).map(write).collect()
     }
@@ -393,14 +441,18 @@ impl TransactionalProcess {
     fn step(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
         self.advance(now, net);
-        self.recorder.state().note_waits(now, self.spec.name, &self.spec.topic, |waits| match self.restart_at {
+        self.recorder.state().note_waits(now, self.spec.name, &self.spec.topic, |waits| match self
+            .restart_at
+        {
             _ if self.finished => {}
             Some(_) => waits.push(Wait::of(Awaited::Restart)),
             None => self.writer.producer.waits(now, waits),
         });
         let is_due = !self.finished && self.sent < self.spec.load.records && self.due() <= now;
         match (self.is_blocked, is_due && !self.writer.is_open) {
-            (false, true) => self.trace(now, SendEvent::Blocked { topic: Name::of(&self.spec.topic) }),
+            (false, true) => {
+                self.trace(now, SendEvent::Blocked { topic: Name::of(&self.spec.topic) })
+            }
             (true, false) => self.trace(now, SendEvent::Unblocked),
             (false, false) | (true, true) => return,
         }
@@ -426,7 +478,13 @@ impl TransactionalProcess {
         if self.restart_at.is_some_and(|at| at <= now) {
             self.restart_at = None;
             let config = self.spec.config.clone();
-            self.writer = Writer::new(&self.world, self.spec.name, config, &self.clients, self.recorder.clone());
+            self.writer = Writer::new(
+                &self.world,
+                self.spec.name,
+                config,
+                &self.clients,
+                self.recorder.clone(),
+            );
             self.writer.start(now, net);
         }
         if self.restart_at.is_some() {
@@ -450,8 +508,11 @@ impl TransactionalProcess {
                     return;
                 }
                 if self.writer.sent == self.writer.writes.len() {
-                    let is_aborted =
-                        self.spec.load.aborts.is_some_and(|every| self.transactions.is_multiple_of(every.max(1)));
+                    let is_aborted = self
+                        .spec
+                        .load
+                        .aborts
+                        .is_some_and(|every| self.transactions.is_multiple_of(every.max(1)));
                     let end = if is_aborted { End::Aborted } else { End::Committed };
                     self.writer.end(now, end, None, net);
                     continue;
@@ -465,11 +526,16 @@ impl TransactionalProcess {
                     let resumed_at = self.recorder.state().resumed_at.get(&self.spec.name).copied();
                     self.trace(
                         now,
-                        SendEvent::Overdue { value, due: resumed_at.map_or(self.due(), |at| at.max(self.due())) },
+                        SendEvent::Overdue {
+                            value,
+                            due: resumed_at.map_or(self.due(), |at| at.max(self.due())),
+                        },
                     );
                 }
                 let (spec, world) = (&self.spec, &self.world);
-                let record = |write: &Write| spec.produced(&write.sent, Some(write.partition.partition), world);
+                let record = |write: &Write| {
+                    spec.produced(&write.sent, Some(write.partition.partition), world)
+                };
                 if self.writer.send(now, record, net) {
                     self.sent += 1;
                     self.arrivals.draw_next();
@@ -511,7 +577,8 @@ impl Process for TransactionalProcess {
             return Time::earliest([self.restart_at, self.exits_at()]);
         }
         let is_sending = !self.writer.is_ending() && self.sent < self.spec.load.records;
-        let next = (is_sending && (self.writer.is_open || self.writer.is_ready())).then(|| self.due());
+        let next =
+            (is_sending && (self.writer.is_open || self.writer.is_ready())).then(|| self.due());
         Time::earliest([self.writer.deadline(), next, self.exits_at()])
     }
 

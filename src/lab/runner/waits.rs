@@ -1,4 +1,5 @@
-//! Records what clients wait for. A client says that after each of its steps, and a wait enters the trace when it ends.
+//! Records what clients wait for. A client says that after each of its steps, and a wait enters the
+//! trace when it ends.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use faultline_world::name::Name;
 
 use crate::recorder::RunState;
 
-/// Every batch lingers and awaits a response, and every record is processed. Such a wait is recorded from this length.
+/// Every batch lingers and awaits a response, and every record is processed. Such a wait is
+/// recorded from this length.
 const ROUTINE: Duration = Duration::from_millis(200);
 
 /// The waits that are in progress.
@@ -31,11 +33,23 @@ struct Client {
 }
 
 impl RunState {
-    /// Notes what a client of `topic` waits for from now on. Only the first wait of each partition counts.
-    pub(crate) fn note_waits(&mut self, now: Time, name: Name, topic: &str, say: impl FnOnce(&mut Vec<Wait>)) {
+    /// Notes what a client of `topic` waits for from now on. Only the first wait of each partition
+    /// counts.
+    pub(crate) fn note_waits(
+        &mut self,
+        now: Time,
+        name: Name,
+        topic: &str,
+        say: impl FnOnce(&mut Vec<Wait>),
+    ) {
         let Waits { clients, is_over: false } = &mut self.waits else { return };
         let index = clients.iter().position(|client| client.name == name).unwrap_or_else(|| {
-            clients.push(Client { name, topic: Name::of(topic), said: Default::default(), open: Vec::new() });
+            clients.push(Client {
+                name,
+                topic: Name::of(topic),
+                said: Default::default(),
+                open: Vec::new(),
+            });
             clients.len() - 1
         });
         let Client { said: [last, next], open, .. } = &mut clients[index];
@@ -48,16 +62,29 @@ impl RunState {
         next.sort_by_key(|wait| wait.partition);
         next.dedup_by_key(|wait| wait.partition);
         let mut before = std::mem::replace(open, next.iter().map(|wait| (*wait, now)).collect());
-        before.retain(|old| match open.binary_search_by_key(&old.0.partition, |(wait, _)| wait.partition) {
-            Ok(at) if open[at].0 == old.0 => {
-                open[at] = *old;
-                false
+        before.retain(|old| {
+            match open.binary_search_by_key(&old.0.partition, |(wait, _)| wait.partition) {
+                Ok(at) if open[at].0 == old.0 => {
+                    open[at] = *old;
+                    false
+                }
+                _ => is_worth_an_event(old.0.awaited, now.since(old.1)),
             }
-            _ => is_worth_an_event(old.0.awaited, now.since(old.1)),
         });
         for (Wait { partition, awaited, broker, error }, since) in before {
-            let partition = partition.map(|index| self.topics.latest(TopicPartition::new(topic, index)).name);
-            self.push(now, name, TraceKind::Waited { partition, since, awaited, broker, error: error.map(Into::into) });
+            let partition =
+                partition.map(|index| self.topics.latest(TopicPartition::new(topic, index)).name);
+            self.push(
+                now,
+                name,
+                TraceKind::Waited {
+                    partition,
+                    since,
+                    awaited,
+                    broker,
+                    error: error.map(Into::into),
+                },
+            );
         }
     }
 
@@ -74,7 +101,9 @@ impl RunState {
 fn is_worth_an_event(awaited: Awaited, lasted: Duration) -> bool {
     use Awaited::{Commit, Fetch, Linger, Poll, Processing, Response, Resume, Transaction};
     match awaited {
-        Linger | Response | Transaction | Fetch | Poll | Resume | Processing | Commit => lasted >= ROUTINE,
+        Linger | Response | Transaction | Fetch | Poll | Resume | Processing | Commit => {
+            lasted >= ROUTINE
+        }
         _ => !lasted.is_zero(),
     }
 }

@@ -1,5 +1,5 @@
-//! The plain clients of a run: a producer that sends unique values, a consumer with assigned partitions, and the final
-//! reader. They drive the Kafka clients and write the history.
+//! The plain clients of a run: a producer that sends unique values, a consumer with assigned
+//! partitions, and the final reader. They drive the Kafka clients and write the history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_client::{
-    Attempt, ClientError, ConsumerError, ConsumerRecord, LookupId, Outcome, PositionReset, ProducerRecord,
-    RecordHeader, RecordId, Wait,
+    Attempt, ClientError, ConsumerError, ConsumerRecord, LookupId, Outcome, PositionReset,
+    ProducerRecord, RecordHeader, RecordId, Wait,
 };
 use faultline_config::{Acks, ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
 use faultline_judge::breach::Breach;
@@ -32,7 +32,8 @@ use super::recorder::{ProcessId, Recorder, RunState, Sent};
 use super::source::Source;
 use super::topics::Topics;
 
-/// Values of producer n start at (n - 1) * this, so that they are unique per partition and readable.
+/// Values of producer n start at (n - 1) * this, so that they are unique per partition and
+/// readable.
 pub(super) const VALUES_PER_PRODUCER: u64 = 1_000_000;
 
 /// The settings of a produce workload.
@@ -48,7 +49,8 @@ pub struct ProduceSpec {
     pub config: ProducerConfig,
 }
 
-/// A producer that would wait forever gets this long after all faults have ended. It is twice Java's delivery timeout.
+/// A producer that would wait forever gets this long after all faults have ended. It is twice
+/// Java's delivery timeout.
 const STOPPED_AFTER: Duration = Duration::from_secs(240);
 
 /// The most records that may wait for an outcome when a workload has no rate.
@@ -62,7 +64,8 @@ struct Outstanding {
     /// A record that has an outcome is `None`.
     records: VecDeque<Option<SentRecord>>,
     count: usize,
-    /// Each split of a batch: its partition, and the period from the oldest record that it may have held.
+    /// Each split of a batch: its partition, and the period from the oldest record that it may have
+    /// held.
     splits: Vec<(TopicPartition, RangeInclusive<Time>)>,
 }
 
@@ -93,15 +96,22 @@ impl Outstanding {
     }
 
     fn note_split(&mut self, partition: TopicPartition, now: Time) {
-        let oldest =
-            self.records.iter().flatten().find(|(.., chosen)| chosen.is_some_and(|of| of.plain() == partition));
+        let oldest = self
+            .records
+            .iter()
+            .flatten()
+            .find(|(.., chosen)| chosen.is_some_and(|of| of.plain() == partition));
         let began = oldest.map(|(sent, ..)| self.batch_began(partition, sent.at));
         self.splits.extend(began.map(|began| (partition, began..=now)));
     }
 
-    /// The parts of a split batch keep its creation time (`ProducerBatch.createBatchOffAccumulatorForRecord`).
+    /// The parts of a split batch keep its creation time
+    /// (`ProducerBatch.createBatchOffAccumulatorForRecord`).
     fn batch_began(&self, partition: TopicPartition, sent_at: Time) -> Time {
-        let split = self.splits.iter().find(|(of, period)| *of == partition.plain() && period.contains(&sent_at));
+        let split = self
+            .splits
+            .iter()
+            .find(|(of, period)| *of == partition.plain() && period.contains(&sent_at));
         split.map_or(sent_at, |(_, period)| *period.start())
     }
 
@@ -134,13 +144,21 @@ impl ProduceSpec {
     }
 
     /// Converts a record into the input of the producer.
-    pub(super) fn produced(&self, sent: &Sent, partition: Option<i32>, world: &World) -> ProducerRecord {
+    pub(super) fn produced(
+        &self,
+        sent: &Sent,
+        partition: Option<i32>,
+        world: &World,
+    ) -> ProducerRecord {
         let value = match self.load.format {
             ValueFormat::Number => payload(sent.value, self.load.value_bytes),
             ValueFormat::Json => sample(sent.value, world.wall_clock_ms()),
         };
-        let (value, headers) =
-            if sent.tombstone { (None, vec![number_header(value)]) } else { (Some(value), Vec::new()) };
+        let (value, headers) = if sent.tombstone {
+            (None, vec![number_header(value)])
+        } else {
+            (Some(value), Vec::new())
+        };
         let offset = self.load.timestamp_offset_ms;
         ProducerRecord {
             topic: self.topic.clone(),
@@ -153,9 +171,14 @@ impl ProduceSpec {
         }
     }
 
-    /// Checks the records that the producer has just failed. An idempotent producer with unlimited retries must never
-    /// send a sequence that its leader has to reject.
-    fn note_refusals(&self, state: &mut RunState, now: Time, ended: &[(TopicPartition, Time, ClientError)]) {
+    /// Checks the records that the producer has just failed. An idempotent producer with unlimited
+    /// retries must never send a sequence that its leader has to reject.
+    fn note_refusals(
+        &self,
+        state: &mut RunState,
+        now: Time,
+        ended: &[(TopicPartition, Time, ClientError)],
+    ) {
         const REFUSALS: [ClientError; 2] = [
             ClientError::Broker(ErrorCode::OutOfOrderSequenceNumber),
             ClientError::Broker(ErrorCode::UnknownProducerId),
@@ -163,7 +186,8 @@ impl ProduceSpec {
         for alike in ended.chunk_by(|a, b| (a.0.plain(), a.2) == (b.0.plain(), b.2)) {
             let (partition, sent, error) = alike[0];
             if REFUSALS.contains(&error) && self.config.retries == i32::MAX.unsigned_abs() {
-                let (records, ms, error) = (alike.len(), now.since(sent).as_millis() as u64, error.to_string());
+                let (records, ms, error) =
+                    (alike.len(), now.since(sent).as_millis() as u64, error.to_string());
                 state.cluster.violate(
                     now,
                     partition,
@@ -179,7 +203,9 @@ fn is_transient(error: ClientError) -> bool {
     match error {
         ClientError::Broker(code) => code.is_retriable(),
         ClientError::Timeout | ClientError::BufferExhausted => true,
-        ClientError::RecordTooLarge | ClientError::TransactionAborted | ClientError::Closed => false,
+        ClientError::RecordTooLarge | ClientError::TransactionAborted | ClientError::Closed => {
+            false
+        }
     }
 }
 
@@ -198,7 +224,13 @@ pub(super) struct Arrivals {
 impl Arrivals {
     pub fn new(load: &ProduceLoad, world: &World) -> Arrivals {
         let (now, rng) = (world.now(), world.rng("arrivals"));
-        Arrivals { rate: load.rate, is_random: load.random_arrivals, started_at: now, next_at: now, rng }
+        Arrivals {
+            rate: load.rate,
+            is_random: load.random_arrivals,
+            started_at: now,
+            next_at: now,
+            rng,
+        }
     }
 
     /// The time of the next record, whose number is `n`.
@@ -236,7 +268,8 @@ pub struct ProduceProcess {
     outstanding: Outstanding,
     /// The sends since the producer was last asked for the partitions that it has chosen.
     new_sends: Vec<RecordId>,
-    /// By value, the resends of a record so far. They go to the partition of the first send, if that had one.
+    /// By value, the resends of a record so far. They go to the partition of the first send, if
+    /// that had one.
     resends: BTreeMap<u64, (u32, Option<i32>)>,
     /// The position of a program that has its restart still ahead.
     source: Option<Source>,
@@ -245,13 +278,21 @@ pub struct ProduceProcess {
 }
 
 impl ProduceProcess {
-    pub fn new(world: World, spec: ProduceSpec, clients: &Clients, recorder: Recorder) -> ProduceProcess {
+    pub fn new(
+        world: World,
+        spec: ProduceSpec,
+        clients: &Clients,
+        recorder: Recorder,
+    ) -> ProduceProcess {
         let producer = clients.producer(&world, spec.config.clone());
         let started_at = world.now();
         let process = recorder.new_process(started_at, spec.name);
         let first = spec.record(0, started_at).value;
         ProduceProcess {
-            source: spec.load.resumption.map(|resumption| Source::new(resumption, clients.clone(), first, started_at)),
+            source: spec
+                .load
+                .resumption
+                .map(|resumption| Source::new(resumption, clients.clone(), first, started_at)),
             arrivals: Arrivals::new(&spec.load, &world),
             spec,
             world,
@@ -270,14 +311,17 @@ impl ProduceProcess {
         }
     }
 
-    /// Ends the program without `flush()` or `close()`, so the outcome of every outstanding record stays unknown.
+    /// Ends the program without `flush()` or `close()`, so the outcome of every outstanding record
+    /// stays unknown.
     fn exit(&mut self, now: Time) {
         self.producer.kill();
         if self.source.is_some() && self.outstanding.count > 0 {
             self.block(now);
         }
         let mut state = self.recorder.state();
-        for (sent, process, partition) in std::mem::take(&mut self.outstanding).records.into_iter().flatten() {
+        for (sent, process, partition) in
+            std::mem::take(&mut self.outstanding).records.into_iter().flatten()
+        {
             let is_new = partition.is_none();
             if is_new && self.source.is_some() {
                 // The record gets its partition after the restart.
@@ -298,7 +342,8 @@ impl ProduceProcess {
         }
     }
 
-    /// Starts the program again with a new producer, which repeats the sends from the stored position on.
+    /// Starts the program again with a new producer, which repeats the sends from the stored
+    /// position on.
     fn resume(&mut self, source: Source, now: Time, net: &mut Endpoint) {
         self.producer = source.clients.producer(&self.world, self.spec.config.clone());
         (self.spec.load.exits_after, self.has_failed) = (None, false);
@@ -307,7 +352,11 @@ impl ProduceProcess {
         let (from, reached) = (source.stored, self.spec.record(self.sent, now).value);
         let resumed = TraceKind::Send(SendEvent::Resumed { from, reached });
         self.recorder.state().push_because(now, self.spec.name, resumed, Some(start));
-        self.resends = source.partitions.into_iter().map(|(value, partition)| (value, (0, Some(partition)))).collect();
+        self.resends = source
+            .partitions
+            .into_iter()
+            .map(|(value, partition)| (value, (0, Some(partition))))
+            .collect();
         for number in self.sent - (reached - from)..self.sent {
             self.send(self.spec.record(number, now), net);
         }
@@ -323,7 +372,8 @@ impl ProduceProcess {
         self.recorder.state().push(now, self.spec.name, TraceKind::Send(event));
     }
 
-    /// The time at which the application next wants to send, unless it waits with an earlier record.
+    /// The time at which the application next wants to send, unless it waits with an earlier
+    /// record.
     fn next_wish(&self) -> Option<Time> {
         (self.wants_to_send() && !self.is_blocked).then(|| self.arrivals.due(self.sent))
     }
@@ -359,13 +409,17 @@ impl ProduceProcess {
         }
         if self.recorder.state().stop_sending {
             self.spec.load.records = self.sent;
-            let never_expires = self.spec.config.delivery_timeout >= Duration::from_millis(i32::MAX as u64);
+            let never_expires =
+                self.spec.config.delivery_timeout >= Duration::from_millis(i32::MAX as u64);
             self.stopped_at = self.stopped_at.or(never_expires.then(|| now + STOPPED_AFTER));
         }
         while self.wants_to_send() && self.arrivals.due(self.sent) <= now {
             let record = self.spec.record(self.sent, now);
             if self.is_blocked && self.spec.load.rate.is_some() {
-                self.trace(now, SendEvent::Overdue { value: record.value, due: self.arrivals.due(self.sent) });
+                self.trace(
+                    now,
+                    SendEvent::Overdue { value: record.value, due: self.arrivals.due(self.sent) },
+                );
             }
             self.send(record, net);
             self.sent += 1;
@@ -384,7 +438,10 @@ impl ProduceProcess {
         } else if let Some(source) = self.source.as_mut().filter(|source| source.due <= now) {
             source.store(now);
         }
-        if self.sent >= self.spec.load.records && self.outstanding.count == 0 && self.source.is_none() && !self.finished
+        if self.sent >= self.spec.load.records
+            && self.outstanding.count == 0
+            && self.source.is_none()
+            && !self.finished
         {
             self.finished = true;
             self.recorder.state().busy.retain(|name| *name != self.spec.name);
@@ -405,21 +462,31 @@ impl ProduceProcess {
 
     fn send(&mut self, sent: Sent, net: &mut Endpoint) {
         let partition = self.resends.get(&sent.value).and_then(|(_, partition)| *partition);
-        let id = self.producer.send(sent.at, self.spec.produced(&sent, partition, &self.world), net);
+        let id =
+            self.producer.send(sent.at, self.spec.produced(&sent, partition, &self.world), net);
         self.outstanding.push(id, (sent, self.process, None));
         self.new_sends.push(id);
     }
 
     /// Records the partitions that the producer has chosen, and its attempts.
-    fn record_attempts(&mut self, now: Time, take: fn(&mut Producer) -> std::vec::Drain<'_, Attempt>) {
+    fn record_attempts(
+        &mut self,
+        now: Time,
+        take: fn(&mut Producer) -> std::vec::Drain<'_, Attempt>,
+    ) {
         let machine = self.spec.name;
         let mut state = self.recorder.state();
         for (id, partition) in self.producer.take_assigned() {
             let partition = state.topics.latest(partition);
             if let Some((sent, process, chosen)) = self.outstanding.get_mut(id) {
                 if let Some((_, None)) = self.resends.get(&sent.value) {
-                    // The earlier sends failed without a partition, so the trace does not have them.
-                    state.push(now, machine, TraceKind::Resent { partition: partition.name, value: sent.value });
+                    // The earlier sends failed without a partition, so the trace does not have
+                    // them.
+                    state.push(
+                        now,
+                        machine,
+                        TraceKind::Resent { partition: partition.name, value: sent.value },
+                    );
                 }
                 state.check_key(now, machine, &partition, sent);
                 state.send_invoked(now, *process, &partition, sent);
@@ -431,12 +498,20 @@ impl ProduceProcess {
         }
         for id in self.new_sends.drain(..) {
             if let Some((sent, _, None)) = self.outstanding.get(id) {
-                let waits = SendEvent::AwaitsPartition { topic: Name::of(&self.spec.topic), value: sent.value };
+                let waits = SendEvent::AwaitsPartition {
+                    topic: Name::of(&self.spec.topic),
+                    value: sent.value,
+                };
                 state.push(now, machine, TraceKind::Send(waits));
             }
         }
         for mut attempt in take(&mut self.producer) {
-            if let Attempt::Failed { partition, error: ClientError::Broker(ErrorCode::MessageTooLarge), .. } = attempt {
+            if let Attempt::Failed {
+                partition,
+                error: ClientError::Broker(ErrorCode::MessageTooLarge),
+                ..
+            } = attempt
+            {
                 self.outstanding.note_split(partition, now);
             }
             if state.topics.has_successors() {
@@ -456,7 +531,9 @@ impl ProduceProcess {
         let (mut is_awaited, mut unknown) = (false, false);
         let (mut ended, mut again) = (Vec::new(), Vec::new());
         for report in self.producer.take_reports() {
-            let Some((sent, process, chosen)) = self.outstanding.remove(report.id) else { continue };
+            let Some((sent, process, chosen)) = self.outstanding.remove(report.id) else {
+                continue;
+            };
             let (resends, first_partition) = self.resends.remove(&sent.value).unwrap_or_default();
             let is_resent = *on_error == OnSendError::Resend
                 && resends + 1 < *attempts
@@ -464,20 +541,29 @@ impl ProduceProcess {
                 && matches!(report.outcome, Outcome::Failed { error } | Outcome::Unknown { error }
                     if is_transient(error));
             if is_resent {
-                self.resends.insert(sent.value, (resends + 1, chosen.map(|of| of.partition).or(first_partition)));
+                self.resends.insert(
+                    sent.value,
+                    (resends + 1, chosen.map(|of| of.partition).or(first_partition)),
+                );
                 again.push(sent.clone());
             }
             // A restart also sends a failed record again, and the record gets its partition then.
             let is_resent = is_resent || (chosen.is_none() && self.source.is_some());
             if chosen.is_none() {
-                state.push(now, machine, TraceKind::Send(SendEvent::GotNoPartition { value: sent.value, is_resent }));
+                state.push(
+                    now,
+                    machine,
+                    TraceKind::Send(SendEvent::GotNoPartition { value: sent.value, is_resent }),
+                );
             }
             let partition = match chosen {
                 Some(partition) => partition,
-                // The record failed before a partition was chosen, because the topic's metadata never came.
+                // The record failed before a partition was chosen, because the topic's metadata
+                // never came.
                 None if is_resent => continue,
                 None => {
-                    let partition = TopicPartition::new(&self.spec.topic, first_partition.unwrap_or(0));
+                    let partition =
+                        TopicPartition::new(&self.spec.topic, first_partition.unwrap_or(0));
                     let partition = state.topics.latest(partition);
                     state.send_invoked(now, process, &partition, &sent);
                     partition
@@ -486,7 +572,9 @@ impl ProduceProcess {
             self.recorder.relay(now, machine, || {
                 let (to, is_written) = match report.outcome {
                     Outcome::Ok { offset } => (offset.map(|offset| offset.0), true),
-                    Outcome::Failed { .. } | Outcome::Unknown { .. } => (None, *on_error == OnSendError::Ignore),
+                    Outcome::Failed { .. } | Outcome::Unknown { .. } => {
+                        (None, *on_error == OnSendError::Ignore)
+                    }
                 };
                 MirrorEvent::Sent { copy: partition.name, value: sent.value, to, is_written }
             });
@@ -501,11 +589,20 @@ impl ProduceProcess {
                 }
                 Outcome::Failed { error } | Outcome::Unknown { error } => {
                     let is_definite = matches!(report.outcome, Outcome::Failed { .. });
-                    ended.push((partition, self.outstanding.batch_began(partition, sent.at), error));
-                    unknown |= process == self.process && (!is_definite || *on_error == OnSendError::Ignore);
+                    ended.push((
+                        partition,
+                        self.outstanding.batch_began(partition, sent.at),
+                        error,
+                    ));
+                    unknown |= process == self.process
+                        && (!is_definite || *on_error == OnSendError::Ignore);
                     state.send_unacked(now, process, &partition, &sent, error.into(), is_definite);
                     if is_resent {
-                        state.push(now, machine, TraceKind::Resent { partition: partition.name, value: sent.value });
+                        state.push(
+                            now,
+                            machine,
+                            TraceKind::Resent { partition: partition.name, value: sent.value },
+                        );
                     } else if *on_error == OnSendError::Ignore {
                         state.send_ignored();
                     }
@@ -514,7 +611,8 @@ impl ProduceProcess {
         }
         self.spec.note_refusals(&mut state, now, &ended);
         if !self.has_failed && self.producer.fatal_error().is_some() {
-            self.has_failed = note_fatal_error(now, machine, Name::of(""), &self.producer, &mut state);
+            self.has_failed =
+                note_fatal_error(now, machine, Name::of(""), &self.producer, &mut state);
         }
         drop(state);
         self.record_attempts(now, Producer::take_attempts);
@@ -560,24 +658,44 @@ impl Process for ProduceProcess {
     }
 }
 
-/// Passes the fatal error of a producer with this transactional id to the rules. Returns whether there is one.
-pub(super) fn note_fatal_error(now: Time, client: Name, id: Name, producer: &Producer, state: &mut RunState) -> bool {
+/// Passes the fatal error of a producer with this transactional id to the rules. Returns whether
+/// there is one.
+pub(super) fn note_fatal_error(
+    now: Time,
+    client: Name,
+    id: Name,
+    producer: &Producer,
+    state: &mut RunState,
+) -> bool {
     let Some(ClientError::Broker(error)) = producer.fatal_error() else { return false };
     state.note(now, client, Detail::producer_failed(id, producer.id_and_epoch(), error));
     true
 }
 
-/// Notes which incarnation of a recreated topic a batch is sent to, and moves its records there in the history.
+/// Notes which incarnation of a recreated topic a batch is sent to, and moves its records there in
+/// the history.
 #[cold]
-fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &mut Outstanding, state: &mut RunState) {
+fn follow_topic(
+    now: Time,
+    machine: Name,
+    attempt: &mut Attempt,
+    outstanding: &mut Outstanding,
+    state: &mut RunState,
+) {
     match attempt {
         Attempt::Sent { partition, topic_id, ids, maybe_appended, .. } => {
             *partition = state.topics.with_id(*partition, *topic_id);
             for id in ids {
-                let Some((sent, process, Some(chosen))) = outstanding.get_mut(*id) else { continue };
+                let Some((sent, process, Some(chosen))) = outstanding.get_mut(*id) else {
+                    continue;
+                };
                 let before = std::mem::replace(chosen, *partition);
                 if before != *partition {
-                    state.push(now, machine, TraceKind::Sent { partition: partition.name, value: sent.value });
+                    state.push(
+                        now,
+                        machine,
+                        TraceKind::Sent { partition: partition.name, value: sent.value },
+                    );
                     state.sent_again(*process, sent, &before, partition, *maybe_appended);
                 }
             }
@@ -586,13 +704,29 @@ fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &m
     }
 }
 
-/// Converts an attempt into a trace event, with values in place of record ids. A record that failed while its batch was
-/// in flight is left out.
+/// Converts an attempt into a trace event, with values in place of record ids. A record that failed
+/// while its batch was in flight is left out.
 pub(super) fn trace_of(attempt: Attempt, value_of: impl Fn(RecordId) -> Option<u64>) -> TraceKind {
     match attempt {
-        Attempt::Sent { partition, crc, ids, number, broker, restated, topic_id: _, maybe_appended: _ } => {
+        Attempt::Sent {
+            partition,
+            crc,
+            ids,
+            number,
+            broker,
+            restated,
+            topic_id: _,
+            maybe_appended: _,
+        } => {
             let values: SmallVec<[u64; 2]> = ids.iter().copied().filter_map(value_of).collect();
-            TraceKind::BatchSent { partition: partition.name, crc, values, attempt: number, broker, restated }
+            TraceKind::BatchSent {
+                partition: partition.name,
+                crc,
+                values,
+                attempt: number,
+                broker,
+                restated,
+            }
         }
         Attempt::Failed { partition, crc, number, error } => {
             let (partition, error) = (partition.name, error.into());
@@ -642,10 +776,13 @@ fn number_header(value: Bytes) -> RecordHeader {
     RecordHeader { key: StrBytes::from_static_str(NUMBER_HEADER), value: Some(value) }
 }
 
-/// The value in a payload. Foreign bytes are kept as text, so that a checker can report them as phantoms.
+/// The value in a payload. Foreign bytes are kept as text, so that a checker can report them as
+/// phantoms.
 fn parse_payload(payload: Option<&Bytes>) -> Json {
     let Some(payload) = payload else { return Json::Null };
-    let number = std::str::from_utf8(without_padding(payload)).ok().and_then(|text| text.parse::<u64>().ok());
+    let number = std::str::from_utf8(without_padding(payload))
+        .ok()
+        .and_then(|text| text.parse::<u64>().ok());
     let id = || serde_json::from_slice::<Sample>(payload).ok().map(|sample| sample.id);
     number.or_else(id).map_or_else(|| Json::from(String::from_utf8_lossy(payload)), Json::from)
 }
@@ -660,7 +797,8 @@ pub(super) fn number_of(value: &Json) -> u64 {
     value.as_u64().unwrap_or_else(|| xxh3_64(value.as_str().unwrap_or_default().as_bytes()) >> 11)
 }
 
-/// Strips trailing whitespace. The padding after a number is long, and comparing it is faster than trimming it.
+/// Strips trailing whitespace. The padding after a number is long, and comparing it is faster than
+/// trimming it.
 fn without_padding(payload: &[u8]) -> &[u8] {
     const PADDING: [u8; 1024] = [b' '; 1024];
     let digits = payload.iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -680,7 +818,8 @@ pub struct ConsumeProcess {
     consumer: Consumer,
     process: ProcessId,
     partitions: Vec<TopicPartition>,
-    /// For the final reader: the partitions that are not fully read, each with its end offset once that is known.
+    /// For the final reader: the partitions that are not fully read, each with its end offset once
+    /// that is known.
     until: Option<BTreeMap<TopicPartition, Option<Offset>>>,
     /// The partitions of each pending lookup of end offsets.
     asked: BTreeMap<LookupId, Vec<TopicPartition>>,
@@ -699,10 +838,21 @@ impl ConsumeProcess {
         let consumer = clients.consumer(&world, config);
         let process = recorder.new_process(world.now(), name);
         let asked = BTreeMap::new();
-        ConsumeProcess { world, recorder, name, consumer, process, partitions, until: None, asked, finished: false }
+        ConsumeProcess {
+            world,
+            recorder,
+            name,
+            consumer,
+            process,
+            partitions,
+            until: None,
+            asked,
+            finished: false,
+        }
     }
 
-    /// A consumer that reads every partition from its beginning to its end, and then exits. It is always our own.
+    /// A consumer that reads every partition from its beginning to its end, and then exits. It is
+    /// always our own.
     pub fn final_reader(
         world: World,
         partitions: Vec<TopicPartition>,
@@ -712,10 +862,17 @@ impl ConsumeProcess {
     ) -> ConsumeProcess {
         // If retention overtakes the reader, it continues at the new log start offset.
         let auto_offset_reset = OffsetReset::Earliest;
-        let isolation_level = if has_transactions { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+        let isolation_level =
+            if has_transactions { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let client_id = FINAL_READER.to_owned();
-        let config = ConsumerConfig { client_id, auto_offset_reset, isolation_level, ..ConsumerConfig::default() };
-        // A broker would report the last stable offset, which hides the records behind a hanging transaction.
+        let config = ConsumerConfig {
+            client_id,
+            auto_offset_reset,
+            isolation_level,
+            ..ConsumerConfig::default()
+        };
+        // A broker would report the last stable offset, which hides the records behind a hanging
+        // transaction.
         let end = |partition: &TopicPartition| {
             let state = recorder.state();
             // On real processes, all replicas have a record a moment before their leader knows it.
@@ -724,8 +881,14 @@ impl ConsumeProcess {
                 .then(|| state.cluster.readable_end(&id))
         };
         let until = partitions.iter().map(|p| (*p, end(p))).collect();
-        let reader =
-            ConsumeProcess::new(world, Name::of(FINAL_READER), partitions, config, &Clients::Own(bootstrap), recorder);
+        let reader = ConsumeProcess::new(
+            world,
+            Name::of(FINAL_READER),
+            partitions,
+            config,
+            &Clients::Own(bootstrap),
+            recorder,
+        );
         ConsumeProcess { until: Some(until), ..reader }
     }
 
@@ -780,7 +943,8 @@ impl ConsumeProcess {
                 .extract_if(.., |partition, end| {
                     let position = consumer.position(partition);
                     let latest = state.topics.latest(*partition);
-                    let is_read = |end, at| at >= end || state.cluster.has_nothing_from(&latest, at);
+                    let is_read =
+                        |end, at| at >= end || state.cluster.has_nothing_from(&latest, at);
                     end.zip(position).is_some_and(|(end, at)| is_read(end, at))
                 })
                 .map(|(partition, _)| partition)
@@ -796,7 +960,8 @@ impl ConsumeProcess {
         }
     }
 
-    /// This also runs before the workloads end, because the consumer may later wait for a dead broker and take no step.
+    /// This also runs before the workloads end, because the consumer may later wait for a dead
+    /// broker and take no step.
     fn note_positions(&mut self) {
         let mut state = self.recorder.state();
         for partition in &self.partitions {
@@ -814,8 +979,8 @@ impl ConsumeProcess {
     }
 }
 
-/// Records the consumer's position resets and errors in the trace. Returns an error of a broker that `poll` throws.
-/// A group member records that error itself, because it ends the application.
+/// Records the consumer's position resets and errors in the trace. Returns an error of a broker
+/// that `poll` throws. A group member records that error itself, because it ends the application.
 pub(super) fn trace_resets_and_errors(
     now: Time,
     name: Name,
@@ -842,12 +1007,14 @@ pub(super) fn trace_resets_and_errors(
     for PositionReset { partition, from, to, reason } in consumer.take_resets() {
         let mut state = recorder.state();
         let partition = state.topics.latest(partition);
-        let what = TraceKind::PositionReset { partition: partition.name, from: from.0, to: to.0, reason };
+        let what =
+            TraceKind::PositionReset { partition: partition.name, from: from.0, to: to.0, reason };
         state.push_placement(now, name, partition, what);
     }
     let mut thrown = None;
     for error in consumer.take_errors() {
-        // An application survives damaged records, whether the broker or the consumer has noticed the damage.
+        // An application survives damaged records, whether the broker or the consumer has noticed
+        // the damage.
         if let ConsumerError::Broker { error, .. } = error
             && error != ErrorCode::CorruptMessage
         {
@@ -863,8 +1030,12 @@ pub(super) fn trace_resets_and_errors(
     thrown
 }
 
-pub(super) fn into_value(record: ConsumerRecord, topics: &Topics) -> (TopicPartition, Offset, Json) {
-    let in_header = || record.headers.iter().find(|header| header.key == *NUMBER_HEADER)?.value.as_ref();
+pub(super) fn into_value(
+    record: ConsumerRecord,
+    topics: &Topics,
+) -> (TopicPartition, Offset, Json) {
+    let in_header =
+        || record.headers.iter().find(|header| header.key == *NUMBER_HEADER)?.value.as_ref();
     let value = parse_payload(record.value.as_ref().or_else(in_header));
     (topics.of_record(record.partition, record.topic_id, record.offset), record.offset, value)
 }
@@ -877,9 +1048,12 @@ impl Process for ConsumeProcess {
         if from_beginning {
             self.consumer.seek_to_beginning(&self.partitions);
             let is_unknown = |partition: &&TopicPartition| {
-                self.until.as_ref().is_some_and(|until| until.get(*partition).is_some_and(Option::is_none))
+                self.until
+                    .as_ref()
+                    .is_some_and(|until| until.get(*partition).is_some_and(Option::is_none))
             };
-            let unknown: Vec<TopicPartition> = self.partitions.iter().filter(is_unknown).copied().collect();
+            let unknown: Vec<TopicPartition> =
+                self.partitions.iter().filter(is_unknown).copied().collect();
             if let Consumer::Own(consumer) = &mut self.consumer
                 && !unknown.is_empty()
             {

@@ -1,5 +1,5 @@
-//! Tells the records of users' programs apart. A history needs a unique value for each record, and programs may send
-//! equal ones. So each record gets a number when it is first seen in a request.
+//! Tells the records of users' programs apart. A history needs a unique value for each record, and
+//! programs may send equal ones. So each record gets a number when it is first seen in a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,8 @@ pub type Sequence = (i64, i16, i32);
 
 #[derive(Default)]
 pub struct Written {
-    /// The number of the last record. The values of the scenario's own producers lie below the first one.
+    /// The number of the last record. The values of the scenario's own producers lie below the
+    /// first one.
     pub last: u64,
     /// The topics that programs have written to. The scenario need not name them.
     pub topics: BTreeSet<String>,
@@ -66,9 +67,12 @@ struct Record {
 }
 
 impl Record {
-    /// Without sequence numbers, a retry is an equal record after an error, or on another connection.
+    /// Without sequence numbers, a retry is an equal record after an error, or on another
+    /// connection.
     fn is_retried_by(&self, next: Attempt) -> bool {
-        if let Some((last, next)) = self.last.sequence.zip(next.sequence).filter(|(a, b)| (a.0, a.1) == (b.0, b.1)) {
+        if let Some((last, next)) =
+            self.last.sequence.zip(next.sequence).filter(|(a, b)| (a.0, a.1) == (b.0, b.1))
+        {
             return last == next;
         }
         let has_moved = self.stage == Stage::InFlight && self.last.connection != next.connection;
@@ -78,29 +82,50 @@ impl Record {
 
 impl Written {
     /// Returns the number of a record in a request, and how often it has been sent now.
-    pub fn sent(&mut self, partition: TopicPartition, content: u64, attempt: Attempt) -> (u64, u32) {
+    pub fn sent(
+        &mut self,
+        partition: TopicPartition,
+        content: u64,
+        attempt: Attempt,
+    ) -> (u64, u32) {
         let equal = self.records.entry((partition.name, content)).or_default();
         if let Some(record) = equal.iter_mut().find(|record| record.is_retried_by(attempt)) {
-            (record.last, record.stage, record.attempts) = (attempt, Stage::InFlight, record.attempts + 1);
+            (record.last, record.stage, record.attempts) =
+                (attempt, Stage::InFlight, record.attempts + 1);
             return (record.number, record.attempts);
         }
         self.last += 1;
-        equal.push(Record { number: self.last, last: attempt, stage: Stage::InFlight, attempts: 1, places: 0 });
+        equal.push(Record {
+            number: self.last,
+            last: attempt,
+            stage: Stage::InFlight,
+            attempts: 1,
+            places: 0,
+        });
         self.topics.insert(partition.topic.0.to_string());
         (self.last, 1)
     }
 
     /// Notes the end of an attempt, with the offset if it was acknowledged.
-    pub fn answered(&mut self, partition: Name, content: u64, number: u64, stage: Stage, offset: Option<Offset>) {
+    pub fn answered(
+        &mut self,
+        partition: Name,
+        content: u64,
+        number: u64,
+        stage: Stage,
+        offset: Option<Offset>,
+    ) {
         let equal = self.records.get_mut(&(partition, content)).expect("it was sent");
         let record = equal.iter_mut().rfind(|record| record.number == number).expect("it was sent");
         record.stage = stage;
         if let Some(offset) = offset {
-            record.places += u32::from(self.places.insert((partition, offset, content), number) != Some(number));
+            record.places +=
+                u32::from(self.places.insert((partition, offset, content), number) != Some(number));
         }
     }
 
-    /// The value in the history for a payload that a consumer has read. It may be left to [`Written::complete`].
+    /// The value in the history for a payload that a consumer has read. It may be left to
+    /// [`Written::complete`].
     #[inline]
     pub fn in_history(&mut self, partition: Name, offset: Offset, payload: &Json) -> Json {
         if self.records.is_empty() || !self.records.contains_key(&(partition, number_of(payload))) {
@@ -112,7 +137,8 @@ impl Written {
         Json::from(number.unwrap_or(content))
     }
 
-    /// Fills in the numbers that were unknown when their records were read. All programs must have ended.
+    /// Fills in the numbers that were unknown when their records were read. All programs must have
+    /// ended.
     pub fn complete(&mut self, history: &mut History, trace: &mut [TraceEvent]) {
         for index in 0..history.len() {
             let Some(Value::Ops(ops)) = &mut history.edit(index).value else { continue };
@@ -130,19 +156,26 @@ impl Written {
         self.date_failures(trace);
         // The scenario's own members know only the payloads of what they process, and no text.
         for event in trace {
-            let TraceKind::Processed { partition, offset, value } = &mut event.what else { continue };
+            let TraceKind::Processed { partition, offset, value } = &mut event.what else {
+                continue;
+            };
             let (from, to) = value.map_or((0, u64::MAX), |content| (content, content));
-            let mut known = self.places.range((*partition, Offset(*offset), from)..=(*partition, Offset(*offset), to));
+            let mut known = self
+                .places
+                .range((*partition, Offset(*offset), from)..=(*partition, Offset(*offset), to));
             *value = known.next().map(|(_, number)| *number).or(*value);
         }
     }
 
-    /// Moves each failed send to its last error. Only the end of its program shows that no retry follows that error.
+    /// Moves each failed send to its last error. Only the end of its program shows that no retry
+    /// follows that error.
     fn date_failures(&self, trace: &mut [TraceEvent]) {
         let mut errors = BTreeMap::new();
         for at in 0..trace.len() {
             match trace[at].what {
-                TraceKind::Command(CommandEvent::Rejected { number }) if self.never_retried.contains(&number) => {
+                TraceKind::Command(CommandEvent::Rejected { number })
+                    if self.never_retried.contains(&number) =>
+                {
                     errors.insert(number, at);
                 }
                 TraceKind::Failed { value, .. } | TraceKind::Unknown { value, .. } => {
@@ -155,17 +188,23 @@ impl Written {
         }
     }
 
-    /// A transaction in doubt was aborted if nobody has read its records, not even the final reader.
+    /// A transaction in doubt was aborted if nobody has read its records, not even the final
+    /// reader.
     fn resolve_transactions(&mut self, history: &mut History, trace: &mut [TraceEvent]) {
-        for value in history.iter().flat_map(Operation::polled).filter_map(|(.., value)| value.as_u64()) {
+        for value in
+            history.iter().flat_map(Operation::polled).filter_map(|(.., value)| value.as_u64())
+        {
             self.in_doubt.remove(&value);
         }
         let is_aborted = |it: &Operation<'_>| {
             it.error().is_some()
-                && it.sends().any(|send| send.value.as_u64().is_some_and(|value| self.in_doubt.contains(&value)))
+                && it.sends().any(|send| {
+                    send.value.as_u64().is_some_and(|value| self.in_doubt.contains(&value))
+                })
         };
-        for index in Vec::from_iter(history.iter().enumerate().filter(|(_, it)| is_aborted(it)).map(|(index, _)| index))
-        {
+        for index in Vec::from_iter(
+            history.iter().enumerate().filter(|(_, it)| is_aborted(it)).map(|(index, _)| index),
+        ) {
             history.edit(index).error = Some(OperationError::Aborted);
         }
         for event in trace {
@@ -177,8 +216,9 @@ impl Written {
         }
     }
 
-    /// Returns the number of a record that a consumer has read. It is unknown while an acknowledgement may still say
-    /// which of several equal records is at that offset. Content that no program has sent is its own number.
+    /// Returns the number of a record that a consumer has read. It is unknown while an
+    /// acknowledgement may still say which of several equal records is at that offset. Content that
+    /// no program has sent is its own number.
     pub fn read(&mut self, partition: Name, offset: Offset, content: u64) -> Option<u64> {
         let Some(equal) = self.records.get_mut(&(partition, content)) else { return Some(content) };
         if let Some(number) = self.places.get(&(partition, offset, content)) {
@@ -187,7 +227,9 @@ impl Written {
         if equal.len() > 1 && equal.iter().any(|record| record.stage != Stage::Over) {
             return None;
         }
-        let record = equal.iter_mut().min_by_key(|record| (record.places >= record.attempts, record.places))?;
+        let record = equal
+            .iter_mut()
+            .min_by_key(|record| (record.places >= record.attempts, record.places))?;
         record.places += 1;
         self.places.insert((partition, offset, content), record.number);
         Some(record.number)
@@ -208,13 +250,20 @@ mod tests {
 
     fn send(written: &mut Written, connection: u64, sequence: Option<i32>) -> (u64, u32) {
         let (sender, sequence) = (Name::of("billing"), sequence.map(|sequence| (5, 0, sequence)));
-        written.sent(orders(), CONTENT, Attempt { sender, connection: ConnId(connection), sequence })
+        written.sent(
+            orders(),
+            CONTENT,
+            Attempt { sender, connection: ConnId(connection), sequence },
+        )
     }
 
     #[test]
     fn equal_values_on_one_connection_are_two_records_and_on_another_one_retries() {
         let written = &mut Written::default();
-        assert_eq!([1, 1, 2, 2, 2].map(|on| send(written, on, None)), [(1, 1), (2, 1), (1, 2), (2, 2), (3, 1)]);
+        assert_eq!(
+            [1, 1, 2, 2, 2].map(|on| send(written, on, None)),
+            [(1, 1), (2, 1), (1, 2), (2, 2), (3, 1)]
+        );
     }
 
     #[test]
@@ -223,7 +272,11 @@ mod tests {
         assert_eq!(send(written, 1, Some(0)), (1, 1));
         assert_eq!(send(written, 2, Some(1)), (2, 1));
         written.answered(orders().name, CONTENT, 1, Stage::Over, Some(Offset(0)));
-        assert_eq!(send(written, 3, Some(0)), (1, 2), "the client has not read its acknowledgement");
+        assert_eq!(
+            send(written, 3, Some(0)),
+            (1, 2),
+            "the client has not read its acknowledgement"
+        );
     }
 
     #[test]
@@ -234,6 +287,9 @@ mod tests {
         assert_eq!([1, 2].map(|on| send(written, on, None)), [(2, 1), (2, 2)]);
         assert_eq!(written.read(name, Offset(1), CONTENT), None);
         written.answered(name, CONTENT, 2, Stage::Over, Some(Offset(2)));
-        assert_eq!([0, 1, 2].map(|offset| written.read(name, Offset(offset), CONTENT)), [1, 2, 2].map(Some));
+        assert_eq!(
+            [0, 1, 2].map(|offset| written.read(name, Offset(offset), CONTENT)),
+            [1, 2, 2].map(Some)
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! What an application does when a send or the processing of a record fails, and how a file says that.
+//! What an application does when a send or the processing of a record fails, and how a file says
+//! that.
 
 use std::time::Duration;
 
@@ -42,7 +43,8 @@ pub enum OnSendError {
     Ignore,
 }
 
-/// The restart of a producer that stores its position, as a source connector or an outbox relay does.
+/// The restart of a producer that stores its position, as a source connector or an outbox relay
+/// does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resumption {
     /// The time between the end of the program and its next start.
@@ -53,27 +55,41 @@ pub struct Resumption {
 
 impl Default for ErrorHandling {
     fn default() -> ErrorHandling {
-        ErrorHandling { on_error: OnError::Crash, attempts: None, backoff: Duration::from_secs(1), dead_letters: None }
+        ErrorHandling {
+            on_error: OnError::Crash,
+            attempts: None,
+            backoff: Duration::from_secs(1),
+            dead_letters: None,
+        }
     }
 }
 
-/// The keys that said before `processing-fails` and `on-error` that a member cannot process one record.
+/// The keys that said before `processing-fails` and `on-error` that a member cannot process one
+/// record.
 pub(super) const FORMER_KEYS: [&str; 2] = ["poison", "on-poison"];
 
 /// Reads the keys of a member that concern errors.
-pub(super) fn error_handling(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<ErrorHandling> {
-    let (usual, key) = (ErrorHandling::default(), if section.has("on-error") { "on-error" } else { "on-poison" });
+pub(super) fn error_handling(
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<ErrorHandling> {
+    let (usual, key) =
+        (ErrorHandling::default(), if section.has("on-error") { "on-error" } else { "on-poison" });
     let errors = ErrorHandling {
         on_error: section.word(key, ERROR_REACTIONS, diagnostics)?.unwrap_or(usual.on_error),
         attempts: section.whole("attempts", diagnostics).map(|attempts| attempts.value as u32),
-        backoff: section.positive_duration("backoff", diagnostics).map_or(usual.backoff, |wait| wait.value),
+        backoff: section
+            .positive_duration("backoff", diagnostics)
+            .map_or(usual.backoff, |wait| wait.value),
         dead_letters: section.text("dead-letters", diagnostics).map(|topic| topic.value),
     };
     if errors.on_error == OnError::DeadLetter {
         section.require("dead-letters", "\"orders-dead\"", diagnostics);
     }
     if errors.on_error == OnError::RetryTopic && section.has("output") {
-        diagnostics.add(&section.span_of(key), "a member with `output` has no retry topic").help("write \"retry\"");
+        diagnostics
+            .add(&section.span_of(key), "a member with `output` has no retry topic")
+            .help("write \"retry\"");
     }
     Some(errors)
 }
@@ -82,30 +98,48 @@ pub(super) fn error_handling(section: &Section<'_>, diagnostics: &mut Diagnostic
 pub(super) fn poison(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<u64> {
     let record = section.integer("poison", 0..=i64::MAX, diagnostics)?.value as u64;
     diagnostics.notes.push(format!(
-        "`poison` is now a [[fault]] with do = \"processing-fails\" and record = {record}, and `on-poison` is \
-         `on-error`."
+        "`poison` is now a [[fault]] with do = \"processing-fails\" and record = {record}, and \
+         `on-poison` is `on-error`."
     ));
     Some(record)
 }
 
 /// The fault that the former key `poison` of a member stands for.
 pub(super) fn poison_fault(member: &str, record: u64) -> Fault {
-    let (action, target) = (ProcessAction::ProcessingFails { record: Some(record) }, Target::Client(member.to_owned()));
+    let (action, target) = (
+        ProcessAction::ProcessingFails { record: Some(record) },
+        Target::Client(member.to_owned()),
+    );
     let text = ("processing-fails".to_owned(), format!("{target} for record {record}"));
-    Fault { text, ..Fault::generated((When::At(Duration::ZERO), Duration::ZERO), action, Some(target), None) }
+    Fault {
+        text,
+        ..Fault::generated((When::At(Duration::ZERO), Duration::ZERO), action, Some(target), None)
+    }
 }
 
 /// Reads the capacity of a member's queue.
-pub(super) fn queue(section: &Section<'_>, commit: CommitStyle, diagnostics: &mut Diagnostics) -> Option<usize> {
+pub(super) fn queue(
+    section: &Section<'_>,
+    commit: CommitStyle,
+    diagnostics: &mut Diagnostics,
+) -> Option<usize> {
     let records = section.whole("queue", diagnostics)?.value as usize;
     let other = ["output", "pause-at"].into_iter().find(|key| section.has(key));
-    if let Some(other) = other.or((commit == CommitStyle::Checkpoint).then_some("commit = \"checkpoint\"")) {
-        diagnostics.add(&section.span_of("queue"), format!("a member with a `queue` cannot have `{other}`"));
+    if let Some(other) =
+        other.or((commit == CommitStyle::Checkpoint).then_some("commit = \"checkpoint\""))
+    {
+        diagnostics.add(
+            &section.span_of("queue"),
+            format!("a member with a `queue` cannot have `{other}`"),
+        );
     }
     Some(records)
 }
 
-pub(super) fn checkpoint_interval(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Duration {
+pub(super) fn checkpoint_interval(
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Duration {
     let interval = section.positive_duration("checkpoint-interval", diagnostics);
     if let Some(interval) = interval.as_ref().filter(|_| !section.is("commit", "checkpoint")) {
         diagnostics.add(&interval.span, "`checkpoint-interval` needs `commit = \"checkpoint\"`");
@@ -120,13 +154,15 @@ pub(super) fn on_send_error(
     diagnostics: &mut Diagnostics,
 ) -> Option<OnSendError> {
     if is_transactional && section.has("on-error") {
-        let message = "a producer with transactions has no `on-error`, because an error aborts its transaction";
+        let message = "a producer with transactions has no `on-error`, because an error aborts its \
+             transaction";
         diagnostics.add(&section.span_of("on-error"), message);
     }
     Some(section.word("on-error", SEND_ERROR_REACTIONS, diagnostics)?.unwrap_or(OnSendError::Log))
 }
 
-/// Reads `back-after` and `checkpoint-interval` of a producer. Returns `None` if the producer does not restart.
+/// Reads `back-after` and `checkpoint-interval` of a producer. Returns `None` if the producer does
+/// not restart.
 pub(super) fn resumption(
     section: &Section<'_>,
     is_transactional: bool,
@@ -134,7 +170,11 @@ pub(super) fn resumption(
 ) -> Option<Resumption> {
     for (key, needed, why) in [
         ("back-after", "exit-after", "the producer does not end"),
-        ("checkpoint-interval", "back-after", "only a producer that restarts reads its stored position"),
+        (
+            "checkpoint-interval",
+            "back-after",
+            "only a producer that restarts reads its stored position",
+        ),
     ] {
         if section.has(key) && !section.has(needed) {
             diagnostics
@@ -146,13 +186,23 @@ pub(super) fn resumption(
     let back_after = section.duration("back-after", diagnostics)?;
     if is_transactional {
         diagnostics
-            .add(&back_after.span, "a producer with transactions cannot restart from a stored position")
-            .help("to restart it, add a [[workload]] with the same `transactional.id` and a later `start`");
+            .add(
+                &back_after.span,
+                "a producer with transactions cannot restart from a stored position",
+            )
+            .help(
+                "to restart it, add a [[workload]] with the same `transactional.id` and a later \
+                 `start`",
+            );
     } else if section.is("on-error", "ignore") {
         diagnostics
-            .add(&section.span_of("on-error"), "a producer that stores its position needs the results of its sends")
+            .add(
+                &section.span_of("on-error"),
+                "a producer that stores its position needs the results of its sends",
+            )
             .help("write \"log\" or \"resend\"");
     }
-    let checkpoint_interval = interval.map_or(Membership::CHECKPOINT_INTERVAL, |interval| interval.value);
+    let checkpoint_interval =
+        interval.map_or(Membership::CHECKPOINT_INTERVAL, |interval| interval.value);
     Some(Resumption { back_after: back_after.value, checkpoint_interval })
 }

@@ -31,7 +31,8 @@ pub struct Command {
     pub is_companion: bool,
 }
 
-/// The machines that run the same command on the same topic. They share the work, as the members of a group do.
+/// The machines that run the same command on the same topic. They share the work, as the members of
+/// a group do.
 pub struct Service<'a> {
     pub command: &'a Command,
     pub topic: &'a str,
@@ -41,15 +42,22 @@ pub struct Service<'a> {
 impl Variant {
     /// Whether a run starts a program of this machine, as a workload or as the mirror.
     pub fn has_commands(&self) -> bool {
-        !self.commands.is_empty() || self.mirror.as_ref().is_some_and(|mirror| mirror.command.is_some())
+        !self.commands.is_empty()
+            || self.mirror.as_ref().is_some_and(|mirror| mirror.command.is_some())
     }
 
     pub fn services(&self) -> Vec<Service<'_>> {
         let mut services: Vec<Service<'_>> = Vec::new();
         for workload in &self.workloads {
-            let Some(command) = self.commands.get(workload.name()).filter(|it| !it.is_companion) else { continue };
+            let Some(command) = self.commands.get(workload.name()).filter(|it| !it.is_companion)
+            else {
+                continue;
+            };
             let topic = workload.topic();
-            match services.iter_mut().find(|service| (service.command, service.topic) == (command, topic)) {
+            match services
+                .iter_mut()
+                .find(|service| (service.command, service.topic) == (command, topic))
+            {
                 Some(service) => service.machines.push(workload.name()),
                 None => services.push(Service { command, topic, machines: vec![workload.name()] }),
             }
@@ -58,12 +66,18 @@ impl Variant {
     }
 }
 
-/// Whether a framework keeps a topic for itself, so that it is neither input nor output. These are the names that Kafka
-/// Streams, Faust and Quix Streams give, and those of Connect's sample configuration.
+/// Whether a framework keeps a topic for itself, so that it is neither input nor output. These are
+/// the names that Kafka Streams, Faust and Quix Streams give, and those of Connect's sample
+/// configuration.
 pub fn is_private_topic(topic: &str) -> bool {
-    const STARTS: [&str; 5] = ["_", "repartition__", "connect-offsets", "connect-configs", "connect-status"];
-    const ENDS: [&str; 4] =
-        ["-repartition", "-subscription-registration-topic", "-subscription-response-topic", "-__leader"];
+    const STARTS: [&str; 5] =
+        ["_", "repartition__", "connect-offsets", "connect-configs", "connect-status"];
+    const ENDS: [&str; 4] = [
+        "-repartition",
+        "-subscription-registration-topic",
+        "-subscription-response-topic",
+        "-__leader",
+    ];
     is_changelog_topic(topic)
         || STARTS.iter().any(|start| topic.starts_with(start))
         || ENDS.iter().any(|end| topic.ends_with(end))
@@ -75,8 +89,9 @@ pub fn is_changelog_topic(topic: &str) -> bool {
     topic.starts_with("changelog__") || topic.ends_with("-changelog")
 }
 
-/// The name of a command's machine: `billing` for `python billing.py`. It comes from the first argument that is a
-/// script, or else from the program. Of a line for a shell, the last command counts.
+/// The name of a command's machine: `billing` for `python billing.py`. It comes from the first
+/// argument that is a script, or else from the program. Of a line for a shell, the last command
+/// counts.
 pub fn name_of_command(words: &[String]) -> String {
     const SCRIPTS: [&str; 9] = [".py", ".js", ".mjs", ".ts", ".jar", ".java", ".go", ".rb", ".sh"];
     if let [shell, option, line, ..] = words
@@ -84,48 +99,66 @@ pub fn name_of_command(words: &[String]) -> String {
         && option.starts_with('-')
         && option.ends_with('c')
     {
-        let last = line.split([';', '\n']).flat_map(|it| it.split("&&")).filter(|it| !it.trim().is_empty()).last();
-        let words = last.unwrap_or_default().split_whitespace().skip_while(|it| *it == "exec" || it.contains('='));
-        return name_of_command(&Vec::from_iter(words.map(|it| it.trim_matches(['"', '\'']).to_owned())));
+        let last = line
+            .split([';', '\n'])
+            .flat_map(|it| it.split("&&"))
+            .filter(|it| !it.trim().is_empty())
+            .last();
+        let words = last
+            .unwrap_or_default()
+            .split_whitespace()
+            .skip_while(|it| *it == "exec" || it.contains('='));
+        return name_of_command(&Vec::from_iter(
+            words.map(|it| it.trim_matches(['"', '\'']).to_owned()),
+        ));
     }
     let is_file = |word: &&String| SCRIPTS.iter().any(|ending| word.ends_with(ending));
     let word = words.iter().skip(1).find(is_file).or(words.first());
     let stem = word.and_then(|word| Path::new(word).file_stem()?.to_str()).unwrap_or_default();
-    let is_plain = !stem.is_empty() && stem.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
+    let is_plain = !stem.is_empty()
+        && stem.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
     if is_plain && is_program(stem) { stem.to_owned() } else { "application".to_owned() }
 }
 
-/// Reads the command of a workload into the draft, and returns the name of its machine. `program` is that name, if the
-/// workload has one.
+/// Reads the command of a workload into the draft, and returns the name of its machine. `program`
+/// is that name, if the workload has one.
 pub(super) fn read(
     section: &Section<'_>,
     program: Option<String>,
     draft: &mut Draft,
     diagnostics: &mut Diagnostics,
 ) -> Option<String> {
-    let Some(command) = launch(section, "[\"python\", \"billing.py\"]", diagnostics) else { return program };
-    let (name, span) = (program.unwrap_or_else(|| name_of_command(&command.words)), section.span_of("command"));
+    let Some(command) = launch(section, "[\"python\", \"billing.py\"]", diagnostics) else {
+        return program;
+    };
+    let (name, span) =
+        (program.unwrap_or_else(|| name_of_command(&command.words)), section.span_of("command"));
     if draft.commands.contains_key(&name) {
-        diagnostics.add(&span, format!("two commands are called `{name}`")).help("name one with `program = \"other\"`");
+        diagnostics
+            .add(&span, format!("two commands are called `{name}`"))
+            .help("name one with `program = \"other\"`");
     }
     if draft.duration.is_none() {
         let help = "add `duration = \"30s\"` at the top, because a service never ends by itself";
         diagnostics.add(&span, "a scenario with a command needs a duration").help(help);
     }
     let processed = section.text("processed", diagnostics);
-    if let Some(text) = processed
-        .as_ref()
-        .filter(|text| text.value.matches("{offset}").chain(text.value.matches("{value}")).count() != 1)
-    {
+    if let Some(text) = processed.as_ref().filter(|text| {
+        text.value.matches("{offset}").chain(text.value.matches("{value}")).count() != 1
+    }) {
         let help = "for example \"billed {value}\" or \"done with {partition} at {offset}\"";
-        diagnostics.add(&text.span, "`processed` needs either `{value}` or `{offset}`, once").help(help);
+        diagnostics
+            .add(&text.span, "`processed` needs either `{value}` or `{offset}`, once")
+            .help(help);
     }
     let processed_file = section.text("processed-file", diagnostics).map(|text| text.value);
     if processed_file.is_some() {
         section.require("processed", "\"billed {value}\"", diagnostics);
     }
     let ca_file = section.text("ca-file", diagnostics);
-    if let Some(file) = ca_file.as_ref().filter(|file| !Path::new(&command.directory).join(&file.value).is_file()) {
+    if let Some(file) =
+        ca_file.as_ref().filter(|file| !Path::new(&command.directory).join(&file.value).is_file())
+    {
         diagnostics
             .add(&file.span, format!("there is no file `{}` to replace", file.value))
             .help("an empty one is enough");
@@ -144,24 +177,41 @@ pub(super) fn read(
 }
 
 /// Reads the keys that say what to start: `command`, `directory` and `environment`.
-pub(super) fn launch(section: &Section<'_>, example: &str, diagnostics: &mut Diagnostics) -> Option<Command> {
+pub(super) fn launch(
+    section: &Section<'_>,
+    example: &str,
+    diagnostics: &mut Diagnostics,
+) -> Option<Command> {
     let help = format!("for example `command = {example}`");
     if !section.has("command") {
-        for key in ["directory", "environment", "processed", "processed-file", "check", "logins", "ca-file"]
-            .iter()
-            .filter(|key| section.has(key))
+        for key in [
+            "directory",
+            "environment",
+            "processed",
+            "processed-file",
+            "check",
+            "logins",
+            "ca-file",
+        ]
+        .iter()
+        .filter(|key| section.has(key))
         {
-            diagnostics.add(&section.span_of(key), format!("`{key}` needs a `command`")).help(help.as_str());
+            diagnostics
+                .add(&section.span_of(key), format!("`{key}` needs a `command`"))
+                .help(help.as_str());
         }
         return None;
     }
     let words = section.array("command", "a list of strings", diagnostics)?;
     let words: Option<Vec<String>> = words.into_iter().map(scalar).collect();
     let Some(words) = words.filter(|words| !words.is_empty()) else {
-        diagnostics.add(&section.span_of("command"), "a command is a program and its arguments").help(help);
+        diagnostics
+            .add(&section.span_of("command"), "a command is a program and its arguments")
+            .help(help);
         return None;
     };
-    let directory = section.text("directory", diagnostics).map_or_else(|| ".".to_owned(), |text| text.value);
+    let directory =
+        section.text("directory", diagnostics).map_or_else(|| ".".to_owned(), |text| text.value);
     let directory = diagnostics.directory.join(directory);
     let directory = std::fs::canonicalize(&directory).unwrap_or(directory).display().to_string();
     let environment = pairs(section, "environment", "a variable", diagnostics);
@@ -176,10 +226,14 @@ fn pairs(
     diagnostics: &mut Diagnostics,
 ) -> BTreeMap<String, String> {
     let mut pairs = BTreeMap::new();
-    for entry in section.table(key, key, diagnostics).map(|table| table.entries()).unwrap_or_default() {
+    for entry in
+        section.table(key, key, diagnostics).map(|table| table.entries()).unwrap_or_default()
+    {
         match entry.item.as_value().and_then(scalar) {
             Some(value) => drop(pairs.insert(entry.key.value, value)),
-            None => _ = diagnostics.add(&entry.value_span(), format!("{what} is a string or a number")),
+            None => {
+                _ = diagnostics.add(&entry.value_span(), format!("{what} is a string or a number"))
+            }
         }
     }
     pairs

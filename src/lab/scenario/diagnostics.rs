@@ -48,7 +48,11 @@ impl Diagnostic {
     }
 
     /// Suggests the candidate most like `word`, or lists them all.
-    pub(super) fn suggest<'a>(&mut self, word: &str, candidates: impl IntoIterator<Item = &'a str>) -> &mut Diagnostic {
+    pub(super) fn suggest<'a>(
+        &mut self,
+        word: &str,
+        candidates: impl IntoIterator<Item = &'a str>,
+    ) -> &mut Diagnostic {
         let candidates: Vec<&str> = candidates.into_iter().collect();
         if candidates.is_empty() {
             return self;
@@ -85,8 +89,8 @@ impl ScenarioError {
         }
     }
 
-    /// Formats one snippet per diagnostic for a terminal. Without `color`, the output has ASCII lines and depends only
-    /// on the file and `width`.
+    /// Formats one snippet per diagnostic for a terminal. Without `color`, the output has ASCII
+    /// lines and depends only on the file and `width`.
     pub fn render(&self, color: bool, width: usize) -> String {
         let theme = if color { GraphicalTheme::unicode() } else { GraphicalTheme::none() };
         let handler = GraphicalReportHandler::new_themed(theme)
@@ -145,7 +149,11 @@ impl Diagnostics {
         Diagnostics { directory, ..Diagnostics::default() }
     }
 
-    pub(super) fn add(&mut self, span: &Range<usize>, message: impl Into<String>) -> &mut Diagnostic {
+    pub(super) fn add(
+        &mut self,
+        span: &Range<usize>,
+        message: impl Into<String>,
+    ) -> &mut Diagnostic {
         self.found.push(Diagnostic::new(Some(span.clone()), message.into()));
         self.found.last_mut().expect("just pushed")
     }
@@ -158,17 +166,17 @@ impl Diagnostics {
         self.found.len()
     }
 
-    /// Sorts the diagnostics by place and removes duplicates, because several variants can report the same one.
+    /// Sorts the diagnostics by place and removes duplicates, because several variants can report
+    /// the same one.
     pub(super) fn into_error(mut self, file: &str, text: &str) -> ScenarioError {
         let start = |found: &Diagnostic| found.span.as_ref().map_or(0, |span| span.start);
         self.found.sort_by_key(start);
         let mut diagnostics: Vec<Diagnostic> = Vec::new();
         for mut new in self.found {
             (new.line, new.column) = line_and_column(text, start(&new));
-            if !diagnostics
-                .iter()
-                .any(|old| (old.line, old.column, &old.message) == (new.line, new.column, &new.message))
-            {
+            if !diagnostics.iter().any(|old| {
+                (old.line, old.column, &old.message) == (new.line, new.column, &new.message)
+            }) {
                 diagnostics.push(new);
             }
         }
@@ -179,11 +187,15 @@ impl Diagnostics {
 
 /// Suggests the candidate most like `word`, or lists all candidates.
 pub(super) fn suggestion(word: &str, candidates: &[&str]) -> String {
-    did_you_mean(word, candidates.iter().copied()).unwrap_or_else(|| format!("known here: {}", candidates.join(", ")))
+    did_you_mean(word, candidates.iter().copied())
+        .unwrap_or_else(|| format!("known here: {}", candidates.join(", ")))
 }
 
 /// Suggests the candidate most like `word`, if one is similar enough.
-pub(super) fn did_you_mean<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<String> {
+pub(super) fn did_you_mean<'a>(
+    word: &str,
+    candidates: impl IntoIterator<Item = &'a str>,
+) -> Option<String> {
     faultline_config::nearest(word, candidates).map(|near| format!("did you mean `{near}`?"))
 }
 
@@ -214,7 +226,8 @@ mod tests {
         diagnostics.add(&(0..1), "first").help("do this");
         diagnostics.add(&(3..4), "second");
         let error = diagnostics.into_error("x.toml", "a\nb c");
-        let said: Vec<_> = error.diagnostics.iter().map(|m| (m.line, m.column, m.message.as_str())).collect();
+        let said: Vec<_> =
+            error.diagnostics.iter().map(|m| (m.line, m.column, m.message.as_str())).collect();
         assert_eq!(said, [(1, 1, "first"), (2, 2, "second")]);
         assert_eq!(error.to_string(), "x.toml: 2 mistakes");
     }

@@ -1,5 +1,5 @@
-//! Reads a file into a draft. The draft has each value checked by itself, with its place in the file. `resolve` turns
-//! the draft into variants.
+//! Reads a file into a draft. The draft has each value checked by itself, with its place in the
+//! file. `resolve` turns the draft into variants.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,11 +12,13 @@ use faultline_protocol::defect::{Defects, Release};
 use super::catalogue::{self, CLUSTER, Clients, TOP, TOPIC, workload_keys};
 use super::diagnostics::{Diagnostic, Diagnostics, did_you_mean};
 use super::model::{
-    Cluster, CommitStyle, Ending, Leeway, Membership, Pause, ProduceLoad, Rate, Seek, SeekTo, is_program,
+    Cluster, CommitStyle, Ending, Leeway, Membership, Pause, ProduceLoad, Rate, Seek, SeekTo,
+    is_program,
 };
 use super::table::{Section, Spanned, Text, scalar, text_at, type_of};
 use super::vocabulary::{
-    ARRIVALS, CLIENT, COMMIT_STYLES, DEFECTS_AXIS, ENDINGS, PAST, RELEASE_AXIS, SEEKS, VALUE_FORMATS, WORKLOAD_KINDS,
+    ARRIVALS, CLIENT, COMMIT_STYLES, DEFECTS_AXIS, ENDINGS, PAST, RELEASE_AXIS, SEEKS,
+    VALUE_FORMATS, WORKLOAD_KINDS,
 };
 use super::{application, clients, expression, hardware, machines, properties};
 
@@ -42,7 +44,9 @@ impl Cluster {
     /// Returns the help for a rack that does not exist.
     pub(super) fn racks_help(&self) -> String {
         match self.racks.as_slice() {
-            [] => "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned(),
+            [] => {
+                "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned()
+            }
             racks => format!("the racks are {}", racks.join(", ")),
         }
     }
@@ -180,16 +184,21 @@ pub(super) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
     draft
 }
 
-/// Returns a draft for a running cluster that no file describes. It accepts any topic and client name.
+/// Returns a draft for a running cluster that no file describes. It accepts any topic and client
+/// name.
 pub(super) fn of_running_cluster(brokers: u32, controllers: u32) -> Draft {
     let nothing = toml_edit::Table::new();
-    let mut draft = read(&Section::new(&nothing, "nothing", 0..0, ""), &mut Diagnostics::of_file(Path::new("")));
+    let mut draft = read(
+        &Section::new(&nothing, "nothing", 0..0, ""),
+        &mut Diagnostics::of_file(Path::new("")),
+    );
     (draft.cluster.brokers, draft.cluster.controllers) = (brokers, controllers);
     (draft.topics_are_complete, draft.workloads_are_complete) = (false, false);
     draft
 }
 
-/// Reads the claim, which is the comment in the first line. A line for editors (`#:schema …`) may come before it.
+/// Reads the claim, which is the comment in the first line. A line for editors (`#:schema …`) may
+/// come before it.
 fn title(file: &str, diagnostics: &mut Diagnostics) -> String {
     let mut rest = file.trim_start();
     while rest.starts_with("#:") {
@@ -200,17 +209,25 @@ fn title(file: &str, diagnostics: &mut Diagnostics) -> String {
     let title = line.strip_prefix('#').map_or("", str::trim);
     if title.is_empty() {
         diagnostics
-            .add(&(start..start + line.len()), "the claim is missing: a scenario begins with a comment that states it")
+            .add(
+                &(start..start + line.len()),
+                "the claim is missing: a scenario begins with a comment that states it",
+            )
             .help("for example `# An isolated leader stops acknowledging acks=all.`");
     }
     title.to_owned()
 }
 
-pub(super) fn cluster(section: &Section<'_>, diagnostics: &mut Diagnostics) -> (Cluster, BrokerDraft) {
+pub(super) fn cluster(
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) -> (Cluster, BrokerDraft) {
     let brokers = section.whole("brokers", diagnostics).map_or(3, |n| n.value as u32);
     let controllers = section.whole("controllers", diagnostics).map_or(1, |n| n.value as u32);
     let observers = section.whole("observers", diagnostics);
-    if let Some(observers) = observers.as_ref().filter(|observers| observers.value as u32 >= controllers) {
+    if let Some(observers) =
+        observers.as_ref().filter(|observers| observers.value as u32 >= controllers)
+    {
         diagnostics
             .add(&observers.span, "no controller is left to vote")
             .help("`controllers` counts voters and observers");
@@ -221,7 +238,10 @@ pub(super) fn cluster(section: &Section<'_>, diagnostics: &mut Diagnostics) -> (
         diagnostics.add(&combined.span, "each combined controller needs a broker").help(help);
     }
     if combined.is_some() && section.has("controller-racks") {
-        diagnostics.add(&section.span_of("controller-racks"), "a combined controller is in the rack of its broker");
+        diagnostics.add(
+            &section.span_of("controller-racks"),
+            "a combined controller is in the rack of its broker",
+        );
     }
     let log_dirs = section.whole("log-dirs", diagnostics).map(|n| n.value as u32);
     let log_dirs = match log_dirs.or_else(|| properties::log_dirs(section, diagnostics)) {
@@ -241,12 +261,21 @@ pub(super) fn cluster(section: &Section<'_>, diagnostics: &mut Diagnostics) -> (
         link: machines::link_keys(section, diagnostics).model(),
         links: Vec::new(),
         clocks: Vec::new(),
-        event_cost: section.duration("event-cost", diagnostics).map_or(Duration::ZERO, |cost| cost.value),
+        event_cost: section
+            .duration("event-cost", diagnostics)
+            .map_or(Duration::ZERO, |cost| cost.value),
         disk: hardware::disk(section, diagnostics),
         writeback: hardware::writeback(section, diagnostics),
-        rack_latency: section.duration("rack-latency", diagnostics).map_or(hardware::RACK_LATENCY, |own| own.value),
+        rack_latency: section
+            .duration("rack-latency", diagnostics)
+            .map_or(hardware::RACK_LATENCY, |own| own.value),
         racks: machines::racks(section, "racks", (brokers, "broker"), diagnostics),
-        controller_racks: machines::racks(section, "controller-racks", (controllers, "controller"), diagnostics),
+        controller_racks: machines::racks(
+            section,
+            "controller-racks",
+            (controllers, "controller"),
+            diagnostics,
+        ),
         client_racks: BTreeMap::new(),
         rack_aware: rack_aware(section, diagnostics),
     };
@@ -272,8 +301,10 @@ fn rack_aware(section: &Section<'_>, diagnostics: &mut Diagnostics) -> bool {
 
 fn defects(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Defects> {
     let named = section.array("defects", "a list of defects", diagnostics)?;
-    let texts: Vec<_> =
-        named.into_iter().filter_map(|value| element_text(value, "a defect", section.file(), diagnostics)).collect();
+    let texts: Vec<_> = named
+        .into_iter()
+        .filter_map(|value| element_text(value, "a defect", section.file(), diagnostics))
+        .collect();
     let read = texts.iter().filter_map(|text| text.read(expression::defects, diagnostics));
     Some(read.flat_map(|defects| defects.value.iter().collect::<Vec<_>>()).collect())
 }
@@ -289,12 +320,15 @@ pub(super) fn topics_of(
         section.allow(&TOPIC.names(), diagnostics);
         let replicas = machines::placement(section, brokers, diagnostics);
         let replication_factor = match replicas.first() {
-            Some(first) => Some(Spanned { value: first.len() as i16, span: section.span_of("replicas") }),
+            Some(first) => {
+                Some(Spanned { value: first.len() as i16, span: section.span_of("replicas") })
+            }
             None if section.has("replicas") => None,
             None => replication_factor(section, brokers, diagnostics),
         };
-        let partitions =
-            section.whole("partitions", diagnostics).map_or(replicas.len().max(1) as i32, |n| n.value as i32);
+        let partitions = section
+            .whole("partitions", diagnostics)
+            .map_or(replicas.len().max(1) as i32, |n| n.value as i32);
         let config = settings(section, "the topic's config", Scope::Topic, diagnostics);
         let Some(name) = section.needed_text("name", "orders", diagnostics) else {
             are_complete = false;
@@ -305,14 +339,21 @@ pub(super) fn topics_of(
             diagnostics.add(&name.span, format!("topic `{}` is declared twice", name.value));
             continue;
         }
-        topics.push(TopicDraft { name: name.value, partitions, replication_factor, replicas, config });
+        topics.push(TopicDraft {
+            name: name.value,
+            partitions,
+            replication_factor,
+            replicas,
+            config,
+        });
     }
     (topics, are_complete)
 }
 
 fn topics(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
     let sections = root.tables("topic", diagnostics);
-    (draft.topics, draft.topics_are_complete) = topics_of(&sections, draft.cluster.brokers, diagnostics);
+    (draft.topics, draft.topics_are_complete) =
+        topics_of(&sections, draft.cluster.brokers, diagnostics);
     if sections.is_empty() {
         draft.topics_are_complete = false;
         if !root.has("topic") {
@@ -333,7 +374,10 @@ pub(super) fn replication_factor(
     if factor.value > i64::from(brokers) {
         let have = if brokers == 1 { "1 broker".to_owned() } else { format!("{brokers} brokers") };
         diagnostics
-            .add(&factor.span, format!("a replication factor of {} needs {} brokers", factor.value, factor.value))
+            .add(
+                &factor.span,
+                format!("a replication factor of {} needs {} brokers", factor.value, factor.value),
+            )
             .label(format!("the cluster has {have}"))
             .help("lower it, or raise `brokers` in [cluster]");
         return None;
@@ -346,10 +390,15 @@ fn check_topic_name(name: &Text, diagnostics: &mut Diagnostics) {
     const LENGTH_MAX: usize = 249;
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let value = name.value.as_str();
-    if value.is_empty() || value == "." || value == ".." || value.len() > LENGTH_MAX || !value.chars().all(legal) {
-        diagnostics
-            .add(&name.span, format!("`{value}` is not a legal topic name"))
-            .help(format!("1 to {LENGTH_MAX} ASCII letters, digits, `.`, `_` and `-`, and not `.` or `..`"));
+    if value.is_empty()
+        || value == "."
+        || value == ".."
+        || value.len() > LENGTH_MAX
+        || !value.chars().all(legal)
+    {
+        diagnostics.add(&name.span, format!("`{value}` is not a legal topic name")).help(format!(
+            "1 to {LENGTH_MAX} ASCII letters, digits, `.`, `_` and `-`, and not `.` or `..`"
+        ));
     }
 }
 
@@ -379,8 +428,13 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostic
                 continue;
             }
         };
-        let former = application::FORMER_KEYS.into_iter().filter(|key| section.has(key) && section.has("group"));
-        section.allow(&Vec::from_iter(workload_keys(&kind.value).map(|key| key.name).chain(former)), diagnostics);
+        let former = application::FORMER_KEYS
+            .into_iter()
+            .filter(|key| section.has(key) && section.has("group"));
+        section.allow(
+            &Vec::from_iter(workload_keys(&kind.value).map(|key| key.name).chain(former)),
+            diagnostics,
+        );
         let program = program(section, draft, diagnostics);
         let name = super::command::read(section, program, draft, diagnostics);
         let name = name.unwrap_or_else(|| format!("{scope}-{}", *before + 1));
@@ -401,7 +455,9 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostic
 /// Reads the name of the program that replaces the workload when a test runs the scenario.
 fn program(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<String> {
     let name = section.text("program", diagnostics)?;
-    let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
+    let is_plain = |name: &str| {
+        name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'))
+    };
     let wrong = if name.value.is_empty() || !is_plain(&name.value) {
         "a program's name has letters, digits, `.`, `_` and `-`"
     } else if !is_program(&name.value) {
@@ -426,13 +482,17 @@ fn workload(
     if is_past && (scope != Scope::Producer || section.has("program")) {
         let help = "it writes the records that the logs hold at time zero";
         diagnostics
-            .add(&section.span_of("start"), "only a producer without a `program` can start in the past")
+            .add(
+                &section.span_of("start"),
+                "only a producer without a `program` can start in the past",
+            )
             .help(help);
     }
     let start = if is_past { None } else { section.duration("start", diagnostics) };
     let start = start.unwrap_or(Spanned { value: Duration::ZERO, span: 0..0 });
     if let Some(end) = draft.duration.filter(|end| start.value >= *end && !start.span.is_empty()) {
-        diagnostics.add(&start.span, format!("this workload starts after the scenario's end ({end:?})"));
+        diagnostics
+            .add(&start.span, format!("this workload starts after the scenario's end ({end:?})"));
     }
     let config = settings(section, "the workload's config", scope, diagnostics);
     let kind = if scope == Scope::Producer {
@@ -455,18 +515,34 @@ fn workload(
     if report_unknown_topic(&topic, draft, diagnostics) {
         return None;
     }
-    let named = section.text(CLIENT, diagnostics).and_then(|name| clients::named(&name, diagnostics));
+    let named =
+        section.text(CLIENT, diagnostics).and_then(|name| clients::named(&name, diagnostics));
     let client = named.or_else(|| properties::client(section, scope, diagnostics));
-    if let Some(list) = section.text("dead-letters", diagnostics).filter(|list| draft.topic(&list.value).is_some()) {
+    if let Some(list) =
+        section.text("dead-letters", diagnostics).filter(|list| draft.topic(&list.value).is_some())
+    {
         diagnostics
-            .add(&list.span, "a dead letter topic is only counted, and is no topic of the simulated cluster")
+            .add(
+                &list.span,
+                "a dead letter topic is only counted, and is no topic of the simulated cluster",
+            )
             .help("remove that [[topic]]; a write of a dead letter cannot fail here");
     }
-    Some(WorkloadDraft { name, topic, start, rack, client, config, kind: kind?, span: section.span.clone() })
+    Some(WorkloadDraft {
+        name,
+        topic,
+        start,
+        rack,
+        client,
+        config,
+        kind: kind?,
+        span: section.span.clone(),
+    })
 }
 
-/// Splits a workload into named clients. Each producer sends its share of the records. The producers start one after
-/// another, so their records together are as evenly spaced as those of one producer.
+/// Splits a workload into named clients. Each producer sends its share of the records. The
+/// producers start one after another, so their records together are as evenly spaced as those of
+/// one producer.
 fn clients_of(workload: &WorkloadDraft, clients: u64, before: u64) -> Vec<WorkloadDraft> {
     if is_program(&workload.name) {
         return vec![workload.clone()];
@@ -494,8 +570,11 @@ fn clients_of(workload: &WorkloadDraft, clients: u64, before: u64) -> Vec<Worklo
 /// Reads records per second: `rate = 0.5` means one record every two seconds.
 fn rate(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Rate> {
     const PARTS: f64 = 1_000_000.0;
-    let as_number = |value: &toml_edit::Value| value.as_float().or(value.as_integer().map(|number| number as f64));
-    let Spanned { value: number, span } = section.typed("rate", "a number", as_number, diagnostics)?;
+    let as_number = |value: &toml_edit::Value| {
+        value.as_float().or(value.as_integer().map(|number| number as f64))
+    };
+    let Spanned { value: number, span } =
+        section.typed("rate", "a number", as_number, diagnostics)?;
     if !(0.001..=1_000_000.0).contains(&number) {
         diagnostics.add(&span, "`rate` must be from 0.001 to 1000000 records per second");
         return None;
@@ -503,7 +582,11 @@ fn rate(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Rate> {
     Some(Rate::new((number * PARTS).round() as u64, PARTS as u64))
 }
 
-fn produce(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnostics) -> Option<Kind> {
+fn produce(
+    section: &Section<'_>,
+    config: &[Setting],
+    diagnostics: &mut Diagnostics,
+) -> Option<Kind> {
     let rate = rate(section, diagnostics);
     let value_bytes = section.whole("value-bytes", diagnostics).map(|bytes| bytes.value as usize);
     let keys = section.whole("keys", diagnostics).map(|keys| keys.value as u64);
@@ -517,27 +600,38 @@ fn produce(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnost
                 .help("for example `keys = 10`");
         }
     }
-    let timestamp_offset_ms = section.shift_ms("timestamp-offset", diagnostics).map_or(0, |offset| offset.value);
+    let timestamp_offset_ms =
+        section.shift_ms("timestamp-offset", diagnostics).map_or(0, |offset| offset.value);
     let format = section.word("format", VALUE_FORMATS, diagnostics)?.unwrap_or_default();
     let random_arrivals = section.word("arrivals", ARRIVALS, diagnostics)?.unwrap_or_default();
     let is_transactional = find_setting(config, "transactional.id", Scope::Producer).is_some();
-    if let Some(key) = ["transaction", "aborts", "polls"].into_iter().find(|key| section.has(key) && !is_transactional)
+    if let Some(key) = ["transaction", "aborts", "polls"]
+        .into_iter()
+        .find(|key| section.has(key) && !is_transactional)
     {
         diagnostics
             .add(&section.span_of(key), format!("`{key}` needs a producer with transactions"))
             .help("for example `config = { \"transactional.id\" = \"job-1\" }`");
     }
     if is_transactional && section.has("clients") {
-        let message = "`clients` would share one `transactional.id`, so that each stops the one before it";
-        diagnostics.add(&section.span_of("clients"), message).help("write one [[workload]] for each producer");
+        let message =
+            "`clients` would share one `transactional.id`, so that each stops the one before it";
+        diagnostics
+            .add(&section.span_of("clients"), message)
+            .help("write one [[workload]] for each producer");
     }
     let transaction = section.whole("transaction", diagnostics).map(|records| records.value as u64);
     let aborts = section.whole("aborts", diagnostics).map(|every| every.value as u64);
     let polls = section.whole("polls", diagnostics).map(|every| every.value as usize);
     let exits_after = section.positive_duration("exit-after", diagnostics).map(|after| after.value);
-    for key in ["rate", "exit-after"].into_iter().filter(|key| section.has(key) && section.is("start", PAST)) {
+    for key in ["rate", "exit-after"]
+        .into_iter()
+        .filter(|key| section.has(key) && section.is("start", PAST))
+    {
         let help = "its records are written at once; `timestamp-offset = \"-1h\"` makes them older";
-        diagnostics.add(&section.span_of(key), format!("a producer in the past has no `{key}`")).help(help);
+        diagnostics
+            .add(&section.span_of(key), format!("a producer in the past has no `{key}`"))
+            .help(help);
     }
     let acks = acks(section, config, diagnostics);
     section.require("records", "500", diagnostics);
@@ -554,7 +648,9 @@ fn produce(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnost
         exits_after,
         resumption: application::resumption(section, is_transactional, diagnostics),
         on_error: application::on_send_error(section, is_transactional, diagnostics)?,
-        attempts: section.whole("attempts", diagnostics).map_or(plain.attempts, |attempts| attempts.value as u32),
+        attempts: section
+            .whole("attempts", diagnostics)
+            .map_or(plain.attempts, |attempts| attempts.value as u32),
         transaction: transaction.unwrap_or(plain.transaction),
         aborts,
         polls,
@@ -564,19 +660,32 @@ fn produce(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnost
     Some(Kind::Produce { load, acks })
 }
 
-fn consume(section: &Section<'_>, start: Duration, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<Kind> {
+fn consume(
+    section: &Section<'_>,
+    start: Duration,
+    draft: &Draft,
+    diagnostics: &mut Diagnostics,
+) -> Option<Kind> {
     let Some(group) = section.text("group", diagnostics) else {
-        let of_member = |key: &Text| catalogue::find(&key.value).is_some_and(|row| row.clients == Clients::Members);
+        let of_member = |key: &Text| {
+            catalogue::find(&key.value).is_some_and(|row| row.clients == Clients::Members)
+        };
         if let Some(key) = section.entries().into_iter().map(|entry| entry.key).find(of_member) {
             diagnostics
                 .add(&key.span, format!("`{}` needs `group`: the consumer is in none", key.value))
                 .help("for example `group = \"billing\"`");
         }
-        return (!section.has("group")).then_some(Kind::Consume { membership: None, is_static: false, poison: None });
+        return (!section.has("group")).then_some(Kind::Consume {
+            membership: None,
+            is_static: false,
+            poison: None,
+        });
     };
-    let commit = section.word("commit", COMMIT_STYLES, diagnostics)?.unwrap_or(CommitStyle::Automatic);
-    let processing =
-        section.durations("processing", diagnostics).map_or((Duration::ZERO, Duration::ZERO), |time| time.value);
+    let commit =
+        section.word("commit", COMMIT_STYLES, diagnostics)?.unwrap_or(CommitStyle::Automatic);
+    let processing = section
+        .durations("processing", diagnostics)
+        .map_or((Duration::ZERO, Duration::ZERO), |time| time.value);
     let ending = ending(section, start, diagnostics)?;
     let is_static = section.boolean("static", diagnostics).is_some_and(|is_static| is_static.value);
     let membership = Membership {
@@ -594,7 +703,11 @@ fn consume(section: &Section<'_>, start: Duration, draft: &Draft, diagnostics: &
         window: section.whole("window", diagnostics).map(|records| records.value as usize),
         output: output(section, commit, draft, diagnostics)?,
     };
-    Some(Kind::Consume { membership: Some(membership), is_static, poison: application::poison(section, diagnostics) })
+    Some(Kind::Consume {
+        membership: Some(membership),
+        is_static,
+        poison: application::poison(section, diagnostics),
+    })
 }
 
 /// Reads the topic that a member writes to.
@@ -612,7 +725,10 @@ fn output(
     };
     if !matches!(commit, CommitStyle::Transaction | CommitStyle::After) {
         diagnostics
-            .add(&section.span_of("output"), "a member that writes to a topic commits once that is done")
+            .add(
+                &section.span_of("output"),
+                "a member that writes to a topic commits once that is done",
+            )
             .help("set `commit = \"transaction\"` or `commit = \"after\"`");
     }
     report_unknown_topic(&topic, draft, diagnostics);
@@ -620,7 +736,11 @@ fn output(
 }
 
 /// Reports a topic that the scenario does not have, and returns whether it did.
-pub(super) fn report_unknown_topic(topic: &Text, draft: &Draft, diagnostics: &mut Diagnostics) -> bool {
+pub(super) fn report_unknown_topic(
+    topic: &Text,
+    draft: &Draft,
+    diagnostics: &mut Diagnostics,
+) -> bool {
     let is_unknown = draft.topics_are_complete && draft.topic(&topic.value).is_none();
     if is_unknown {
         diagnostics
@@ -631,7 +751,11 @@ pub(super) fn report_unknown_topic(topic: &Text, draft: &Draft, diagnostics: &mu
 }
 
 /// Reads `end`, `end-at` and `back-after`. Returns `Some(None)` if the member does not end.
-fn ending(section: &Section<'_>, start: Duration, diagnostics: &mut Diagnostics) -> Option<Option<Ending>> {
+fn ending(
+    section: &Section<'_>,
+    start: Duration,
+    diagnostics: &mut Diagnostics,
+) -> Option<Option<Ending>> {
     let kind = section.word("end", ENDINGS, diagnostics)?;
     let at = section.durations("end-at", diagnostics);
     let back_after = section.durations("back-after", diagnostics).map(|after| after.value);
@@ -651,7 +775,12 @@ fn ending(section: &Section<'_>, start: Duration, diagnostics: &mut Diagnostics)
         diagnostics.add(&at.span, format!("this member would end before it starts ({start:?})"));
     }
     let leeway = leeway(at.value, back_after.unwrap_or_default());
-    Some(Some(Ending { kind, at: at.value.0, back_after: back_after.map(|(least, _)| least), leeway }))
+    Some(Some(Ending {
+        kind,
+        at: at.value.0,
+        back_after: back_after.map(|(least, _)| least),
+        leeway,
+    }))
 }
 
 /// Returns the widths of two ranges of time.
@@ -659,8 +788,13 @@ fn leeway(start: (Duration, Duration), duration: (Duration, Duration)) -> Leeway
     Leeway { start: start.1 - start.0, duration: duration.1 - duration.0 }
 }
 
-/// Returns whether the table has both keys, or `None` if it has only one. Each key comes with a valid value.
-fn together(section: &Section<'_>, keys: [(&str, &str); 2], diagnostics: &mut Diagnostics) -> Option<bool> {
+/// Returns whether the table has both keys, or `None` if it has only one. Each key comes with a
+/// valid value.
+fn together(
+    section: &Section<'_>,
+    keys: [(&str, &str); 2],
+    diagnostics: &mut Diagnostics,
+) -> Option<bool> {
     if !keys.iter().any(|(key, _)| section.has(key)) {
         return Some(false);
     }
@@ -671,8 +805,10 @@ fn pause(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<
     if !together(section, [("pause-at", "\"10s\""), ("pause-for", "\"5s\"")], diagnostics)? {
         return Some(None);
     }
-    let (at, lasts) =
-        (section.durations("pause-at", diagnostics), section.positive_durations("pause-for", diagnostics));
+    let (at, lasts) = (
+        section.durations("pause-at", diagnostics),
+        section.positive_durations("pause-for", diagnostics),
+    );
     let (at, lasts) = (at?.value, lasts?.value);
     Some(Some(Pause { at: at.0, lasts: lasts.0, leeway: leeway(at, lasts) }))
 }
@@ -682,7 +818,11 @@ fn seek(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<S
         return Some(None);
     }
     let at = section.durations("seek-at", diagnostics);
-    let to = match section.text("seek-to", diagnostics)?.value.starts_with(|first: char| first.is_ascii_digit()) {
+    let to = match section
+        .text("seek-to", diagnostics)?
+        .value
+        .starts_with(|first: char| first.is_ascii_digit())
+    {
         true => section.duration("seek-to", diagnostics).map(|time| Some(SeekTo::Time(time.value))),
         false => section.word("seek-to", SEEKS, diagnostics),
     };
@@ -690,24 +830,37 @@ fn seek(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<S
     Some(Some(Seek { at: least, to: to??, leeway: most - least }))
 }
 
-fn acks(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnostics) -> Option<Setting> {
+fn acks(
+    section: &Section<'_>,
+    config: &[Setting],
+    diagnostics: &mut Diagnostics,
+) -> Option<Setting> {
     let in_config = find_setting(config, "acks", Scope::Producer).cloned();
     let direct = section.entries().into_iter().find(|entry| entry.key.value == "acks");
     let Some(entry) = direct else { return in_config };
     let setting = setting(entry.key, entry.item.as_value(), Scope::Producer, diagnostics)?;
     if in_config.is_some() {
-        diagnostics.add(&setting.key.span, "`acks` is set twice: here, and in `config` or `properties`");
+        diagnostics
+            .add(&setting.key.span, "`acks` is set twice: here, and in `config` or `properties`");
     }
     Some(setting)
 }
 
-/// Reads the `config` and `properties` of a section. Every key must be modelled, valid, and set only once.
-pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, diagnostics: &mut Diagnostics) -> Vec<Setting> {
+/// Reads the `config` and `properties` of a section. Every key must be modelled, valid, and set
+/// only once.
+pub(super) fn settings(
+    section: &Section<'_>,
+    what: &str,
+    scope: Scope,
+    diagnostics: &mut Diagnostics,
+) -> Vec<Setting> {
     let mut from_file = properties::read(section, scope, diagnostics);
     let Some(table) = section.table("config", what, diagnostics) else { return from_file };
     let mut settings: Vec<Setting> = Vec::new();
     for entry in table.entries() {
-        let Some(new) = setting(entry.key, entry.item.as_value(), scope, diagnostics) else { continue };
+        let Some(new) = setting(entry.key, entry.item.as_value(), scope, diagnostics) else {
+            continue;
+        };
         match find_setting(&settings, &new.key.value, scope) {
             Some(old) => report_two_names(&old.key, &new.key, diagnostics),
             None => settings.push(new),
@@ -720,17 +873,27 @@ pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, diagnost
 }
 
 /// Finds the setting of `key`, under any of its names.
-pub(super) fn find_setting<'a>(settings: &'a [Setting], key: &str, scope: Scope) -> Option<&'a Setting> {
+pub(super) fn find_setting<'a>(
+    settings: &'a [Setting],
+    key: &str,
+    scope: Scope,
+) -> Option<&'a Setting> {
     settings.iter().find(|setting| same_key(&setting.key.value, key, Some(scope)))
 }
 
 fn report_two_names(old: &Text, new: &Text, diagnostics: &mut Diagnostics) {
-    diagnostics.add(&new.span, format!("`{}` and `{}` are two names of one configuration", old.value, new.value));
+    diagnostics.add(
+        &new.span,
+        format!("`{}` and `{}` are two names of one configuration", old.value, new.value),
+    );
 }
 
 /// Returns the values of the settings by key.
 pub(super) fn to_map(settings: &[Setting]) -> BTreeMap<String, String> {
-    settings.iter().map(|setting| (setting.key.value.clone(), setting.value.value.clone())).collect()
+    settings
+        .iter()
+        .map(|setting| (setting.key.value.clone(), setting.value.value.clone()))
+        .collect()
 }
 
 fn setting(
@@ -745,7 +908,11 @@ fn setting(
     };
     let span = value.span().unwrap_or_else(|| key.span.clone());
     let Some(text) = scalar(value) else {
-        let message = format!("`{}` must be a string, a number or a boolean, not {}", key.value, type_of(value));
+        let message = format!(
+            "`{}` must be a string, a number or a boolean, not {}",
+            key.value,
+            type_of(value)
+        );
         diagnostics.add(&span, message);
         return None;
     };
@@ -756,7 +923,8 @@ fn setting(
     Some(Setting { key, value: Spanned { value: text, span } })
 }
 
-/// Reports a rejected setting. The diagnostic points at the value if that is wrong, and otherwise at the key.
+/// Reports a rejected setting. The diagnostic points at the value if that is wrong, and otherwise
+/// at the key.
 pub(super) fn report_config<'d>(
     error: &ConfigError,
     key: &Range<usize>,
@@ -764,9 +932,13 @@ pub(super) fn report_config<'d>(
     diagnostics: &'d mut Diagnostics,
 ) -> &'d mut Diagnostic {
     let span = if matches!(error, ConfigError::Invalid { .. }) { value } else { key };
-    let is_passed_over = matches!(error, ConfigError::NotModelled { scope, .. } if *scope != Scope::Topic);
-    let hint = "remove it, or name your whole file with `properties = \"FILE\"`, which skips such keys with a note";
-    diagnostics.add(span, error.to_string()).help_if_any(error.help().or(is_passed_over.then(|| hint.to_owned())))
+    let is_passed_over =
+        matches!(error, ConfigError::NotModelled { scope, .. } if *scope != Scope::Topic);
+    let hint = "remove it, or name your whole file with `properties = \"FILE\"`, which skips such \
+         keys with a note";
+    diagnostics
+        .add(span, error.to_string())
+        .help_if_any(error.help().or(is_passed_over.then(|| hint.to_owned())))
 }
 
 fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
@@ -774,8 +946,11 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
     let mut axes: Vec<AxisDraft> = Vec::new();
     for entry in matrix.entries() {
         let sets_no_key = sets_no_key(&entry.key.value);
-        let (key, scopes) =
-            if sets_no_key { (entry.key.value.clone(), Vec::new()) } else { axis_key(&entry.key, diagnostics) };
+        let (key, scopes) = if sets_no_key {
+            (entry.key.value.clone(), Vec::new())
+        } else {
+            axis_key(&entry.key, diagnostics)
+        };
         let Some(array) = entry.item.as_array() else {
             let message = format!("axis `{}` must be an array of values", entry.key.value);
             diagnostics
@@ -784,7 +959,8 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
             continue;
         };
         if array.is_empty() {
-            diagnostics.add(&entry.value_span(), format!("axis `{}` has no values", entry.key.value));
+            diagnostics
+                .add(&entry.value_span(), format!("axis `{}` has no values", entry.key.value));
             continue;
         }
         let read = |value| match sets_no_key {
@@ -795,14 +971,16 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
         let mut unique: Vec<Spanned<String>> = Vec::new();
         for value in values {
             if unique.iter().any(|known| known.value == value.value) {
-                let message = format!("axis `{}` has the value {} twice", entry.key.value, value.value);
+                let message =
+                    format!("axis `{}` has the value {} twice", entry.key.value, value.value);
                 diagnostics.add(&value.span, message);
             } else {
                 unique.push(value);
             }
         }
-        let duplicate =
-            axes.iter().find(|axis| axis.scopes == scopes && same_key(&axis.key, &key, scopes.first().copied()));
+        let duplicate = axes.iter().find(|axis| {
+            axis.scopes == scopes && same_key(&axis.key, &key, scopes.first().copied())
+        });
         if let Some(other) = duplicate {
             report_two_names(&other.name, &entry.key, diagnostics);
             continue;
@@ -814,7 +992,8 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
     axes
 }
 
-/// Returns whether this is the axis `defects`, `kafka`, `client` or one of the mirror, which set no key of Kafka.
+/// Returns whether this is the axis `defects`, `kafka`, `client` or one of the mirror, which set no
+/// key of Kafka.
 pub(super) fn sets_no_key(axis: &str) -> bool {
     [DEFECTS_AXIS, RELEASE_AXIS, CLIENT].contains(&axis) || axis.starts_with(crate::mirror::AXIS)
 }
@@ -836,8 +1015,8 @@ fn axis_key(name: &Text, diagnostics: &mut Diagnostics) -> (String, Vec<Scope>) 
     (name.value.clone(), axis_scopes(name, diagnostics))
 }
 
-/// Returns the configurations that an axis sets. A topic's key is set on the brokers. A key that both brokers and
-/// clients have is ambiguous, and is rejected.
+/// Returns the configurations that an axis sets. A topic's key is set on the brokers. A key that
+/// both brokers and clients have is ambiguous, and is rejected.
 fn axis_scopes(key: &Text, diagnostics: &mut Diagnostics) -> Vec<Scope> {
     let scopes = faultline_config::scopes_of(&key.value);
     let servers = scopes.contains(&Scope::Broker) || scopes.contains(&Scope::Topic);
@@ -845,7 +1024,10 @@ fn axis_scopes(key: &Text, diagnostics: &mut Diagnostics) -> Vec<Scope> {
         scopes.iter().copied().filter(|s| matches!(s, Scope::Producer | Scope::Consumer)).collect();
     if servers && !clients.is_empty() {
         diagnostics
-            .add(&key.span, format!("`{}` cannot be an axis: brokers and clients both have it", key.value))
+            .add(
+                &key.span,
+                format!("`{}` cannot be an axis: brokers and clients both have it", key.value),
+            )
             .help(format!("say whose: `broker.{}` or `{}.{}`", key.value, clients[0], key.value));
         return Vec::new();
     }
@@ -860,11 +1042,14 @@ fn axis_scopes(key: &Text, diagnostics: &mut Diagnostics) -> Vec<Scope> {
 
 fn report_unknown_axis(key: &Text, diagnostics: &mut Diagnostics) {
     let errors = Scope::ALL.map(|scope| faultline_config::unknown_key(scope, &key.value));
-    if let Some(error) = errors.into_iter().find(|error| matches!(error, ConfigError::NotModelled { .. })) {
+    if let Some(error) =
+        errors.into_iter().find(|error| matches!(error, ConfigError::NotModelled { .. }))
+    {
         report_config(&error, &key.span, &key.span, diagnostics);
         return;
     }
-    let names = Scope::ALL.into_iter().flat_map(faultline_config::modelled).flat_map(|key| key.names());
+    let names =
+        Scope::ALL.into_iter().flat_map(faultline_config::modelled).flat_map(|key| key.names());
     let near = did_you_mean(&key.value, names);
     let help = near.as_deref().unwrap_or("an axis is `acks` or another configuration key of Kafka");
     diagnostics.add(&key.span, format!("unknown axis `{}`", key.value)).help(help);
@@ -901,17 +1086,23 @@ fn kafka_value(
 ) -> Option<Spanned<String>> {
     if let Some(key) = axis.strip_prefix(crate::mirror::AXIS) {
         let span = value.span()?;
-        return Some(Spanned { value: crate::mirror::value(key, Some(value), &span, diagnostics)?, span });
+        return Some(Spanned {
+            value: crate::mirror::value(key, Some(value), &span, diagnostics)?,
+            span,
+        });
     }
     if axis == CLIENT {
         let name = element_text(value, "a client", file, diagnostics)?;
-        return clients::named(&name, diagnostics).map(|_| Spanned { value: name.value, span: name.span });
+        return clients::named(&name, diagnostics)
+            .map(|_| Spanned { value: name.value, span: name.span });
     }
     if axis == RELEASE_AXIS {
-        let release = element_text(value, "a release", file, diagnostics)?.read(expression::release, diagnostics)?;
+        let release = element_text(value, "a release", file, diagnostics)?
+            .read(expression::release, diagnostics)?;
         return Some(Spanned { value: release.value.to_string(), span: release.span });
     }
-    let defects = element_text(value, "a defect", file, diagnostics)?.read(expression::defects, diagnostics)?;
+    let defects = element_text(value, "a defect", file, diagnostics)?
+        .read(expression::defects, diagnostics)?;
     Some(Spanned { value: defects.value.to_string(), span: defects.span })
 }
 
@@ -919,7 +1110,9 @@ fn kafka_value(
 pub(super) fn normalize(key: &str, value: &str) -> String {
     match (key, value.trim()) {
         ("acks", "-1") => "all".to_owned(),
-        (DEFECTS_AXIS, names) if let Ok(defects) = expression::defects(names) => defects.to_string(),
+        (DEFECTS_AXIS, names) if let Ok(defects) = expression::defects(names) => {
+            defects.to_string()
+        }
         (_, other) => other.to_owned(),
     }
 }

@@ -1,4 +1,5 @@
-//! Reads `[expect]`, where each line selects variants, and perhaps a topic, and compares metrics with numbers.
+//! Reads `[expect]`, where each line selects variants, and perhaps a topic, and compares metrics
+//! with numbers.
 
 use std::ops::Range;
 
@@ -10,8 +11,18 @@ use super::model::{Axis, Comparison, Expectation};
 use super::table::{Entry, Section, text_at, type_of};
 
 /// The columns of a report's table, and two more. The whole list is too long for a hint.
-const USUAL_METRICS: [&str; 10] =
-    ["sent", "acked", "gone", "skipped", "repeated", "failed", "no-writes", "no-reads", "latency", "lag"];
+const USUAL_METRICS: [&str; 10] = [
+    "sent",
+    "acked",
+    "gone",
+    "skipped",
+    "repeated",
+    "failed",
+    "no-writes",
+    "no-reads",
+    "latency",
+    "lag",
+];
 
 /// An expectation and the variants that it is for.
 #[derive(Debug)]
@@ -21,7 +32,8 @@ pub(super) struct ExpectDraft {
     pub span: Range<usize>,
 }
 
-/// Reads `[expect]`. `axes` is `None` if the axes could not be read, and then selectors are not checked against them.
+/// Reads `[expect]`. `axes` is `None` if the axes could not be read, and then selectors are not
+/// checked against them.
 pub(super) fn read(
     root: &Section<'_>,
     draft: &Draft,
@@ -29,7 +41,11 @@ pub(super) fn read(
     diagnostics: &mut Diagnostics,
 ) -> Vec<ExpectDraft> {
     let Some(section) = root.table("expect", "[expect]", diagnostics) else { return Vec::new() };
-    section.entries().iter().flat_map(|entry| selected(entry, draft, axes, root.file(), diagnostics)).collect()
+    section
+        .entries()
+        .iter()
+        .flat_map(|entry| selected(entry, draft, axes, root.file(), diagnostics))
+        .collect()
 }
 
 fn selected(
@@ -42,12 +58,21 @@ fn selected(
     let name = &entry.key.value;
     if crate::metric(name).is_some() && !entry.item.is_table_like() {
         diagnostics
-            .add(&entry.key.span, format!("the metric `{name}` needs the variants that it is expected of"))
-            .help(format!("for all variants, write \"*\" = {{ {name} = {} }}", entry.item.to_string().trim()));
+            .add(
+                &entry.key.span,
+                format!("the metric `{name}` needs the variants that it is expected of"),
+            )
+            .help(format!(
+                "for all variants, write \"*\" = {{ {name} = {} }}",
+                entry.item.to_string().trim()
+            ));
         return Vec::new();
     }
     let mut pins = entry.key.read(expression::selector, diagnostics).map(|read| read.value.0);
-    let topic = pins.as_mut().and_then(|pins| pins.extract_if(.., |(name, _)| name == "topic").next()).map(|pin| pin.1);
+    let topic = pins
+        .as_mut()
+        .and_then(|pins| pins.extract_if(.., |(name, _)| name == "topic").next())
+        .map(|pin| pin.1);
     if let Some(topic) = &topic {
         report_unknown_topic(&entry.key.part(topic), draft, diagnostics);
     }
@@ -79,11 +104,16 @@ fn selector(
     for (name, value) in &mut pins {
         let axes = axes?;
         let Some(axis) = axes.iter().find(|axis| axis.name == *name) else {
-            let found =
-                diagnostics.add(&entry.key.span, format!("no variant matches: the matrix has no axis `{name}`"));
+            let found = diagnostics.add(
+                &entry.key.span,
+                format!("no variant matches: the matrix has no axis `{name}`"),
+            );
             match (name.as_str(), axes) {
-                ("acks", _) => found.help("`acks` is not an axis when every produce workload sets it"),
-                (_, []) => found.help("the only variant is selected by \"*\", and a topic by \"topic=NAME\""),
+                ("acks", _) => {
+                    found.help("`acks` is not an axis when every produce workload sets it")
+                }
+                (_, []) => found
+                    .help("the only variant is selected by \"*\", and a topic by \"topic=NAME\""),
                 (name, axes) => found.suggest(name, axes.iter().map(|axis| axis.name.as_str())),
             };
             return None;
@@ -109,8 +139,9 @@ fn expectation(
     let Some(metric) = metric(name) else {
         let names = METRICS.iter().map(|metric| metric.name).chain(USUAL_METRICS);
         let usual = USUAL_METRICS.join(", ");
-        let help = did_you_mean(name, names)
-            .unwrap_or_else(|| format!("the usual ones are {usual}; `faultline help scenario-reference.md` lists all"));
+        let help = did_you_mean(name, names).unwrap_or_else(|| {
+            format!("the usual ones are {usual}; `faultline help scenario-reference.md` lists all")
+        });
         diagnostics.add(&entry.key.span, format!("unknown metric `{name}`")).help(help);
         return None;
     };
@@ -126,7 +157,12 @@ fn expectation(
         diagnostics.add(&entry.value_span(), format!("this {truth} holds: a metric is 0 or more"));
         return None;
     }
-    Some(Expectation { metric: metric.name.to_owned(), topic: topic.map(str::to_owned), compare, value })
+    Some(Expectation {
+        metric: metric.name.to_owned(),
+        topic: topic.map(str::to_owned),
+        compare,
+        value,
+    })
 }
 
 fn expected(
@@ -157,26 +193,36 @@ fn expected(
             None
         }
         None => {
-            let message = format!("`{}` must be an integer or a comparison, not {}", entry.key.value, type_of(value));
+            let message = format!(
+                "`{}` must be an integer or a comparison, not {}",
+                entry.key.value,
+                type_of(value)
+            );
             diagnostics.add(&span, message).help("for example 0, or \"> 0\"");
             None
         }
     }
 }
 
-/// Finds an expectation of one variant that contradicts earlier ones. Returns the first one of its metric, and that
-/// one.
-pub(super) fn contradiction<'a>(expect: &[&'a ExpectDraft]) -> Option<(&'a ExpectDraft, &'a ExpectDraft)> {
+/// Finds an expectation of one variant that contradicts earlier ones. Returns the first one of its
+/// metric, and that one.
+pub(super) fn contradiction<'a>(
+    expect: &[&'a ExpectDraft],
+) -> Option<(&'a ExpectDraft, &'a ExpectDraft)> {
     for (i, last) in expect.iter().enumerate() {
         let Expectation { metric, topic, .. } = &last.expectation;
-        let same: Vec<&&ExpectDraft> =
-            expect[..=i].iter().filter(|e| (&e.expectation.metric, &e.expectation.topic) == (metric, topic)).collect();
-        // A comparison changes its result only next to its own number, so these candidates cover all cases.
+        let same: Vec<&&ExpectDraft> = expect[..=i]
+            .iter()
+            .filter(|e| (&e.expectation.metric, &e.expectation.topic) == (metric, topic))
+            .collect();
+        // A comparison changes its result only next to its own number, so these candidates cover
+        // all cases.
         let mut candidates = same.iter().flat_map(|e| {
             let value = e.expectation.value;
             [value.saturating_sub(1), value, value.saturating_add(1)]
         });
-        let holds = |n: u64| same.iter().all(|e| e.expectation.compare.holds(n, e.expectation.value));
+        let holds =
+            |n: u64| same.iter().all(|e| e.expectation.compare.holds(n, e.expectation.value));
         if !candidates.any(holds) {
             let first = same.first().expect("`last` is among them");
             return Some((*first, *last));

@@ -1,5 +1,5 @@
-//! Parsers for the strings of a scenario: durations, targets, conditions, comparisons and selectors. They are pure
-//! functions, and a [`ParseError`] says what is wrong and where.
+//! Parsers for the strings of a scenario: durations, targets, conditions, comparisons and
+//! selectors. They are pure functions, and a [`ParseError`] says what is wrong and where.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -56,7 +56,11 @@ pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
     let all = 0..text.len();
     let example = "write a number and a unit: 250us, 0.5ms, 2s, 1m";
     if text.contains("..") {
-        return Err(ParseError::new(all, format!("`{text}` is a range, and this must be one duration")).help(example));
+        return Err(ParseError::new(
+            all,
+            format!("`{text}` is a range, and this must be one duration"),
+        )
+        .help(example));
     }
     let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(unit_at);
@@ -66,10 +70,15 @@ pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
         "s" => 1_000_000_000,
         "m" => 60_000_000_000,
         "h" => 3_600_000_000_000,
-        "" if !number.is_empty() => return Err(ParseError::new(all, format!("`{text}` has no unit")).help(example)),
-        _ if number.is_empty() => return Err(ParseError::new(all, format!("`{text}` is not a duration")).help(example)),
+        "" if !number.is_empty() => {
+            return Err(ParseError::new(all, format!("`{text}` has no unit")).help(example));
+        }
+        _ if number.is_empty() => {
+            return Err(ParseError::new(all, format!("`{text}` is not a duration")).help(example));
+        }
         other => {
-            let error = ParseError::new(unit_at..text.len(), format!("`{other}` is not a unit of time"));
+            let error =
+                ParseError::new(unit_at..text.len(), format!("`{other}` is not a unit of time"));
             return Err(error.help(format!("units: {}", UNITS.join(", "))));
         }
     };
@@ -83,9 +92,14 @@ pub(super) fn shift_ms(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let duration = duration(rest).map_err(|error| error.within(text, rest))?;
     if duration.subsec_nanos() % 1_000_000 != 0 {
-        return Err(ParseError::new(0..text.len(), format!("`{text}` is no whole number of milliseconds")));
+        return Err(ParseError::new(
+            0..text.len(),
+            format!("`{text}` is no whole number of milliseconds"),
+        ));
     }
-    Ok(sign * i64::try_from(duration.as_millis()).expect("a duration in nanoseconds fits in milliseconds"))
+    Ok(sign
+        * i64::try_from(duration.as_millis())
+            .expect("a duration in nanoseconds fits in milliseconds"))
 }
 
 /// Multiplies a decimal `number` by `unit`. Returns `None` unless the product is an integer.
@@ -117,7 +131,9 @@ pub(super) struct Term<'a> {
 pub(super) fn term(text: &str) -> Result<Term<'_>, ParseError> {
     let start = text.len() - text.trim_start().len();
     let rest = &text[start..];
-    let name_len = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_').unwrap_or(rest.len());
+    let name_len = rest
+        .find(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_')
+        .unwrap_or(rest.len());
     let name_at = start..start + name_len;
     if name_len == 0 {
         return Err(ParseError::new(start..text.len().max(start), "a name is missing here"));
@@ -140,8 +156,10 @@ impl<'a> Term<'a> {
     fn one(&self, example: &str) -> Result<&'a str, ParseError> {
         match self.arguments.as_deref() {
             Some([only]) if !only.is_empty() => Ok(only),
-            Some(_) | None => Err(ParseError::new(self.at.clone(), format!("`{}` needs one argument", self.name))
-                .help(format!("for example `{example}`"))),
+            Some(_) | None => {
+                Err(ParseError::new(self.at.clone(), format!("`{}` needs one argument", self.name))
+                    .help(format!("for example `{example}`")))
+            }
         }
     }
 
@@ -156,7 +174,9 @@ impl<'a> Term<'a> {
     fn none(&self) -> Result<(), ParseError> {
         match self.arguments {
             None => Ok(()),
-            Some(_) => Err(ParseError::new(self.at.clone(), format!("`{}` takes no argument", self.name))),
+            Some(_) => {
+                Err(ParseError::new(self.at.clone(), format!("`{}` takes no argument", self.name)))
+            }
         }
     }
 
@@ -171,15 +191,19 @@ pub(super) fn target(text: &str) -> Result<Target, ParseError> {
     if let Some(machine) = machine(text.trim()) {
         return Ok(machine);
     }
-    if let Some(inner) = text.trim().strip_prefix("remote(").and_then(|rest| rest.strip_suffix(')')) {
-        return Ok(Target::Remote(Box::new(target(inner).map_err(|error| error.within(text, inner))?)));
+    if let Some(inner) = text.trim().strip_prefix("remote(").and_then(|rest| rest.strip_suffix(')'))
+    {
+        return Ok(Target::Remote(Box::new(
+            target(inner).map_err(|error| error.within(text, inner))?,
+        )));
     }
     let term = term(text)?;
     let target = match term.name {
         "cluster" => Target::Cluster(term.one("cluster(east)")?.to_owned()),
         "mirror" => term.none().map(|()| Target::Mirror)?,
         "remote" => {
-            return Err(ParseError::new(term.at, "`remote` needs one target").help("for example `remote(broker(1))`"));
+            return Err(ParseError::new(term.at, "`remote` needs one target")
+                .help("for example `remote(broker(1))`"));
         }
         "broker" => Target::Broker(term.one_number("broker(1)")?),
         "brokers" => term.none().map(|()| Target::Brokers)?,
@@ -217,8 +241,13 @@ fn follower(term: &Term<'_>) -> Result<Target, ParseError> {
     match term.arguments.as_deref() {
         Some([partition, nth]) => match nth.parse() {
             Ok(nth) if nth >= 1 => Ok(Target::Follower((*partition).to_owned(), Some(nth))),
-            Ok(_) | Err(_) => Err(ParseError::new(term.at.clone(), format!("`{nth}` does not choose a follower"))
-                .help("followers are numbered from 1, in the order of their broker ids: `follower(orders-0, 1)`")),
+            Ok(_) | Err(_) => {
+                Err(ParseError::new(term.at.clone(), format!("`{nth}` does not choose a follower"))
+                    .help(
+                        "followers are numbered from 1, in the order of their broker ids: \
+                     `follower(orders-0, 1)`",
+                    ))
+            }
         },
         Some(_) | None => Ok(Target::Follower(term.one("follower(orders-0)")?.to_owned(), None)),
     }
@@ -263,13 +292,19 @@ fn isr(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError>
     let (compare, operand) = operator(text, end)?;
     let at = operand..text.len();
     if compare != Comparison::Eq {
-        return Err(ParseError::new(end..text.len(), "in-sync replicas can only be compared with ==")
-            .help("to ask for their number, write `isr(orders-0).size < 3`"));
+        return Err(ParseError::new(
+            end..text.len(),
+            "in-sync replicas can only be compared with ==",
+        )
+        .help("to ask for their number, write `isr(orders-0).size < 3`"));
     }
     let list = text[operand..].trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-    let ids = list.and_then(|list| list.split(',').map(|id| id.trim().parse().ok()).collect::<Option<BTreeSet<u32>>>());
+    let ids = list.and_then(|list| {
+        list.split(',').map(|id| id.trim().parse().ok()).collect::<Option<BTreeSet<u32>>>()
+    });
     let Some(ids) = ids else {
-        return Err(ParseError::new(at, "a list of broker ids is needed here").help(format!("for example `{EXAMPLE}`")));
+        return Err(ParseError::new(at, "a list of broker ids is needed here")
+            .help(format!("for example `{EXAMPLE}`")));
     };
     Ok(Condition::Isr { partition, equals: ids.into_iter().collect() })
 }
@@ -279,7 +314,10 @@ fn leader(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseErr
     let partition = term.one(EXAMPLE)?.to_owned();
     let (compare, operand) = operator(text, end)?;
     if !matches!(compare, Comparison::Eq | Comparison::Ne) {
-        return Err(ParseError::new(end..text.len(), "a leader can only be compared with == and !="));
+        return Err(ParseError::new(
+            end..text.len(),
+            "a leader can only be compared with == and !=",
+        ));
     }
     let broker = match text[operand..].trim() {
         "none" => 0,
@@ -296,8 +334,11 @@ fn fault(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseErro
     match text[end..].trim_end() {
         ".started" => Ok(Condition::Fault { index, ended: false }),
         ".ended" => Ok(Condition::Fault { index, ended: true }),
-        _ => Err(ParseError::new(end..text.len(), "`.started` or `.ended` is needed after `fault(…)`")
-            .help(format!("for example `fault({index}).ended`"))),
+        _ => Err(ParseError::new(
+            end..text.len(),
+            "`.started` or `.ended` is needed after `fault(…)`",
+        )
+        .help(format!("for example `fault({index}).ended`"))),
     }
 }
 
@@ -305,7 +346,8 @@ fn fault(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseErro
 fn number_compared(text: &str, from: usize) -> Result<(Comparison, u64), ParseError> {
     let (compare, operand) = operator(text, from)?;
     let value = text[operand..].trim().parse().map_err(|_| {
-        ParseError::new(operand..text.len(), "a whole number is needed here").help("for example `acked(orders) >= 200`")
+        ParseError::new(operand..text.len(), "a whole number is needed here")
+            .help("for example `acked(orders) >= 200`")
     })?;
     Ok((compare, value))
 }
@@ -334,17 +376,19 @@ const OPERATORS: &[(&str, Comparison)] = &[
 
 /// Parses an expected number: `> 0`, `== 3`.
 pub(super) fn comparison(text: &str) -> Result<(Comparison, u64), ParseError> {
-    let (compare, operand) =
-        operator(text, 0).map_err(|error| error.help("for example \"> 0\", or the number alone"))?;
+    let (compare, operand) = operator(text, 0)
+        .map_err(|error| error.help("for example \"> 0\", or the number alone"))?;
     let value = text[operand..].trim().parse().map_err(|_| {
-        ParseError::new(operand..text.len(), "a whole number is needed here").help("for example \"> 0\"")
+        ParseError::new(operand..text.len(), "a whole number is needed here")
+            .help("for example \"> 0\"")
     })?;
     Ok((compare, value))
 }
 
 /// Parses an expected time such as `< 5s` into milliseconds.
 pub(super) fn duration_compared(text: &str) -> Result<(Comparison, u64), ParseError> {
-    let (compare, operand) = operator(text, 0).map_err(|error| error.help("for example \"< 5s\""))?;
+    let (compare, operand) =
+        operator(text, 0).map_err(|error| error.help("for example \"< 5s\""))?;
     let time = text[operand..].trim();
     let read = duration(time).map_err(|error| error.within(text, time))?;
     Ok((compare, u64::try_from(read.as_millis()).unwrap_or(u64::MAX)))
@@ -370,7 +414,9 @@ pub(super) fn defects(text: &str) -> Result<Defects, ParseError> {
         let Some(found) = Defect::named(name) else {
             let error = ParseError::new(at, format!("unknown defect `{name}`"));
             let near = did_you_mean(name, Defect::ALL.iter().map(|defect| defect.name()));
-            return Err(error.help(near.as_deref().unwrap_or("`faultline defects` lists them; `none` is none of them")));
+            return Err(error.help(
+                near.as_deref().unwrap_or("`faultline defects` lists them; `none` is none of them"),
+            ));
         };
         if defects.contains(found) {
             return Err(ParseError::new(at, format!("defect `{name}` is named twice")));
@@ -398,9 +444,13 @@ pub(super) fn selector(text: &str) -> Result<Selector, ParseError> {
     let mut pins = Vec::new();
     for (part, at) in text.split(',').map(|part| (part, place(text, part))) {
         let pin = part.split_once('=').map(|(axis, value)| (axis.trim(), value.trim()));
-        let Some((axis, value)) = pin.filter(|(axis, value)| !axis.is_empty() && !value.is_empty()) else {
+        let Some((axis, value)) = pin.filter(|(axis, value)| !axis.is_empty() && !value.is_empty())
+        else {
             return Err(ParseError::new(at, format!("`{}` does not select variants", part.trim()))
-                .help("write axis=value, for example \"acks=all,min.insync.replicas=1\", or \"*\" for all"));
+                .help(
+                    "write axis=value, for example \"acks=all,min.insync.replicas=1\", or \"*\" \
+                     for all",
+                ));
         };
         if pins.iter().any(|(known, _)| known == axis) {
             return Err(ParseError::new(at, format!("`{axis}` is selected twice")));
@@ -470,7 +520,9 @@ impl fmt::Display for Condition {
                 write!(f, "{what}({of}) {compare} {value}")
             }
             Condition::Isr { partition, equals } => write!(f, "isr({partition}) == {equals:?}"),
-            Condition::IsrSize { partition, compare, value } => write!(f, "isr({partition}).size {compare} {value}"),
+            Condition::IsrSize { partition, compare, value } => {
+                write!(f, "isr({partition}).size {compare} {value}")
+            }
             Condition::Leader { partition, negated, broker } => {
                 let sign = if *negated { "!=" } else { "==" };
                 match broker {
@@ -550,7 +602,10 @@ mod tests {
         ] {
             assert_eq!(target(text).map(|t| t.to_string()), Ok(text.to_owned()));
         }
-        assert_eq!(target(" follower(orders-0,2) "), Ok(Target::Follower("orders-0".into(), Some(2))));
+        assert_eq!(
+            target(" follower(orders-0,2) "),
+            Ok(Target::Follower("orders-0".into(), Some(2)))
+        );
     }
 
     #[test]
@@ -569,27 +624,47 @@ mod tests {
         ] {
             assert_eq!(target(text).unwrap_err().message, message, "{text}");
         }
-        assert_eq!(target("laeder(orders-0)").unwrap_err().help.as_deref(), Some("did you mean `leader`?"));
+        assert_eq!(
+            target("laeder(orders-0)").unwrap_err().help.as_deref(),
+            Some("did you mean `leader`?")
+        );
     }
 
     #[test]
     fn conditions_read_as_documented() {
         let orders = || "orders-0".to_owned();
-        let read = |text| condition(text).unwrap_or_else(|error| panic!("{text}: {}", error.message));
+        let read =
+            |text| condition(text).unwrap_or_else(|error| panic!("{text}: {}", error.message));
         assert_eq!(
             read("acked(orders) >= 200"),
-            Condition::Count { what: Counter::Acked, of: "orders".into(), compare: Comparison::Ge, value: 200 }
+            Condition::Count {
+                what: Counter::Acked,
+                of: "orders".into(),
+                compare: Comparison::Ge,
+                value: 200
+            }
         );
         assert_eq!(
             read("committed(orders-0)>5"),
-            Condition::Count { what: Counter::Committed, of: orders(), compare: Comparison::Gt, value: 5 }
+            Condition::Count {
+                what: Counter::Committed,
+                of: orders(),
+                compare: Comparison::Gt,
+                value: 5
+            }
         );
-        assert_eq!(read("isr(orders-0) == [2,1, 1]"), Condition::Isr { partition: orders(), equals: vec![1, 2] });
+        assert_eq!(
+            read("isr(orders-0) == [2,1, 1]"),
+            Condition::Isr { partition: orders(), equals: vec![1, 2] }
+        );
         assert_eq!(
             read("isr(orders-0).size < 3"),
             Condition::IsrSize { partition: orders(), compare: Comparison::Lt, value: 3 }
         );
-        assert_eq!(read("leader(orders-0) != 2"), Condition::Leader { partition: orders(), negated: true, broker: 2 });
+        assert_eq!(
+            read("leader(orders-0) != 2"),
+            Condition::Leader { partition: orders(), negated: true, broker: 2 }
+        );
         assert_eq!(
             read("leader(orders-0) == none"),
             Condition::Leader { partition: orders(), negated: false, broker: 0 }
@@ -621,9 +696,14 @@ mod tests {
 
     #[test]
     fn comparisons_hold_as_written() {
-        for (text, holds, fails) in
-            [("> 0", 1, 0), (">=5", 5, 4), ("== 0", 0, 1), ("!= 0", 7, 0), ("< 3", 2, 3), ("<= 2", 2, 3)]
-        {
+        for (text, holds, fails) in [
+            ("> 0", 1, 0),
+            (">=5", 5, 4),
+            ("== 0", 0, 1),
+            ("!= 0", 7, 0),
+            ("< 3", 2, 3),
+            ("<= 2", 2, 3),
+        ] {
             let (compare, value) = comparison(text).expect(text);
             assert!(compare.holds(holds, value), "{holds} {text}");
             assert!(!compare.holds(fails, value), "{fails} {text}");
@@ -635,10 +715,17 @@ mod tests {
     #[test]
     fn a_selector_matches_the_variants_with_all_of_its_values() {
         let point = |acks: &str, isr: &str| {
-            vec![("acks".to_owned(), acks.to_owned()), ("min.insync.replicas".to_owned(), isr.to_owned())]
+            vec![
+                ("acks".to_owned(), acks.to_owned()),
+                ("min.insync.replicas".to_owned(), isr.to_owned()),
+            ]
         };
         let one = selector("acks=all").unwrap();
-        assert!(one.matches(&point("all", "1")) && one.matches(&point("all", "2")) && !one.matches(&point("1", "1")));
+        assert!(
+            one.matches(&point("all", "1"))
+                && one.matches(&point("all", "2"))
+                && !one.matches(&point("1", "1"))
+        );
         let both = selector(" acks = all , min.insync.replicas = 1").unwrap();
         assert!(both.matches(&point("all", "1")) && !both.matches(&point("all", "2")));
         assert!(selector("*").unwrap().matches(&point("0", "1")));

@@ -1,5 +1,5 @@
-//! The machines that a scenario assumes: disks, writeback and the latency of links. docs/differences.md has the
-//! sources of these figures, and what was measured.
+//! The machines that a scenario assumes: disks, writeback and the latency of links.
+//! docs/differences.md has the sources of these figures, and what was measured.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use super::{Cluster, Scenario, Workload, quantity};
 
 /// The values of `disk`.
 pub const DISKS: &[(&str, DiskSpeed)] = &[
-    // A data-centre SSD with power-loss protection (Callaghan, "SSDs, power loss protection and fsync latency", 2026).
+    // A data-centre SSD with power-loss protection (Callaghan, "SSDs, power loss protection and
+    // fsync latency", 2026).
     ("nvme", DiskSpeed { fsync: Duration::from_micros(60), bandwidth: Some(1_000_000_000) }),
     ("cloud", CLOUD),
     // 7,200 rpm allow 50 synced writes a second (etcd, "Hardware recommendations").
@@ -22,12 +23,14 @@ pub const DISKS: &[(&str, DiskSpeed)] = &[
     ("instant", DiskSpeed { fsync: Duration::ZERO, bandwidth: None }),
 ];
 
-/// A network volume, which is the default. The bandwidth is the baseline of AWS's gp3. A good virtual block device
-/// allows 500 synced writes a second (etcd, "Hardware recommendations").
-pub const CLOUD: DiskSpeed = DiskSpeed { fsync: Duration::from_millis(2), bandwidth: Some(125_000_000) };
+/// A network volume, which is the default. The bandwidth is the baseline of AWS's gp3. A good
+/// virtual block device allows 500 synced writes a second (etcd, "Hardware recommendations").
+pub const CLOUD: DiskSpeed =
+    DiskSpeed { fsync: Duration::from_millis(2), bandwidth: Some(125_000_000) };
 
 /// The values of `writeback`.
-pub const WRITEBACKS: &[(&str, Option<Writeback>)] = &[("linux", Some(Writeback::LINUX)), ("never", None)];
+pub const WRITEBACKS: &[(&str, Option<Writeback>)] =
+    &[("linux", Some(Writeback::LINUX)), ("never", None)];
 
 pub(crate) const DISK_KEYS: [&str; 2] = ["fsync", "bandwidth"];
 pub(crate) const EXPIRE: &str = "vm.dirty_expire_centisecs";
@@ -35,8 +38,8 @@ pub(crate) const INTERVAL: &str = "vm.dirty_writeback_centisecs";
 pub(crate) const BACKGROUND_BYTES: &str = "vm.dirty_background_bytes";
 pub(crate) const COMMIT: &str = "commit";
 
-/// The default of `rack-latency`. Round trips between the zones of a cloud region take about 0.5 to 1.5 ms (FlashGrid,
-/// "Latencies between AWS availability zones", 2023).
+/// The default of `rack-latency`. Round trips between the zones of a cloud region take about 0.5 to
+/// 1.5 ms (FlashGrid, "Latencies between AWS availability zones", 2023).
 pub const RACK_LATENCY: Duration = Duration::from_micros(500);
 
 /// The default range of `latency`. It includes the time in the queues and threads of both ends.
@@ -44,7 +47,10 @@ pub const LATENCY: (Duration, Duration) = (Duration::from_micros(300), Duration:
 
 /// The default link.
 pub fn usual_link() -> LinkModel {
-    LinkModel { latency: Latency::Uniform { min: LATENCY.0, max: LATENCY.1 }, ..LinkModel::default() }
+    LinkModel {
+        latency: Latency::Uniform { min: LATENCY.0, max: LATENCY.1 },
+        ..LinkModel::default()
+    }
 }
 
 /// Reads `disk`, which is a name or a table. A table takes what it lacks from the default.
@@ -61,17 +67,25 @@ pub(crate) fn disk(cluster: &Section<'_>, diagnostics: &mut Diagnostics) -> Disk
 /// Reads `writeback`, which is a name or a table. A table takes what it lacks from Linux.
 pub(crate) fn writeback(cluster: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Writeback> {
     const LINUX: Writeback = Writeback::LINUX;
-    let Some(own) = own_figures(cluster, "writeback", &[EXPIRE, INTERVAL, BACKGROUND_BYTES, COMMIT], diagnostics)
-    else {
+    let Some(own) = own_figures(
+        cluster,
+        "writeback",
+        &[EXPIRE, INTERVAL, BACKGROUND_BYTES, COMMIT],
+        diagnostics,
+    ) else {
         return cluster.word("writeback", WRITEBACKS, diagnostics).flatten().unwrap_or(Some(LINUX));
     };
-    let mut number = |key, most| own.integer(key, 1..=most, diagnostics).map(|number| number.value as u64);
-    let mut centiseconds = |key| number(key, i32::MAX.into()).map(|number| Duration::from_millis(number * 10));
+    let mut number =
+        |key, most| own.integer(key, 1..=most, diagnostics).map(|number| number.value as u64);
+    let mut centiseconds =
+        |key| number(key, i32::MAX.into()).map(|number| Duration::from_millis(number * 10));
     Some(Writeback {
         expire: centiseconds(EXPIRE).unwrap_or(LINUX.expire),
         interval: centiseconds(INTERVAL).unwrap_or(LINUX.interval),
         background_bytes: number(BACKGROUND_BYTES, i64::MAX).unwrap_or(LINUX.background_bytes),
-        commit: own.positive_duration(COMMIT, diagnostics).map_or(LINUX.commit, |commit| commit.value),
+        commit: own
+            .positive_duration(COMMIT, diagnostics)
+            .map_or(LINUX.commit, |commit| commit.value),
     })
 }
 
@@ -81,11 +95,18 @@ fn own_figures<'a>(
     keys: &[&'static str],
     diagnostics: &mut Diagnostics,
 ) -> Option<Section<'a>> {
-    let own = cluster.is_table(name).then(|| cluster.table(name, &format!("`{name}`"), diagnostics))??;
+    let own = cluster
+        .is_table(name)
+        .then(|| cluster.table(name, &format!("`{name}`"), diagnostics))??;
     let other_amounts = ["vm.dirty_background_ratio", "vm.dirty_ratio", "vm.dirty_bytes"];
     if let Some(key) = other_amounts.into_iter().find(|key| own.has(key)) {
-        let help = format!("give the background threshold as `{BACKGROUND_BYTES}`; writers wait at twice that amount");
-        diagnostics.add(&own.span_of(key), format!("a simulated machine has no `{key}`")).help(help);
+        let help = format!(
+            "give the background threshold as `{BACKGROUND_BYTES}`; writers wait at twice that \
+             amount"
+        );
+        diagnostics
+            .add(&own.span_of(key), format!("a simulated machine has no `{key}`"))
+            .help(help);
     } else {
         own.allow(keys, diagnostics);
     }
@@ -95,7 +116,8 @@ fn own_figures<'a>(
 /// The value of `disk` as TOML.
 pub(crate) fn disk_toml(disk: DiskSpeed) -> Option<Verbatim> {
     let own = || {
-        let (fsync, bandwidth) = (disk.fsync.to_toml()?, formatted::bandwidth(disk.bandwidth?).to_toml()?);
+        let (fsync, bandwidth) =
+            (disk.fsync.to_toml()?, formatted::bandwidth(disk.bandwidth?).to_toml()?);
         Some(format!("{{ fsync = {fsync}, bandwidth = {bandwidth} }}"))
     };
     name_in(DISKS, &disk).to_toml().or_else(own).map(Verbatim)
@@ -105,9 +127,13 @@ pub(crate) fn disk_toml(disk: DiskSpeed) -> Option<Verbatim> {
 pub(crate) fn writeback_toml(writeback: Option<Writeback>) -> Option<Verbatim> {
     let own = || {
         let Writeback { expire, interval, background_bytes, commit } = writeback?;
-        let (expire, interval, commit) = (expire.as_millis() / 10, interval.as_millis() / 10, commit.to_toml()?);
+        let (expire, interval, commit) =
+            (expire.as_millis() / 10, interval.as_millis() / 10, commit.to_toml()?);
         let amount = format!("\"{BACKGROUND_BYTES}\" = {background_bytes}");
-        Some(format!("{{ \"{EXPIRE}\" = {expire}, \"{INTERVAL}\" = {interval}, {amount}, {COMMIT} = {commit} }}"))
+        Some(format!(
+            "{{ \"{EXPIRE}\" = {expire}, \"{INTERVAL}\" = {interval}, {amount}, {COMMIT} = \
+             {commit} }}"
+        ))
     };
     name_in(WRITEBACKS, &writeback).to_toml().or_else(own).map(Verbatim)
 }
@@ -121,33 +147,61 @@ fn writeback_text(writeback: Writeback) -> String {
 }
 
 impl Scenario {
-    /// Says what the results rest on, such as `cloud disks, fsync 2ms, writeback in 40s, links 300us..2ms`.
+    /// Says what the results rest on, such as `cloud disks, fsync 2ms, writeback in 40s, links
+    /// 300us..2ms`.
     pub fn assumed(&self) -> String {
         let variant = &self.variants[0];
-        let Cluster { disk, writeback, link, links, event_cost, racks, rack_latency, .. } = &variant.cluster;
+        let Cluster { disk, writeback, link, links, event_cost, racks, rack_latency, .. } =
+            &variant.cluster;
         let fsync = format_duration(disk.fsync);
         let mut parts = vec![
             match name_in(DISKS, disk) {
                 Some(name) if disk.fsync.is_zero() => format!("{name} disks"),
                 Some(name) => format!("{name} disks, fsync {fsync}"),
-                None => format!("fsync {fsync}, disks of {} MB/s", disk.bandwidth.unwrap_or(0) as f64 / 1e6),
+                None => format!(
+                    "fsync {fsync}, disks of {} MB/s",
+                    disk.bandwidth.unwrap_or(0) as f64 / 1e6
+                ),
             },
             writeback.map_or("no writeback".to_owned(), writeback_text),
-            format!("{}links {}", if links.is_empty() { "" } else { "most " }, formatted::latency(link.latency)),
+            format!(
+                "{}links {}",
+                if links.is_empty() { "" } else { "most " },
+                formatted::latency(link.latency)
+            ),
         ];
         // Kafka 4.0 is the first release without ZooKeeper.
-        if self.variants.iter().any(|variant| variant.cluster.release.is_some_and(|release| release.0 < 4)) {
+        if self
+            .variants
+            .iter()
+            .any(|variant| variant.cluster.release.is_some_and(|release| release.0 < 4))
+        {
             parts.push("KRaft's rules and not ZooKeeper's".to_owned());
         }
         if racks.iter().any(|rack| *rack != racks[0]) {
             parts.push(format!("{} more between racks", format_duration(*rack_latency)));
         }
-        parts.extend((!event_cost.is_zero()).then(|| format!("{} per event", format_duration(*event_cost))));
-        parts.extend(variant.workloads.iter().any(Workload::is_past).then(|| "old records on disk".to_owned()));
-        let others = self.variants.iter().flat_map(|of| &of.workloads).map(Workload::client).filter(|of| !of.is_java());
+        parts.extend(
+            (!event_cost.is_zero()).then(|| format!("{} per event", format_duration(*event_cost))),
+        );
+        parts.extend(
+            variant
+                .workloads
+                .iter()
+                .any(Workload::is_past)
+                .then(|| "old records on disk".to_owned()),
+        );
+        let others = self
+            .variants
+            .iter()
+            .flat_map(|of| &of.workloads)
+            .map(Workload::client)
+            .filter(|of| !of.is_java());
         let others = std::collections::BTreeSet::from_iter(others.map(|client| client.name));
         parts.extend(
-            (1..=2).contains(&others.len()).then(|| format!("client {}", Vec::from_iter(others).join(" and "))),
+            (1..=2)
+                .contains(&others.len())
+                .then(|| format!("client {}", Vec::from_iter(others).join(" and "))),
         );
         parts.join(", ")
     }

@@ -1,9 +1,10 @@
-//! Reads a TOML file into a checked [`Scenario`], and writes a scenario as a file. This crate runs nothing.
+//! Reads a TOML file into a checked [`Scenario`], and writes a scenario as a file. This crate runs
+//! nothing.
 //!
-//! `catalogue` has a row for each key. The writer (`render`), the JSON Schema and the reference are made from it. The
-//! reader is written by hand: `draft`, `machines`, `faults` and `expect` read values with their places. Then `resolve`
-//! makes one variant per point of the matrix. Reading continues after an error, so that the user sees all diagnostics
-//! at once.
+//! `catalogue` has a row for each key. The writer (`render`), the JSON Schema and the reference are
+//! made from it. The reader is written by hand: `draft`, `machines`, `faults` and `expect` read
+//! values with their places. Then `resolve` makes one variant per point of the matrix. Reading
+//! continues after an error, so that the user sees all diagnostics at once.
 
 mod application;
 mod catalogue;
@@ -39,8 +40,8 @@ use diagnostics::Diagnostics;
 pub use diagnostics::{Diagnostic, ScenarioError};
 pub use faults::disk::DiskAction;
 pub use faults::{
-    Action, AdminAction, ClockAction, Cycle, Link, Machines, Messages, NetworkAction, ProcessAction, Rejection,
-    Resolve, Strike, Subject, disk,
+    Action, AdminAction, ClockAction, Cycle, Link, Machines, Messages, NetworkAction,
+    ProcessAction, Rejection, Resolve, Strike, Subject, disk,
 };
 pub use mirror::{FailoverOffsets, MIRROR, Mirror};
 pub use model::*;
@@ -54,8 +55,10 @@ pub use vocabulary::DEFECTS_AXIS;
 /// Reads a scenario file; its name is the file's stem.
 pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {
     let file = path.display().to_string();
-    let text = std::fs::read_to_string(path).map_err(|error| ScenarioError::unreadable(&file, &error))?;
-    let name = path.file_stem().map_or_else(|| file.clone(), |stem| stem.to_string_lossy().into_owned());
+    let text =
+        std::fs::read_to_string(path).map_err(|error| ScenarioError::unreadable(&file, &error))?;
+    let name =
+        path.file_stem().map_or_else(|| file.clone(), |stem| stem.to_string_lossy().into_owned());
     parse(&name, &file, &text)
 }
 
@@ -63,7 +66,12 @@ pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {
 pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioError> {
     let mut diagnostics = Diagnostics::of_file(Path::new(file));
     let document = parse_toml(file, text)?;
-    let root = Section::new(document.as_table(), "the scenario", 0..text.lines().next().map_or(0, str::len), text);
+    let root = Section::new(
+        document.as_table(),
+        "the scenario",
+        0..text.lines().next().map_or(0, str::len),
+        text,
+    );
     let draft = draft::read(&root, &mut diagnostics);
     resolve::check_axes(&draft, &mut diagnostics);
     let axes = resolve::axes(&draft);
@@ -91,8 +99,8 @@ pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioErr
     })
 }
 
-/// Parses a file with only `[[fault]]` tables, for a running cluster with this number of brokers and controllers.
-/// `check` returns the reason why that cluster does not support a fault.
+/// Parses a file with only `[[fault]]` tables, for a running cluster with this number of brokers
+/// and controllers. `check` returns the reason why that cluster does not support a fault.
 pub fn parse_faults(
     path: &Path,
     text: &str,
@@ -102,9 +110,15 @@ pub fn parse_faults(
     let file = path.display().to_string();
     let mut diagnostics = Diagnostics::of_file(path);
     let document = parse_toml(&file, text)?;
-    let root = Section::new(document.as_table(), "the file", 0..text.lines().next().map_or(0, str::len), text);
+    let root = Section::new(
+        document.as_table(),
+        "the file",
+        0..text.lines().next().map_or(0, str::len),
+        text,
+    );
     root.allow(&["fault"], &mut diagnostics);
-    let faults = faults::read(&root, &draft::of_running_cluster(brokers, controllers), &mut diagnostics);
+    let faults =
+        faults::read(&root, &draft::of_running_cluster(brokers, controllers), &mut diagnostics);
     for (fault, section) in faults.iter().zip(root.tables("fault", &mut diagnostics)) {
         if let Err(why) = check(fault) {
             diagnostics.add(&section.span, why);
@@ -116,7 +130,10 @@ pub fn parse_faults(
 fn parse_toml<'a>(file: &str, text: &'a str) -> Result<Document<&'a str>, ScenarioError> {
     Document::parse(text).map_err(|error| {
         let mut diagnostics = Diagnostics::default();
-        diagnostics.add(&error.span().unwrap_or(0..0), format!("this is not TOML: {}", error.message().trim_end()));
+        diagnostics.add(
+            &error.span().unwrap_or(0..0),
+            format!("this is not TOML: {}", error.message().trim_end()),
+        );
         diagnostics.into_error(file, text)
     })
 }
@@ -131,7 +148,8 @@ pub fn parse_condition(text: &str) -> Result<Condition, String> {
     expression::condition(text).map_err(|error| error.text())
 }
 
-/// Returns the given files and all `*.toml` files below the given directories, sorted and without duplicates.
+/// Returns the given files and all `*.toml` files below the given directories, sorted and without
+/// duplicates.
 ///
 /// # Errors
 /// `NotFound` for a path that does not exist and for a directory without scenario files.

@@ -27,8 +27,12 @@ pub(super) fn link_keys(section: &Section<'_>, diagnostics: &mut Diagnostics) ->
         latency: section.parsed("latency", quantity::latency, diagnostics),
         jitter: section.duration("jitter", diagnostics).map(|jitter| jitter.value),
         bandwidth: section.parsed("bandwidth", quantity::bandwidth, diagnostics),
-        loss: section.text("loss", diagnostics).and_then(|text| Some(faults::loss(&text, diagnostics)?.value)),
-        forgets_idle: section.positive_duration("forgets-idle", diagnostics).map(|limit| limit.value),
+        loss: section
+            .text("loss", diagnostics)
+            .and_then(|text| Some(faults::loss(&text, diagnostics)?.value)),
+        forgets_idle: section
+            .positive_duration("forgets-idle", diagnostics)
+            .map(|limit| limit.value),
     }
 }
 
@@ -47,19 +51,33 @@ impl LinkKeys {
 }
 
 /// Reads the replicas of each partition of a topic. They must agree with its other keys.
-pub(super) fn placement(section: &Section<'_>, brokers: u32, diagnostics: &mut Diagnostics) -> Vec<Vec<u32>> {
-    let Some(values) = section.array("replicas", "an array of arrays of brokers", diagnostics) else {
+pub(super) fn placement(
+    section: &Section<'_>,
+    brokers: u32,
+    diagnostics: &mut Diagnostics,
+) -> Vec<Vec<u32>> {
+    let Some(values) = section.array("replicas", "an array of arrays of brokers", diagnostics)
+    else {
         return Vec::new();
     };
-    let id = |value: &toml_edit::Value| u32::try_from(value.as_integer()?).ok().filter(|id| (1..=brokers).contains(id));
-    let all: Option<Vec<Vec<u32>>> = values.iter().map(|value| value.as_array()?.iter().map(id).collect()).collect();
+    let id = |value: &toml_edit::Value| {
+        u32::try_from(value.as_integer()?).ok().filter(|id| (1..=brokers).contains(id))
+    };
+    let all: Option<Vec<Vec<u32>>> =
+        values.iter().map(|value| value.as_array()?.iter().map(id).collect()).collect();
     let all = all.unwrap_or_default();
     let mut number = |key| section.whole(key, diagnostics).map(|number| number.value as usize);
     let (partitions, factor) = (number("partitions"), number("replication-factor"));
-    let is_distinct = |replicas: &Vec<u32>| replicas.iter().enumerate().all(|(at, id)| !replicas[..at].contains(id));
+    let is_distinct = |replicas: &Vec<u32>| {
+        replicas.iter().enumerate().all(|(at, id)| !replicas[..at].contains(id))
+    };
     let problem = match all.first().map(Vec::len) {
-        None | Some(0) => format!("`replicas` needs a list of brokers from 1 to {brokers} for each partition"),
-        _ if !all.iter().all(is_distinct) => "a partition has two replicas on one broker".to_owned(),
+        None | Some(0) => {
+            format!("`replicas` needs a list of brokers from 1 to {brokers} for each partition")
+        }
+        _ if !all.iter().all(is_distinct) => {
+            "a partition has two replicas on one broker".to_owned()
+        }
         Some(first) if all.iter().any(|replicas| replicas.len() != factor.unwrap_or(first)) => {
             format!("every partition needs {} replicas", factor.unwrap_or(first))
         }
@@ -68,15 +86,23 @@ pub(super) fn placement(section: &Section<'_>, brokers: u32, diagnostics: &mut D
         }
         Some(_) => return all,
     };
-    diagnostics.add(&section.span_of("replicas"), problem).help("for example, `replicas = [[1, 2, 3], [2, 3, 1]]`");
+    diagnostics
+        .add(&section.span_of("replicas"), problem)
+        .help("for example, `replicas = [[1, 2, 3], [2, 3, 1]]`");
     Vec::new()
 }
 
 /// Reads the rack of a client.
-pub(super) fn client_rack(section: &Section<'_>, cluster: &Cluster, diagnostics: &mut Diagnostics) -> Option<String> {
+pub(super) fn client_rack(
+    section: &Section<'_>,
+    cluster: &Cluster,
+    diagnostics: &mut Diagnostics,
+) -> Option<String> {
     let rack = section.text("rack", diagnostics)?;
     if !cluster.racks.iter().chain(&cluster.controller_racks).any(|known| *known == rack.value) {
-        diagnostics.add(&rack.span, format!("there is no rack `{}`", rack.value)).help(cluster.racks_help());
+        diagnostics
+            .add(&rack.span, format!("there is no rack `{}`", rack.value))
+            .help(cluster.racks_help());
     }
     Some(rack.value)
 }
@@ -88,17 +114,24 @@ pub(super) fn racks(
     (count, role): (u32, &str),
     diagnostics: &mut Diagnostics,
 ) -> Vec<String> {
-    let Some(values) = section.array(key, "an array of names", diagnostics) else { return Vec::new() };
-    let texts: Option<Vec<Text>> =
-        values.iter().map(|value| element_text(value, "a rack", section.file(), diagnostics)).collect();
+    let Some(values) = section.array(key, "an array of names", diagnostics) else {
+        return Vec::new();
+    };
+    let texts: Option<Vec<Text>> = values
+        .iter()
+        .map(|value| element_text(value, "a rack", section.file(), diagnostics))
+        .collect();
     let Some(texts) = texts else { return Vec::new() };
-    for text in texts.iter().filter(|text| text.value.is_empty() || text.value.contains(['(', ')', ','])) {
+    for text in
+        texts.iter().filter(|text| text.value.is_empty() || text.value.contains(['(', ')', ',']))
+    {
         diagnostics
             .add(&text.span, format!("`{}` is not a rack's name", text.value))
             .help("it is written `rack(name)`");
     }
     if texts.len() != count as usize {
-        let message = format!("{} racks for {count} {role}s: each {role} needs its own entry", texts.len());
+        let message =
+            format!("{} racks for {count} {role}s: each {role} needs its own entry", texts.len());
         let help = format!("{role} 1 is in the first, and several {role}s may be in the same");
         diagnostics.add(&section.span_of(key), message).help(help);
     }
@@ -108,7 +141,8 @@ pub(super) fn racks(
 /// Reads `[[link]]` and `[[clock]]`, whose targets name machines of the draft.
 pub(super) fn read(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
     let links = root.tables("link", diagnostics);
-    draft.cluster.links = links.iter().filter_map(|section| link(section, draft, diagnostics)).collect();
+    draft.cluster.links =
+        links.iter().filter_map(|section| link(section, draft, diagnostics)).collect();
     let mut clocks: Vec<ClockSetting> = Vec::new();
     for section in &root.tables("clock", diagnostics) {
         let Some(clock) = clock(section, draft, diagnostics) else { continue };
@@ -122,17 +156,25 @@ pub(super) fn read(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diag
     draft.cluster.clocks = clocks;
 }
 
-fn link(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<LinkSetting> {
+fn link(
+    section: &Section<'_>,
+    draft: &Draft,
+    diagnostics: &mut Diagnostics,
+) -> Option<LinkSetting> {
     section.allow(&LINK.names(), diagnostics);
     let from = machine(section, "from", "broker(1)", draft, diagnostics);
     let to = machine(section, "to", "broker(2)", draft, diagnostics);
     let both_ways = section.boolean("both-ways", diagnostics).is_some_and(|both| both.value);
     let before = diagnostics.len();
-    let LinkKeys { latency, jitter, bandwidth, loss, forgets_idle } = link_keys(section, diagnostics);
+    let LinkKeys { latency, jitter, bandwidth, loss, forgets_idle } =
+        link_keys(section, diagnostics);
     if diagnostics.len() > before {
         return None;
     }
-    if !["latency", "jitter", "bandwidth", "loss", "forgets-idle"].iter().any(|key| section.has(key)) {
+    if !["latency", "jitter", "bandwidth", "loss", "forgets-idle"]
+        .iter()
+        .any(|key| section.has(key))
+    {
         diagnostics
             .add(&section.span, "this link is like every other")
             .help("add latency, jitter, bandwidth, loss or forgets-idle");
@@ -142,16 +184,28 @@ fn link(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> 
     Some(LinkSetting { links, latency, jitter, bandwidth, loss, forgets_idle })
 }
 
-fn clock(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<ClockSetting> {
+fn clock(
+    section: &Section<'_>,
+    draft: &Draft,
+    diagnostics: &mut Diagnostics,
+) -> Option<ClockSetting> {
     section.allow(&CLOCK.names(), diagnostics);
     let target = machine(section, "target", "broker(1)", draft, diagnostics);
     if !section.has("offset") && !section.has("drift") {
-        diagnostics.add(&section.span, "this clock is right").help("add `offset = \"-2s\"` or `drift = \"200ppm\"`");
+        diagnostics
+            .add(&section.span, "this clock is right")
+            .help("add `offset = \"-2s\"` or `drift = \"200ppm\"`");
         return None;
     }
-    let offset = section.optional(|s, key, d| s.parsed(key, quantity::shift, d), "offset", diagnostics);
-    let drift = section.optional(|s, key, d| s.parsed(key, quantity::drift, d), "drift", diagnostics);
-    Some(ClockSetting { offset_ns: offset?.unwrap_or(0), drift_ppm: drift?.unwrap_or(0), target: target?.value })
+    let offset =
+        section.optional(|s, key, d| s.parsed(key, quantity::shift, d), "offset", diagnostics);
+    let drift =
+        section.optional(|s, key, d| s.parsed(key, quantity::drift, d), "drift", diagnostics);
+    Some(ClockSetting {
+        offset_ns: offset?.unwrap_or(0),
+        drift_ppm: drift?.unwrap_or(0),
+        target: target?.value,
+    })
 }
 
 /// Reads a target that means the same machines during the whole run.
@@ -162,7 +216,8 @@ fn machine(
     draft: &Draft,
     diagnostics: &mut Diagnostics,
 ) -> Option<Spanned<Target>> {
-    let target = section.needed_text(key, example, diagnostics)?.read(expression::target, diagnostics)?;
+    let target =
+        section.needed_text(key, example, diagnostics)?.read(expression::target, diagnostics)?;
     match &target.value {
         Target::Broker(_)
         | Target::Brokers
@@ -185,7 +240,10 @@ fn machine(
         | Target::SameAs(_) => {
             diagnostics
                 .add(&target.span, format!("`{}` is not always the same machine", target.value))
-                .help("broker(1), brokers, controller(1), controllers, client(producer-1), rack(a) and machines are");
+                .help(
+                    "broker(1), brokers, controller(1), controllers, client(producer-1), rack(a) \
+                     and machines are",
+                );
             return None;
         }
     }

@@ -14,7 +14,10 @@ pub(super) use limits::{check, check_name};
 
 use crate::diagnostics::Diagnostics;
 use crate::table::{Section, scalar};
-use crate::{Axis, Cluster, Command, Link, Target, Topic, Variant, catalogue, command, draft, resolve, topology};
+use crate::{
+    Axis, Cluster, Command, Link, Target, Topic, Variant, catalogue, command, draft, resolve,
+    topology,
+};
 
 /// The name of the mirror's machine.
 pub const MIRROR: &str = "mirror";
@@ -48,8 +51,11 @@ pub enum FailoverOffsets {
 }
 
 impl FailoverOffsets {
-    pub(super) const WORDS: &[(&str, Self)] =
-        &[("synced", Self::Synced), ("checkpoints", Self::Checkpoints), ("timestamp", Self::Timestamp(Duration::ZERO))];
+    pub(super) const WORDS: &[(&str, Self)] = &[
+        ("synced", Self::Synced),
+        ("checkpoints", Self::Checkpoints),
+        ("timestamp", Self::Timestamp(Duration::ZERO)),
+    ];
 
     /// The value of `offsets`.
     pub fn word(self) -> &'static str {
@@ -62,7 +68,8 @@ impl FailoverOffsets {
             return section.needed_duration("rewind", "30s", diagnostics).map(Self::Timestamp);
         }
         if section.has("rewind") {
-            diagnostics.add(&section.span_of("rewind"), "`rewind` goes with `offsets = \"timestamp\"`");
+            diagnostics
+                .add(&section.span_of("rewind"), "`rewind` goes with `offsets = \"timestamp\"`");
         }
         Some(offsets)
     }
@@ -86,7 +93,8 @@ impl Mirror {
     }
 
     pub fn config(&self) -> MirrorConfig {
-        MirrorConfig::new(&self.source_name, self.target_name(), &self.settings).expect("checked when it was read")
+        MirrorConfig::new(&self.source_name, self.target_name(), &self.settings)
+            .expect("checked when it was read")
     }
 
     /// The value of a modelled property, which may be its default.
@@ -103,18 +111,26 @@ impl Mirror {
     /// The brokers and controllers of the target.
     pub fn servers(&self) -> Vec<String> {
         let brokers = (1..=self.target.brokers).map(|id| format!("broker-{id}"));
-        brokers.chain(topology::controllers(self.target.controllers)).map(|machine| self.host(&machine)).collect()
+        brokers
+            .chain(topology::controllers(self.target.controllers))
+            .map(|machine| self.host(&machine))
+            .collect()
     }
 
-    /// The topics that the target has before the mirror starts. Producers that fail over keep the name of their topic,
-    /// so the target has one like the source's, unless the file declares it or the copy has that name.
+    /// The topics that the target has before the mirror starts. Producers that fail over keep the
+    /// name of their topic, so the target has one like the source's, unless the file declares it or
+    /// the copy has that name.
     pub fn first_topics(&self, source: &Variant, config: &MirrorConfig) -> Vec<Topic> {
         let is_needed = |topic: &&Topic| {
             source.failover().is_some()
                 && config.copy_of(&topic.name) != topic.name
                 && self.topics.iter().all(|own| own.name != topic.name)
         };
-        let alike = source.topics.iter().filter(is_needed).map(|topic| Topic { replicas: Vec::new(), ..topic.clone() });
+        let alike = source
+            .topics
+            .iter()
+            .filter(is_needed)
+            .map(|topic| Topic { replicas: Vec::new(), ..topic.clone() });
         self.topics.iter().cloned().chain(alike).collect()
     }
 
@@ -122,8 +138,10 @@ impl Mirror {
     pub fn target_variant(&self, source: &Variant, config: &MirrorConfig) -> Variant {
         let mut topics = self.first_topics(source, config);
         for topic in source.topics.iter().filter(|topic| config.copies_topic(&topic.name)) {
-            let (name, replication_factor) = (config.copy_of(&topic.name), config.replication_factor);
-            let mut copy = Topic { name, replication_factor, replicas: Vec::new(), ..topic.clone() };
+            let (name, replication_factor) =
+                (config.copy_of(&topic.name), config.replication_factor);
+            let mut copy =
+                Topic { name, replication_factor, replicas: Vec::new(), ..topic.clone() };
             copy.config.retain(|key, _| config.copies_property(key));
             match topics.iter_mut().find(|own| own.name == copy.name) {
                 Some(own) => own.config.extend(copy.config),
@@ -135,72 +153,115 @@ impl Mirror {
 
     /// The machines of the target, as a variant without topics.
     pub fn site(&self, source: &Variant) -> Variant {
-        let workloads = if source.failover().is_some() { source.workloads.clone() } else { Vec::new() };
-        Variant { cluster: self.target.clone(), mirror: None, topics: Vec::new(), workloads, ..source.clone() }
+        let workloads =
+            if source.failover().is_some() { source.workloads.clone() } else { Vec::new() };
+        Variant {
+            cluster: self.target.clone(),
+            mirror: None,
+            topics: Vec::new(),
+            workloads,
+            ..source.clone()
+        }
     }
 
     /// The links within the target's site, and those between the mirror and the source.
     pub(super) fn links(&self, source: &Variant) -> BTreeMap<Link, LinkModel> {
         let (site, mut links) = (self.site(source), BTreeMap::new());
-        let machines = topology::names(&Target::Machines, &site).into_iter().map(|machine| self.host(&machine));
+        let machines = topology::names(&Target::Machines, &site)
+            .into_iter()
+            .map(|machine| self.host(&machine));
         let machines = Vec::from_iter(machines.chain([MIRROR.to_owned()]));
         for from in &machines {
             links.extend(machines.iter().map(|to| ((from.clone(), to.clone()), self.target.link)));
         }
         links.extend(
-            topology::links(&site).into_iter().map(|((from, to), it)| ((self.host(&from), self.host(&to)), it)),
+            topology::links(&site)
+                .into_iter()
+                .map(|((from, to), it)| ((self.host(&from), self.host(&to)), it)),
         );
-        let far = LinkModel { latency: source.cluster.link.latency.plus(self.latency), ..source.cluster.link };
+        let far = LinkModel {
+            latency: source.cluster.link.latency.plus(self.latency),
+            ..source.cluster.link
+        };
         for broker in topology::names(&Target::Brokers, source) {
-            links.extend([((MIRROR.to_owned(), broker.clone()), far), ((broker, MIRROR.to_owned()), far)]);
+            links.extend([
+                ((MIRROR.to_owned(), broker.clone()), far),
+                ((broker, MIRROR.to_owned()), far),
+            ]);
         }
         links
     }
 
     /// The mirror at one point of the matrix.
     pub(super) fn at(&self, point: &[(String, String)]) -> Mirror {
-        let own = point.iter().filter_map(|(axis, value)| Some((axis.strip_prefix(AXIS)?.to_owned(), value.clone())));
+        let own = point
+            .iter()
+            .filter_map(|(axis, value)| Some((axis.strip_prefix(AXIS)?.to_owned(), value.clone())));
         Mirror { settings: self.settings.clone().into_iter().chain(own).collect(), ..self.clone() }
     }
 
     /// The mirror without what the axes set.
     pub(super) fn without(&self, axes: &[Axis]) -> Mirror {
         let mut mirror = self.clone();
-        mirror.settings.retain(|key, _| axes.iter().all(|axis| axis.name.strip_prefix(AXIS) != Some(key)));
+        mirror
+            .settings
+            .retain(|key, _| axes.iter().all(|axis| axis.name.strip_prefix(AXIS) != Some(key)));
         mirror
     }
 }
 
-pub(super) fn read(root: &Section<'_>, source: &Cluster, diagnostics: &mut Diagnostics) -> Option<Mirror> {
+pub(super) fn read(
+    root: &Section<'_>,
+    source: &Cluster,
+    diagnostics: &mut Diagnostics,
+) -> Option<Mirror> {
     if root.has("remote") != root.has("mirror") {
         let span = root.span_of(if root.has("remote") { "remote" } else { "mirror" });
-        diagnostics.add(&span, "[remote] and [mirror] go together").help("see `faultline help mirror.md`");
+        diagnostics
+            .add(&span, "[remote] and [mirror] go together")
+            .help("see `faultline help mirror.md`");
     }
     let remote = root.table("remote", "[remote]", diagnostics)?;
     let section = root.table("mirror", "[mirror]", diagnostics)?;
     section.allow(&catalogue::MIRROR.names(), diagnostics);
     let target = target(&remote, diagnostics);
-    let is_plain =
-        |name: &String| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+    let is_plain = |name: &String| {
+        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+    };
     let names = source.name.clone().filter(is_plain).zip(target.name.clone().filter(is_plain));
     let Some((source_name, target_name)) = names.filter(|(source, target)| source != target) else {
         let help = "a name has letters, digits, `-` and `_`: `name = \"east\"`";
-        diagnostics.add(&remote.span, "[cluster] and [remote] each need a `name` of their own").help(help);
+        diagnostics
+            .add(&remote.span, "[cluster] and [remote] each need a `name` of their own")
+            .help(help);
         return None;
     };
-    let (topics, _) = draft::topics_of(&remote.tables("topic", diagnostics), target.brokers, diagnostics);
+    let (topics, _) =
+        draft::topics_of(&remote.tables("topic", diagnostics), target.brokers, diagnostics);
     let mut settings = properties::read(&section, &source_name, &target_name, diagnostics);
-    let axes = root.table("matrix", "[matrix]", diagnostics).map(|matrix| matrix.entries()).unwrap_or_default();
-    for entry in section.table("config", "the mirror's config", diagnostics).iter().flat_map(Section::entries) {
+    let axes = root
+        .table("matrix", "[matrix]", diagnostics)
+        .map(|matrix| matrix.entries())
+        .unwrap_or_default();
+    for entry in section
+        .table("config", "the mirror's config", diagnostics)
+        .iter()
+        .flat_map(Section::entries)
+    {
         let (key, span) = (entry.key.value, entry.key.span);
         if axes.iter().any(|axis| axis.key.value.strip_prefix(AXIS) == Some(&key)) {
             diagnostics.add(&span, format!("`{key}` is an axis and is also set in [mirror]"));
         }
-        settings.extend(value(&key, entry.item.as_value(), &span, diagnostics).map(|value| (key, value)));
+        settings.extend(
+            value(&key, entry.item.as_value(), &span, diagnostics).map(|value| (key, value)),
+        );
     }
     let latency = section.needed_duration("latency", "40ms", diagnostics).unwrap_or_default();
-    let command =
-        command::launch(&section, r#"["sh", "-c", "exec connect-mirror-maker.sh $MM2_PROPERTIES"]"#, diagnostics);
+    let command = command::launch(
+        &section,
+        r#"["sh", "-c", "exec connect-mirror-maker.sh $MM2_PROPERTIES"]"#,
+        diagnostics,
+    );
     let topics = topics.iter().map(resolve::topic).collect();
     Some(Mirror { source_name, target, topics, latency, settings, command })
 }
@@ -212,9 +273,14 @@ fn target(remote: &Section<'_>, diagnostics: &mut Diagnostics) -> Cluster {
     }
     let (mut target, broker) = draft::cluster(remote, diagnostics);
     for setting in &broker.config {
-        target.config.set(&setting.key.value, &setting.value.value).expect("checked when it was read");
+        target
+            .config
+            .set(&setting.key.value, &setting.value.value)
+            .expect("checked when it was read");
     }
-    if let Err(error) = target.config.validate().and_then(|()| resolve::check_features(&target, &target.config)) {
+    if let Err(error) =
+        target.config.validate().and_then(|()| resolve::check_features(&target, &target.config))
+    {
         draft::report_config(&error, &remote.span, &remote.span, diagnostics);
     }
     target

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use faultline_config::{
-    BrokerConfig, ClientProfile, ConsumerConfig, EffectiveTopicConfig, Isolation, ProducerConfig, TopicConfig,
+    BrokerConfig, ClientProfile, ConsumerConfig, EffectiveTopicConfig, Isolation, ProducerConfig,
+    TopicConfig,
 };
 use faultline_protocol::defect::{Defects, Release};
 use faultline_world::Rng;
@@ -25,11 +26,12 @@ pub struct Scenario {
     pub file: String,
     /// The claim: the first comment line.
     pub title: String,
-    /// The time at which the workloads stop and everything heals. With `None`, that happens when the workloads are done
-    /// and the last fault has ended.
+    /// The time at which the workloads stop and everything heals. With `None`, that happens when
+    /// the workloads are done and the last fault has ended.
     pub duration: Option<Duration>,
     pub seed: u64,
-    /// The axes in their order. The first one varies slowest. `acks` is an axis unless every producer sets it.
+    /// The axes in their order. The first one varies slowest. `acks` is an axis unless every
+    /// producer sets it.
     pub matrix: Vec<Axis>,
     pub variants: Vec<Variant>,
     /// Remarks for the user that are not errors.
@@ -61,7 +63,8 @@ pub struct Variant {
 }
 
 impl Variant {
-    /// Returns a label such as `acks=1,min.insync.replicas=2`, or `-` for the only point of an empty matrix.
+    /// Returns a label such as `acks=1,min.insync.replicas=2`, or `-` for the only point of an
+    /// empty matrix.
     pub fn label(&self) -> String {
         if self.point.is_empty() {
             return "-".to_owned();
@@ -72,7 +75,8 @@ impl Variant {
     /// Returns the index of the fault that adds this partition to its topic.
     pub fn fault_that_adds(&self, partition: &str) -> Option<usize> {
         let (name, index) = partition.rsplit_once('-')?;
-        let (index, first) = (index.parse().ok()?, self.topics.iter().find(|topic| topic.name == name)?.partitions);
+        let (index, first) =
+            (index.parse().ok()?, self.topics.iter().find(|topic| topic.name == name)?.partitions);
         self.faults.iter().position(|fault| {
             matches!(&fault.action, Action::Admin(AdminAction::CreatePartitions { topic, count })
                 if topic == name && (first..*count).contains(&index))
@@ -118,9 +122,13 @@ impl Variant {
     }
 
     /// The name, the settings and the membership of each workload that consumes.
-    pub fn consumers(&self) -> impl Iterator<Item = (&String, &ConsumerConfig, Option<&Membership>)> {
+    pub fn consumers(
+        &self,
+    ) -> impl Iterator<Item = (&String, &ConsumerConfig, Option<&Membership>)> {
         self.workloads.iter().filter_map(|workload| match workload {
-            Workload::Consume { name, config, membership, .. } => Some((name, config, membership.as_ref())),
+            Workload::Consume { name, config, membership, .. } => {
+                Some((name, config, membership.as_ref()))
+            }
             Workload::Produce { .. } => None,
         })
     }
@@ -134,15 +142,18 @@ pub struct Cluster {
     pub brokers: u32,
     /// A single controller has node id 3000, several have ids from 3001.
     pub controllers: u32,
-    /// The number of controllers, counted from the last, that do not vote at first (`kraft.version` 1).
+    /// The number of controllers, counted from the last, that do not vote at first (`kraft.version`
+    /// 1).
     pub observers: u32,
     /// Controller n runs in the process of broker n (`process.roles=broker,controller`).
     pub is_combined: bool,
-    /// Log directories of each broker (`log.dirs`): `data`, or `data-1`, `data-2`, … if there are several.
+    /// Log directories of each broker (`log.dirs`): `data`, or `data-1`, `data-2`, … if there are
+    /// several.
     pub log_dirs: Vec<String>,
     /// Known defects that are on in every broker, controller and producer.
     pub defects: Defects,
-    /// The release of Kafka. Its defects and defaults are already in `defects` and in the configurations.
+    /// The release of Kafka. Its defects and defaults are already in `defects` and in the
+    /// configurations.
     pub release: Option<Release>,
     pub config: BrokerConfig,
     /// The model of all links.
@@ -161,7 +172,8 @@ pub struct Cluster {
     pub rack_latency: Duration,
     /// The rack of each broker, in the order of their ids. It is empty if there are no racks.
     pub racks: Vec<String>,
-    /// The rack of each controller that has a machine of its own. It is empty if they are in no rack.
+    /// The rack of each controller that has a machine of its own. It is empty if they are in no
+    /// rack.
     pub controller_racks: Vec<String>,
     /// The clients that are in a rack, by their names.
     pub client_racks: BTreeMap<String, String>,
@@ -189,7 +201,8 @@ pub struct Links {
     pub both_ways: bool,
 }
 
-/// One `[[link]]`, which overrides some values of its links. Its targets are fixed machines, not roles.
+/// One `[[link]]`, which overrides some values of its links. Its targets are fixed machines, not
+/// roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkSetting {
     pub links: Links,
@@ -215,7 +228,8 @@ pub struct Topic {
     pub name: String,
     pub partitions: i32,
     pub replication_factor: i16,
-    /// The brokers of each partition, its first leader first. If it is empty, the controller places the replicas.
+    /// The brokers of each partition, its first leader first. If it is empty, the controller places
+    /// the replicas.
     pub replicas: Vec<Vec<u32>>,
     /// The Kafka properties that the topic overrides. They are checked.
     pub config: BTreeMap<String, String>,
@@ -224,13 +238,18 @@ pub struct Topic {
 impl Topic {
     /// Returns the topic's own values, and the brokers' for the keys that it does not set.
     pub fn effective_config(&self, brokers: &BrokerConfig) -> EffectiveTopicConfig {
-        TopicConfig::from_map(&self.config).expect("checked when the scenario was read").effective(brokers)
+        TopicConfig::from_map(&self.config)
+            .expect("checked when the scenario was read")
+            .effective(brokers)
     }
 
-    /// Returns the weakest guarantees that the topic has at any moment of a run, because faults may change its
-    /// settings.
+    /// Returns the weakest guarantees that the topic has at any moment of a run, because faults may
+    /// change its settings.
     pub fn loosest_config(&self, variant: &Variant) -> EffectiveTopicConfig {
-        self.loosest_config_after(&variant.cluster.config, variant.faults.iter().map(|fault| &fault.action))
+        self.loosest_config_after(
+            &variant.cluster.config,
+            variant.faults.iter().map(|fault| &fault.action),
+        )
     }
 
     /// The same as [`Topic::loosest_config`] for the time until these actions have been taken.
@@ -244,10 +263,13 @@ impl Topic {
         let mut loosest = topic.effective_config(&brokers);
         for action in actions {
             match action {
-                Action::Admin(AdminAction::AlterConfig { topic: Some(name), config }) if *name == self.name => {
+                Action::Admin(AdminAction::AlterConfig { topic: Some(name), config })
+                    if *name == self.name =>
+                {
                     topic.config.extend(config.clone());
                 }
-                // Clients may recreate the topic automatically, and then it has no settings of its own.
+                // Clients may recreate the topic automatically, and then it has no settings of its
+                // own.
                 Action::Admin(AdminAction::DeleteTopic { topic: name }) if *name == self.name => {
                     topic.config = self.config.clone();
                     if brokers.auto_create_topics_enable {
@@ -262,12 +284,15 @@ impl Topic {
                 _ => continue,
             }
             let next = topic.effective_config(&brokers);
-            let shorter = |one: i64, other: i64| if one < 0 || (other >= 0 && other < one) { other } else { one };
+            let shorter = |one: i64, other: i64| {
+                if one < 0 || (other >= 0 && other < one) { other } else { one }
+            };
             loosest.min_insync_replicas = loosest.min_insync_replicas.min(next.min_insync_replicas);
             loosest.unclean_leader_election_enable |= next.unclean_leader_election_enable;
             loosest.log.flush_messages = loosest.log.flush_messages.max(next.log.flush_messages);
             loosest.log.retention_ms = shorter(loosest.log.retention_ms, next.log.retention_ms);
-            loosest.log.retention_bytes = shorter(loosest.log.retention_bytes, next.log.retention_bytes);
+            loosest.log.retention_bytes =
+                shorter(loosest.log.retention_bytes, next.log.retention_bytes);
         }
         loosest
     }
@@ -278,8 +303,15 @@ impl Topic {
 #[allow(clippy::large_enum_variant, reason = "a scenario has few workloads")]
 pub enum Workload {
     /// A producer. Named `producer-<i>` (1-based, in file order).
-    Produce { name: String, topic: String, load: ProduceLoad, start: Duration, config: ProducerConfig },
-    /// A consumer with assigned partitions (all of the topic), or a member of a group. Named `consumer-<i>`.
+    Produce {
+        name: String,
+        topic: String,
+        load: ProduceLoad,
+        start: Duration,
+        config: ProducerConfig,
+    },
+    /// A consumer with assigned partitions (all of the topic), or a member of a group. Named
+    /// `consumer-<i>`.
     Consume {
         name: String,
         topic: String,
@@ -383,7 +415,8 @@ impl Rate {
 
     /// Returns the time at which record `n` (from 0) is due.
     pub fn due(self, n: u64) -> Duration {
-        let nanos = u128::from(n) * u128::from(self.seconds) * 1_000_000_000 / u128::from(self.records);
+        let nanos =
+            u128::from(n) * u128::from(self.seconds) * 1_000_000_000 / u128::from(self.records);
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
@@ -397,9 +430,11 @@ fn greatest_common_divisor(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { greatest_common_divisor(b, a % b) }
 }
 
-/// Returns whether `name` belongs to a user's program. All other machines have one of these prefixes.
+/// Returns whether `name` belongs to a user's program. All other machines have one of these
+/// prefixes.
 pub(super) fn is_program(name: &str) -> bool {
-    const OURS: [&str; 6] = ["producer-", "consumer-", "broker-", "controller", "admin-", "final-reader"];
+    const OURS: [&str; 6] =
+        ["producer-", "consumer-", "broker-", "controller", "admin-", "final-reader"];
     !OURS.iter().any(|ours| name.starts_with(ours))
 }
 
@@ -438,14 +473,16 @@ impl Workload {
     pub fn entries(&self, release: Option<Release>) -> [BTreeMap<&'static str, String>; 2] {
         let release = release.filter(|_| self.client().is_java());
         match self {
-            Workload::Produce { config, .. } => {
-                [config, &release.map_or_else(|| config.client.producer(), ProducerConfig::of_release)]
-                    .map(|it| it.entries())
-            }
-            Workload::Consume { config, .. } => {
-                [config, &release.map_or_else(|| config.client.consumer(), ConsumerConfig::of_release)]
-                    .map(|it| it.entries())
-            }
+            Workload::Produce { config, .. } => [
+                config,
+                &release.map_or_else(|| config.client.producer(), ProducerConfig::of_release),
+            ]
+            .map(|it| it.entries()),
+            Workload::Consume { config, .. } => [
+                config,
+                &release.map_or_else(|| config.client.consumer(), ConsumerConfig::of_release),
+            ]
+            .map(|it| it.entries()),
         }
     }
 
@@ -463,10 +500,11 @@ impl Workload {
     /// The `transactional.id` of its producer, if it writes in transactions.
     pub fn transactional_id(&self) -> Option<String> {
         match self {
-            Workload::Produce { config, .. } => {
-                Some(config.transactional_id.clone()).filter(|transactional_id| !transactional_id.is_empty())
+            Workload::Produce { config, .. } => Some(config.transactional_id.clone())
+                .filter(|transactional_id| !transactional_id.is_empty()),
+            Workload::Consume { name, membership, .. } => {
+                membership.as_ref()?.transactional_id(name)
             }
-            Workload::Consume { name, membership, .. } => membership.as_ref()?.transactional_id(name),
         }
     }
 
@@ -477,11 +515,13 @@ impl Workload {
         }
     }
 
-    /// Returns when a consumer's last scheduled action begins, counted from the start of the workloads.
+    /// Returns when a consumer's last scheduled action begins, counted from the start of the
+    /// workloads.
     pub fn last_scheduled_time(&self) -> Duration {
         let Workload::Consume { start, membership, .. } = self else { return Duration::ZERO };
         let Some(Membership { ending, pause, seek, .. }) = membership else { return *start };
-        let times = [ending.map(|ending| ending.at), pause.map(|pause| pause.at), seek.map(|seek| seek.at)];
+        let times =
+            [ending.map(|ending| ending.at), pause.map(|pause| pause.at), seek.map(|seek| seek.at)];
         times.into_iter().flatten().fold(*start, Duration::max)
     }
 
@@ -490,7 +530,8 @@ impl Workload {
         let uses = match self {
             Workload::Produce { topic, .. } => topic == name,
             Workload::Consume { topic, membership, .. } => {
-                let output = membership.as_ref().and_then(|membership| membership.output.as_deref());
+                let output =
+                    membership.as_ref().and_then(|membership| membership.output.as_deref());
                 topic == name || output == Some(name)
             }
         };
@@ -500,7 +541,9 @@ impl Workload {
     /// The topic that it reads with `isolation.level=read_committed`.
     pub fn reads_committed(&self) -> Option<&str> {
         match self {
-            Workload::Consume { topic, config, .. } if config.isolation_level == Isolation::ReadCommitted => {
+            Workload::Consume { topic, config, .. }
+                if config.isolation_level == Isolation::ReadCommitted =>
+            {
                 Some(topic)
             }
             Workload::Consume { .. } | Workload::Produce { .. } => None,
@@ -514,7 +557,8 @@ pub enum ValueFormat {
     /// The number as text.
     #[default]
     Number,
-    /// `{"id": 7, "value": 42, "timestamp": 1700000000000}`: the id is the number, the value 1 to 100.
+    /// `{"id": 7, "value": 42, "timestamp": 1700000000000}`: the id is the number, the value 1
+    /// to 100.
     Json,
 }
 
@@ -523,10 +567,12 @@ pub enum ValueFormat {
 pub struct Membership {
     pub group: String,
     pub commit: CommitStyle,
-    /// The least time that the application needs for a record. It may need up to `processing_spread` more.
+    /// The least time that the application needs for a record. It may need up to
+    /// `processing_spread` more.
     pub processing: Duration,
     pub processing_spread: Duration,
-    /// The number of records that are processed at once. With several, each worker commits past its own record.
+    /// The number of records that are processed at once. With several, each worker commits past its
+    /// own record.
     pub workers: usize,
     pub ending: Option<Ending>,
     pub pause: Option<Pause>,
@@ -568,8 +614,8 @@ impl Membership {
     }
 }
 
-/// The member pauses all its partitions (`Consumer.pause`) and continues to poll. `at` counts from the workloads'
-/// start.
+/// The member pauses all its partitions (`Consumer.pause`) and continues to poll. `at` counts from
+/// the workloads' start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pause {
     pub at: Duration,
@@ -591,7 +637,8 @@ pub struct Seek {
 pub enum SeekTo {
     Beginning,
     End,
-    /// The first record whose timestamp is at least this long after the start of the workloads, or else the end.
+    /// The first record whose timestamp is at least this long after the start of the workloads, or
+    /// else the end.
     Time(Duration),
 }
 
@@ -625,7 +672,8 @@ pub struct Ending {
 pub enum EndingKind {
     /// The member finishes the records of its last poll, and closes.
     Stop,
-    /// The member stops in the middle of those records and closes, as after an exception with `finally`.
+    /// The member stops in the middle of those records and closes, as after an exception with
+    /// `finally`.
     Fail,
     /// The member disappears without closing.
     Crash,
@@ -643,7 +691,8 @@ pub enum When {
 /// A state that triggers a fault.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Condition {
-    /// `acked(orders) >= 200`: records acknowledged so far on a topic (or one partition, `acked(orders-0)`).
+    /// `acked(orders) >= 200`: records acknowledged so far on a topic (or one partition,
+    /// `acked(orders-0)`).
     Count { what: Counter, of: String, compare: Comparison, value: u64 },
     /// `isr(orders-0) == [1]`: the controller's committed in-sync replicas, as a set.
     Isr { partition: String, equals: Vec<u32> },
@@ -685,7 +734,8 @@ pub enum Target {
     Brokers,
     /// `leader(orders-0)`
     Leader(String),
-    /// `follower(orders-0)`: all replicas but the leader; `follower(orders-0, 1)`: the first of them by id, ….
+    /// `follower(orders-0)`: all replicas but the leader; `follower(orders-0, 1)`: the first of
+    /// them by id, ….
     Follower(String, Option<usize>),
     /// `isr(orders-0)`: all in-sync replicas.
     Isr(String),
@@ -697,8 +747,8 @@ pub enum Target {
     Controllers,
     /// `client(producer-1)`
     Client(String),
-    /// `coordinator(billing)`: the broker that leads the group's partition of `__consumer_offsets`. For a
-    /// `transactional.id`, that of `__transaction_state`.
+    /// `coordinator(billing)`: the broker that leads the group's partition of `__consumer_offsets`.
+    /// For a `transactional.id`, that of `__transaction_state`.
     Coordinator(String),
     /// `group(billing)`: the members of a consumer group.
     Group(String),
@@ -719,7 +769,8 @@ pub enum Target {
 }
 
 impl Target {
-    /// Returns whether the target may mean several machines, so that there are links from it to itself.
+    /// Returns whether the target may mean several machines, so that there are links from it to
+    /// itself.
     pub fn may_be_several(&self) -> bool {
         match self {
             Target::Brokers
@@ -763,7 +814,8 @@ pub struct Fault {
     pub line: usize,
 }
 
-/// The largest additions to the times of a fault or a member. Each run draws them uniformly from zero to these values.
+/// The largest additions to the times of a fault or a member. Each run draws them uniformly from
+/// zero to these values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Leeway {
     /// The largest addition to the start.
@@ -789,7 +841,16 @@ impl Fault {
         duration: Option<Duration>,
     ) -> Fault {
         let ((when, after), text) = (start, (String::new(), String::new()));
-        Fault { when, after, action: action.into(), target, duration, leeway: Leeway::default(), text, line: 0 }
+        Fault {
+            when,
+            after,
+            action: action.into(),
+            target,
+            duration,
+            leeway: Leeway::default(),
+            text,
+            line: 0,
+        }
     }
 
     /// Calls `change` for the fault's target, and for each one that its action names.
@@ -820,7 +881,8 @@ impl Fault {
 pub struct Expectation {
     /// The name of one of the [`METRICS`](crate::METRICS). The value of a time is in milliseconds.
     pub metric: String,
-    /// Only the records of this topic count. The metric is then one of the [`TOPIC_METRICS`](crate::TOPIC_METRICS).
+    /// Only the records of this topic count. The metric is then one of the
+    /// [`TOPIC_METRICS`](crate::TOPIC_METRICS).
     pub topic: Option<String>,
     pub compare: Comparison,
     pub value: u64,

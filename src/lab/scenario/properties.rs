@@ -1,4 +1,5 @@
-//! Reads the Kafka configuration file that a scenario names with `properties = "server.properties"`.
+//! Reads the Kafka configuration file that a scenario names with `properties =
+//! "server.properties"`.
 
 use faultline_config::{ClientProfile, Scope};
 
@@ -11,8 +12,13 @@ use super::vocabulary::CLIENT;
 /// The first key that is set wins (`KafkaConfig.logDirs`).
 const LOG_DIRS: [&str; 2] = ["log.dirs", "log.dir"];
 
-/// Reads the settings of `scope` from the file that `properties` names. The other keys become notes.
-pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagnostics) -> Vec<Setting> {
+/// Reads the settings of `scope` from the file that `properties` names. The other keys become
+/// notes.
+pub(super) fn read(
+    section: &Section<'_>,
+    scope: Scope,
+    diagnostics: &mut Diagnostics,
+) -> Vec<Setting> {
     let Some(name) = section.text("properties", diagnostics) else { return Vec::new() };
     let path = diagnostics.directory.join(&name.value);
     let text = match text_of(&path) {
@@ -28,13 +34,20 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagno
     let (mut sorter, mut notes) = (Sorter::default(), Vec::new());
     let config = settings::parse(&text).and_then(|mut entries| {
         if settings::check_scope(scope, &entries).is_err() {
-            return Err(Refusal::new(entries[0].line, format!("expected the properties of a {scope}")));
+            return Err(Refusal::new(
+                entries[0].line,
+                format!("expected the properties of a {scope}"),
+            ));
         }
-        let roles = entries.iter().find(|entry| entry.key == "process.roles").map_or("", |entry| &entry.value);
+        let roles = entries
+            .iter()
+            .find(|entry| entry.key == "process.roles")
+            .map_or("", |entry| &entry.value);
         if roles.contains("broker") && roles.contains("controller") {
             notes.push(format!(
-                "{place}: your controllers run on the brokers. Here they have machines of their own, so they \
-                 survive when brokers fail, unless a scenario has `combined = true` in [cluster]."
+                "{place}: your controllers run on the brokers. Here they have machines of their \
+                 own, so they survive when brokers fail, unless a scenario has `combined = true` \
+                 in [cluster]."
             ));
         }
         entries.retain(|entry| !LOG_DIRS.contains(&&*entry.key));
@@ -46,7 +59,10 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagno
     });
     notes.extend(sorter.notes(&place));
     if let Some(client) = sorter.client.filter(|_| !section.has(CLIENT)) {
-        notes.push(format!("{place}: these are settings of {}, so that client is simulated.", client.name));
+        notes.push(format!(
+            "{place}: these are settings of {}, so that client is simulated.",
+            client.name
+        ));
     }
     if !sorter.harmless.is_empty() {
         notes.push(format!("{place}: without influence here: {}", listed(&sorter.harmless)));
@@ -82,10 +98,13 @@ pub(super) fn client(
 pub(super) fn log_dirs(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<u32> {
     let entries = entries(section, diagnostics)?;
     let set = LOG_DIRS.iter().find_map(|key| entries.iter().find(|entry| entry.key == *key));
-    set.map(|entry| entry.value.split(',').filter(|dir| !dir.trim().is_empty()).count().clamp(1, 16) as u32)
+    set.map(|entry| {
+        entry.value.split(',').filter(|dir| !dir.trim().is_empty()).count().clamp(1, 16) as u32
+    })
 }
 
-/// Reads a file that a scenario names. The scenario may come from a link, and name a device or a huge file.
+/// Reads a file that a scenario names. The scenario may come from a link, and name a device or a
+/// huge file.
 pub(crate) fn text_of(path: &std::path::Path) -> std::io::Result<String> {
     const BYTES_MAX: u64 = 4 << 20;
     let file = std::fs::metadata(path)?;
@@ -100,13 +119,16 @@ mod tests {
     #[test]
     fn the_smallest_unit_counts_and_the_rest_is_noted() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let file = "log.retention.hours=1\nlog.retention.minutes=2\nnum.io.threads=8\nmin.insync.replicas=2\nmy.own=1\n\
+        let file = "log.retention.hours=1\nlog.retention.minutes=2\nnum.io.threads=8\n\
+                    min.insync.replicas=2\nmy.own=1\n\
                     log.dirs=/a,/b\nnum.partition=1\nnum.replica.fetchers=2\n";
         std::fs::write(directory.path().join("server.properties"), file).expect("it is writable");
         let scenario = |config: &str| {
             let text = format!(
-                "# A claim.\n[cluster]\nproperties = \"server.properties\"\n{config}\n[[topic]]\nname = \"orders\"\n\
-                 replication-factor = 3\n[[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 1\n"
+                "# A claim.\n[cluster]\nproperties = \"server.properties\"\n{config}\n[[topic]]\n\
+                 name = \"orders\"\n\
+                 replication-factor = 3\n[[workload]]\nkind = \"produce\"\ntopic = \"orders\"\n\
+                 records = 1\n"
             );
             let file = directory.path().join("a.toml").display().to_string();
             crate::parse("a", &file, &text)
@@ -118,15 +140,22 @@ mod tests {
         assert_eq!(
             read.notes,
             [
-                "server.properties: unknown, and ignored: my.own, num.partition (did you mean `num.partitions`?)",
+                "server.properties: unknown, and ignored: my.own, num.partition (did you mean \
+                 `num.partitions`?)",
                 "server.properties: not simulated: num.replica.fetchers",
                 "server.properties: without influence here: num.io.threads"
             ]
         );
         let own = scenario("config = { \"min.insync.replicas\" = 1 }").expect("a good file");
-        assert_eq!(own.variants[0].cluster.config.min_insync_replicas, 1, "the scenario counts before the file");
-        for refused in ["services:\n  kafka: 1\n", "name=x\n", "acks=1\n", "node.id=1\nmin.insync.replica=1\n"] {
-            std::fs::write(directory.path().join("server.properties"), refused).expect("it is writable");
+        assert_eq!(
+            own.variants[0].cluster.config.min_insync_replicas, 1,
+            "the scenario counts before the file"
+        );
+        for refused in
+            ["services:\n  kafka: 1\n", "name=x\n", "acks=1\n", "node.id=1\nmin.insync.replica=1\n"]
+        {
+            std::fs::write(directory.path().join("server.properties"), refused)
+                .expect("it is writable");
             assert!(scenario("").is_err(), "{refused}");
         }
     }

@@ -1,5 +1,5 @@
-//! Parsers for quantities with a unit: latency distributions, bandwidths, shares, and clock offsets and drifts. They
-//! are pure functions, and exact because they use no floating point.
+//! Parsers for quantities with a unit: latency distributions, bandwidths, shares, and clock offsets
+//! and drifts. They are pure functions, and exact because they use no floating point.
 
 use std::time::Duration;
 
@@ -27,7 +27,8 @@ pub(super) fn durations(text: &str) -> Result<(Duration, Duration), ParseError> 
     Ok((low, high))
 }
 
-/// Parses `0.5ms`, `0.2ms..0.5ms`, `exponential(0.2ms, 1ms)` or `bimodal(0.2ms..0.5ms, 20ms..50ms, 1%)`.
+/// Parses `0.5ms`, `0.2ms..0.5ms`, `exponential(0.2ms, 1ms)` or `bimodal(0.2ms..0.5ms, 20ms..50ms,
+/// 1%)`.
 pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
     if !text.trim_start().starts_with(|c: char| c.is_ascii_alphabetic()) {
         let (min, max) = durations(text)?;
@@ -54,16 +55,17 @@ pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
             Latency::Bimodal { fast: read(fast)?, slow: read(slow)?, slow_share }
         }
         ("bimodal", _) => {
-            let help = "fast, slow, and the share of the slow, for example `bimodal(0.2ms..0.5ms, 20ms..50ms, 1%)`";
+            let help = "fast, slow, and the share of the slow, for example `bimodal(0.2ms..0.5ms, \
+                 20ms..50ms, 1%)`";
             return Err(ParseError::new(at, "`bimodal` needs three arguments").help(help));
         }
         (other, _) => {
-            let error = ParseError::new(term.name_at.clone(), format!("unknown distribution `{other}`"));
+            let error =
+                ParseError::new(term.name_at.clone(), format!("unknown distribution `{other}`"));
             let near = did_you_mean(other, DISTRIBUTIONS.iter().copied());
-            return Err(error.help(
-                near.as_deref()
-                    .unwrap_or("write 0.5ms, 0.2ms..0.5ms, exponential(MIN, MEAN) or bimodal(FAST, SLOW, SHARE)"),
-            ));
+            return Err(error.help(near.as_deref().unwrap_or(
+                "write 0.5ms, 0.2ms..0.5ms, exponential(MIN, MEAN) or bimodal(FAST, SLOW, SHARE)",
+            )));
         }
     };
     nothing_after(text, term.at.end).map(|()| distribution)
@@ -82,15 +84,15 @@ pub(super) fn bandwidth(text: &str) -> Result<u64, ParseError> {
     let (number, unit) = number_and_unit(text);
     let wrong = |message: String| {
         let units = names(BANDWIDTH_UNITS);
-        ParseError::new(0..text.len(), message).help(format!("write a number and a unit: {}", units.join(", ")))
+        ParseError::new(0..text.len(), message)
+            .help(format!("write a number and a unit: {}", units.join(", ")))
     };
     let Some((_, factor)) = BANDWIDTH_UNITS.iter().find(|(name, _)| *name == unit) else {
         return Err(wrong(format!("`{text}` is not a bandwidth")));
     };
     match decimal(number, *factor) {
-        Some(0) => {
-            Err(ParseError::new(0..text.len(), "a bandwidth is more than nothing").help("a link is cut by `partition`"))
-        }
+        Some(0) => Err(ParseError::new(0..text.len(), "a bandwidth is more than nothing")
+            .help("a link is cut by `partition`")),
         Some(bytes) => Ok(bytes),
         None => Err(wrong(format!("`{text}` is not a bandwidth in whole bytes"))),
     }
@@ -100,9 +102,13 @@ pub(super) fn bandwidth(text: &str) -> Result<u64, ParseError> {
 pub(super) fn share(text: &str) -> Result<Ppm, ParseError> {
     let (number, unit) = number_and_unit(text);
     let ppm = if unit == "%" { decimal(number, 10_000) } else { None };
-    ppm.and_then(|ppm| u32::try_from(ppm).ok()).map(Ppm).filter(|share| *share <= Ppm::ONE).ok_or_else(|| {
-        ParseError::new(0..text.len(), format!("`{text}` is not a share")).help("for example `25%` or `0.1%`")
-    })
+    ppm.and_then(|ppm| u32::try_from(ppm).ok())
+        .map(Ppm)
+        .filter(|share| *share <= Ppm::ONE)
+        .ok_or_else(|| {
+            ParseError::new(0..text.len(), format!("`{text}` is not a share"))
+                .help("for example `25%` or `0.1%`")
+        })
 }
 
 /// Splits off the sign, which is positive if there is none.
@@ -119,9 +125,8 @@ pub(super) fn shift(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = signed(text);
     let magnitude = duration(rest).map_err(|error| error.within(text, rest))?;
     if magnitude > SHIFT_MAX {
-        return Err(
-            ParseError::new(0..text.len(), "a clock can be wrong by 20 years at most").help("write up to `175200h`")
-        );
+        return Err(ParseError::new(0..text.len(), "a clock can be wrong by 20 years at most")
+            .help("write up to `175200h`"));
     }
     if magnitude.is_zero() {
         return Err(ParseError::new(0..text.len(), "this would not move the clock"));
@@ -156,9 +161,15 @@ mod tests {
     fn latencies_read_as_documented() {
         assert_eq!(latency("0.2ms..0.5ms"), Ok(Latency::Uniform { min: us(200), max: us(500) }));
         assert_eq!(latency("1ms"), Ok(Latency::Fixed(us(1_000))));
-        assert_eq!(latency("exponential(0.2ms, 1ms)"), Ok(Latency::Exponential { min: us(200), mean: us(1_000) }));
-        let bimodal =
-            Latency::Bimodal { fast: (us(200), us(500)), slow: (us(20_000), us(20_000)), slow_share: Ppm(15_000) };
+        assert_eq!(
+            latency("exponential(0.2ms, 1ms)"),
+            Ok(Latency::Exponential { min: us(200), mean: us(1_000) })
+        );
+        let bimodal = Latency::Bimodal {
+            fast: (us(200), us(500)),
+            slow: (us(20_000), us(20_000)),
+            slow_share: Ppm(15_000),
+        };
         assert_eq!(latency(" bimodal(0.2ms..0.5ms,20ms, 1.5%) "), Ok(bimodal));
     }
 
@@ -178,7 +189,10 @@ mod tests {
             let error = latency(text).unwrap_err();
             assert_eq!((error.message.as_str(), error.at), (message, at), "{text}");
         }
-        assert_eq!(latency("bimodel(1ms)").unwrap_err().help.as_deref(), Some("did you mean `bimodal`?"));
+        assert_eq!(
+            latency("bimodel(1ms)").unwrap_err().help.as_deref(),
+            Some("did you mean `bimodal`?")
+        );
     }
 
     #[test]
@@ -199,7 +213,10 @@ mod tests {
 
     #[test]
     fn shares_are_exact_to_a_millionth() {
-        assert_eq!((share("1%"), share("0.05%"), share("100%")), (Ok(Ppm(10_000)), Ok(Ppm(500)), Ok(Ppm::ONE)));
+        assert_eq!(
+            (share("1%"), share("0.05%"), share("100%")),
+            (Ok(Ppm(10_000)), Ok(Ppm(500)), Ok(Ppm::ONE))
+        );
         for text in ["", "1", "101%", "-1%", "0.00001%", "half"] {
             assert!(share(text).is_err(), "{text}");
         }

@@ -1,17 +1,20 @@
-//! Turns a draft into variants, one per point of the matrix, each with typed and checked configurations.
+//! Turns a draft into variants, one per point of the matrix, each with typed and checked
+//! configurations.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_config::{BrokerConfig, ClientProfile, ConfigError, ConsumerConfig, ProducerConfig, Scope, TopicConfig};
+use faultline_config::{
+    BrokerConfig, ClientProfile, ConfigError, ConsumerConfig, ProducerConfig, Scope, TopicConfig,
+};
 use faultline_protocol::defect::{Defects, Release};
 
 use super::clients::{self, Written};
 use super::diagnostics::{Diagnostics, did_you_mean};
 use super::draft::{
-    AxisDraft, Draft, Kind, Setting, TopicDraft, WorkloadDraft, find_setting, report_config, same_key, sets_no_key,
-    to_map,
+    AxisDraft, Draft, Kind, Setting, TopicDraft, WorkloadDraft, find_setting, report_config,
+    same_key, sets_no_key, to_map,
 };
 use super::expect::{ExpectDraft, contradiction};
 use super::model::{Axis, Cluster, CommitStyle, Fault, Topic, Variant, Workload};
@@ -22,7 +25,8 @@ use super::{Action, ProcessAction, expression, faults};
 /// A larger matrix should be split into several files.
 const VARIANTS_MAX: usize = 256;
 
-/// The value of one axis at one point. The default `acks` axis is not in the file, so it has no `span`.
+/// The value of one axis at one point. The default `acks` axis is not in the file, so it has no
+/// `span`.
 #[derive(Clone, Debug)]
 struct AxisValue<'a> {
     name: &'a str,
@@ -33,7 +37,8 @@ struct AxisValue<'a> {
     scopes: &'a [Scope],
 }
 
-/// Returns the axes of `[matrix]`. `acks` comes before them, unless it is one of them or every producer sets it.
+/// Returns the axes of `[matrix]`. `acks` comes before them, unless it is one of them or every
+/// producer sets it.
 pub(super) fn axes(draft: &Draft) -> Vec<Axis> {
     let declared = draft.axes.iter().map(|axis| Axis {
         name: axis.name.value.clone(),
@@ -41,16 +46,22 @@ pub(super) fn axes(draft: &Draft) -> Vec<Axis> {
     });
     let needs_acks = draft.workloads.iter().any(|workload| match &workload.kind {
         // Transactions need acks=all.
-        Kind::Produce { acks, .. } => acks.is_none() && !workload.sets("transactional.id") && workload.client.is_none(),
+        Kind::Produce { acks, .. } => {
+            acks.is_none() && !workload.sets("transactional.id") && workload.client.is_none()
+        }
         Kind::Consume { .. } => false,
     });
     let mut axes: Vec<Axis> = Vec::new();
     // A release and a client library have their own defaults for `acks`.
     let decides = |axis: &AxisDraft| {
-        [RELEASE_AXIS, CLIENT].contains(&&*axis.key) || same_key(&axis.key, "acks", Some(Scope::Producer))
+        [RELEASE_AXIS, CLIENT].contains(&&*axis.key)
+            || same_key(&axis.key, "acks", Some(Scope::Producer))
     };
     if needs_acks && draft.broker.kafka.is_none() && !draft.axes.iter().any(decides) {
-        axes.push(Axis { name: "acks".to_owned(), values: ["0", "1", "all"].map(str::to_owned).to_vec() });
+        axes.push(Axis {
+            name: "acks".to_owned(),
+            values: ["0", "1", "all"].map(str::to_owned).to_vec(),
+        });
     }
     axes.extend(declared);
     axes
@@ -65,13 +76,15 @@ pub(super) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
                 .add(&axis.name.span, format!("`{name}` is an axis and is also set in {place}"))
                 .help("which one counts would be a guess: remove one of them");
         }
-        let is_for_clients = !sets_no_key(&axis.name.value) && !axis.scopes.contains(&Scope::Broker);
+        let is_for_clients =
+            !sets_no_key(&axis.name.value) && !axis.scopes.contains(&Scope::Broker);
         if is_for_clients
             && draft.workloads_are_complete
             && !draft.workloads.iter().any(|workload| axis.scopes.contains(&workload.scope()))
         {
             let kinds: Vec<String> = axis.scopes.iter().map(Scope::to_string).collect();
-            let message = format!("axis `{name}` changes nothing: there is no {}", kinds.join(" or "));
+            let message =
+                format!("axis `{name}` changes nothing: there is no {}", kinds.join(" or "));
             diagnostics.add(&axis.name.span, message);
         }
     }
@@ -92,7 +105,8 @@ fn fixed_elsewhere(draft: &Draft, axis: &AxisDraft) -> Option<String> {
         };
         return is_set.then(|| "[cluster]".to_owned());
     }
-    let sets = |settings: &[Setting], scope: Scope| find_setting(settings, &axis.key, scope).is_some();
+    let sets =
+        |settings: &[Setting], scope: Scope| find_setting(settings, &axis.key, scope).is_some();
     if axis.scopes.contains(&Scope::Broker) {
         if sets(&draft.broker.config, Scope::Broker) {
             return Some("[cluster.config]".to_owned());
@@ -127,7 +141,9 @@ pub(super) fn variants(
         diagnostics.add(&span, message).help("split the scenario");
         return Vec::new();
     }
-    (0..count).map(|index| variant(draft, &point(draft, axes, index), faults, expect, diagnostics)).collect()
+    (0..count)
+        .map(|index| variant(draft, &point(draft, axes, index), faults, expect, diagnostics))
+        .collect()
 }
 
 fn point<'a>(draft: &'a Draft, axes: &'a [Axis], mut index: usize) -> Vec<AxisValue<'a>> {
@@ -158,14 +174,20 @@ fn variant(
 ) -> Variant {
     let config = broker_config(draft, pins, diagnostics);
     let topics = draft.topics.iter().map(topic).collect();
-    let workloads: Vec<Workload> =
-        draft.workloads.iter().map(|workload| self::workload(workload, draft, pins, diagnostics)).collect();
+    let workloads: Vec<Workload> = draft
+        .workloads
+        .iter()
+        .map(|workload| self::workload(workload, draft, pins, diagnostics))
+        .collect();
     check_client_racks(draft, &workloads, pins, diagnostics);
     check_keys(draft, &config, diagnostics);
     check_transaction_timeouts(draft, &workloads, &config, pins, diagnostics);
-    let point: Vec<(String, String)> = pins.iter().map(|pin| (pin.name.to_owned(), pin.value.to_owned())).collect();
-    let expected: Vec<&ExpectDraft> = expect.iter().filter(|expect| expect.selector.matches(&point)).collect();
-    let client_racks = draft.workloads.iter().filter_map(|it| Some((it.name.clone(), it.rack.clone()?)));
+    let point: Vec<(String, String)> =
+        pins.iter().map(|pin| (pin.name.to_owned(), pin.value.to_owned())).collect();
+    let expected: Vec<&ExpectDraft> =
+        expect.iter().filter(|expect| expect.selector.matches(&point)).collect();
+    let client_racks =
+        draft.workloads.iter().filter_map(|it| Some((it.name.clone(), it.rack.clone()?)));
     let variant = Variant {
         mirror: draft.mirror.as_ref().map(|mirror| Box::new(mirror.at(&point))),
         point,
@@ -185,8 +207,18 @@ fn variant(
     if let Some((first, last)) = contradiction(&expected) {
         let (one, other) = (&first.expectation, &last.expectation);
         diagnostics
-            .add(&last.span, format!("`{}` cannot meet every expectation in variant {}", other.metric, variant.label()))
-            .help(format!("{} {} and {} {} are both expected", one.compare, one.value, other.compare, other.value));
+            .add(
+                &last.span,
+                format!(
+                    "`{}` cannot meet every expectation in variant {}",
+                    other.metric,
+                    variant.label()
+                ),
+            )
+            .help(format!(
+                "{} {} and {} {} are both expected",
+                one.compare, one.value, other.compare, other.value
+            ));
     }
     variant
 }
@@ -207,7 +239,8 @@ fn release(draft: &Draft, pins: &[AxisValue<'_>]) -> Option<Release> {
     }
 }
 
-/// A coordinator refuses every attempt of such a producer (`TransactionCoordinator.handleInitProducerId`).
+/// A coordinator refuses every attempt of such a producer
+/// (`TransactionCoordinator.handleInitProducerId`).
 fn check_transaction_timeouts(
     draft: &Draft,
     workloads: &[Workload],
@@ -218,21 +251,34 @@ fn check_transaction_timeouts(
     const KEY: &str = "transaction.timeout.ms";
     for (of, workload) in draft.workloads.iter().zip(workloads) {
         let Workload::Produce { config, .. } = workload else { continue };
-        let (own, most) = (config.transaction_timeout.as_millis(), broker.transactions.timeout_max.as_millis());
+        let (own, most) =
+            (config.transaction_timeout.as_millis(), broker.transactions.timeout_max.as_millis());
         if own > most && !config.transactional_id.is_empty() {
-            let span = origin(KEY, Scope::Producer, &of.config, pins).unwrap_or_else(|| of.span.clone());
+            let span =
+                origin(KEY, Scope::Producer, &of.config, pins).unwrap_or_else(|| of.span.clone());
             diagnostics
-                .add(&span, format!("`{KEY}` is {own}, above the brokers' `transaction.max.timeout.ms` of {most}"))
+                .add(
+                    &span,
+                    format!(
+                        "`{KEY}` is {own}, above the brokers' \
+                    `transaction.max.timeout.ms` of {most}"
+                    ),
+                )
                 .help(
-                    "initTransactions() would always fail with INVALID_TRANSACTION_TIMEOUT, so lower the one or \
-                    raise the other",
+                    "initTransactions() would always fail with INVALID_TRANSACTION_TIMEOUT, so \
+                    lower the one or raise the other",
                 );
         }
     }
 }
 
 /// A consumer in a rack that no broker is in would never be sent to a replica.
-fn check_client_racks(draft: &Draft, workloads: &[Workload], pins: &[AxisValue<'_>], diagnostics: &mut Diagnostics) {
+fn check_client_racks(
+    draft: &Draft,
+    workloads: &[Workload],
+    pins: &[AxisValue<'_>],
+    diagnostics: &mut Diagnostics,
+) {
     const KEY: &str = "client.rack";
     let racks = &draft.cluster.racks;
     for (of, workload) in draft.workloads.iter().zip(workloads) {
@@ -241,14 +287,22 @@ fn check_client_racks(draft: &Draft, workloads: &[Workload], pins: &[AxisValue<'
         if rack.is_empty() || racks.contains(rack) {
             continue;
         }
-        let span = origin(KEY, Scope::Consumer, &of.config, pins).unwrap_or_else(|| of.span.clone());
-        let help = did_you_mean(rack, racks.iter().map(String::as_str)).unwrap_or_else(|| draft.cluster.racks_help());
-        diagnostics.add(&span, format!("`{KEY}` is `{rack}`, but no broker is in that rack")).help(help);
+        let span =
+            origin(KEY, Scope::Consumer, &of.config, pins).unwrap_or_else(|| of.span.clone());
+        let help = did_you_mean(rack, racks.iter().map(String::as_str))
+            .unwrap_or_else(|| draft.cluster.racks_help());
+        diagnostics
+            .add(&span, format!("`{KEY}` is `{rack}`, but no broker is in that rack"))
+            .help(help);
     }
 }
 
 /// Rejects faults that a variant's cluster would not allow.
-pub(super) fn check_faults(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnostics) {
+pub(super) fn check_faults(
+    variants: &[Variant],
+    root: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) {
     let sections = root.tables("fault", diagnostics);
     for variant in variants {
         for (fault, section) in variant.faults.iter().zip(&sections) {
@@ -285,18 +339,34 @@ fn apply(settings: &[Setting], mut set: impl FnMut(&str, &str) -> Result<(), Con
     }
 }
 
-fn apply_pins(pins: &[AxisValue<'_>], scope: Scope, mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>) {
+fn apply_pins(
+    pins: &[AxisValue<'_>],
+    scope: Scope,
+    mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>,
+) {
     for pin in pins.iter().filter(|pin| pin.scopes.contains(&scope)) {
         set(pin.key, pin.value).expect("checked when it was read");
     }
 }
 
-fn broker_config(draft: &Draft, pins: &[AxisValue<'_>], diagnostics: &mut Diagnostics) -> BrokerConfig {
-    let mut config = release(draft, pins).map_or_else(BrokerConfig::default, BrokerConfig::of_release);
+fn broker_config(
+    draft: &Draft,
+    pins: &[AxisValue<'_>],
+    diagnostics: &mut Diagnostics,
+) -> BrokerConfig {
+    let mut config =
+        release(draft, pins).map_or_else(BrokerConfig::default, BrokerConfig::of_release);
     apply(&draft.broker.config, |key, value| config.set(key, value));
     apply_pins(pins, Scope::Broker, |key, value| config.set(key, value));
     if let Err(error) = config.validate().and_then(|()| check_features(&draft.cluster, &config)) {
-        report_conflict(&error, Scope::Broker, &draft.broker.config, pins, &draft.broker.span, diagnostics);
+        report_conflict(
+            &error,
+            Scope::Broker,
+            &draft.broker.config,
+            pins,
+            &draft.broker.span,
+            diagnostics,
+        );
     }
     config
 }
@@ -304,7 +374,9 @@ fn broker_config(draft: &Draft, pins: &[AxisValue<'_>], diagnostics: &mut Diagno
 pub(super) fn check_features(cluster: &Cluster, config: &BrokerConfig) -> Result<(), ConfigError> {
     let (key, message) = if cluster.observers > 0 && config.kraft_version == 0 {
         ("kraft.version", "`observers` need `kraft.version` 1")
-    } else if cluster.log_dirs.len() > 1 && config.metadata_version < faultline_config::MetadataVersion::DIRECTORIES {
+    } else if cluster.log_dirs.len() > 1
+        && config.metadata_version < faultline_config::MetadataVersion::DIRECTORIES
+    {
         ("metadata.version", "several `log-dirs` need `metadata.version` 3.7-IV2 or later")
     } else {
         return Ok(());
@@ -322,16 +394,27 @@ fn report_conflict(
     diagnostics: &mut Diagnostics,
 ) {
     let keys = if let ConfigError::Conflict { keys, .. } = error { keys.as_slice() } else { &[] };
-    let span = keys.iter().find_map(|key| origin(key, scope, settings, pins)).unwrap_or_else(|| otherwise.clone());
+    let span = keys
+        .iter()
+        .find_map(|key| origin(key, scope, settings, pins))
+        .unwrap_or_else(|| otherwise.clone());
     report_config(error, &span, &span, diagnostics);
 }
 
 /// Returns the place of the setting or the axis that gives `key` its value.
-fn origin(key: &str, scope: Scope, settings: &[Setting], pins: &[AxisValue<'_>]) -> Option<Range<usize>> {
+fn origin(
+    key: &str,
+    scope: Scope,
+    settings: &[Setting],
+    pins: &[AxisValue<'_>],
+) -> Option<Range<usize>> {
     if let Some(setting) = find_setting(settings, key, scope) {
         return Some(setting.value.span.clone());
     }
-    pins.iter().find(|pin| pin.scopes.contains(&scope) && same_key(pin.key, key, Some(scope)))?.span.clone()
+    pins.iter()
+        .find(|pin| pin.scopes.contains(&scope) && same_key(pin.key, key, Some(scope)))?
+        .span
+        .clone()
 }
 
 pub(super) fn topic(topic: &TopicDraft) -> Topic {
@@ -347,13 +430,19 @@ pub(super) fn topic(topic: &TopicDraft) -> Topic {
 /// Reports producers without keys for a compacted topic, which would reject their records.
 fn check_keys(draft: &Draft, broker: &BrokerConfig, diagnostics: &mut Diagnostics) {
     for workload in &draft.workloads {
-        let is_without_keys = matches!(&workload.kind, Kind::Produce { load, .. } if load.keys.is_none());
-        let Some(topic) = draft.topic(&workload.topic.value).filter(|_| is_without_keys) else { continue };
+        let is_without_keys =
+            matches!(&workload.kind, Kind::Produce { load, .. } if load.keys.is_none());
+        let Some(topic) = draft.topic(&workload.topic.value).filter(|_| is_without_keys) else {
+            continue;
+        };
         let mut config = TopicConfig::default();
         apply(&topic.config, |key, value| config.set(key, value));
         if config.effective(broker).log.cleanup_policy.compacts() {
-            let message = format!("topic `{}` is compacted and takes no records without a key", topic.name);
-            diagnostics.add(&workload.topic.span, message).help("give the workload `keys`, for example `keys = 10`");
+            let message =
+                format!("topic `{}` is compacted and takes no records without a key", topic.name);
+            diagnostics
+                .add(&workload.topic.span, message)
+                .help("give the workload `keys`, for example `keys = 10`");
         }
     }
 }
@@ -365,21 +454,33 @@ fn client_settings<'a>(
     pins: &[AxisValue<'a>],
     diagnostics: &mut Diagnostics,
 ) -> (&'static ClientProfile, Vec<(&'a str, &'a str)>) {
-    let values =
-        whole.axes.iter().filter(|axis| axis.key == CLIENT && draft.client.is_none()).flat_map(|axis| &axis.values);
+    let values = whole
+        .axes
+        .iter()
+        .filter(|axis| axis.key == CLIENT && draft.client.is_none())
+        .flat_map(|axis| &axis.values);
     let axis: Vec<_> = values.filter_map(|name| ClientProfile::named(&name.value)).collect();
-    let pinned = pins.iter().find(|pin| pin.name == CLIENT).and_then(|pin| ClientProfile::named(pin.value));
-    let (client, scope) = (draft.client.or(pinned).unwrap_or_else(ClientProfile::java), draft.scope());
+    let pinned =
+        pins.iter().find(|pin| pin.name == CLIENT).and_then(|pin| ClientProfile::named(pin.value));
+    let (client, scope) =
+        (draft.client.or(pinned).unwrap_or_else(ClientProfile::java), draft.scope());
     let (acks, is_static) = match &draft.kind {
         Kind::Produce { acks, .. } => (acks.as_ref(), false),
         Kind::Consume { is_static, .. } => (None, *is_static),
     };
-    let pinned =
-        pins.iter().filter(|pin| pin.scopes.contains(&scope)).map(|pin| (pin.key, pin.value, pin.span.clone()));
-    let own = draft.config.iter().chain(acks).map(|it| (&*it.key.value, &*it.value.value, Some(it.key.span.clone())));
+    let pinned = pins
+        .iter()
+        .filter(|pin| pin.scopes.contains(&scope))
+        .map(|pin| (pin.key, pin.value, pin.span.clone()));
+    let own = draft
+        .config
+        .iter()
+        .chain(acks)
+        .map(|it| (&*it.key.value, &*it.value.value, Some(it.key.span.clone())));
     let all = pinned.chain(own).chain(is_static.then_some((INSTANCE_ID, &*draft.name, None)));
     let taken = all.filter_map(|(key, value, span)| {
-        let written = Written { scope, key, value, span: span.unwrap_or_else(|| draft.span.clone()) };
+        let written =
+            Written { scope, key, value, span: span.unwrap_or_else(|| draft.span.clone()) };
         clients::takes(client, &axis, written, diagnostics).then_some((key, value))
     });
     (client, taken.collect())
@@ -387,7 +488,12 @@ fn client_settings<'a>(
 
 const INSTANCE_ID: &str = "group.instance.id";
 
-fn workload(draft: &WorkloadDraft, whole: &Draft, pins: &[AxisValue<'_>], diagnostics: &mut Diagnostics) -> Workload {
+fn workload(
+    draft: &WorkloadDraft,
+    whole: &Draft,
+    pins: &[AxisValue<'_>],
+    diagnostics: &mut Diagnostics,
+) -> Workload {
     const CHECKED: &str = "checked when it was read";
     let (name, topic, start) = (draft.name.clone(), draft.topic.value.clone(), draft.start.value);
     let (client, settings) = client_settings(draft, whole, pins, diagnostics);
@@ -401,9 +507,20 @@ fn workload(draft: &WorkloadDraft, whole: &Draft, pins: &[AxisValue<'_>], diagno
             for (key, value) in &settings {
                 config.set(key, value).expect(CHECKED);
             }
-            settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
+            settle_reconnect_backoff(
+                set,
+                config.reconnect_backoff,
+                &mut config.reconnect_backoff_max,
+            );
             if let Err(error) = config.settle(set) {
-                report_conflict(&error, Scope::Producer, &draft.config, pins, &draft.span, diagnostics);
+                report_conflict(
+                    &error,
+                    Scope::Producer,
+                    &draft.config,
+                    pins,
+                    &draft.span,
+                    diagnostics,
+                );
             }
             Workload::Produce { name, topic, load: load.clone(), start, config }
         }
@@ -414,15 +531,28 @@ fn workload(draft: &WorkloadDraft, whole: &Draft, pins: &[AxisValue<'_>], diagno
             for (key, value) in keys {
                 config.set(key, value).expect(CHECKED);
             }
-            settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
+            settle_reconnect_backoff(
+                set,
+                config.reconnect_backoff,
+                &mut config.reconnect_backoff_max,
+            );
             if let Some(membership) = membership {
                 config.group_id = Some(membership.group.clone());
                 config.group_instance_id = set(INSTANCE_ID).then(|| name.clone());
-                // A consumer that commits by hand has automatic commits off, unless the file sets them.
-                config.enable_auto_commit &= set("enable.auto.commit") || membership.commit == CommitStyle::Automatic;
+                // A consumer that commits by hand has automatic commits off, unless the file sets
+                // them.
+                config.enable_auto_commit &=
+                    set("enable.auto.commit") || membership.commit == CommitStyle::Automatic;
             }
             if let Err(error) = config.validate(set) {
-                report_conflict(&error, Scope::Consumer, &draft.config, pins, &draft.span, diagnostics);
+                report_conflict(
+                    &error,
+                    Scope::Consumer,
+                    &draft.config,
+                    pins,
+                    &draft.span,
+                    diagnostics,
+                );
             }
             Workload::Consume { name, topic, start, config, membership: membership.clone() }
         }

@@ -1,5 +1,6 @@
-//! The JSON Schema of scenario files, for editors. It is made from the catalogue, so it knows keys, types and words.
-//! Only the reader checks what depends on another part of the file, such as whether a topic exists.
+//! The JSON Schema of scenario files, for editors. It is made from the catalogue, so it knows keys,
+//! types and words. Only the reader checks what depends on another part of the file, such as
+//! whether a topic exists.
 
 use faultline_config::{Kind, Scope};
 use faultline_protocol::defect::{self, Defect, Release};
@@ -21,7 +22,8 @@ pub fn schema() -> Value {
     let mut schema = table(TOP.keys);
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("A Faultline scenario");
-    schema["description"] = json!("A claim about a cluster, the load, the faults, and what is expected.");
+    schema["description"] =
+        json!("A claim about a cluster, the load, the faults, and what is expected.");
     schema["$defs"] = definitions();
     schema
 }
@@ -36,7 +38,13 @@ pub(super) fn named(definition: &str) -> Value {
 
 /// Returns the patterns of the strings that [`Form::Named`] refers to.
 fn definitions() -> Value {
-    let pattern = |pattern: String, example: &str| json!({"type": "string", "pattern": pattern, "examples": [example]});
+    let pattern = |pattern: String, example: &str| {
+        json!({
+            "type": "string",
+            "pattern": pattern,
+            "examples": [example],
+        })
+    };
     let number = r"[0-9]+(\.[0-9]+)?";
     let duration = format!(r"{number} *({})", UNITS.join("|"));
     let range = format!(r"{duration}(\.\.{duration})?");
@@ -44,8 +52,10 @@ fn definitions() -> Value {
     let target = |is_meant: &dyn Fn(&str) -> bool| {
         let names: Vec<&str> = TARGETS.iter().copied().filter(|name| is_meant(name)).collect();
         // A target may also be the name that reports give a machine.
-        let roles = [("broker", "broker"), ("controller", "controller"), ("client", "producer|consumer")];
-        let roles: Vec<&str> = roles.into_iter().filter(|(name, _)| is_meant(name)).map(|(_, roles)| roles).collect();
+        let roles =
+            [("broker", "broker"), ("controller", "controller"), ("client", "producer|consumer")];
+        let roles: Vec<&str> =
+            roles.into_iter().filter(|(name, _)| is_meant(name)).map(|(_, roles)| roles).collect();
         format!(r"^ *(({})(\(.*\))?|({})-[0-9]+) *$", names.join("|"), roles.join("|"))
     };
     json!({
@@ -59,11 +69,13 @@ fn definitions() -> Value {
         "target": pattern(target(&|_| true), "leader(orders-0)"),
         // These targets always mean the same machines.
         "machine": pattern(
-            target(&|name| !["leader", "follower", "isr", "coordinator", "group", "fault"].contains(&name)),
+            target(&|name| !["leader", "follower", "isr", "coordinator", "group", "fault"]
+                .contains(&name)),
             "broker(1)"
         ),
         // These targets can be stopped.
-        "server": pattern(target(&|name| !["client", "machines"].contains(&name)), "leader(orders-0)"),
+        "server": pattern(target(&|name| !["client", "machines"].contains(&name)),
+            "leader(orders-0)"),
         "disk": pattern(format!(r"^ *({})\(.+\) *$", DISK_TARGETS.join("|")), "disk(1)"),
         "condition": pattern(format!(r"^ *({})\(.+\).*$", CONDITIONS.join("|")), "acked(orders) >= 200"),
         "comparison": {"anyOf": [
@@ -93,7 +105,10 @@ fn configured_table<'a>(keys: impl IntoIterator<Item = &'a Key>, scope: Scope) -
     let (mut properties, mut required) = (Map::new(), Vec::new());
     for key in keys {
         // A key with several meanings has several rows.
-        let description = match properties.get(key.name).and_then(|earlier: &Value| earlier["description"].as_str()) {
+        let description = match properties
+            .get(key.name)
+            .and_then(|earlier: &Value| earlier["description"].as_str())
+        {
             Some(earlier) => format!("{earlier}; {}", key.description),
             None => key.description.to_owned(),
         };
@@ -135,8 +150,10 @@ pub(super) fn remote() -> Value {
 }
 
 pub(super) fn disk() -> Value {
-    let own =
-        hardware::DISK_KEYS.into_iter().zip(["duration", "bandwidth"]).map(|(key, of)| (key.to_owned(), named(of)));
+    let own = hardware::DISK_KEYS
+        .into_iter()
+        .zip(["duration", "bandwidth"])
+        .map(|(key, of)| (key.to_owned(), named(of)));
     json!({"anyOf": [{"enum": names(hardware::DISKS)}, closed(own.collect())]})
 }
 
@@ -164,7 +181,9 @@ pub(super) fn acks() -> Value {
 
 pub(super) fn error() -> Value {
     let names = faultline_protocol::ErrorName::all().map(|error| error.to_string());
-    json!({"enum": Vec::from_iter(names.filter(|name| faults::Rejection::error_named(name).is_ok()))})
+    json!({
+        "enum": Vec::from_iter(names.filter(|name| faults::Rejection::error_named(name).is_ok())),
+    })
 }
 
 pub(super) fn request() -> Value {
@@ -219,10 +238,15 @@ fn setting(kind: Kind) -> Value {
         Kind::Int { min, max } => bounded(min, Some(max).filter(|max| *max != i64::MAX)),
         Kind::Millis { min } | Kind::Seconds { min } => bounded(min, None),
         Kind::Bool => json!({"enum": [true, false, "true", "false"]}),
-        Kind::Ratio => json!({"anyOf": [{"type": "number", "minimum": 0, "maximum": 1}, {"type": "string"}]}),
+        Kind::Ratio => {
+            json!({"anyOf": [{"type": "number", "minimum": 0, "maximum": 1}, {"type": "string"}]})
+        }
         Kind::Text | Kind::Replicas => json!({"type": ["string", "integer", "boolean"]}),
         Kind::Choice(words) => {
-            let numbers = words.iter().filter_map(|word| word.parse::<i64>().ok()).map(|number| json!(number));
+            let numbers = words
+                .iter()
+                .filter_map(|word| word.parse::<i64>().ok())
+                .map(|number| json!(number));
             let words = words.iter().map(|word| json!(word));
             json!({"enum": words.chain(numbers).collect::<Vec<_>>()})
         }
@@ -243,7 +267,10 @@ pub(super) fn matrix() -> Value {
     let mut properties = Map::new();
     properties.insert(DEFECTS_AXIS.to_owned(), array(set, 1));
     properties.insert(RELEASE_AXIS.to_owned(), array(release(), 1));
-    properties.insert(crate::vocabulary::CLIENT.to_owned(), array(json!({"enum": crate::clients::names()}), 1));
+    properties.insert(
+        crate::vocabulary::CLIENT.to_owned(),
+        array(json!({"enum": crate::clients::names()}), 1),
+    );
     let values = array(json!({"type": ["string", "integer", "number", "boolean"]}), 1);
     for (key, _) in faultline_config::mirror::PROPERTIES {
         insert_dotted(&mut properties, &format!("{}{key}", crate::mirror::AXIS), &values);
@@ -267,8 +294,10 @@ pub(super) fn matrix() -> Value {
 
 pub(super) fn workload() -> Value {
     let kinds = WORKLOAD_KINDS.iter().map(|&kind| {
-        let mut of =
-            configured_table(workload_keys(kind), if kind == "produce" { Scope::Producer } else { Scope::Consumer });
+        let mut of = configured_table(
+            workload_keys(kind),
+            if kind == "produce" { Scope::Producer } else { Scope::Consumer },
+        );
         of["properties"]["kind"] = json!({"const": kind});
         if kind == "application" {
             of["anyOf"] = json!([{"required": ["command"]}, {"required": ["program"]}]);
@@ -278,7 +307,12 @@ pub(super) fn workload() -> Value {
         json!({"if": {"properties": {"kind": {"const": kind}}, "required": ["kind"]}, "then": of})
     });
     let kind = table(WORKLOAD.keys)["properties"]["kind"].take();
-    json!({"type": "object", "required": ["kind"], "properties": {"kind": kind}, "allOf": kinds.collect::<Value>()})
+    json!({
+        "type": "object",
+        "required": ["kind"],
+        "properties": {"kind": kind},
+        "allOf": kinds.collect::<Value>(),
+    })
 }
 
 /// Each action needs some keys, may have others, and forbids the rest.
@@ -287,9 +321,12 @@ pub(super) fn fault() -> Value {
     let mut of = configured_table(FAULT.keys, Scope::Broker);
     let actions = entries().map(|entry| {
         let Entry { name: action, needed, optional, .. } = entry;
-        let is_its_own = |key: &&&str| START_KEYS.contains(key) || needed.contains(key) || optional.contains(key);
+        let is_its_own = |key: &&&str| {
+            START_KEYS.contains(key) || needed.contains(key) || optional.contains(key)
+        };
         let foreign = keys.iter().filter(|key| !is_its_own(key));
-        let mut properties: Map<String, Value> = foreign.map(|key| ((*key).to_owned(), json!(false))).collect();
+        let mut properties: Map<String, Value> =
+            foreign.map(|key| ((*key).to_owned(), json!(false))).collect();
         if entry.is_of_admin() {
             let pattern = match action.rsplit('-').next() {
                 Some(role @ ("broker" | "controller")) => format!(r"^{role}\([0-9]+\)$"),
@@ -303,11 +340,16 @@ pub(super) fn fault() -> Value {
     of["allOf"] = actions.collect();
     of["oneOf"] = json!([{"required": ["at"]}, {"required": ["when"]}]);
     of["dependentRequired"] = json!({"after": ["when"]});
-    let of_disks: Vec<&str> = entries().filter(|entry| entry.is_of_disks()).map(|entry| entry.name).collect();
-    let is_other = |entry: &&Entry| !entry.is_of_admin() && !entry.is_of_disks() && !STOPS.contains(&entry.name);
+    let of_disks: Vec<&str> =
+        entries().filter(|entry| entry.is_of_disks()).map(|entry| entry.name).collect();
+    let is_other = |entry: &&Entry| {
+        !entry.is_of_admin() && !entry.is_of_disks() && !STOPS.contains(&entry.name)
+    };
     let others: Vec<&str> = entries().filter(is_other).map(|entry| entry.name).collect();
     let all = of["allOf"].as_array_mut().expect("just set");
-    for (actions, target) in [(json!(STOPS), "server"), (json!(of_disks), "disk"), (json!(others), "target")] {
+    for (actions, target) in
+        [(json!(STOPS), "server"), (json!(of_disks), "disk"), (json!(others), "target")]
+    {
         let condition = json!({"properties": {"do": {"enum": actions}}, "required": ["do"]});
         all.push(json!({"if": condition, "then": {"properties": {"target": named(target)}}}));
     }
@@ -316,10 +358,11 @@ pub(super) fn fault() -> Value {
 
 pub(super) fn expect() -> Value {
     let metrics = |of_topic: bool| {
-        let names = METRICS.iter().map(|metric| metric.name).chain(COLUMN_TITLES.map(|(title, _)| title));
+        let names =
+            METRICS.iter().map(|metric| metric.name).chain(COLUMN_TITLES.map(|(title, _)| title));
         let property = |name: &str| {
-            let metric =
-                crate::metric(name).filter(|metric| !of_topic || crate::TOPIC_METRICS.contains(&metric.name))?;
+            let metric = crate::metric(name)
+                .filter(|metric| !of_topic || crate::TOPIC_METRICS.contains(&metric.name))?;
             Some((name.to_owned(), described(named("comparison"), metric.description)))
         };
         closed(names.filter_map(property).collect())
@@ -337,7 +380,8 @@ mod tests {
 
     #[test]
     fn every_key_of_a_fault_has_a_row_and_every_row_an_action() {
-        let sorted = |names: Vec<&'static str>| names.into_iter().collect::<std::collections::BTreeSet<_>>();
+        let sorted =
+            |names: Vec<&'static str>| names.into_iter().collect::<std::collections::BTreeSet<_>>();
         assert_eq!(sorted(faults::keys()), sorted(FAULT.names()));
     }
 
@@ -351,7 +395,9 @@ mod tests {
     #[test]
     fn descriptions_come_from_the_catalogue() {
         let schema = schema();
-        let at = |pointer: &str| schema.pointer(pointer).and_then(Value::as_str).unwrap_or("").to_owned();
+        let at = |pointer: &str| {
+            schema.pointer(pointer).and_then(Value::as_str).unwrap_or("").to_owned()
+        };
         assert!(at("/properties/cluster/properties/brokers/description").contains("node ids"));
         assert!(at("/properties/fault/items/properties/for/description").starts_with("how long"));
         let config = "/properties/cluster/properties/config/properties/min.insync.replicas";

@@ -11,7 +11,8 @@ use super::{Scenario, ScenarioError, find_files, load, parse};
 const SIMILARITY_MIN: f64 = 0.6;
 const SUGGESTIONS_MAX: usize = 3;
 
-/// The scenarios that the binary contains. The library does not, so that editing one does not rebuild it.
+/// The scenarios that the binary contains. The library does not, so that editing one does not
+/// rebuild it.
 #[derive(Clone, Copy, Debug)]
 pub struct Shipped {
     /// The scenarios, sorted by folder and name.
@@ -43,8 +44,8 @@ pub struct UnknownName {
 }
 
 impl Shipped {
-    /// Resolves `path` to an existing path, or else to a shipped scenario by its name. The folder and
-    /// the extension may be left out.
+    /// Resolves `path` to an existing path, or else to a shipped scenario by its name. The folder
+    /// and the extension may be left out.
     ///
     /// # Errors
     /// The error names the most similar scenarios.
@@ -58,8 +59,8 @@ impl Shipped {
         })
     }
 
-    /// Returns each scenario that `paths` mean once, files first. A path may also be a directory or a shipped folder
-    /// such as `acks`, and `scenarios` means all shipped ones.
+    /// Returns each scenario that `paths` mean once, files first. A path may also be a directory or
+    /// a shipped folder such as `acks`, and `scenarios` means all shipped ones.
     ///
     /// # Errors
     /// An unknown name, or a directory that has no scenarios or cannot be read.
@@ -69,12 +70,17 @@ impl Shipped {
             let before = shipped.len();
             if !self.is_file(path) {
                 let folder = bare(path);
-                shipped.extend(self.scenarios.iter().filter(|s| folder == "scenarios" || folder == s.folder));
+                shipped.extend(
+                    self.scenarios.iter().filter(|s| folder == "scenarios" || folder == s.folder),
+                );
             }
             if shipped.len() > before {
                 continue;
             }
-            match self.find(path).map_err(|unknown| io::Error::new(io::ErrorKind::NotFound, unknown.to_string()))? {
+            match self
+                .find(path)
+                .map_err(|unknown| io::Error::new(io::ErrorKind::NotFound, unknown.to_string()))?
+            {
                 Source::File(path) => files.push(path),
                 Source::Shipped(scenario) => shipped.push(scenario),
             }
@@ -85,8 +91,8 @@ impl Shipped {
         Ok(files.chain(shipped.into_iter().map(Source::Shipped)).collect())
     }
 
-    /// Returns whether the path exists. A directory without scenarios, such as a report's, does not hide a shipped
-    /// scenario of the same name.
+    /// Returns whether the path exists. A directory without scenarios, such as a report's, does not
+    /// hide a shipped scenario of the same name.
     fn is_file(self, path: &Path) -> bool {
         let has_scenarios = || find_files(&[path.to_owned()]).is_ok();
         path.is_file() || (path.is_dir() && (self.named(path).is_none() || has_scenarios()))
@@ -94,7 +100,8 @@ impl Shipped {
 
     fn named(self, path: &Path) -> Option<&'static ShippedScenario> {
         let name = bare(path);
-        let (folder, name) = name.rsplit_once('/').map_or((None, &*name), |(folder, name)| (Some(folder), name));
+        let (folder, name) =
+            name.rsplit_once('/').map_or((None, &*name), |(folder, name)| (Some(folder), name));
         let is_meant = |scenario: &&ShippedScenario| {
             scenario.name == name && folder.is_none_or(|folder| scenario.folder == folder)
         };
@@ -108,8 +115,11 @@ impl Shipped {
             true => 1.0,
             false => strsim::sorensen_dice(&name, other),
         };
-        let mut near: Vec<(f64, &str)> =
-            self.scenarios.iter().map(|scenario| (similarity(scenario.name), scenario.name)).collect();
+        let mut near: Vec<(f64, &str)> = self
+            .scenarios
+            .iter()
+            .map(|scenario| (similarity(scenario.name), scenario.name))
+            .collect();
         near.retain(|(similarity, _)| *similarity >= SIMILARITY_MIN);
         near.sort_by(|one, other| other.0.total_cmp(&one.0));
         near.into_iter().take(SUGGESTIONS_MAX).map(|(_, name)| name).collect()
@@ -209,12 +219,16 @@ mod tests {
         let paths = ["leader-power-loss", "acks", "Cargo.toml"].map(PathBuf::from);
         let all = SHIPPED.find_all(&paths).expect("all are known");
         let [first, second, _] = SHIPPED.scenarios else { panic!("three scenarios") };
-        assert_eq!(all, [Source::File("Cargo.toml".into()), Source::Shipped(first), Source::Shipped(second)]);
+        assert_eq!(
+            all,
+            [Source::File("Cargo.toml".into()), Source::Shipped(first), Source::Shipped(second)]
+        );
     }
 
     #[test]
     fn an_unknown_name_gets_the_nearest_ones() {
-        let said = |path: &str| SHIPPED.find(Path::new(path)).expect_err("it is unknown").to_string();
+        let said =
+            |path: &str| SHIPPED.find(Path::new(path)).expect_err("it is unknown").to_string();
         assert!(
             said("leader-power-los").ends_with("did you mean `leader-power-loss`?"),
             "{}",

@@ -1,4 +1,5 @@
-//! Typed access to TOML tables. It reports unknown keys, wrong types and missing keys with their places.
+//! Typed access to TOML tables. It reports unknown keys, wrong types and missing keys with their
+//! places.
 
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
@@ -20,7 +21,8 @@ pub(super) struct Spanned<T> {
     pub span: Range<usize>,
 }
 
-/// A string and its place. The start of its content is known only if the file spells it without escapes.
+/// A string and its place. The start of its content is known only if the file spells it without
+/// escapes.
 #[derive(Clone, Debug)]
 pub(super) struct Text {
     pub value: String,
@@ -37,11 +39,19 @@ impl Text {
     /// The last occurrence of `word` in the string, with its own place if that is known.
     pub(super) fn part(&self, word: &str) -> Text {
         let start = self.content_at.zip(self.value.rfind(word)).map(|(start, at)| start + at);
-        Text::elsewhere(word.to_owned(), start.map_or_else(|| self.span.clone(), |start| start..start + word.len()))
+        Text::elsewhere(
+            word.to_owned(),
+            start.map_or_else(|| self.span.clone(), |start| start..start + word.len()),
+        )
     }
 
-    /// Parses the string, and reports a parse error at its place, or at the whole string if that is unknown or empty.
-    pub(super) fn read<T>(&self, parse: Parse<T>, diagnostics: &mut Diagnostics) -> Option<Spanned<T>> {
+    /// Parses the string, and reports a parse error at its place, or at the whole string if that is
+    /// unknown or empty.
+    pub(super) fn read<T>(
+        &self,
+        parse: Parse<T>,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<T>> {
         let error = match parse(&self.value) {
             Ok(value) => return Some(Spanned { value, span: self.span.clone() }),
             Err(error) => error,
@@ -72,7 +82,12 @@ pub(super) struct Section<'a> {
 }
 
 impl<'a> Section<'a> {
-    pub(super) fn new(table: &'a dyn TableLike, what: &str, span: Range<usize>, file: &'a str) -> Section<'a> {
+    pub(super) fn new(
+        table: &'a dyn TableLike,
+        what: &str,
+        span: Range<usize>,
+        file: &'a str,
+    ) -> Section<'a> {
         Section { table, what: what.to_owned(), span, file }
     }
 
@@ -81,7 +96,10 @@ impl<'a> Section<'a> {
         for (name, item) in self.table.iter() {
             if !known.contains(&name) {
                 diagnostics
-                    .add(&self.key_span(name, item), format!("unknown key `{name}` in {}", self.what))
+                    .add(
+                        &self.key_span(name, item),
+                        format!("unknown key `{name}` in {}", self.what),
+                    )
                     .suggest(name, known.iter().copied());
             }
         }
@@ -101,7 +119,8 @@ impl<'a> Section<'a> {
         first_line(own.unwrap_or_else(|| self.span.clone()), self.file)
     }
 
-    /// Returns whether the table has `name`, and reports the key as missing if not. `example` is a valid value.
+    /// Returns whether the table has `name`, and reports the key as missing if not. `example` is a
+    /// valid value.
     pub(super) fn require(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> bool {
         if !self.has(name) {
             self.missing(name, &format!("{name} = {example}"), diagnostics);
@@ -111,10 +130,13 @@ impl<'a> Section<'a> {
 
     /// Reports that `name` is absent, with an example of what to write.
     pub(super) fn missing(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) {
-        diagnostics.add(&self.span, format!("`{name}` is missing in {}", self.what)).help(format!("write `{example}`"));
+        diagnostics
+            .add(&self.span, format!("`{name}` is missing in {}", self.what))
+            .help(format!("write `{example}`"));
     }
 
-    /// Reads a value with `convert`, which returns `None` if the value is not of the `expected` type.
+    /// Reads a value with `convert`, which returns `None` if the value is not of the `expected`
+    /// type.
     pub(super) fn typed<T>(
         &self,
         name: &str,
@@ -150,9 +172,9 @@ impl<'a> Section<'a> {
 
     pub(super) fn text(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Text> {
         let help = |value: &Value| match value {
-            Value::Array(_) if name == "target" => {
-                Some("repeat this table for each target, or name a set such as \"brokers\"".to_owned())
-            }
+            Value::Array(_) if name == "target" => Some(
+                "repeat this table for each target, or name a set such as \"brokers\"".to_owned(),
+            ),
             Value::Array(_) | Value::InlineTable(_) => None,
             _ => Some(format!("write {name} = \"{}\"", value.to_string().trim())),
         };
@@ -161,7 +183,12 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a string with `parse`.
-    pub(super) fn parsed<T>(&self, name: &str, parse: Parse<T>, diagnostics: &mut Diagnostics) -> Option<T> {
+    pub(super) fn parsed<T>(
+        &self,
+        name: &str,
+        parse: Parse<T>,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<T> {
         Some(self.text(name, diagnostics)?.read(parse, diagnostics)?.value)
     }
 
@@ -180,8 +207,11 @@ impl<'a> Section<'a> {
         bounds: RangeInclusive<i64>,
         diagnostics: &mut Diagnostics,
     ) -> Option<Spanned<i64>> {
-        let help = |value: &Value| Some(format!("write {name} = {}", value.as_str()?.trim().parse::<i64>().ok()?));
-        let number = self.typed_with_help(name, "an integer", Value::as_integer, help, diagnostics)?;
+        let help = |value: &Value| {
+            Some(format!("write {name} = {}", value.as_str()?.trim().parse::<i64>().ok()?))
+        };
+        let number =
+            self.typed_with_help(name, "an integer", Value::as_integer, help, diagnostics)?;
         if !bounds.contains(&number.value) {
             let message = match *bounds.end() {
                 i64::MAX => format!("`{name}` must be at least {}", bounds.start()),
@@ -212,23 +242,43 @@ impl<'a> Section<'a> {
         Some(Some(*value))
     }
 
-    pub(super) fn boolean(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<bool>> {
+    pub(super) fn boolean(
+        &self,
+        name: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<bool>> {
         self.typed(name, "true or false", Value::as_bool, diagnostics)
     }
 
-    pub(super) fn duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<Duration>> {
+    pub(super) fn duration(
+        &self,
+        name: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<Duration>> {
         self.time(name, "2s", expression::duration, diagnostics)
     }
 
     /// Reads a string with a unit of time.
-    fn time<T>(&self, name: &str, example: &str, parse: Parse<T>, diagnostics: &mut Diagnostics) -> Option<Spanned<T>> {
-        let help = |_: &Value| Some(format!("write a string with a unit, for example {name} = \"{example}\""));
+    fn time<T>(
+        &self,
+        name: &str,
+        example: &str,
+        parse: Parse<T>,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<T>> {
+        let help = |_: &Value| {
+            Some(format!("write a string with a unit, for example {name} = \"{example}\""))
+        };
         let text = self.typed_with_help(name, "a duration", Value::as_str, help, diagnostics)?;
         text_at(text.value, text.span, self.file).read(parse, diagnostics)
     }
 
     /// Reads a range such as `"2s..6s"`, or one duration for both ends.
-    pub(super) fn durations(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<(Duration, Duration)>> {
+    pub(super) fn durations(
+        &self,
+        name: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<(Duration, Duration)>> {
         self.time(name, "2s", quantity::durations, diagnostics)
     }
 
@@ -247,12 +297,20 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a signed duration as milliseconds.
-    pub(super) fn shift_ms(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<i64>> {
+    pub(super) fn shift_ms(
+        &self,
+        name: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<i64>> {
         self.time(name, "-720h", expression::shift_ms, diagnostics)
     }
 
     /// Reads a duration that is not zero.
-    pub(super) fn positive_duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<Duration>> {
+    pub(super) fn positive_duration(
+        &self,
+        name: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<Duration>> {
         let duration = self.duration(name, diagnostics)?;
         if duration.value.is_zero() {
             diagnostics.add(&duration.span, format!("`{name}` must be longer than nothing"));
@@ -262,18 +320,29 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a required string. `example` is a valid value for the help.
-    pub(super) fn needed_text(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> Option<Text> {
+    pub(super) fn needed_text(
+        &self,
+        name: &str,
+        example: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Text> {
         self.require(name, &format!("\"{example}\""), diagnostics);
         self.text(name, diagnostics)
     }
 
     /// Reads a required duration that is not zero. `example` is a valid value for the help.
-    pub(super) fn needed_duration(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> Option<Duration> {
+    pub(super) fn needed_duration(
+        &self,
+        name: &str,
+        example: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Duration> {
         self.require(name, &format!("\"{example}\""), diagnostics);
         self.positive_duration(name, diagnostics).map(|duration| duration.value)
     }
 
-    /// Reads an optional key with `read`. Returns `Some(None)` if the key is absent, and `None` if its value is wrong.
+    /// Reads an optional key with `read`. Returns `Some(None)` if the key is absent, and `None` if
+    /// its value is wrong.
     pub(super) fn optional<T>(
         &self,
         read: impl Fn(&Section<'a>, &str, &mut Diagnostics) -> Option<T>,
@@ -297,12 +366,22 @@ impl<'a> Section<'a> {
     }
 
     /// Reads the elements of an array.
-    pub(super) fn array(&self, name: &str, expected: &str, diagnostics: &mut Diagnostics) -> Option<Vec<&'a Value>> {
+    pub(super) fn array(
+        &self,
+        name: &str,
+        expected: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Vec<&'a Value>> {
         Some(self.typed(name, expected, Value::as_array, diagnostics)?.value.iter().collect())
     }
 
     /// Reads a table or an inline table.
-    pub(super) fn table(&self, name: &str, what: &str, diagnostics: &mut Diagnostics) -> Option<Section<'a>> {
+    pub(super) fn table(
+        &self,
+        name: &str,
+        what: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Section<'a>> {
         let item = self.table.get(name)?;
         let span = self.key_span(name, item);
         let Some(table) = item.as_table_like() else {
@@ -320,12 +399,19 @@ impl<'a> Section<'a> {
         let Some(item) = self.table.get(name) else { return Vec::new() };
         let key_span = self.key_span(name, item);
         let section = |table: &'a dyn TableLike, span: Option<Range<usize>>| {
-            Section::new(table, &what, first_line(span.unwrap_or_else(|| key_span.clone()), self.file), self.file)
+            Section::new(
+                table,
+                &what,
+                first_line(span.unwrap_or_else(|| key_span.clone()), self.file),
+                self.file,
+            )
         };
         if let Some(tables) = item.as_array_of_tables() {
             return tables.iter().map(|table| section(table, table.span())).collect();
         }
-        let inline = item.as_array().map(|array| array.iter().map(Value::as_inline_table).collect::<Option<Vec<_>>>());
+        let inline = item
+            .as_array()
+            .map(|array| array.iter().map(Value::as_inline_table).collect::<Option<Vec<_>>>());
         if let Some(Some(tables)) = inline {
             return tables.into_iter().map(|table| section(table, table.span())).collect();
         }
@@ -335,24 +421,34 @@ impl<'a> Section<'a> {
         Vec::new()
     }
 
-    /// Every key of a free table with its item, dotted keys joined: `min.insync.replicas = 2` is the same as
-    /// `"min.insync.replicas" = 2`.
+    /// Every key of a free table with its item, dotted keys joined: `min.insync.replicas = 2` is
+    /// the same as `"min.insync.replicas" = 2`.
     pub(super) fn entries(&self) -> Vec<Entry<'a>> {
         let mut entries = Vec::new();
         self.collect("", None, self.table, &mut entries);
         entries
     }
 
-    fn collect(&self, prefix: &str, from: Option<usize>, table: &'a dyn TableLike, entries: &mut Vec<Entry<'a>>) {
+    fn collect(
+        &self,
+        prefix: &str,
+        from: Option<usize>,
+        table: &'a dyn TableLike,
+        entries: &mut Vec<Entry<'a>>,
+    ) {
         for (name, item) in table.iter() {
-            let span = table.key(name).and_then(toml_edit::Key::span).unwrap_or_else(|| self.span.clone());
+            let span =
+                table.key(name).and_then(toml_edit::Key::span).unwrap_or_else(|| self.span.clone());
             let start = from.unwrap_or(span.start);
             let path = if prefix.is_empty() { name.to_owned() } else { format!("{prefix}.{name}") };
             match item.as_table_like().filter(|inner| inner.is_dotted()) {
                 Some(inner) => self.collect(&path, Some(start), inner, entries),
                 None => {
                     let span = start.min(span.start)..span.end;
-                    let quoted = self.file.get(span.start..span.end).is_some_and(|raw| raw.len() == path.len() + 2);
+                    let quoted = self
+                        .file
+                        .get(span.start..span.end)
+                        .is_some_and(|raw| raw.len() == path.len() + 2);
                     let content_at = Some(if quoted { span.start + 1 } else { span.start });
                     entries.push(Entry { key: Text { value: path, span, content_at }, item });
                 }
@@ -373,8 +469,10 @@ impl<'a> Entry<'a> {
 }
 
 pub(super) fn text_at(text: &str, span: Range<usize>, file: &str) -> Text {
-    // If the file has exactly the content between plain quotes, offsets in the value map to offsets in the file.
-    let content_at = file.get(span.start + 1..span.end.saturating_sub(1)).filter(|raw| *raw == text);
+    // If the file has exactly the content between plain quotes, offsets in the value map to offsets
+    // in the file.
+    let content_at =
+        file.get(span.start + 1..span.end.saturating_sub(1)).filter(|raw| *raw == text);
     let content_at = content_at.map(|_| span.start + 1);
     Text { value: text.to_owned(), span, content_at }
 }

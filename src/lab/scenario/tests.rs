@@ -36,7 +36,10 @@ fn acks_of(variant: &Variant) -> Vec<Acks> {
 fn acks_is_an_axis_unless_every_producer_sets_it() {
     let scenario = read(&[TOPIC, PRODUCE]);
     assert_eq!(labels(&scenario), ["acks=0", "acks=1", "acks=all"]);
-    assert_eq!(scenario.variants.iter().flat_map(acks_of).collect::<Vec<_>>(), [Acks::Zero, Acks::One, Acks::All]);
+    assert_eq!(
+        scenario.variants.iter().flat_map(acks_of).collect::<Vec<_>>(),
+        [Acks::Zero, Acks::One, Acks::All]
+    );
 
     let scenario = read(&[TOPIC, PRODUCE, "acks = \"1\"\n"]);
     assert_eq!(labels(&scenario), ["-"]);
@@ -49,7 +52,8 @@ fn acks_is_an_axis_unless_every_producer_sets_it() {
 
 #[test]
 fn the_first_axis_varies_slowest() {
-    let matrix = "[matrix]\n\"min.insync.replicas\" = [1, 2]\nunclean.leader.election.enable = [true, false]\n";
+    let matrix = "[matrix]\n\"min.insync.replicas\" = [1, 2]\n\
+         unclean.leader.election.enable = [true, false]\n";
     let scenario = read(&[TOPIC, matrix, PRODUCE, "acks = \"all\"\n"]);
     assert_eq!(
         labels(&scenario),
@@ -63,7 +67,9 @@ fn the_first_axis_varies_slowest() {
     let set: Vec<_> = scenario
         .variants
         .iter()
-        .map(|v| (v.cluster.config.min_insync_replicas, v.cluster.config.unclean_leader_election_enable))
+        .map(|v| {
+            (v.cluster.config.min_insync_replicas, v.cluster.config.unclean_leader_election_enable)
+        })
         .collect();
     assert_eq!(set, [(1, true), (1, false), (2, true), (2, false)]);
 }
@@ -90,29 +96,47 @@ fn what_is_left_out_has_the_documented_default() {
     assert_eq!((scenario.title.as_str(), scenario.seed, scenario.duration), ("A claim.", 1, None));
     let variant = &scenario.variants[0];
     assert_eq!(variant.cluster.brokers, 3);
-    let latency = Latency::Uniform { min: Duration::from_micros(300), max: Duration::from_millis(2) };
+    let latency =
+        Latency::Uniform { min: Duration::from_micros(300), max: Duration::from_millis(2) };
     assert_eq!(variant.cluster.link, LinkModel { latency, ..LinkModel::default() });
     assert_eq!((variant.topics[0].partitions, variant.topics[0].replication_factor), (1, 3));
-    let Workload::Produce { name, load, start, config, .. } = &variant.workloads[0] else { panic!("it produces") };
-    assert_eq!((name.as_str(), config.client_id.as_str(), *start), ("producer-1", "producer-1", Duration::ZERO));
+    let Workload::Produce { name, load, start, config, .. } = &variant.workloads[0] else {
+        panic!("it produces")
+    };
+    assert_eq!(
+        (name.as_str(), config.client_id.as_str(), *start),
+        ("producer-1", "producer-1", Duration::ZERO)
+    );
     assert_eq!(*load, ProduceLoad::plain(load.records, None));
 }
 
 #[test]
 fn defects_are_the_clusters_or_an_axis_whose_values_may_join_several() {
-    let fixed = read(&["[cluster]\ndefects = [\"isr-no-leso\", \"truncate-to-hw\"]\n", TOPIC, PRODUCE]);
+    let fixed =
+        read(&["[cluster]\ndefects = [\"isr-no-leso\", \"truncate-to-hw\"]\n", TOPIC, PRODUCE]);
     assert_eq!(fixed.variants[0].cluster.defects.to_string(), "truncate-to-hw+isr-no-leso");
     let axis = read(&[
         TOPIC,
         PRODUCE,
         "[matrix]\nacks = [\"all\"]\ndefects = [\"none\", \"isr-no-leso+truncate-to-hw\"]\n",
-        "[expect]\n\"defects=isr-no-leso+truncate-to-hw\" = { lost = \"> 0\" }\n\"defects=none\" = { lost = 0 }",
+        "[expect]\n\"defects=isr-no-leso+truncate-to-hw\" = { lost = \"> 0\" }\n\
+         \"defects=none\" = { lost = 0 }",
     ]);
-    assert_eq!(labels(&axis), ["acks=all,defects=none", "acks=all,defects=truncate-to-hw+isr-no-leso"]);
+    assert_eq!(
+        labels(&axis),
+        ["acks=all,defects=none", "acks=all,defects=truncate-to-hw+isr-no-leso"]
+    );
     let [none, both] = &axis.variants[..] else { panic!("two variants") };
     assert!(none.cluster.defects.is_empty());
-    assert!(both.cluster.defects.has(Defect::TruncateToHw) && both.cluster.defects.has(Defect::IsrNoLeso));
-    assert_eq!((none.expect.len(), both.expect.len()), (1, 1), "a selector may name the defects in any order");
+    assert!(
+        both.cluster.defects.has(Defect::TruncateToHw)
+            && both.cluster.defects.has(Defect::IsrNoLeso)
+    );
+    assert_eq!(
+        (none.expect.len(), both.expect.len()),
+        (1, 1),
+        "a selector may name the defects in any order"
+    );
 }
 
 #[test]
@@ -175,11 +199,17 @@ target = "orders-0"
     assert_eq!(
         faults[1].action,
         Action::Network(NetworkAction::Partition {
-            groups: vec![vec![Target::SameAs(1)], vec![Target::Follower("orders-0".into(), None), Target::Controller]],
+            groups: vec![
+                vec![Target::SameAs(1)],
+                vec![Target::Follower("orders-0".into(), None), Target::Controller]
+            ],
             one_way: true
         })
     );
-    assert_eq!(faults[3].action, Action::Admin(AdminAction::ElectPreferred { of: "orders-0".into() }));
+    assert_eq!(
+        faults[3].action,
+        Action::Admin(AdminAction::ElectPreferred { of: "orders-0".into() })
+    );
     let texts: Vec<_> = faults.iter().map(|fault| fault.text.1.as_str()).collect();
     assert_eq!(
         texts,
@@ -195,13 +225,15 @@ target = "orders-0"
 
 #[test]
 fn expectations_apply_to_the_variants_that_they_select() {
-    let expect =
-        "[expect]\n\"*\" = { sent = 500 }\n\"acks=1\" = { lost-write = \"> 0\" }\n\"acks=-1\" = { unseen = 0 }\n";
+    let expect = "[expect]\n\"*\" = { sent = 500 }\n\"acks=1\" = { lost-write = \"> 0\" }\n\
+         \"acks=-1\" = { unseen = 0 }\n";
     let scenario = read(&[TOPIC, PRODUCE, expect]);
     let metrics: Vec<Vec<&str>> = scenario
         .variants
         .iter()
-        .map(|variant| variant.expect.iter().map(|expectation| expectation.metric.as_str()).collect())
+        .map(|variant| {
+            variant.expect.iter().map(|expectation| expectation.metric.as_str()).collect()
+        })
         .collect();
     assert_eq!(metrics, [vec!["sent"], vec!["sent", "lost-write"], vec!["sent", "unseen"]]);
     let lost = &scenario.variants[1].expect[1];
@@ -212,7 +244,8 @@ fn expectations_apply_to_the_variants_that_they_select() {
 fn an_expectation_can_name_a_topic_and_is_rendered_with_it() {
     let expect = "[expect]\n\"*\" = { gone = \"> 0\" }\n\"acks=1, topic=orders\" = { gone = 0 }\n";
     let scenario = read(&[TOPIC, PRODUCE, expect]);
-    let topics = |variant: &Variant| variant.expect.iter().map(|of| of.topic.clone()).collect::<Vec<_>>();
+    let topics =
+        |variant: &Variant| variant.expect.iter().map(|of| of.topic.clone()).collect::<Vec<_>>();
     assert_eq!(topics(&scenario.variants[0]), [None]);
     assert_eq!(topics(&scenario.variants[1]), [None, Some("orders".to_owned())]);
     let again = parse("again", "again.toml", &render(&scenario, &[])).unwrap();
@@ -233,7 +266,12 @@ fn keys_in(text: &str) -> std::collections::BTreeSet<&str> {
 fn the_reader_has_the_defaults_of_the_catalogue() {
     let member = "[[workload]]\nkind = \"consume\"\ntopic = \"orders\"\ngroup = \"billing\"\n";
     let text = render(&read(&[TOPIC, PRODUCE, "acks = \"all\"\n", member]), &[]);
-    assert_eq!(text, format!("# A claim.\n\n[cluster]\nbrokers = 3\n\n{TOPIC}\n{PRODUCE}acks = \"all\"\n\n{member}"));
+    assert_eq!(
+        text,
+        format!(
+            "# A claim.\n\n[cluster]\nbrokers = 3\n\n{TOPIC}\n{PRODUCE}acks = \"all\"\n\n{member}"
+        )
+    );
 }
 
 #[test]
@@ -253,15 +291,18 @@ fn each_action_and_each_target_is_accepted() {
     for target in targets {
         assert!(TARGETS.iter().any(|name| target.starts_with(name)));
         let fault = format!(
-            "[[fault]]\nat = \"1s\"\ndo = \"crash\"\ntarget = \"broker(2)\"\n[[fault]]\nat = \"2s\"\ndo = \"isolate\"\n\
+            "[[fault]]\nat = \"1s\"\ndo = \"crash\"\ntarget = \"broker(2)\"\n[[fault]]\n\
+             at = \"2s\"\ndo = \"isolate\"\n\
              target = \"{target}\"\n"
         );
         read(&[racks, TOPIC, PRODUCE, &fault]);
     }
     for entry in entries() {
         let Entry { name: action, needed, optional, .. } = entry;
-        // The fault gets all its keys, except one of each pair of alternatives: `for` or `count`, `byte` or `field`.
-        let is_one_of_two = |key: &str| (key == "for" && optional.contains(&"count")) || key == "byte";
+        // The fault gets all its keys, except one of each pair of alternatives: `for` or `count`,
+        // `byte` or `field`.
+        let is_one_of_two =
+            |key: &str| (key == "for" && optional.contains(&"count")) || key == "byte";
         let keys = needed.iter().chain(*optional).filter(|key| !is_one_of_two(key));
         let value = |key: &str| match key {
             "target" if action.ends_with("-broker") => "\"broker(1)\"",
@@ -272,12 +313,17 @@ fn each_action_and_each_target_is_accepted() {
             "target" if *action == "bit-rot" => "'file(1, \"orders-0/*.log\")'",
             "target" if entry.is_of_disks() => "\"disk(leader(orders-0))\"",
             "target" => "\"broker(1)\"",
-            other => catalogue::FAULT.keys.iter().find(|key| key.name == other).map_or("", |key| key.example),
+            other => catalogue::FAULT
+                .keys
+                .iter()
+                .find(|key| key.name == other)
+                .map_or("", |key| key.example),
         };
         let rest: String = keys.map(|key| format!("{key} = {}\n", value(key))).collect();
         let fault = format!("[[fault]]\nat = \"1s\"\ndo = \"{action}\"\n{rest}");
         // `create-topic` needs a deleted topic that no client creates again.
-        let config = "[cluster]\nbrokers = 4\nlog-dirs = 2\n[cluster.config]\n\"kraft.version\" = 1\n\
+        let config = "[cluster]\nbrokers = 4\nlog-dirs = 2\n[cluster.config]\n\
+                      \"kraft.version\" = 1\n\
                       \"auto.create.topics.enable\" = false\n";
         let deletion = "[[fault]]\nat = \"1s\"\ndo = \"delete-topic\"\ntarget = \"orders\"\n";
         let member = "[[workload]]\nkind = \"consume\"\ntopic = \"orders\"\ngroup = \"billing\"\n";
@@ -288,7 +334,10 @@ fn each_action_and_each_target_is_accepted() {
         let text = render(&scenario, &[]);
         let table = text.split("[[fault]]").nth(1).expect("the fault is written");
         assert_eq!(keys_in(table), keys_in(&fault), "the catalogue lacks a value of `{action}`");
-        assert_eq!(read(&[&text]).variants[0].faults[0].action, scenario.variants[0].faults[0].action);
+        assert_eq!(
+            read(&[&text]).variants[0].faults[0].action,
+            scenario.variants[0].faults[0].action
+        );
     }
 }
 
@@ -330,15 +379,23 @@ target = "broker(1)"
 config = { "replica.lag.time.max.ms" = 1000 }
 "#;
     let scenario = read(&["[cluster]\nracks = [\"a\", \"a\", \"b\"]\n", TOPIC, PRODUCE, faults]);
-    let [delay, flap, late, step, restart] = scenario.variants[0].faults.as_slice() else { panic!("five faults") };
+    let [delay, flap, late, step, restart] = scenario.variants[0].faults.as_slice() else {
+        panic!("five faults")
+    };
     let ms = Duration::from_millis;
     let links = |from, to| Links { from, to, both_ways: false };
     let rack = links(Target::Rack("a".into()), Target::Machines);
-    assert_eq!(delay.action, Action::Network(NetworkAction::Delay { links: rack, by: ms(5), jitter: ms(2) }));
+    assert_eq!(
+        delay.action,
+        Action::Network(NetworkAction::Delay { links: rack, by: ms(5), jitter: ms(2) })
+    );
     let cycle = Cycle { period: ms(2_000), duty: Ppm(250_000), count: Some(3) };
     assert_eq!(
         flap.action,
-        Action::Network(NetworkAction::Flap { links: links(Target::Broker(1), Target::Brokers), cycle })
+        Action::Network(NetworkAction::Flap {
+            links: links(Target::Broker(1), Target::Brokers),
+            cycle
+        })
     );
     let messages = Messages {
         request: ("AlterPartition".into(), 56),
@@ -347,11 +404,15 @@ config = { "replica.lag.time.max.ms" = 1000 }
         to: Some(Target::Leader("orders-0".into())),
         count: Some(1),
     };
-    assert_eq!(late.action, Action::Network(NetworkAction::DelayMessage { messages, by: ms(8_000) }));
+    assert_eq!(
+        late.action,
+        Action::Network(NetworkAction::DelayMessage { messages, by: ms(8_000) })
+    );
     assert_eq!(step.action, Action::Clock(ClockAction::Step { by_ns: -600_000_000_000 }));
     let config = [("replica.lag.time.max.ms".to_owned(), "1000".to_owned())].into();
     assert_eq!(restart.action, Action::Process(ProcessAction::Restart { config }));
-    let texts: Vec<_> = scenario.variants[0].faults.iter().map(|fault| fault.text.1.as_str()).collect();
+    let texts: Vec<_> =
+        scenario.variants[0].faults.iter().map(|fault| fault.text.1.as_str()).collect();
     assert_eq!(
         texts,
         [
@@ -387,22 +448,40 @@ drift = "200ppm"
     let cluster = &scenario.variants[0].cluster;
     let (min, mean) = (Duration::from_micros(200), Duration::from_millis(1));
     assert_eq!(cluster.link.latency, Latency::Exponential { min, mean });
-    assert_eq!((cluster.link.bandwidth, cluster.event_cost), (Some(125_000_000), Duration::from_micros(20)));
+    assert_eq!(
+        (cluster.link.bandwidth, cluster.event_cost),
+        (Some(125_000_000), Duration::from_micros(20))
+    );
     assert_eq!((cluster.racks.join(""), cluster.rack_aware), ("abb".to_owned(), false));
-    let links = Links { from: Target::Rack("b".into()), to: Target::Client("producer-1".into()), both_ways: true };
+    let links = Links {
+        from: Target::Rack("b".into()),
+        to: Target::Client("producer-1".into()),
+        both_ways: true,
+    };
     let latency = Some(Latency::Fixed(Duration::from_millis(40)));
     assert_eq!(
         cluster.links,
-        [LinkSetting { links, latency, jitter: None, bandwidth: None, loss: None, forgets_idle: None }]
+        [LinkSetting {
+            links,
+            latency,
+            jitter: None,
+            bandwidth: None,
+            loss: None,
+            forgets_idle: None
+        }]
     );
-    let clock = ClockSetting { target: Target::Controller, offset_ns: -2_000_000_000, drift_ppm: 200 };
+    let clock =
+        ClockSetting { target: Target::Controller, offset_ns: -2_000_000_000, drift_ppm: 200 };
     assert_eq!(cluster.clocks, [clock]);
 }
 
 #[test]
 fn a_line_for_editors_may_come_before_the_claim() {
     let text = format!("#:schema ../schema.json\n# A claim.\n{TOPIC}{PRODUCE}");
-    assert_eq!(parse("test", "test.toml", &text).map(|s| s.title).ok().as_deref(), Some("A claim."));
+    assert_eq!(
+        parse("test", "test.toml", &text).map(|s| s.title).ok().as_deref(),
+        Some("A claim.")
+    );
 }
 
 #[test]
@@ -412,8 +491,17 @@ fn every_shipped_scenario_is_a_claim_that_can_be_run() {
     for file in files {
         let scenario = load(&file).unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
         assert!(!scenario.variants.is_empty(), "{}", scenario.name);
-        assert!(scenario.variants.iter().any(|variant| !variant.expect.is_empty()), "{} claims nothing", scenario.name);
-        assert!(scenario.name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c)));
+        assert!(
+            scenario.variants.iter().any(|variant| !variant.expect.is_empty()),
+            "{} claims nothing",
+            scenario.name
+        );
+        assert!(
+            scenario
+                .name
+                .chars()
+                .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c))
+        );
     }
 }
 
@@ -473,14 +561,19 @@ target = "fault(1)"
 
 proptest::proptest! {
     #[test]
-    fn no_damage_to_a_file_is_beyond_an_error(cut in 0..WHOLE.len(), length in 0_usize..40, patch in "[ -~é\n]{0,6}") {
+    fn no_damage_to_a_file_is_beyond_an_error(
+        cut in 0..WHOLE.len(),
+        length in 0_usize..40,
+        patch in "[ -~é\n]{0,6}"
+    ) {
         let from = WHOLE.floor_char_boundary(cut);
         let to = WHOLE.floor_char_boundary((from + length).min(WHOLE.len())).max(from);
         let text = format!("{}{patch}{}", &WHOLE[..from], &WHOLE[to..]);
         if let Err(error) = parse("test", "test.toml", &text) {
             assert!(!error.diagnostics.is_empty());
             for diagnostic in &error.diagnostics {
-                assert!(error.render(false, 80).contains(diagnostic.message.split_whitespace().next().unwrap()));
+                assert!(error.render(false, 80)
+                    .contains(diagnostic.message.split_whitespace().next().unwrap()));
             }
         }
     }
@@ -490,9 +583,12 @@ proptest::proptest! {
 fn every_fault_is_used_by_a_scenario() {
     let files = find_files(&[PathBuf::from(SCENARIOS)]).expect("scenarios are shipped");
     let files = files.iter().filter(|path| !path.starts_with(Path::new(SCENARIOS).join("found")));
-    let texts: Vec<String> = files.map(|path| std::fs::read_to_string(path).expect("a text")).collect();
-    let is_used = |action: &str| texts.iter().any(|text| text.contains(&format!("do = \"{action}\"")));
-    let unused: Vec<&str> = entries().map(|entry| entry.name).filter(|action| !is_used(action)).collect();
+    let texts: Vec<String> =
+        files.map(|path| std::fs::read_to_string(path).expect("a text")).collect();
+    let is_used =
+        |action: &str| texts.iter().any(|text| text.contains(&format!("do = \"{action}\"")));
+    let unused: Vec<&str> =
+        entries().map(|entry| entry.name).filter(|action| !is_used(action)).collect();
     assert!(unused.is_empty() && !is_used("no-such-fault"), "{unused:?}");
 }
 
@@ -500,7 +596,8 @@ fn every_fault_is_used_by_a_scenario() {
 fn a_command_is_named_after_its_script_and_is_rendered_with_all_its_keys() {
     let command = "[[workload]]\nkind = \"application\"\ntopic = \"orders\"\n\
         command = [\"python\", \"-u\", \"app/billing.py\"]\n\
-                   environment = { MODE = 2 }\nprocessed = \"billed {value}\"\nprocessed-file = \"billed.txt\"\n\
+                   environment = { MODE = 2 }\nprocessed = \"billed {value}\"\n\
+        processed-file = \"billed.txt\"\n\
                    start = \"1s\"\n";
     let scenario = read(&["duration = \"5s\"\n", TOPIC, command]);
     let Variant { commands, workloads, .. } = &scenario.variants[0];

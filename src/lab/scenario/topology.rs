@@ -14,7 +14,9 @@ pub fn controllers(count: u32) -> Vec<String> {
 
 /// The broker and the controller of each node that has both roles.
 pub fn combined(variant: &Variant) -> Vec<(String, String)> {
-    let controllers = controllers(variant.cluster.controllers).into_iter().filter(|_| variant.cluster.is_combined);
+    let controllers = controllers(variant.cluster.controllers)
+        .into_iter()
+        .filter(|_| variant.cluster.is_combined);
     (1..).map(|id| machine_of(BrokerId(id))).zip(controllers).collect()
 }
 
@@ -34,8 +36,11 @@ pub fn whole_nodes(mut machines: Vec<String>, combined: &[(String, String)]) -> 
 pub fn machines(variant: &Variant) -> BTreeMap<String, MachineModel> {
     let Cluster { event_cost, disk, writeback, .. } = variant.cluster;
     let load = Load { event_cost, drain: None };
-    let server = MachineModel { load, disk, writeback, has_been_up: true, ..MachineModel::default() };
-    let servers = names(&Target::Brokers, variant).into_iter().chain(controllers(variant.cluster.controllers));
+    let server =
+        MachineModel { load, disk, writeback, has_been_up: true, ..MachineModel::default() };
+    let servers = names(&Target::Brokers, variant)
+        .into_iter()
+        .chain(controllers(variant.cluster.controllers));
     let mut models: BTreeMap<String, MachineModel> = servers.map(|name| (name, server)).collect();
     for clock in &variant.cluster.clocks {
         for name in whole_nodes(names(&clock.target, variant), &combined(variant)) {
@@ -47,18 +52,23 @@ pub fn machines(variant: &Variant) -> BTreeMap<String, MachineModel> {
     models
 }
 
-/// The controllers with a machine of their own and the clients that are in a rack, each with that rack.
+/// The controllers with a machine of their own and the clients that are in a rack, each with that
+/// rack.
 pub fn others_in_racks(cluster: &Cluster) -> Vec<(String, &str)> {
-    let controllers =
-        controllers(cluster.controllers).into_iter().zip(cluster.controller_racks.iter().map(String::as_str));
-    controllers.chain(cluster.client_racks.iter().map(|(client, rack)| (client.clone(), rack.as_str()))).collect()
+    let controllers = controllers(cluster.controllers)
+        .into_iter()
+        .zip(cluster.controller_racks.iter().map(String::as_str));
+    controllers
+        .chain(cluster.client_racks.iter().map(|(client, rack)| (client.clone(), rack.as_str())))
+        .collect()
 }
 
 /// Each machine that is in a rack or reads from one, with that rack.
 pub fn racks(variant: &Variant) -> Vec<(String, &str)> {
     let racks = || variant.cluster.racks.iter().map(String::as_str);
     let controllers = combined(variant).into_iter().map(|(_, controller)| controller);
-    let consumers = variant.consumers().map(|(name, config, _)| (name.clone(), config.client_rack.as_str()));
+    let consumers =
+        variant.consumers().map(|(name, config, _)| (name.clone(), config.client_rack.as_str()));
     let consumers = consumers.filter(|(_, rack)| !rack.is_empty());
     names(&Target::Brokers, variant)
         .into_iter()
@@ -71,12 +81,15 @@ pub fn racks(variant: &Variant) -> Vec<(String, &str)> {
 
 /// Returns the machines that a target means during the whole run. A role means none.
 pub fn names(target: &Target, variant: &Variant) -> Vec<String> {
-    let broker = |id: u32| machine_of(BrokerId(i32::try_from(id).expect("a scenario has few brokers")));
+    let broker =
+        |id: u32| machine_of(BrokerId(i32::try_from(id).expect("a scenario has few brokers")));
     let brokers = || (1..=variant.cluster.brokers).map(broker);
     match target {
         Target::Broker(id) => vec![broker(*id)],
         Target::Brokers => brokers().collect(),
-        Target::ControllerNode(id) => vec![controllers(variant.cluster.controllers)[*id as usize - 1].clone()],
+        Target::ControllerNode(id) => {
+            vec![controllers(variant.cluster.controllers)[*id as usize - 1].clone()]
+        }
         Target::Controller | Target::Controllers => controllers(variant.cluster.controllers),
         Target::Client(name) => vec![name.clone()],
         Target::Rack(rack) => {
@@ -109,18 +122,30 @@ pub fn names(target: &Target, variant: &Variant) -> Vec<String> {
 pub fn links(variant: &Variant) -> BTreeMap<(String, String), LinkModel> {
     let mut models: BTreeMap<(String, String), LinkModel> = BTreeMap::new();
     let (nodes, racks) = (combined(variant), racks(variant));
-    let far =
-        LinkModel { latency: variant.cluster.link.latency.plus(variant.cluster.rack_latency), ..variant.cluster.link };
+    let far = LinkModel {
+        latency: variant.cluster.link.latency.plus(variant.cluster.rack_latency),
+        ..variant.cluster.link
+    };
     for (from, own) in &racks {
         let others = racks.iter().filter(|(_, rack)| rack != own);
         models.extend(others.map(|(to, _)| ((from.clone(), to.clone()), far)));
     }
     models.extend(variant.mirror.iter().flat_map(|mirror| mirror.links(variant)));
     for setting in &variant.cluster.links {
-        let LinkSetting { links: Links { from, to, both_ways }, latency, jitter, bandwidth, loss, forgets_idle } =
-            setting;
-        let (from, to) = (whole_nodes(names(from, variant), &nodes), whole_nodes(names(to, variant), &nodes));
-        let pairs = from.iter().flat_map(|a| to.iter().map(move |b| (a.clone(), b.clone()))).filter(|(a, b)| a != b);
+        let LinkSetting {
+            links: Links { from, to, both_ways },
+            latency,
+            jitter,
+            bandwidth,
+            loss,
+            forgets_idle,
+        } = setting;
+        let (from, to) =
+            (whole_nodes(names(from, variant), &nodes), whole_nodes(names(to, variant), &nodes));
+        let pairs = from
+            .iter()
+            .flat_map(|a| to.iter().map(move |b| (a.clone(), b.clone())))
+            .filter(|(a, b)| a != b);
         let directed: Vec<(String, String)> = if *both_ways {
             pairs.flat_map(|(a, b)| [(a.clone(), b.clone()), (b, a)]).collect()
         } else {

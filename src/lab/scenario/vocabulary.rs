@@ -12,7 +12,8 @@ pub const PAST: &str = "past";
 /// The values of `arrivals`, each with whether records arrive at random.
 pub const ARRIVALS: &[(&str, bool)] = &[("even", false), ("random", true)];
 /// The values of `format`.
-pub const VALUE_FORMATS: &[(&str, ValueFormat)] = &[("number", ValueFormat::Number), ("json", ValueFormat::Json)];
+pub const VALUE_FORMATS: &[(&str, ValueFormat)] =
+    &[("number", ValueFormat::Number), ("json", ValueFormat::Json)];
 /// The values of `seek-to` that are not times.
 pub const SEEKS: &[(&str, SeekTo)] = &[("beginning", SeekTo::Beginning), ("end", SeekTo::End)];
 /// The values of a member's `on-error`.
@@ -40,7 +41,8 @@ pub const ENDINGS: &[(&str, EndingKind)] =
 /// Keys that every `[[fault]]` may have.
 pub const START_KEYS: &[&str] = &["do", "at", "when", "after"];
 /// Values of `direction` in `[[fault]]`.
-pub const DIRECTIONS: &[(&str, Direction)] = &[("request", Direction::Request), ("response", Direction::Response)];
+pub const DIRECTIONS: &[(&str, Direction)] =
+    &[("request", Direction::Request), ("response", Direction::Response)];
 /// The kinds of targets.
 pub const TARGETS: &[&str] = &[
     "broker",
@@ -96,6 +98,9 @@ pub(crate) fn name_of<T: PartialEq>(table: &[(&'static str, T)], value: &T) -> &
 }
 
 /// The same for a table that names only some values.
-pub(crate) fn name_in<T: PartialEq>(table: &[(&'static str, T)], value: &T) -> Option<&'static str> {
+pub(crate) fn name_in<T: PartialEq>(
+    table: &[(&'static str, T)],
+    value: &T,
+) -> Option<&'static str> {
     table.iter().find(|(_, named)| named == value).map(|(name, _)| *name)
 }

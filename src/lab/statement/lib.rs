@@ -1,7 +1,7 @@
 //! Statements about a run, as values without prose, and the one table that gives their [`words`].
 //!
-//! `faultline-explain` makes the statements, and checks each against the events. This crate does not depend on the
-//! trace, so a sentence can say nothing that is not in its statement.
+//! `faultline-explain` makes the statements, and checks each against the events. This crate does
+//! not depend on the trace, so a sentence can say nothing that is not in its statement.
 
 mod terms;
 pub mod words;
@@ -40,7 +40,8 @@ pub struct Anchor {
 pub enum Role {
     /// The harm that the story is about.
     Subject,
-    /// A link of the chain from a fault, a setting or an act of the application to the harm. The earliest comes first.
+    /// A link of the chain from a fault, a setting or an act of the application to the harm. The
+    /// earliest comes first.
     Cause,
     /// Another event in the life of the record.
     Step,
@@ -48,11 +49,22 @@ pub enum Role {
     Note,
 }
 
-/// What a statement says. "The machine" and "then" refer to its anchor, and a fact "without an anchor" has none.
+/// What a statement says. "The machine" and "then" refer to its anchor, and a fact "without an
+/// anchor" has none.
 ///
-/// A `record` is the value that identifies a record in the history. Faults count from 1. `from_ms` and `until_ms` count
-/// from the start of the workloads, and each time of an event is rounded down to such a millisecond before it is used.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr, strum::VariantNames)]
+/// A `record` is the value that identifies a record in the history. Faults count from 1. `from_ms`
+/// and `until_ms` count from the start of the workloads, and each time of an event is rounded down
+/// to such a millisecond before it is used.
+#[derive(
+    Clone,
+    PartialEq,
+    Eq,
+    Debug,
+    Serialize,
+    Deserialize,
+    strum::IntoStaticStr,
+    strum::VariantNames
+)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Fact {
@@ -79,20 +91,22 @@ pub enum Fact {
         partition: Name,
         record: u64,
     },
-    /// The restarted application continued with the record `from`, and had sent those below `reached` before.
+    /// The restarted application continued with the record `from`, and had sent those below
+    /// `reached` before.
     Resumed {
         from: u64,
         reached: u64,
     },
-    /// The send ended. The error is the trace's text, but a timeout has the name that the client's library gives it.
-    /// There is no error if the record was acknowledged or not awaited.
+    /// The send ended. The error is the trace's text, but a timeout has the name that the client's
+    /// library gives it. There is no error if the record was acknowledged or not awaited.
     SendEnded {
         partition: Name,
         record: u64,
         outcome: SendOutcome,
         error: Option<String>,
     },
-    /// The machine sent a batch to `broker`. Its previous one to that broker, for any partition, was `idle_ms` before.
+    /// The machine sent a batch to `broker`. Its previous one to that broker, for any partition,
+    /// was `idle_ms` before.
     Idle {
         broker: BrokerId,
         idle_ms: u64,
@@ -110,15 +124,16 @@ pub enum Fact {
         offset: i64,
         epoch: i32,
     },
-    /// Just after the anchor, exactly these brokers held the record that got this offset in this epoch. A copy that a
-    /// power loss destroys is gone from that power loss on.
+    /// Just after the anchor, exactly these brokers held the record that got this offset in this
+    /// epoch. A copy that a power loss destroys is gone from that power loss on.
     Held {
         partition: Name,
         offset: i64,
         epoch: i32,
         holders: Vec<BrokerId>,
     },
-    /// The machine lost its copy of that record. `holders` are those that were left, as in [`Fact::Held`].
+    /// The machine lost its copy of that record. `holders` are those that were left, as in
+    /// [`Fact::Held`].
     CopyLost {
         partition: Name,
         offset: i64,
@@ -126,28 +141,31 @@ pub enum Fact {
         how: Loss,
         holders: Vec<BrokerId>,
     },
-    /// Without an anchor: the record was sent, and in the whole run no leader appended it to this partition.
+    /// Without an anchor: the record was sent, and in the whole run no leader appended it to this
+    /// partition.
     NeverAppended {
         partition: Name,
         record: u64,
     },
-    /// Without an anchor: the record was sent, and the final read of the partition returned it or not. A partition of a
-    /// mirror's target has a name like `west/east.orders-0`.
+    /// Without an anchor: the record was sent, and the final read of the partition returned it or
+    /// not. A partition of a mirror's target has a name like `west/east.orders-0`.
     ReadBack {
         partition: Name,
         record: u64,
         is_read: bool,
     },
 
-    /// The fault began. `action` is its text in the scenario, and `machines` are the distinct targets of the event.
-    /// `until_ms` is its end, unless it has none or ended in the same millisecond.
+    /// The fault began. `action` is its text in the scenario, and `machines` are the distinct
+    /// targets of the event. `until_ms` is its end, unless it has none or ended in the same
+    /// millisecond.
     Fault {
         fault: usize,
         action: String,
         machines: Vec<String>,
         until_ms: Option<u64>,
     },
-    /// The fault hit a message. `name` is the error of a rejection, and otherwise the kind of request.
+    /// The fault hit a message. `name` is the error of a rejection, and otherwise the kind of
+    /// request.
     MessageHit {
         fault: usize,
         effect: MessageEffect,
@@ -160,7 +178,8 @@ pub enum Fact {
         how: Stop,
         fault: Option<usize>,
     },
-    /// The machine's process started. `is_healing` says that the test had ended all faults, and started it for that.
+    /// The machine's process started. `is_healing` says that the test had ended all faults, and
+    /// started it for that.
     Started {
         is_healing: bool,
     },
@@ -217,14 +236,16 @@ pub enum Fact {
         offset: i64,
     },
 
-    /// Without an anchor: strictly between these times, no producer got an acknowledgement from the partition.
+    /// Without an anchor: strictly between these times, no producer got an acknowledgement from the
+    /// partition.
     NoAcks {
         partition: Name,
         from_ms: u64,
         until_ms: u64,
     },
-    /// Without an anchor: the client's `Waited` events with this partition, reason, broker and error overlap the period
-    /// for `total_ms` in all. Such a wait is in progress at each end of the period.
+    /// Without an anchor: the client's `Waited` events with this partition, reason, broker and
+    /// error overlap the period for `total_ms` in all. Such a wait is in progress at each end of
+    /// the period.
     Waited {
         client: Name,
         partition: Option<Name>,
@@ -235,8 +256,9 @@ pub enum Fact {
         until_ms: u64,
         total_ms: u64,
     },
-    /// Without an anchor: in this period, with both ends, so many records were sent to the partition. So many were
-    /// `done`, which counts the processings by the group, or else the acknowledgements.
+    /// Without an anchor: in this period, with both ends, so many records were sent to the
+    /// partition. So many were `done`, which counts the processings by the group, or else the
+    /// acknowledgements.
     Pace {
         partition: Name,
         group: Option<Name>,
@@ -245,16 +267,16 @@ pub enum Fact {
         sent: u64,
         done: u64,
     },
-    /// Without an anchor: the scenario gives this link so many bytes a second. In the whole run, `longest_ms` is the
-    /// longest time for which that bandwidth kept a packet waiting.
+    /// Without an anchor: the scenario gives this link so many bytes a second. In the whole run,
+    /// `longest_ms` is the longest time for which that bandwidth kept a packet waiting.
     Saturated {
         from: Name,
         to: Name,
         bandwidth: u64,
         longest_ms: u64,
     },
-    /// Without an anchor: the history has `total` sends to the partition's topic. `sends` of them went to this
-    /// partition with this key, or without any.
+    /// Without an anchor: the history has `total` sends to the partition's topic. `sends` of them
+    /// went to this partition with this key, or without any.
     HotKey {
         partition: Name,
         key: Option<String>,
@@ -274,7 +296,8 @@ pub enum Fact {
         partition: Name,
         offset: i64,
     },
-    /// Without an anchor: the record was sent, and in the whole run no member of the group processed it.
+    /// Without an anchor: the record was sent, and in the whole run no member of the group
+    /// processed it.
     NeverProcessed {
         group: Name,
         partition: Name,
@@ -292,7 +315,8 @@ pub enum Fact {
         partition: Name,
         offset: i64,
     },
-    /// Before the anchor, no member of the group had got an acknowledgement for a commit beyond this offset.
+    /// Before the anchor, no member of the group had got an acknowledgement for a commit beyond
+    /// this offset.
     NotCommitted {
         group: Name,
         partition: Name,
@@ -326,7 +350,8 @@ pub enum Fact {
         partition: Name,
         offset: i64,
     },
-    /// The coordinator began a rebalance, or removed a member during one, for a reason that concerns `client`.
+    /// The coordinator began a rebalance, or removed a member during one, for a reason that
+    /// concerns `client`.
     Rebalanced {
         group: Name,
         client: String,
@@ -343,7 +368,8 @@ pub enum Fact {
     ReadFailed {
         error: String,
     },
-    /// A user's program did this. `number` is an offset (for a fetch the first one), an exit code, or an age in ms.
+    /// A user's program did this. `number` is an offset (for a fetch the first one), an exit code,
+    /// or an age in ms.
     Program {
         act: Act,
         partition: Option<Name>,
@@ -371,17 +397,18 @@ pub enum Fact {
         is_commit: bool,
         by: EndedBy,
     },
-    /// The leader appended a batch of a transaction at this offset. The next marker of its producer id in the partition
-    /// came at `until_ms`, or never in this run.
+    /// The leader appended a batch of a transaction at this offset. The next marker of its producer
+    /// id in the partition came at `until_ms`, or never in this run.
     TransactionOpen {
         partition: Name,
         offset: i64,
         until_ms: Option<u64>,
     },
 
-    /// Without an anchor: the scenario begins with this setting for a client, a topic, the mirror, or else the cluster.
-    /// `key` is its name in Java or in the scenario, and `text` is `name=value` as the client's library spells it.
-    /// It `is_unset` if that value is Java's `null`.
+    /// Without an anchor: the scenario begins with this setting for a client, a topic, the mirror,
+    /// or else the cluster. `key` is its name in Java or in the scenario, and `text` is
+    /// `name=value` as the client's library spells it. It `is_unset` if that value is Java's
+    /// `null`.
     Setting {
         owner: Option<Name>,
         key: String,
@@ -392,28 +419,30 @@ pub enum Fact {
     Rule {
         law: Law,
     },
-    /// Without an anchor: the judge's ruling. `allowed_by` is the serialized name of its `Cause`, and `help` the
-    /// command that describes a known defect. A bug may instead be known behaviour of `release`.
+    /// Without an anchor: the judge's ruling. `allowed_by` is the serialized name of its `Cause`,
+    /// and `help` the command that describes a known defect. A bug may instead be known behaviour
+    /// of `release`.
     Ruled {
         verdict: Verdict,
         allowed_by: Option<String>,
         help: Option<String>,
         release: Option<String>,
     },
-    /// Without an anchor: a check of the judge failed. `detail` is its breach or its evidence, in the judge's words.
-    /// `demand` is the sentence of a broken invariant.
+    /// Without an anchor: a check of the judge failed. `detail` is its breach or its evidence, in
+    /// the judge's words. `demand` is the sentence of a broken invariant.
     CheckFailed {
         check: String,
         detail: String,
         demand: Option<String>,
     },
-    /// Without an anchor: the chain of causes breaks here. `is_partial` says that later links are known.
+    /// Without an anchor: the chain of causes breaks here. `is_partial` says that later links are
+    /// known.
     Unknown {
         is_partial: bool,
     },
 
-    /// An experiment: the run has this amount of harm, and such harm recurs on so many seeds. `keeps_endings` says that
-    /// a workload ends or crashes a client in every trial.
+    /// An experiment: the run has this amount of harm, and such harm recurs on so many seeds.
+    /// `keeps_endings` says that a workload ends or crashes a client in every trial.
     Recurs {
         harm: String,
         amount: u64,
@@ -423,8 +452,9 @@ pub enum Fact {
         keeps_endings: bool,
         is_cut_short: bool,
     },
-    /// An experiment: the part of these factors in the harm. `alone` has the amounts with all factors and with only
-    /// these. A defect `does` something in general, and may be known behaviour of `release`.
+    /// An experiment: the part of these factors in the harm. `alone` has the amounts with all
+    /// factors and with only these. A defect `does` something in general, and may be known
+    /// behaviour of `release`.
     Needed {
         need: Need,
         factors: Vec<Suspect>,
@@ -432,7 +462,8 @@ pub enum Fact {
         release: Option<String>,
         does: Option<String>,
     },
-    /// An experiment: this change at least halved the harm on each of so many seeds. `p99_rise` is in milliseconds.
+    /// An experiment: this change at least halved the harm on each of so many seeds. `p99_rise` is
+    /// in milliseconds.
     Remedy {
         change: String,
         topics: Vec<String>,
@@ -442,7 +473,8 @@ pub enum Fact {
         p99_rise: u64,
         caveats: Vec<String>,
     },
-    /// An experiment: these changes did not halve the harm on every seed, and neither did so many others.
+    /// An experiment: these changes did not halve the harm on every seed, and neither did so many
+    /// others.
     NoRemedy {
         tried: Vec<String>,
         others: usize,

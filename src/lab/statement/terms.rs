@@ -4,7 +4,17 @@ use serde::{Deserialize, Serialize};
 
 macro_rules! terms {
     ($($term:item)*) => {$(
-        #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, strum::VariantArray)]
+        #[derive(
+            Clone,
+            Copy,
+            PartialEq,
+            Eq,
+            Hash,
+            Debug,
+            Serialize,
+            Deserialize,
+            strum::VariantArray
+        )]
         #[serde(rename_all = "kebab-case")]
         $term
     )*};
@@ -38,7 +48,8 @@ terms! {
     /// An act of a user's program. Each has the name of its event.
     pub enum Act { Launched, Terminated, Exited, Began, Fetched, AskedToCommit, Aborted, Stamped }
 
-    /// A step of a mirror. Each has the name of its event, and `Placed` is the return to a saved position.
+    /// A step of a mirror. Each has the name of its event, and `Placed` is the return to a saved
+    /// position.
     pub enum MirrorAct { Placed, Copied, Translated, Synced, Failed, TargetLost, Held }
 
     /// The class of a ruling.
@@ -61,9 +72,11 @@ terms! {
 
     /// A general rule.
     pub enum Law {
-        /// acks=all waits for every replica in the ISR, and for no other. Consumers read only what these have.
+        /// acks=all waits for every replica in the ISR, and for no other. Consumers read only what
+        /// these have.
         WaitsForIsr,
-        /// Below `min.insync.replicas`, acks=all is rejected and consumers get no new records, whatever acks is.
+        /// Below `min.insync.replicas`, acks=all is rejected and consumers get no new records,
+        /// whatever acks is.
         MinIsr,
         /// Only the active controller changes leaders and ISRs.
         NeedsController,
@@ -79,9 +92,11 @@ terms! {
         CoordinatorLeads,
         /// Kafka does not deliver a record below the committed offset again.
         BelowCommit,
-        /// Some clients commit what they have handed over, in the background or when closed, without waiting for work.
+        /// Some clients commit what they have handed over, in the background or when closed,
+        /// without waiting for work.
         CommitsInBackground,
-        /// A consumer without a committed offset begins at the end, unless it has `auto.offset.reset=earliest`.
+        /// A consumer without a committed offset begins at the end, unless it has
+        /// `auto.offset.reset=earliest`.
         BeginsAtEnd,
         /// A member can rejoin only in `poll()`, and a rebalance waits for all members.
         RejoinsInPoll,
@@ -97,7 +112,8 @@ terms! {
         StaticStays,
         /// A key stays in one partition only if all producers hash it alike.
         Partitioners,
-        /// A network with `forgets-idle` silently drops a connection that has been idle for so long.
+        /// A network with `forgets-idle` silently drops a connection that has been idle for so
+        /// long.
         ForgetsIdle,
         /// Several workers can finish records in any order.
         Workers,
@@ -105,11 +121,13 @@ terms! {
         LastStableOffset,
         /// `read_committed` skips the records of an aborted transaction.
         SkipsAborted,
-        /// `send()` only buffers a record, so a program that ends without `flush()` or `close()` can lose it.
+        /// `send()` only buffers a record, so a program that ends without `flush()` or `close()`
+        /// can lose it.
         SendBuffers,
         /// A transaction that its program leaves open can only be aborted.
         Abandoned,
-        /// A group coordinator rejects the offsets of a transaction whose member is outdated (KIP-447).
+        /// A group coordinator rejects the offsets of a transaction whose member is outdated
+        /// (KIP-447).
         OutdatedMember,
         /// A producer rejects a record above its own size limit.
         RecordTooLarge,
@@ -117,21 +135,25 @@ terms! {
         MessageTooLarge,
         /// A leader rejects a batch above `segment.bytes`.
         AboveSegment,
-        /// A leader rejects a timestamp that is too far from its clock (`message.timestamp.after.max.ms`).
+        /// A leader rejects a timestamp that is too far from its clock
+        /// (`message.timestamp.after.max.ms`).
         InvalidTimestamp,
         /// A leader rejects an invalid record, such as one without a key in a compacted topic.
         InvalidRecord,
-        /// MirrorMaker copies a record only after the source has committed it, and acks=all does not wait for that.
+        /// MirrorMaker copies a record only after the source has committed it, and acks=all does
+        /// not wait for that.
         CopiesLater,
         /// MirrorMaker keeps only its offset in the source, and never compares the two clusters.
         CopiesByOffset,
-        /// MirrorMaker rounds an offset down to an offset sync, and keeps fewer syncs of older records.
+        /// MirrorMaker rounds an offset down to an offset sync, and keeps fewer syncs of older
+        /// records.
         RoundsDown,
         /// MirrorMaker cannot translate an offset below the oldest offset sync that it keeps.
         NeedsSync,
         /// A reset to a timestamp ignores how far the group had come.
         ByTimestamp,
-        /// Without exactly-once, MirrorMaker's producer is not idempotent, and a retry can write a second copy.
+        /// Without exactly-once, MirrorMaker's producer is not idempotent, and a retry can write a
+        /// second copy.
         MirrorRetries,
     }
 }

@@ -1,7 +1,9 @@
-//! The words of statements, in every language. The table is in `words/*.ftl`, in the syntax of Project Fluent.
+//! The words of statements, in every language. The table is in `words/*.ftl`, in the syntax of
+//! Project Fluent.
 //!
-//! The message of a statement has the name of its kind. Its arguments are the statement's serialized fields, and the
-//! `machine` and the time (`at`) of its anchor. So a message cannot say anything else about the run.
+//! The message of a statement has the name of its kind. Its arguments are the statement's
+//! serialized fields, and the `machine` and the time (`at`) of its anchor. So a message cannot say
+//! anything else about the run.
 
 use std::sync::LazyLock;
 
@@ -25,14 +27,20 @@ impl Language {
         self.choose("en", "zh")
     }
 
-    /// The language of a code or a locale, such as `zh_CN.UTF-8`. It is English unless the table has the language.
+    /// The language of a code or a locale, such as `zh_CN.UTF-8`. It is English unless the table
+    /// has the language.
     pub fn of_locale(locale: &str) -> Language {
-        Language::ALL.into_iter().find(|language| locale.starts_with(language.code())).unwrap_or_default()
+        Language::ALL
+            .into_iter()
+            .find(|language| locale.starts_with(language.code()))
+            .unwrap_or_default()
     }
 
     /// The statement as a sentence with its time.
     pub fn sentence(self, statement: &Statement) -> String {
-        let at = statement.anchor.map(|anchor| self.say("at", json!({ "ns": anchor.ns, "ms": anchor.ns / 1_000_000 })));
+        let at = statement
+            .anchor
+            .map(|anchor| self.say("at", json!({ "ns": anchor.ns, "ms": anchor.ns / 1_000_000 })));
         self.worded(&statement.fact, statement.anchor.map(|anchor| anchor.machine.as_str()), at)
     }
 
@@ -54,9 +62,11 @@ impl Language {
         Vec::from_iter(sentences).join(self.choose(" ", ""))
     }
 
-    /// Formats a message with the fields of an object. An unknown message or field appears in braces.
+    /// Formats a message with the fields of an object. An unknown message or field appears in
+    /// braces.
     pub fn say(self, message: &str, fields: Json) -> String {
-        let Some(pattern) = self.bundle().get_message(message).and_then(|message| message.value()) else {
+        let Some(pattern) = self.bundle().get_message(message).and_then(|message| message.value())
+        else {
             return format!("{{{message}}}");
         };
         let mut arguments = FluentArgs::new();
@@ -78,7 +88,11 @@ impl Language {
     /// The entry with this name in one of the table's lists, such as `law`.
     pub fn listed(self, list: &str, name: &str) -> Option<String> {
         let pattern = self.bundle().get_message(list)?.get_attribute(name)?.value();
-        Some(self.bundle().format_pattern(pattern, None, &mut Vec::new()).replace('\n', self.choose(" ", "")))
+        Some(
+            self.bundle()
+                .format_pattern(pattern, None, &mut Vec::new())
+                .replace('\n', self.choose(" ", "")),
+        )
     }
 
     fn worded(self, fact: &Fact, machine: Option<&str>, at: Option<String>) -> String {
@@ -95,8 +109,12 @@ impl Language {
 
     fn field(self, name: &str, value: &Json) -> String {
         match value {
-            Json::Number(number) if name.ends_with("_ms") => self.seconds(number.as_u64().unwrap_or(0)),
-            Json::String(text) if matches!(name, "machine" | "machines" | "from" | "to") => self.machine(text),
+            Json::Number(number) if name.ends_with("_ms") => {
+                self.seconds(number.as_u64().unwrap_or(0))
+            }
+            Json::String(text) if matches!(name, "machine" | "machines" | "from" | "to") => {
+                self.machine(text)
+            }
             Json::String(text) => self.listed(name, text).unwrap_or_else(|| text.clone()),
             Json::Object(_) => self.say(name, value.clone()),
             Json::Array(items) => {
@@ -104,7 +122,9 @@ impl Language {
                 match (name, &items[..]) {
                     ("isr" | "replicas", _) => format!("[{}]", items.join(", ")),
                     ("caveats", _) | (_, [] | [_]) => self.paragraph(items),
-                    (_, [all @ .., last]) => all.join(self.choose(", ", "、")) + self.choose(" and ", "、") + last,
+                    (_, [all @ .., last]) => {
+                        all.join(self.choose(", ", "、")) + self.choose(" and ", "、") + last
+                    }
                 }
             }
             Json::Null | Json::Bool(_) | Json::Number(_) => value.to_string(),
@@ -146,17 +166,23 @@ impl Language {
     }
 
     fn bundle(self) -> &'static FluentBundle<FluentResource> {
-        static ENGLISH: LazyLock<FluentBundle<FluentResource>> = LazyLock::new(|| Language::English.load());
-        static CHINESE: LazyLock<FluentBundle<FluentResource>> = LazyLock::new(|| Language::Chinese.load());
+        static ENGLISH: LazyLock<FluentBundle<FluentResource>> =
+            LazyLock::new(|| Language::English.load());
+        static CHINESE: LazyLock<FluentBundle<FluentResource>> =
+            LazyLock::new(|| Language::Chinese.load());
         LazyLock::force(self.choose(&ENGLISH, &CHINESE))
     }
 
     fn load(self) -> FluentBundle<FluentResource> {
-        let mut bundle = FluentBundle::new_concurrent(vec![self.code().parse().expect("it is a language's code")]);
+        let mut bundle = FluentBundle::new_concurrent(vec![
+            self.code().parse().expect("it is a language's code"),
+        ]);
         // The marks for text that runs from right to left would show in a terminal.
         bundle.set_use_isolating(false);
         let table = FluentResource::try_new(self.table().to_owned()).map_err(|(_, errors)| errors);
-        bundle.add_resource(table.expect("the table is valid")).expect("each message has its own name");
+        bundle
+            .add_resource(table.expect("the table is valid"))
+            .expect("each message has its own name");
         let added = bundle.add_function("SECONDS", move |values, _| match values {
             [FluentValue::Number(ms)] => self.seconds(ms.value as u64).into(),
             _ => FluentValue::Error,

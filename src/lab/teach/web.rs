@@ -1,8 +1,9 @@
-//! The simulator as a WebAssembly module: the playground's responses, and digests to compare with those of the binary.
+//! The simulator as a WebAssembly module: the playground's responses, and digests to compare with
+//! those of the binary.
 //!
-//! The caller writes a text to [`faultline_memory`], and passes it to a function. The result begins with its length,
-//! four bytes in little endian. The module imports nothing. It never frees what it returns, so each call needs a fresh
-//! instance.
+//! The caller writes a text to [`faultline_memory`], and passes it to a function. The result begins
+//! with its length, four bytes in little endian. The module imports nothing. It never frees what it
+//! returns, so each call needs a fresh instance.
 
 use std::cell::Cell;
 use std::panic;
@@ -36,7 +37,10 @@ pub extern "C" fn faultline_panic() -> *const u8 {
 pub unsafe extern "C" fn faultline_respond(text: *const u8, length: usize) -> *const u8 {
     // SAFETY: as the caller promises.
     let request = unsafe { given(text, length) };
-    returned(&playground::respond_in_json("playground", "", request.as_bytes()).expect("the page asks in JSON"))
+    returned(
+        &playground::respond_in_json("playground", "", request.as_bytes())
+            .expect("the page asks in JSON"),
+    )
 }
 
 /// Runs every variant of a scenario, and returns their digests, one a line.
@@ -47,8 +51,8 @@ pub unsafe extern "C" fn faultline_respond(text: *const u8, length: usize) -> *c
 pub unsafe extern "C" fn faultline_digests(text: *const u8, length: usize) -> *const u8 {
     // SAFETY: as the caller promises.
     let text = unsafe { given(text, length) };
-    let scenario =
-        faultline_scenario::parse("scenario", "", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 80)));
+    let scenario = faultline_scenario::parse("scenario", "", &text)
+        .unwrap_or_else(|error| panic!("{}", error.render(false, 80)));
     let digest = |variant| format!("{:016x}", run_one(&scenario, variant, scenario.seed).digest);
     returned(&(0..scenario.variants.len()).map(digest).join("\n"))
 }

@@ -31,9 +31,8 @@ impl Errors {
     pub fn apply(&mut self, what: &TraceKind) {
         let failure = match *what {
             TraceKind::Unknown { error: OperationError::NotAwaited, .. } => return,
-            TraceKind::Failed { partition, error, .. } | TraceKind::Unknown { partition, error, .. } => {
-                ClientFailure::Send(partition, error)
-            }
+            TraceKind::Failed { partition, error, .. }
+            | TraceKind::Unknown { partition, error, .. } => ClientFailure::Send(partition, error),
             TraceKind::BatchRetried { error, .. } => ClientFailure::Attempt(error),
             TraceKind::Member(MemberEvent::CommitFailed { error }) => ClientFailure::Commit(error),
             TraceKind::ReadFailed { ref error, .. } => ClientFailure::Read(error.clone()),

@@ -1,7 +1,18 @@
 //! The names and definitions of the figures of a run.
 
-/// A count or a time of a run. Times are simulated milliseconds. `[expect]` names a figure in kebab case.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, strum::EnumString, strum::IntoStaticStr)]
+/// A count or a time of a run. Times are simulated milliseconds. `[expect]` names a figure in kebab
+/// case.
+#[derive(
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Debug,
+    strum::EnumString,
+    strum::IntoStaticStr
+)]
 #[cfg_attr(test, derive(strum::EnumMessage, strum::EnumCount))]
 #[strum(serialize_all = "kebab-case")]
 pub enum Figure {
@@ -17,10 +28,11 @@ pub enum Figure {
     Unknown,
     /// Records read.
     Read,
-    /// Records that are not in the log at the end although nobody deleted them, and that were acknowledged or sent with
-    /// acks=0 or `on-error = "ignore"`.
+    /// Records that are not in the log at the end although nobody deleted them, and that were
+    /// acknowledged or sent with acks=0 or `on-error = "ignore"`.
     Gone,
-    /// Acknowledged records that are not in the log at the end, except those that compaction removed.
+    /// Acknowledged records that are not in the log at the end, except those that compaction
+    /// removed.
     Lost,
     /// The part of `lost` that retention or a client deleted.
     Deleted,
@@ -30,35 +42,39 @@ pub enum Figure {
     SentAndMissing,
     /// The part of `sent-and-missing` whose send timed out or never ended.
     Unconfirmed,
-    /// Committed records at the end, where those with equal keys and values count once; only where there are commands.
+    /// Committed records at the end, where those with equal keys and values count once; only where
+    /// there are commands.
     Distinct,
-    /// The other committed records at the end, which equal one of these; only where there are commands.
+    /// The other committed records at the end, which equal one of these; only where there are
+    /// commands.
     Redundant,
-    /// Checks and output topics of commands that end differently than without faults; any fails the run unless it is
-    /// expected.
+    /// Checks and output topics of commands that end differently than without faults; any fails the
+    /// run unless it is expected.
     WrongResults,
     /// Records that consumers fetched from followers, see `replica.selector.class`.
     ReadFromFollowers,
-    /// Records that the members of groups processed; each counts once per group. Members with `output` have processed a
-    /// record when its output is committed.
+    /// Records that the members of groups processed; each counts once per group. Members with
+    /// `output` have processed a record when its output is committed.
     Processed,
     /// Records that a group processed more than once.
     Reprocessed,
-    /// Records that were written or processed more than once, see `duplicate` and `reprocessed`; each counts once.
+    /// Records that were written or processed more than once, see `duplicate` and `reprocessed`;
+    /// each counts once.
     Repeated,
-    /// Written records that no member processed, although the group committed past them. Deleted records need no
-    /// commit if the group still reads their partition.
+    /// Written records that no member processed, although the group committed past them. Deleted
+    /// records need no commit if the group still reads their partition.
     Skipped,
-    /// Records that a group moved to its dead letter topic. They are not lost, skipped or unprocessed.
+    /// Records that a group moved to its dead letter topic. They are not lost, skipped or
+    /// unprocessed.
     DeadLettered,
-    /// Records that a group processed after a newer one of the same key. A record of another producer is newer if it
-    /// was sent after the acknowledgement.
+    /// Records that a group processed after a newer one of the same key. A record of another
+    /// producer is newer if it was sent after the acknowledgement.
     OutOfOrder,
-    /// Written records still in the log at the end, which a group has neither processed nor skipped; each counts
-    /// once per group.
+    /// Written records still in the log at the end, which a group has neither processed nor
+    /// skipped; each counts once per group.
     Unprocessed,
-    /// Records that a group processed after a later one of the same producer, except those in `out-of-order`. Kafka
-    /// keeps no order between partitions.
+    /// Records that a group processed after a later one of the same producer, except those in
+    /// `out-of-order`. Kafka keeps no order between partitions.
     Overtaken,
     /// The most records that waited for one group in one partition.
     Lag,
@@ -68,31 +84,36 @@ pub enum Figure {
     Rebalances,
     /// Averages and maxima that members printed, see `window`.
     Windows,
-    /// Those of them whose records were not consecutive records of one partition with the values that were sent.
+    /// Those of them whose records were not consecutive records of one partition with the values
+    /// that were sent.
     BrokenWindows,
-    /// How long partitions of a group had no owner, summed over partitions. The time counts from when all had an owner
-    /// until the workloads ended.
+    /// How long partitions of a group had no owner, summed over partitions. The time counts from
+    /// when all had an owner until the workloads ended.
     Unowned,
     /// How long a partition of the scenario's topics had fewer in-sync replicas than replicas.
     UnderReplicated,
-    /// "No writes": the pauses above one second, added up for the worst partition. A pause runs from the first wish to
-    /// send to the next acknowledgement.
+    /// "No writes": the pauses above one second, added up for the worst partition. A pause runs
+    /// from the first wish to send to the next acknowledgement.
     Unavailable,
     /// "No reads": the longest time in which a group had records waiting and finished none.
     Unread,
-    /// "Latency": the time from the wish to send within which 99 % of the acknowledgements came, in whole milliseconds.
+    /// "Latency": the time from the wish to send within which 99 % of the acknowledgements came, in
+    /// whole milliseconds.
     P99,
-    /// The longest time until a consumer had read an acknowledged record; only where there are transactions.
+    /// The longest time until a consumer had read an acknowledged record; only where there are
+    /// transactions.
     ReadDelay,
-    /// Records that were written or processed after a newer one: the larger of `out-of-order` and the sends that a
-    /// retry has reordered.
+    /// Records that were written or processed after a newer one: the larger of `out-of-order` and
+    /// the sends that a retry has reordered.
     Reordered,
-    /// The time without reads, if it is 20 seconds longer than a member needs for one record, and otherwise zero.
-    Stalled,
-    /// The longest time from the send of a record until a started group processed it, if it is above 20 seconds, and
+    /// The time without reads, if it is 20 seconds longer than a member needs for one record, and
     /// otherwise zero.
+    Stalled,
+    /// The longest time from the send of a record until a started group processed it, if it is
+    /// above 20 seconds, and otherwise zero.
     Late,
-    /// Records that their producers treat as written, and that the mirror's target lacks at the end.
+    /// Records that their producers treat as written, and that the mirror's target lacks at the
+    /// end.
     MirrorMissing,
     /// Records that the mirror has written to its target more than once.
     MirrorDuplicated,
@@ -100,7 +121,8 @@ pub enum Figure {
     MirrorAborted,
     /// Records on the mirror's target that the source has lost; only without a failover.
     MirrorExtra,
-    /// Records on the mirror's target that a group has passed, and has processed on neither cluster.
+    /// Records on the mirror's target that a group has passed, and has processed on neither
+    /// cluster.
     FailoverSkipped,
     /// Records that a group processed again after a failover.
     FailoverRepeated,
@@ -108,9 +130,11 @@ pub enum Figure {
     FailoverUnprocessed,
     /// Records without an acknowledgement that the mirror's target lacks after a failover.
     FailoverUnconfirmed,
-    /// The age of the oldest record that the mirror's target lacks, at the source's last acknowledgement.
+    /// The age of the oldest record that the mirror's target lacks, at the source's last
+    /// acknowledgement.
     Rpo,
-    /// The longest time from a group's last record on the source to its first on the mirror's target.
+    /// The longest time from a group's last record on the source to its first on the mirror's
+    /// target.
     Rto,
 }
 
@@ -130,11 +154,16 @@ mod tests {
 
     #[test]
     fn the_reference_of_scenarios_has_every_figure_with_the_same_definition() {
-        let figures = METRICS.iter().filter(|metric| matches!(metric.kind, MetricKind::Count | MetricKind::Millis));
+        let figures = METRICS
+            .iter()
+            .filter(|metric| matches!(metric.kind, MetricKind::Count | MetricKind::Millis));
         assert_eq!(figures.clone().count(), Figure::COUNT);
         for metric in figures {
             let definition = metric.name.parse::<Figure>().unwrap().get_documentation().unwrap();
-            assert_eq!(definition.trim().replace('\n', " ").to_lowercase(), metric.description.to_lowercase() + ".");
+            assert_eq!(
+                definition.trim().replace('\n', " ").to_lowercase(),
+                metric.description.to_lowercase() + "."
+            );
         }
     }
 }

@@ -1,13 +1,14 @@
-//! Finds out what became of the acknowledged records in each consumer group: which ones it never processed, how many
-//! waited at once, how long they waited, and how long the group stood still.
+//! Finds out what became of the acknowledged records in each consumer group: which ones it never
+//! processed, how many waited at once, how long they waited, and how long the group stood still.
 //!
-//! An acknowledged record that is in the log at the end is *processed*, *dead-lettered*, *skipped* or *unprocessed*,
-//! for each group that reads its topic. It is skipped if the group's last commit is beyond it. So `unprocessed` leaves
-//! out records that were aborted, lost, deleted or compacted. It includes those that were left when the last member
-//! stopped, and those that `auto.offset.reset=latest` passed over if the group never committed.
+//! An acknowledged record that is in the log at the end is *processed*, *dead-lettered*, *skipped*
+//! or *unprocessed*, for each group that reads its topic. It is skipped if the group's last commit
+//! is beyond it. So `unprocessed` leaves out records that were aborted, lost, deleted or compacted.
+//! It includes those that were left when the last member stopped, and those that
+//! `auto.offset.reset=latest` passed over if the group never committed.
 //!
-//! A deleted record is also skipped if a member still owns its partition. Otherwise the figure would depend on whether
-//! the run lasts until the next commit.
+//! A deleted record is also skipped if a member still owns its partition. Otherwise the figure
+//! would depend on whether the run lasts until the next commit.
 //!
 //! A record that was sent with acks=0 counts as acknowledged here, if it is in the log at the end.
 
@@ -31,7 +32,8 @@ use crate::position::Position;
 use crate::records::{Identity, Record};
 use crate::{Moment, Timeline};
 
-/// A record is late if it waited longer than this for a group that had started. A rebalance or a failover takes less.
+/// A record is late if it waited longer than this for a group that had started. A rebalance or a
+/// failover takes less.
 pub const LATE: Duration = Duration::from_secs(20);
 
 /// The number of intervals in a series of lag.
@@ -43,7 +45,8 @@ const SERIES_MAX: usize = 6;
 /// What the groups of a run did with the records.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Consumers {
-    /// The length of an interval of [`Reading::lag_over_time`]. The first one begins with the workloads.
+    /// The length of an interval of [`Reading::lag_over_time`]. The first one begins with the
+    /// workloads.
     pub step_ms: u64,
     /// The largest lag comes first.
     pub partitions: Vec<Reading>,
@@ -56,10 +59,11 @@ pub struct Consumers {
 
 /// The longest time in which a group had records waiting and finished none.
 ///
-/// A record waits from its acknowledgement, or from its send with acks=0, but not before the group has started. It
-/// stops waiting when the group processes it or moves past it, or when it is deleted. A record that was lost or
-/// compacted before the group read it has never waited. A group finishes a record when it first processes it, or
-/// moves it to a dead letter topic. A reset of its offsets moves a group, and an older position passes no record.
+/// A record waits from its acknowledgement, or from its send with acks=0, but not before the group
+/// has started. It stops waiting when the group processes it or moves past it, or when it is
+/// deleted. A record that was lost or compacted before the group read it has never waited. A group
+/// finishes a record when it first processes it, or moves it to a dead letter topic. A reset of its
+/// offsets moves a group, and an older position passes no record.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Stall {
     pub group: String,
@@ -80,17 +84,20 @@ pub struct Reading {
     /// It includes the records that were sent with acks=0 and are in the log at the end.
     pub acked: u64,
     pub unprocessed: u64,
-    /// The acknowledged records that were no longer in the log at the end, and that the group had not processed.
+    /// The acknowledged records that were no longer in the log at the end, and that the group had
+    /// not processed.
     #[serde(skip)]
     pub missed: u64,
-    /// The position of the group is beyond its first unprocessed record, so it will not come back to it.
+    /// The position of the group is beyond its first unprocessed record, so it will not come back
+    /// to it.
     #[serde(skip)]
     pub has_passed: bool,
     /// The run ended while the group was still advancing, so it might have processed the rest.
     pub is_cut_short: bool,
     /// The most records that waited at once. [`Stall`] says when a record waits.
     pub lag: u64,
-    /// The longest time from the wish to send a record until it was first processed, or was left unprocessed.
+    /// The longest time from the wish to send a record until it was first processed, or was left
+    /// unprocessed.
     pub processing_delay_ms: u64,
     pub overtaken: u64,
     /// The largest lag in each interval. Only the partitions with the largest lag have a series.
@@ -139,7 +146,8 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Whether the record spent most of the time on its way into the log, where no group could read it.
+    /// Whether the record spent most of the time on its way into the log, where no group could read
+    /// it.
     pub fn is_of_producer(&self) -> bool {
         self.unacked.is_some_and(|unacked| unacked * 2 > self.lasted)
     }
@@ -159,57 +167,83 @@ impl Timeline {
                 let topic = Name::of(topic_of(partition));
                 if group.topics.contains(&topic) {
                     readings.push(group.read(self, *partition, records));
-                    waits.extend(records.iter().filter_map(|record| Some((topic, group.wait_of(self, record)?))));
+                    waits.extend(
+                        records
+                            .iter()
+                            .filter_map(|record| Some((topic, group.wait_of(self, record)?))),
+                    );
                 }
             }
             stalls.push(group.stall(&waits));
         }
-        readings.sort_by_cached_key(|(of, _)| (Reverse(of.lag), of.group.clone(), of.partition.clone()));
-        let ms = |moment: Moment| self.began.map_or(0, |began| moment.since(began).as_millis() as u64);
-        let last = readings.iter().filter_map(|(_, changes)| changes.last()).map(|(at, _)| ms(*at)).max();
+        readings.sort_by_cached_key(|(of, _)| {
+            (Reverse(of.lag), of.group.clone(), of.partition.clone())
+        });
+        let ms =
+            |moment: Moment| self.began.map_or(0, |began| moment.since(began).as_millis() as u64);
+        let last =
+            readings.iter().filter_map(|(_, changes)| changes.last()).map(|(at, _)| ms(*at)).max();
         let step_ms = last.unwrap_or(0) / STEPS + 1;
-        for (reading, changes) in readings.iter_mut().take(SERIES_MAX).filter(|(of, _)| of.lag > 0) {
-            reading.lag_over_time = series(changes.iter().map(|(at, lag)| (ms(*at) / step_ms, *lag)));
+        for (reading, changes) in readings.iter_mut().take(SERIES_MAX).filter(|(of, _)| of.lag > 0)
+        {
+            reading.lag_over_time =
+                series(changes.iter().map(|(at, lag)| (ms(*at) / step_ms, *lag)));
         }
         let mut counts: FxHashMap<(&str, &str), u64> = FxHashMap::default();
         for Overtaken { group, partition, .. } in overtaken {
             *counts.entry((group, partition)).or_default() += 1;
         }
         let count = |of: &Reading| counts.get(&(&of.group, &of.partition)).copied().unwrap_or(0);
-        let partitions = readings.into_iter().map(|(of, _)| Reading { overtaken: count(&of), ..of }).collect();
+        let partitions =
+            readings.into_iter().map(|(of, _)| Reading { overtaken: count(&of), ..of }).collect();
         Consumers { step_ms, partitions, idle_members: self.groups.idle_members(), stalls }
     }
 
-    /// The records of each topic that groups have processed, processed again, skipped and moved to a dead letter topic.
-    /// `is_replaced` says whether compaction has replaced the record at an offset, so that no group misses it.
-    pub fn group_figures(&self, is_replaced: impl Fn(Name, i64) -> bool) -> BTreeMap<Name, GroupFigures> {
+    /// The records of each topic that groups have processed, processed again, skipped and moved to
+    /// a dead letter topic. `is_replaced` says whether compaction has replaced the record at an
+    /// offset, so that no group misses it.
+    pub fn group_figures(
+        &self,
+        is_replaced: impl Fn(Name, i64) -> bool,
+    ) -> BTreeMap<Name, GroupFigures> {
         let mut acked: FxHashMap<Name, BTreeMap<i64, SmallVec<[u64; 1]>>> = FxHashMap::default();
         for record in self.records().take_while(|_| !self.groups.groups.is_empty()) {
-            if let Some(offset) = record.due_offset().filter(|at| !is_replaced(record.partition, *at)) {
-                // An unclean election can give an offset to a second record. Those that stayed count.
+            if let Some(offset) =
+                record.due_offset().filter(|at| !is_replaced(record.partition, *at))
+            {
+                // An unclean election can give an offset to a second record. Those that stayed
+                // count.
                 let stayed = acked.entry(record.partition).or_default().entry(offset).or_default();
                 stayed.extend(record.value.filter(|_| record.is_read_back));
             }
         }
         let mut topics: BTreeMap<Name, GroupFigures> = BTreeMap::new();
-        let all = self.groups.groups.iter().flat_map(|group| group.partitions.iter().map(move |of| (group, of)));
+        let all = self
+            .groups
+            .groups
+            .iter()
+            .flat_map(|group| group.partitions.iter().map(move |of| (group, of)));
         for (group, (partition, progress)) in all {
             let offsets = acked.get(partition).into_iter().flatten();
-            let passed =
-                offsets.filter(|(at, stayed)| self.is_passed(&group.name, *partition, **at, !stayed.is_empty()));
+            let passed = offsets.filter(|(at, stayed)| {
+                self.is_passed(&group.name, *partition, **at, !stayed.is_empty())
+            });
             let figures = topics.entry(Name::of(topic_of(partition))).or_default();
             figures.processed += progress.repeats.len() as u64;
             figures.reprocessed += progress.reprocessed().len() as u64;
             figures.dead_lettered += progress.dead_letters.len() as u64;
-            figures.skipped += passed.map(|(offset, stayed)| progress.skipped_at(*offset, stayed)).sum::<u64>();
+            figures.skipped +=
+                passed.map(|(offset, stayed)| progress.skipped_at(*offset, stayed)).sum::<u64>();
         }
         topics
     }
 
-    /// Whether a group will not come back to an offset after the run. It has committed beyond it, or it still reads the
-    /// partition and the record has been deleted.
+    /// Whether a group will not come back to an offset after the run. It has committed beyond it,
+    /// or it still reads the partition and the record has been deleted.
     pub fn is_passed(&self, group: &str, partition: Name, offset: i64, is_in_log: bool) -> bool {
-        let Some(group) = self.groups.groups.iter().find(|it| it.name == group) else { return false };
+        let Some(group) = self.groups.groups.iter().find(|it| it.name == group) else {
+            return false;
+        };
         let is_deleted = || !is_in_log && self.records.deleted(partition, offset).is_some();
         group
             .partitions
@@ -217,10 +251,13 @@ impl Timeline {
             .is_some_and(|it| offset < it.committed || (is_deleted() && group.owns(partition)))
     }
 
-    /// The records that groups have processed more than once, with their partitions. Each comes once per group.
+    /// The records that groups have processed more than once, with their partitions. Each comes
+    /// once per group.
     pub fn reprocessed(&self) -> impl Iterator<Item = (Name, Identity)> {
         let partitions = self.groups.groups.iter().flat_map(|group| &group.partitions);
-        partitions.flat_map(|(partition, of)| of.reprocessed().into_iter().map(|record| (*partition, record)))
+        partitions.flat_map(|(partition, of)| {
+            of.reprocessed().into_iter().map(|record| (*partition, record))
+        })
     }
 
     /// The time at which each group first processed each record, in no order.
@@ -260,7 +297,8 @@ impl Consumers {
 
     /// Whether every unprocessed record belongs to a group for which the run did not wait.
     pub fn is_cut_short(&self) -> bool {
-        self.partitions.iter().filter(|of| of.unprocessed > 0).map(|of| of.is_cut_short).min() == Some(true)
+        self.partitions.iter().filter(|of| of.unprocessed > 0).map(|of| of.is_cut_short).min()
+            == Some(true)
     }
 }
 
@@ -290,7 +328,8 @@ struct Member {
     group_name: Name,
     /// An index into [`Groups::groups`].
     group: usize,
-    /// A member with `output` has processed these records once its transaction is committed. `None` for other members.
+    /// A member with `output` has processed these records once its transaction is committed. `None`
+    /// for other members.
     unwritten: Option<Vec<(Name, i64, u64)>>,
 }
 
@@ -323,7 +362,8 @@ struct Progress {
     /// Whether each processed record, by its offset and its value, was processed more than once.
     repeats: BTreeMap<(i64, Option<u64>), bool>,
     position: Position,
-    /// A commit does not move the position, because a member may commit records before it processes them.
+    /// A commit does not move the position, because a member may commit records before it processes
+    /// them.
     committed: i64,
     /// The offset of a record that the application cannot process.
     poison: Option<i64>,
@@ -334,7 +374,10 @@ struct Progress {
 
 impl Progress {
     fn count(&mut self, offset: i64, value: Option<u64>) {
-        self.repeats.entry((offset, value)).and_modify(|is_repeated| *is_repeated = true).or_insert(false);
+        self.repeats
+            .entry((offset, value))
+            .and_modify(|is_repeated| *is_repeated = true)
+            .or_insert(false);
     }
 
     fn reprocessed(&self) -> FxHashSet<Identity> {
@@ -342,14 +385,22 @@ impl Progress {
         repeated.map(|(&(offset, value), _)| Identity::of(offset, value)).collect()
     }
 
-    /// The number of records that the group has skipped at an offset below its commit. `stayed` has the values that
-    /// were acknowledged there and are in the log at the end, where a retry may have put them at another offset.
+    /// The number of records that the group has skipped at an offset below its commit. `stayed` has
+    /// the values that were acknowledged there and are in the log at the end, where a retry may
+    /// have put them at another offset.
     fn skipped_at(&self, offset: i64, stayed: &[u64]) -> u64 {
-        if self.dead_letters.contains_key(&offset) || self.unfinished.iter().any(|offsets| offsets.contains(&offset)) {
+        if self.dead_letters.contains_key(&offset)
+            || self.unfinished.iter().any(|offsets| offsets.contains(&offset))
+        {
             return 0;
         }
         match stayed {
-            [] => self.repeats.range((offset, None)..=(offset, Some(u64::MAX))).next().is_none().into(),
+            [] => self
+                .repeats
+                .range((offset, None)..=(offset, Some(u64::MAX)))
+                .next()
+                .is_none()
+                .into(),
             _ => stayed.iter().filter(|value| !self.processed.contains_key(value)).count() as u64,
         }
     }
@@ -359,18 +410,28 @@ impl Groups {
     pub fn new(variant: &Variant) -> Groups {
         let Groups { mut groups, mut members, processings } = Groups::default();
         for workload in &variant.workloads {
-            let Workload::Consume { name, topic, membership: Some(membership), .. } = workload else { continue };
-            let index = groups.iter().position(|group| group.name == membership.group).unwrap_or_else(|| {
-                groups.push(Group { name: membership.group.clone(), ..Group::default() });
-                groups.len() - 1
-            });
+            let Workload::Consume { name, topic, membership: Some(membership), .. } = workload
+            else {
+                continue;
+            };
+            let index = groups
+                .iter()
+                .position(|group| group.name == membership.group)
+                .unwrap_or_else(|| {
+                    groups.push(Group { name: membership.group.clone(), ..Group::default() });
+                    groups.len() - 1
+                });
             let group = &mut groups[index];
             if !group.topics.contains(&Name::of(topic)) {
                 group.topics.push(Name::of(topic));
             }
-            group.processing = group.processing.max(membership.processing + membership.processing_spread);
+            group.processing =
+                group.processing.max(membership.processing + membership.processing_spread);
             let unwritten = membership.output.as_ref().map(|_| Vec::new());
-            members.insert(Name::of(name), Member { group_name: Name::of(&membership.group), group: index, unwritten });
+            members.insert(
+                Name::of(name),
+                Member { group_name: Name::of(&membership.group), group: index, unwritten },
+            );
         }
         Groups { groups, members, processings }
     }
@@ -383,9 +444,15 @@ impl Groups {
             progress.committed = offset;
             progress.position.move_to(offset, now);
         }
-        if let Some(Member { group_name, group, unwritten }) = self.members.get_mut(&event.machine) {
+        if let Some(Member { group_name, group, unwritten }) = self.members.get_mut(&event.machine)
+        {
             if let TraceKind::Processed { partition, value: Some(value), .. } = event.what {
-                self.processings.push(Processing { event: now.event, group: *group_name, partition, value });
+                self.processings.push(Processing {
+                    event: now.event,
+                    group: *group_name,
+                    partition,
+                    value,
+                });
             }
             self.groups[*group].apply(now, event, unwritten);
         }
@@ -394,7 +461,9 @@ impl Groups {
     fn idle_members(&self) -> Vec<String> {
         let mut names = Vec::new();
         for group in self.groups.iter().filter(|group| !group.ownerships.is_empty()) {
-            let is_idle = |member: &&Name| group.ownerships.iter().all(|ownership| ownership.member != **member);
+            let is_idle = |member: &&Name| {
+                group.ownerships.iter().all(|ownership| ownership.member != **member)
+            };
             names.extend(group.assigned.iter().filter(is_idle).map(Name::to_string));
         }
         names.sort();
@@ -403,7 +472,12 @@ impl Groups {
 }
 
 impl Group {
-    fn apply(&mut self, at: Moment, event: &TraceEvent, unwritten: &mut Option<Vec<(Name, i64, u64)>>) {
+    fn apply(
+        &mut self,
+        at: Moment,
+        event: &TraceEvent,
+        unwritten: &mut Option<Vec<(Name, i64, u64)>>,
+    ) {
         self.has_members |= matches!(event.what, TraceKind::Member(_));
         match (&event.what, unwritten) {
             (TraceKind::Process { .. }, _) => {
@@ -416,7 +490,12 @@ impl Group {
                 self.assigned.insert(event.machine);
                 self.changed = at;
             }
-            (TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, then, .. }), _) => {
+            (
+                TraceKind::Member(MemberEvent::ProcessingFailed {
+                    partition, offset, then, ..
+                }),
+                _,
+            ) => {
                 let progress = self.partitions.entry(*partition).or_default();
                 progress.poison = Some(*offset);
                 if *then == Handling::DeadLetter {
@@ -426,10 +505,12 @@ impl Group {
                     progress.position.move_to(offset + 1, at);
                 }
             }
-            (TraceKind::Processed { partition, offset, value: Some(value) }, unwritten) => match unwritten {
-                Some(unwritten) => unwritten.push((*partition, *offset, *value)),
-                None => self.process(at, (*partition, *offset, *value)),
-            },
+            (TraceKind::Processed { partition, offset, value: Some(value) }, unwritten) => {
+                match unwritten {
+                    Some(unwritten) => unwritten.push((*partition, *offset, *value)),
+                    None => self.process(at, (*partition, *offset, *value)),
+                }
+            }
             (TraceKind::Processed { partition, offset, value: None }, _) => {
                 self.partitions.entry(*partition).or_default().count(*offset, None);
             }
@@ -449,7 +530,14 @@ impl Group {
                     self.running.remove(&event.machine);
                 }
             }
-            (TraceKind::Member(MemberEvent::Placed { partition, offset, by: Placement::Committed }), _) => {
+            (
+                TraceKind::Member(MemberEvent::Placed {
+                    partition,
+                    offset,
+                    by: Placement::Committed,
+                }),
+                _,
+            ) => {
                 self.partitions.entry(*partition).or_default().position.resume(*offset, at);
             }
             (
@@ -477,7 +565,12 @@ impl Group {
         for old in self.running.insert(member, new).into_iter().flatten() {
             self.ownerships[old].until = Some(from);
         }
-        self.ownerships.extend(partitions.iter().map(|&partition| Ownership { member, partition, from, until: None }));
+        self.ownerships.extend(partitions.iter().map(|&partition| Ownership {
+            member,
+            partition,
+            from,
+            until: None,
+        }));
     }
 
     fn process(&mut self, at: Moment, (partition, offset, value): (Name, i64, u64)) {
@@ -491,8 +584,11 @@ impl Group {
 
     /// The time in which a record waited for this group, as [`Stall`] defines it.
     fn wait_of(&self, timeline: &Timeline, record: &Record) -> Option<Range<Moment>> {
-        let (from, progress) = (record.written?.max(self.started?), self.partitions.get(&record.partition));
-        if let Some(processed) = progress.and_then(|progress| progress.processed.get(&record.value?)) {
+        let (from, progress) =
+            (record.written?.max(self.started?), self.partitions.get(&record.partition));
+        if let Some(processed) =
+            progress.and_then(|progress| progress.processed.get(&record.value?))
+        {
             return Some(from..*processed);
         }
         let (offset, position) = (record.offset?, progress.map(|progress| &progress.position));
@@ -503,8 +599,9 @@ impl Group {
         }
         let exists_until = match timeline.may_be_in_log(record) {
             true => timeline.end_of_reading(),
-            false => (timeline.records.deleted(record.partition, offset))
-                .or(timeline.final_read.filter(|_| timeline.unreadable.contains(&record.partition)))?,
+            false => (timeline.records.deleted(record.partition, offset)).or(timeline
+                .final_read
+                .filter(|_| timeline.unreadable.contains(&record.partition)))?,
         };
         Some(from..passed.map_or(exists_until, |passed| passed.min(exists_until)))
     }
@@ -512,7 +609,8 @@ impl Group {
     /// `waits` has the topic and the wait of each record.
     fn stall(&self, waits: &[(Name, Range<Moment>)]) -> Stall {
         let longest = self.longest_stall(waits, &self.topics);
-        let of_topic = |topic: &Name| (*topic, self.longest_stall(waits, &[*topic]).as_millis() as u64);
+        let of_topic =
+            |topic: &Name| (*topic, self.longest_stall(waits, &[*topic]).as_millis() as u64);
         Stall {
             group: self.name.clone(),
             by_topic: self.topics.iter().map(of_topic).collect(),
@@ -522,10 +620,15 @@ impl Group {
     }
 
     fn longest_stall(&self, waits: &[(Name, Range<Moment>)], topics: &[Name]) -> Duration {
-        let own = self.partitions.iter().filter(|(partition, _)| topics.contains(&Name::of(topic_of(partition))));
+        let own = self
+            .partitions
+            .iter()
+            .filter(|(partition, _)| topics.contains(&Name::of(topic_of(partition))));
         let progress = own.map(|(_, progress)| progress);
-        let mut finished: Vec<Moment> =
-            progress.flat_map(|of| of.processed.values().chain(of.dead_letters.values())).copied().collect();
+        let mut finished: Vec<Moment> = progress
+            .flat_map(|of| of.processed.values().chain(of.dead_letters.values()))
+            .copied()
+            .collect();
         finished.sort_unstable();
         let own = waits.iter().filter(|(topic, wait)| topics.contains(topic) && !wait.is_empty());
         let mut waits: Vec<Range<Moment>> = own.map(|(_, wait)| wait.clone()).collect();
@@ -551,13 +654,21 @@ impl Group {
 
     /// Follows each record of a partition.
     fn read(&self, timeline: &Timeline, partition: Name, records: &[Record]) -> (Reading, Changes) {
-        let (started, end) = (self.started.expect("a group with members has started"), timeline.end_of_reading());
+        let (started, end) =
+            (self.started.expect("a group with members has started"), timeline.end_of_reading());
         let untouched = Progress::default();
         let progress = self.partitions.get(&partition).unwrap_or(&untouched);
-        let mut reading = Reading { group: self.name.clone(), partition: partition.to_string(), ..Reading::default() };
+        let mut reading = Reading {
+            group: self.name.clone(),
+            partition: partition.to_string(),
+            ..Reading::default()
+        };
         let mut steps: Vec<(Moment, i64)> = Vec::with_capacity(2 * records.len());
         for record in records {
-            let (Some(value), Some(sent), acked) = (record.value, record.sent, record.acked()) else { continue };
+            let (Some(value), Some(sent), acked) = (record.value, record.sent, record.acked())
+            else {
+                continue;
+            };
             let (from, offset) = (sent.placed.max(started), record.due_offset());
             let wait = |until: Moment| Wait {
                 value,
@@ -584,7 +695,9 @@ impl Group {
             reading.acked += 1;
             let is_at_work = progress.unfinished.iter().any(|offsets| offsets.contains(&offset));
             let is_done = processed.is_some() || progress.dead_letters.contains_key(&offset);
-            let is_left = !is_done && (offset >= progress.committed || is_at_work) && timeline.may_be_in_log(record);
+            let is_left = !is_done
+                && (offset >= progress.committed || is_at_work)
+                && timeline.may_be_in_log(record);
             reading.missed += u64::from(!is_done && !timeline.may_be_in_log(record));
             if is_left {
                 reading.unprocessed += 1;
@@ -605,8 +718,12 @@ impl Group {
         let is_rebalancing = !self.running.is_empty() && end.since(self.changed) < LATE;
         let is_owned = is_rebalancing || self.owns(partition);
         let is_advancing = is_owned && end.since(self.advanced.unwrap_or(started)) < GROUP_PATIENCE;
-        let is_passed =
-            |wait: Wait| timeline.record(partition, wait.value).and_then(|it| progress.position.passed(&it)).is_some();
+        let is_passed = |wait: Wait| {
+            timeline
+                .record(partition, wait.value)
+                .and_then(|it| progress.position.passed(&it))
+                .is_some()
+        };
         let is_next = |first: Wait| !is_passed(first) && first.offset != progress.poison;
         reading.has_passed = reading.first_unprocessed.is_some_and(is_passed);
         reading.is_cut_short = is_advancing && reading.first_unprocessed.is_some_and(is_next);

@@ -42,7 +42,15 @@ impl Leadership {
             }
             ControllerEvent::PartitionDeleted { partition, .. } => {
                 let [isr, elr, replicas] = Default::default();
-                Some(Leadership { partition, from, leader: None, leader_epoch: LeaderEpoch::NONE, isr, elr, replicas })
+                Some(Leadership {
+                    partition,
+                    from,
+                    leader: None,
+                    leader_epoch: LeaderEpoch::NONE,
+                    isr,
+                    elr,
+                    replicas,
+                })
             }
             _ => None,
         }

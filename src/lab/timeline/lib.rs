@@ -1,14 +1,17 @@
-//! The timeline is the account of a run from which its figures are computed. The runner fills it event by event.
+//! The timeline is the account of a run from which its figures are computed. The runner fills it
+//! event by event.
 //!
-//! It has a row for each record, with its fate ([`records`]). It has intervals: when sends waited ([`writes`]), who led
-//! and who was in sync ([`leaders`]), who held a batch ([`logs`]), and who owned a partition ([`groups`]). [`programs`]
-//! has what users' programs did. [`Figure`] names and defines the figures.
+//! It has a row for each record, with its fate ([`records`]). It has intervals: when sends waited
+//! ([`writes`]), who led and who was in sync ([`leaders`]), who held a batch ([`logs`]), and who
+//! owned a partition ([`groups`]). [`programs`] has what users' programs did. [`Figure`] names and
+//! defines the figures.
 //!
-//! A large run does not keep its events ([`retention`]). The player's [`scene`] and a lesson's [`progress`] need those
-//! of one subject. A server has no end and cannot see its clients' records, so it has only the counts of [`traffic`].
+//! A large run does not keep its events ([`retention`]). The player's [`scene`] and a lesson's
+//! [`progress`] need those of one subject. A server has no end and cannot see its clients' records,
+//! so it has only the counts of [`traffic`].
 //!
-//! This crate does not know whether something is allowed, or how it is worded. The fuzzer's second opinion computes the
-//! figures again without it.
+//! This crate does not know whether something is allowed, or how it is worded. The fuzzer's second
+//! opinion computes the figures again without it.
 
 pub mod errors;
 mod figure;
@@ -164,12 +167,14 @@ impl Timeline {
         self.began.map(|moment| moment.at)
     }
 
-    /// Notes that the final read could not finish a partition. Its missing records may still wait for groups.
+    /// Notes that the final read could not finish a partition. Its missing records may still wait
+    /// for groups.
     pub fn note_unreadable(&mut self, partition: Name) {
         self.unreadable.push(partition);
     }
 
-    /// Notes that a run which hangs has been ended. Its waits have lasted until then, although no event says so.
+    /// Notes that a run which hangs has been ended. Its waits have lasted until then, although no
+    /// event says so.
     pub fn give_up_at(&mut self, at: Time) {
         self.now.at = at;
     }

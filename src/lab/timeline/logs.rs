@@ -1,6 +1,7 @@
 //! How the logs of each partition grew and shrank, and who held each batch when.
 //!
-//! The logs of coordinators are left out. They grow with the time that passes, and no application's record is in them.
+//! The logs of coordinators are left out. They grow with the time that passes, and no application's
+//! record is in them.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +39,8 @@ pub enum Change {
     Compacted(Box<Part>),
     /// The broker has found this log on its disk.
     Loaded(Box<Part>),
-    /// The broker has become leader or follower. With an empty disk, it reports nothing else about its log.
+    /// The broker has become leader or follower. With an empty disk, it reports nothing else about
+    /// its log.
     TookRole {
         log_end: Offset,
     },
@@ -74,11 +76,13 @@ impl Timeline {
 
     /// Who held each batch of a partition when. This takes one pass over its changes.
     pub fn holdings(&self, partition: Name) -> Holdings {
-        let (mut holdings, mut replicas) = (Holdings::default(), BTreeMap::<BrokerId, Replica>::new());
+        let (mut holdings, mut replicas) =
+            (Holdings::default(), BTreeMap::<BrokerId, Replica>::new());
         for step in self.steps(partition) {
             let replica = replicas.entry(step.broker).or_default();
             match &step.change {
-                // A restart shows what an earlier power loss took, also if the topic was deleted in between.
+                // A restart shows what an earlier power loss took, also if the topic was deleted in
+                // between.
                 Change::Loaded(_) if replica.lost_power.is_some() => holdings.apply(step, replica),
                 _ if holdings.deleted.is_some() => {}
                 Change::Decided(state) if state.is_deleted() => holdings.deleted = Some(step.at),
@@ -88,13 +92,17 @@ impl Timeline {
         // A replaced disk is empty, even if its broker never speaks of the partition again.
         for (&broker, replica) in &mut replicas {
             if let Some(at) = replica.lost_disk {
-                holdings.apply(&Step { at, broker, change: Change::TookRole { log_end: Offset::ZERO } }, replica);
+                holdings.apply(
+                    &Step { at, broker, change: Change::TookRole { log_end: Offset::ZERO } },
+                    replica,
+                );
             }
         }
         holdings
     }
 
-    /// The number of offsets that followers served to consumers (KIP-392). One that was served twice counts twice.
+    /// The number of offsets that followers served to consumers (KIP-392). One that was served
+    /// twice counts twice.
     pub fn read_from_followers(&self) -> u64 {
         self.logs.read_from_followers
     }
@@ -124,8 +132,12 @@ struct Log {
 impl Logs {
     pub fn new(variant: &Variant) -> Logs {
         let faults = (0..).zip(&variant.faults);
-        let replacements = faults.filter(|(_, it)| matches!(it.action, Action::Disk { what: DiskAction::Replace, .. }));
-        Logs { replacements: replacements.map(|(index, _)| Because::Fault(index)).collect(), ..Logs::default() }
+        let replacements = faults
+            .filter(|(_, it)| matches!(it.action, Action::Disk { what: DiskAction::Replace, .. }));
+        Logs {
+            replacements: replacements.map(|(index, _)| Because::Fault(index)).collect(),
+            ..Logs::default()
+        }
     }
 
     pub fn stop(&mut self, at: Moment, event: &TraceEvent, power_lost: bool) {
@@ -154,10 +166,14 @@ impl Logs {
     }
 
     pub fn observe(&mut self, at: Moment, machine: Name, observation: &Observation) {
-        let Some(partition) = observation.partition().filter(|of| !is_internal(&of.name)) else { return };
+        let Some(partition) = observation.partition().filter(|of| !is_internal(&of.name)) else {
+            return;
+        };
         let Some(broker) = broker_of(&machine) else { return };
         let log = self.partitions.entry(partition.name).or_default();
-        let part = |from, to, batches: &[BatchInfo]| Box::new(Part { from, to, batches: batches.to_vec() });
+        let part = |from, to, batches: &[BatchInfo]| {
+            Box::new(Part { from, to, batches: batches.to_vec() })
+        };
         let change = match observation {
             Observation::Log(_, event) => match event {
                 LogEvent::Appended { batches, .. } => {
@@ -169,9 +185,12 @@ impl Logs {
                 }
                 LogEvent::Truncated { to, .. } => Change::Truncated(*to),
                 LogEvent::StartMoved { to, .. } => Change::StartMoved(*to),
-                LogEvent::Compacted { from, to, batches, .. } => Change::Compacted(part(*from, *to, batches)),
+                LogEvent::Compacted { from, to, batches, .. } => {
+                    Change::Compacted(part(*from, *to, batches))
+                }
                 LogEvent::Loaded { log_start, log_end, batches, .. } => {
-                    // The first segment can still have batches below the log start, which nobody can read.
+                    // The first segment can still have batches below the log start, which nobody
+                    // can read.
                     let expired = batches.partition_point(|batch| batch.last_offset < *log_start);
                     Change::Loaded(part(*log_start, *log_end, &batches[expired..]))
                 }
@@ -179,15 +198,22 @@ impl Logs {
                 _ => return,
             },
             Observation::Replica(_, event) => match *event {
-                ReplicaEvent::HighWatermark { offset, as_leader: true, .. } => Change::HighWatermark(offset),
-                ReplicaEvent::BecameLeader { log_end, .. } | ReplicaEvent::BecameFollower { log_end, .. } => {
+                ReplicaEvent::HighWatermark { offset, as_leader: true, .. } => {
+                    Change::HighWatermark(offset)
+                }
+                ReplicaEvent::BecameLeader { log_end, .. }
+                | ReplicaEvent::BecameFollower { log_end, .. } => {
                     log.leaders.retain(|leader| *leader != broker);
-                    log.leaders.extend(matches!(event, ReplicaEvent::BecameLeader { .. }).then_some(broker));
+                    log.leaders.extend(
+                        matches!(event, ReplicaEvent::BecameLeader { .. }).then_some(broker),
+                    );
                     Change::TookRole { log_end }
                 }
                 _ => return,
             },
-            Observation::Response(_, ResponseEvent::Served { from, to }) if !log.leaders.contains(&broker) => {
+            Observation::Response(_, ResponseEvent::Served { from, to })
+                if !log.leaders.contains(&broker) =>
+            {
                 self.read_from_followers += (to.0 - from.0).max(0).unsigned_abs();
                 return;
             }
@@ -203,7 +229,8 @@ impl Logs {
 pub struct Holding {
     pub broker: BrokerId,
     pub gained: Moment,
-    /// For a batch that a power loss took, this is the power loss and not the restart that revealed it.
+    /// For a batch that a power loss took, this is the power loss and not the restart that revealed
+    /// it.
     pub lost: Option<Moment>,
     pub was_flushed: bool,
     base_offset: Offset,
@@ -250,29 +277,34 @@ struct Replica {
 }
 
 impl Holdings {
-    /// Who held the record at `offset` of the batch that a leader appended at event `appended`, and when.
+    /// Who held the record at `offset` of the batch that a leader appended at event `appended`, and
+    /// when.
     pub fn of(&self, batch: &BatchInfo, offset: Offset, appended: usize) -> SmallVec<[Holding; 3]> {
         let all = self.batches.get(&key(batch)).into_iter().flatten();
         all.filter(|holding| holding.gained.event >= appended)
             .map(|holding| holding.of_record(offset))
-            // A batch that is loaded with the log start in its middle does not bring back its first records.
+            // A batch that is loaded with the log start in its middle does not bring back its first
+            // records.
             .filter(|holding| holding.lost_event() != Some(holding.gained.event))
             .collect()
     }
 
-    /// The time at which the last copy of a missing record disappeared, but not before its acknowledgement. Returns
-    /// `None` if a broker still holds it.
+    /// The time at which the last copy of a missing record disappeared, but not before its
+    /// acknowledgement. Returns `None` if a broker still holds it.
     pub fn gone_at(&self, offset: Offset, acked_at: Time) -> Option<Time> {
-        let near =
-            self.batches.range((offset, LeaderEpoch::NONE)..(offset + self.longest_batch + 1, LeaderEpoch::NONE));
-        let covers = |all: &&Vec<Holding>| all[0].base_offset <= offset && all[0].gained.at <= acked_at;
+        let near = self.batches.range(
+            (offset, LeaderEpoch::NONE)..(offset + self.longest_batch + 1, LeaderEpoch::NONE),
+        );
+        let covers =
+            |all: &&Vec<Holding>| all[0].base_offset <= offset && all[0].gained.at <= acked_at;
         let mut batches = near.map(|(_, all)| all).filter(covers).peekable();
         if batches.peek().is_none() {
             return Some(acked_at);
         }
         let last_loss = |all: &Vec<Holding>| {
-            all.iter()
-                .try_fold(acked_at, |last, holding| Some(last.max(holding.of_record(offset).lost.or(self.deleted)?.at)))
+            all.iter().try_fold(acked_at, |last, holding| {
+                Some(last.max(holding.of_record(offset).lost.or(self.deleted)?.at))
+            })
         };
         batches.filter_map(last_loss).max()
     }
@@ -285,16 +317,23 @@ impl Holdings {
         let (first, last) = (Offset::ZERO, Offset(i64::MAX));
         let (gained, lost, start): (&[BatchInfo], _, _) = match change {
             Change::Appended(batch) => (std::slice::from_ref(batch), Vec::new(), None),
-            Change::Truncated(log_end) | Change::TookRole { log_end } => (&[], between(*log_end, last, &[]), None),
+            Change::Truncated(log_end) | Change::TookRole { log_end } => {
+                (&[], between(*log_end, last, &[]), None)
+            }
             Change::StartMoved(to) => (&[], between(first, *to, &[]), Some(*to)),
             Change::Compacted(part) => (&[], between(part.from, part.to, &part.batches), None),
-            Change::Loaded(log) => (&log.batches, between(first, last, &log.batches), Some(log.from)),
+            Change::Loaded(log) => {
+                (&log.batches, between(first, last, &log.batches), Some(log.from))
+            }
             Change::Flushed(offset) => return replica.flushed = offset.0,
             Change::Stopped { power_lost: true, disk_replaced } => {
                 replica.lost_disk = replica.lost_disk.or(disk_replaced.then_some(at));
                 return replica.lost_power = replica.lost_power.or(Some(at));
             }
-            Change::Decided(_) | Change::HighWatermark(_) | Change::Started | Change::Stopped { .. } => return,
+            Change::Decided(_)
+            | Change::HighWatermark(_)
+            | Change::Started
+            | Change::Stopped { .. } => return,
         };
         let is_restart = matches!(change, Change::Loaded(_) | Change::TookRole { .. });
         let lost_at = replica.lost_power.take_if(|_| is_restart).unwrap_or(at);
@@ -307,19 +346,31 @@ impl Holdings {
                 holding.lost = Some(if holding.was_flushed { flushed_lost_at } else { lost_at });
             }
         }
-        if let Some(first) = lost.first().filter(|first| replica.batches.range(first.last_offset..).next().is_none()) {
+        if let Some(first) =
+            lost.first().filter(|first| replica.batches.range(first.last_offset..).next().is_none())
+        {
             replica.flushed = replica.flushed.min(first.base_offset.0);
         }
         for batch @ &BatchInfo { base_offset, last_offset, .. } in gained {
             if replica.batches.insert(last_offset, *batch).is_none() {
-                let holding =
-                    Holding { broker, gained: at, lost: None, was_flushed: false, base_offset, trimmed: Vec::new() };
+                let holding = Holding {
+                    broker,
+                    gained: at,
+                    lost: None,
+                    was_flushed: false,
+                    base_offset,
+                    trimmed: Vec::new(),
+                };
                 self.batches.entry(key(batch)).or_default().push(holding);
                 self.longest_batch = self.longest_batch.max(last_offset - base_offset);
             }
         }
-        let first = start.zip(replica.batches.values().next()).filter(|(start, first)| first.base_offset < *start);
-        if let Some((start, holding)) = first.and_then(|(start, first)| Some((start, self.current(first, broker)?))) {
+        let first = start
+            .zip(replica.batches.values().next())
+            .filter(|(start, first)| first.base_offset < *start);
+        if let Some((start, holding)) =
+            first.and_then(|(start, first)| Some((start, self.current(first, broker)?)))
+        {
             holding.trimmed.push((at, start));
         }
     }
@@ -331,8 +382,11 @@ impl Holdings {
 
 /// The brokers that held a record just after event `at`, in order.
 pub fn holders(holdings: &[Holding], at: usize) -> Vec<BrokerId> {
-    let holds = |holding: &&Holding| holding.gained.event <= at && holding.lost.is_none_or(|lost| at < lost.event);
-    let mut holders: Vec<BrokerId> = holdings.iter().filter(holds).map(|holding| holding.broker).collect();
+    let holds = |holding: &&Holding| {
+        holding.gained.event <= at && holding.lost.is_none_or(|lost| at < lost.event)
+    };
+    let mut holders: Vec<BrokerId> =
+        holdings.iter().filter(holds).map(|holding| holding.broker).collect();
     holders.sort_unstable();
     holders
 }

@@ -1,4 +1,5 @@
-//! Follows records into a second cluster by their values, and counts what a mirror and a failover have cost.
+//! Follows records into a second cluster by their values, and counts what a mirror and a failover
+//! have cost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use serde::Serialize;
 use crate::records::{Outcome, Record};
 use crate::{Figure, Timeline};
 
-/// The result across both clusters. [`crate::Figure`] defines each count. Moments count from the workloads' start.
+/// The result across both clusters. [`crate::Figure`] defines each count. Moments count from the
+/// workloads' start.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Failover {
     pub source: String,
@@ -153,8 +155,13 @@ impl Mirrored {
         let topics = variant.topics.iter().filter(|topic| config.copies_topic(&topic.name));
         new.topics = topics.map(|topic| topic.name.clone()).collect();
         for workload in &variant.workloads {
-            let Some(group) = workload.membership().map(|member| Name::of(&member.group)) else { continue };
-            new.members.extend([(Name::of(workload.name()), group), (Name::of(&mirror.host(workload.name())), group)]);
+            let Some(group) = workload.membership().map(|member| Name::of(&member.group)) else {
+                continue;
+            };
+            new.members.extend([
+                (Name::of(workload.name()), group),
+                (Name::of(&mirror.host(workload.name())), group),
+            ]);
             let topics = [workload.topic().to_owned(), config.copy_of(workload.topic())];
             new.groups.entry(group).or_default().topics.extend(topics);
         }
@@ -164,7 +171,9 @@ impl Mirrored {
     pub fn apply(&mut self, event: &TraceEvent) {
         match event.what {
             TraceKind::Phase(faultline_trace::Phase::Workload) => self.began = Some(event.at),
-            TraceKind::Processed { partition, offset, value } if let Some(group) = self.group_of(event.machine) => {
+            TraceKind::Processed { partition, offset, value }
+                if let Some(group) = self.group_of(event.machine) =>
+            {
                 group.processed.extend(value);
                 group.last_on_source = Some(event.at);
                 group.begin(partition, offset);
@@ -222,21 +231,31 @@ impl Mirrored {
         self.began.map_or(0, |began| at.since(began.min(at)).as_millis() as u64)
     }
 
-    /// The last place of each value on the target. A record that the target's retention has deleted did arrive.
+    /// The last place of each value on the target. A record that the target's retention has deleted
+    /// did arrive.
     fn arrived(&self) -> Places {
-        let expired = self.acknowledged.iter().filter(|((copy, to), _)| self.log_starts.get(copy) > Some(to));
+        let expired =
+            self.acknowledged.iter().filter(|((copy, to), _)| self.log_starts.get(copy) > Some(to));
         expired.chain(&self.held).map(|(place, value)| (*value, *place)).collect()
     }
 
-    /// The records that have not arrived. `sent` says of each value whether its producer treats it as written.
-    fn lacking(&self, sent: &BTreeMap<u64, bool>, arrived: &Places, on_source: &Records) -> Vec<Case> {
+    /// The records that have not arrived. `sent` says of each value whether its producer treats it
+    /// as written.
+    fn lacking(
+        &self,
+        sent: &BTreeMap<u64, bool>,
+        arrived: &Places,
+        on_source: &Records,
+    ) -> Vec<Case> {
         let harm_of = |value: &u64| match on_source.get(value).and_then(|record| record.outcome) {
             _ if sent[value] => Some(MirrorHarm::Missing),
             Some(Outcome::Aborted) => None,
             _ => self.failed_over.map(|_| MirrorHarm::Unconfirmed),
         };
         let absent = sent.keys().filter(|value| !arrived.contains_key(value));
-        absent.filter_map(|value| Some(Case { harm: harm_of(value)?, value: *value, group: None })).collect()
+        absent
+            .filter_map(|value| Some(Case { harm: harm_of(value)?, value: *value, group: None }))
+            .collect()
     }
 
     /// A duplicate that the source has too is not the mirror's.
@@ -250,10 +269,22 @@ impl Mirrored {
     }
 
     /// Adds the harm of a group to `cases`. `due` has the written records that have arrived.
-    fn moved(&self, name: Name, due: &Places, on_source: &Records, cases: &mut Vec<Case>) -> MovedGroup {
-        let (group, case) = (&self.groups[&name], |harm, value: &u64| Case { harm, value: *value, group: Some(name) });
+    fn moved(
+        &self,
+        name: Name,
+        due: &Places,
+        on_source: &Records,
+        cases: &mut Vec<Case>,
+    ) -> MovedGroup {
+        let (group, case) = (&self.groups[&name], |harm, value: &u64| Case {
+            harm,
+            value: *value,
+            group: Some(name),
+        });
         // A group that began at the end of the source never wanted the records before that.
-        let is_older = |it: &Record| it.offset.zip(group.began.get(&it.partition)).is_some_and(|(at, from)| at < *from);
+        let is_older = |it: &Record| {
+            it.offset.zip(group.began.get(&it.partition)).is_some_and(|(at, from)| at < *from)
+        };
         let left = due.iter().filter(|(value, (copy, _))| {
             group.topics.contains(topic_of(copy))
                 && !group.processed.contains(value)
@@ -261,10 +292,14 @@ impl Mirrored {
         });
         for (value, (copy, to)) in left {
             let is_passed = group.reached.get(copy) > Some(to);
-            cases.push(case(if is_passed { MirrorHarm::Skipped } else { MirrorHarm::Unprocessed }, value));
+            cases.push(case(
+                if is_passed { MirrorHarm::Skipped } else { MirrorHarm::Unprocessed },
+                value,
+            ));
         }
         cases.extend(group.repeated.iter().map(|value| case(MirrorHarm::Repeated, value)));
-        let amount = |harm| count(cases.iter().filter(|it| (it.harm, it.group) == (harm, Some(name))));
+        let amount =
+            |harm| count(cases.iter().filter(|it| (it.harm, it.group) == (harm, Some(name))));
         let pause = group.last_on_source.or(self.failed_over).zip(group.first_on_target);
         MovedGroup {
             group: name,
@@ -277,20 +312,30 @@ impl Mirrored {
 }
 
 impl Timeline {
-    /// The result across both clusters. `None` without a mirror, or if the target was not read to its end.
+    /// The result across both clusters. `None` without a mirror, or if the target was not read to
+    /// its end.
     pub fn failover(&self) -> Option<Failover> {
         let mirror = self.mirror.as_ref().filter(|_| self.final_read.is_some())?;
-        let (on_source, mut arrived, mut sent) = (self.mirrored_records(), mirror.arrived(), mirror.sent.clone());
-        sent.extend(on_source.iter().map(|(value, it)| (*value, it.outcome >= Some(Outcome::Assumed))));
+        let (on_source, mut arrived, mut sent) =
+            (self.mirrored_records(), mirror.arrived(), mirror.sent.clone());
+        sent.extend(
+            on_source.iter().map(|(value, it)| (*value, it.outcome >= Some(Outcome::Assumed))),
+        );
         let is_comparable = mirror.failed_over.is_none() && self.unreadable.is_empty();
         let mut cases = mirror.lacking(&sent, &arrived, &on_source);
         cases.extend(mirror.duplicated(&on_source));
-        for (&value, record) in on_source.iter().filter(|(value, it)| !it.is_read_back && arrived.contains_key(value)) {
-            // With acks=0, only the mirror knows the offset. If nobody does, any deletion may have hit the record.
+        for (&value, record) in
+            on_source.iter().filter(|(value, it)| !it.is_read_back && arrived.contains_key(value))
+        {
+            // With acks=0, only the mirror knows the offset. If nobody does, any deletion may have
+            // hit the record.
             let anywhere = BTreeSet::from([(record.partition, 0)]);
             let mut origins = mirror.copied.get(&value).unwrap_or(&anywhere).iter();
             let is_refused = matches!(record.outcome, Some(Outcome::Aborted | Outcome::Failed));
-            if !is_refused && origins.any(|&(partition, offset)| self.records.deleted(partition, offset).is_some()) {
+            if !is_refused
+                && origins
+                    .any(|&(partition, offset)| self.records.deleted(partition, offset).is_some())
+            {
                 continue;
             }
             if record.outcome <= Some(Outcome::Failed) {
@@ -301,7 +346,8 @@ impl Timeline {
         }
         arrived.retain(|value, _| sent.get(value) == Some(&true));
         let moved = mirror.groups.keys().filter(|_| mirror.failed_over.is_some());
-        let groups = Vec::from_iter(moved.map(|name| mirror.moved(*name, &arrived, &on_source, &mut cases)));
+        let groups =
+            Vec::from_iter(moved.map(|name| mirror.moved(*name, &arrived, &on_source, &mut cases)));
 
         if let Some(slowest) = groups.iter().max_by_key(|it| it.rto_ms)
             && let Some((_, value)) = mirror.groups[&slowest.group].first_on_target
@@ -311,7 +357,9 @@ impl Timeline {
 
         let with = |harm| cases.iter().filter(move |it| it.harm == harm);
         let of_groups = |harm| (!groups.is_empty()).then(|| count(with(harm)));
-        let oldest = with(MirrorHarm::Missing).filter_map(|it| Some(on_source.get(&it.value)?.sent?.wanted_at)).min();
+        let oldest = with(MirrorHarm::Missing)
+            .filter_map(|it| Some(on_source.get(&it.value)?.sent?.wanted_at))
+            .min();
         let window = oldest.zip(on_source.values().filter_map(|it| Some(it.written?.at)).max());
         Some(Failover {
             source: mirror.names.0.clone(),
@@ -319,8 +367,14 @@ impl Timeline {
             at_ms: mirror.failed_over.map(|at| mirror.ms(at)),
             written: count(sent.values().filter(|is_written| **is_written)),
             missing: count(with(MirrorHarm::Missing)),
-            rpo_ms: window.map_or(0, |(from, to)| to.since(from.min(to)).as_nanos().div_ceil(1_000_000) as u64),
-            rto_ms: groups.iter().map(|it| it.rto_ms).reduce(|one, other| Some(one?.max(other?))).flatten(),
+            rpo_ms: window.map_or(0, |(from, to)| {
+                to.since(from.min(to)).as_nanos().div_ceil(1_000_000) as u64
+            }),
+            rto_ms: groups
+                .iter()
+                .map(|it| it.rto_ms)
+                .reduce(|one, other| Some(one?.max(other?)))
+                .flatten(),
             skipped: of_groups(MirrorHarm::Skipped),
             repeated: of_groups(MirrorHarm::Repeated),
             unprocessed: of_groups(MirrorHarm::Unprocessed),
@@ -333,12 +387,16 @@ impl Timeline {
         })
     }
 
-    /// The source's records in mirrored topics. One that went to a recreated topic has two rows, and the better counts.
+    /// The source's records in mirrored topics. One that went to a recreated topic has two rows,
+    /// and the better counts.
     pub fn mirrored_records(&self) -> Records {
-        let is_mirrored =
-            |it: &Record| self.mirror.as_ref().is_some_and(|of| of.topics.contains(topic_of(&it.partition)));
-        // A record that a transaction had only planned has no outcome, and may be sent to the target instead.
-        let mut records = Vec::from_iter(self.records().filter(is_mirrored).filter(|it| it.outcome.is_some()));
+        let is_mirrored = |it: &Record| {
+            self.mirror.as_ref().is_some_and(|of| of.topics.contains(topic_of(&it.partition)))
+        };
+        // A record that a transaction had only planned has no outcome, and may be sent to the
+        // target instead.
+        let mut records =
+            Vec::from_iter(self.records().filter(is_mirrored).filter(|it| it.outcome.is_some()));
         records.sort_by_key(|it| it.outcome);
         records.into_iter().filter_map(|it| Some((it.value?, it))).collect()
     }

@@ -1,7 +1,7 @@
 //! The position of a group in a partition over time.
 //!
-//! An offset alone does not name a record, because a truncated log gives its offsets to new records. So a position can
-//! move back, and it says nothing about a record that was sent later.
+//! An offset alone does not name a record, because a truncated log gives its offsets to new
+//! records. So a position can move back, and it says nothing about a record that was sent later.
 
 use crate::Moment;
 use crate::records::Record;
@@ -9,7 +9,8 @@ use crate::records::Record;
 #[derive(Default)]
 pub(crate) struct Position {
     moves: Vec<Move>,
-    /// The moments at which a member resumed at the group's commit, which may be older than any record.
+    /// The moments at which a member resumed at the group's commit, which may be older than any
+    /// record.
     resumed: Vec<Moment>,
 }
 
@@ -36,8 +37,9 @@ impl Position {
         self.moves.first().map(|first| first.at)
     }
 
-    /// The moment at which the group first moved past a record. A group can cross the offset before the producer has
-    /// its acknowledgement. A group that already stood beyond the offset passes the record with its next own move.
+    /// The moment at which the group first moved past a record. A group can cross the offset before
+    /// the producer has its acknowledgement. A group that already stood beyond the offset passes
+    /// the record with its next own move.
     pub fn passed(&self, record: &Record) -> Option<Moment> {
         let (offset, sent, written) = (record.offset?, record.sent?.placed, record.written?);
         let first = self.moves.partition_point(|it| it.at < sent || it.highest <= offset);

@@ -1,4 +1,5 @@
-//! What users' programs were seen to do. A program shows only its requests and the lines that it prints.
+//! What users' programs were seen to do. A program shows only its requests and the lines that it
+//! prints.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +33,8 @@ impl Programs {
     }
 }
 
-/// The acts of the machines that run one command. Its methods name an act by the number of its event.
+/// The acts of the machines that run one command. Its methods name an act by the number of its
+/// event.
 pub struct Program<'a> {
     acts: Vec<&'a Act>,
 }
@@ -42,7 +44,8 @@ pub struct Work {
     pub processed: usize,
     /// Each record has the events at which it was processed.
     pub repeated: Vec<(Place, Vec<usize>)>,
-    /// The records that it never processed, although it committed, processed or began at a later offset.
+    /// The records that it never processed, although it committed, processed or began at a later
+    /// offset.
     pub skipped: Vec<Place>,
     /// The records that it never reached.
     pub unprocessed: Vec<Place>,
@@ -76,13 +79,23 @@ pub struct Activity {
 
 impl Timeline {
     pub fn program(&self, machines: &[&str]) -> Program<'_> {
-        Program { acts: self.programs.0.iter().filter(|act| machines.contains(&act.machine.as_str())).collect() }
+        Program {
+            acts: self
+                .programs
+                .0
+                .iter()
+                .filter(|act| machines.contains(&act.machine.as_str()))
+                .collect(),
+        }
     }
 
     /// The topics to which these machines have sent records, the busiest first.
     pub fn topics_written_by(&self, machines: &[&str]) -> Vec<&'static str> {
         let mut sends: BTreeMap<&str, u64> = BTreeMap::new();
-        for record in self.records().filter(|it| it.sent.is_some_and(|sent| machines.contains(&&*sent.producer))) {
+        for record in self
+            .records()
+            .filter(|it| it.sent.is_some_and(|sent| machines.contains(&&*sent.producer)))
+        {
             *sends.entry(topic_of(record.partition.as_str())).or_default() += 1;
         }
         let mut topics = Vec::from_iter(sends.keys().copied());
@@ -93,7 +106,8 @@ impl Timeline {
     pub fn final_records(&self, history: &History, topic: &str) -> FinalRecords {
         let from = self.final_read_at().map_or(u64::MAX, |at| at.as_nanos());
         let polls = history.iter().filter(|event| event.kind == EventType::Ok && event.time > from);
-        let records = polls.flat_map(|event| event.polled()).filter(|(key, ..)| topic_of(key) == topic);
+        let records =
+            polls.flat_map(|event| event.polled()).filter(|(key, ..)| topic_of(key) == topic);
         records.filter_map(|(key, offset, value)| Some(((key, offset?), value.as_u64()))).collect()
     }
 
@@ -104,7 +118,12 @@ impl Timeline {
             _ => None,
         });
         let equal: BTreeMap<u64, u64> = equal.collect();
-        records.values().flatten().map(|value| equal.get(value).unwrap_or(value)).collect::<BTreeSet<_>>().len()
+        records
+            .values()
+            .flatten()
+            .map(|value| equal.get(value).unwrap_or(value))
+            .collect::<BTreeSet<_>>()
+            .len()
     }
 }
 
@@ -118,39 +137,52 @@ impl<'a> Program<'a> {
         for Act { at: Moment { at, .. }, what, .. } in &self.acts {
             match what {
                 CommandEvent::Asked { topic } => activity.topics.push(*topic),
-                CommandEvent::Began { partition, .. } => activity.inputs.push(topic_of(partition.as_str())),
+                CommandEvent::Began { partition, .. } => {
+                    activity.inputs.push(topic_of(partition.as_str()))
+                }
                 CommandEvent::Fetched { .. } => activity.fetches.push(*at),
                 CommandEvent::AskedToJoin => activity.has_group = true,
                 CommandEvent::Flushed => activity.flushes.push(*at),
                 CommandEvent::Worked => activity.effects.push(*at),
-                CommandEvent::Responded { is_after_fsync } => activity.responses.push((*at, *is_after_fsync)),
-                CommandEvent::AskedToCommit { offset: 1.., .. } => activity.commit_requests.push(*at),
+                CommandEvent::Responded { is_after_fsync } => {
+                    activity.responses.push((*at, *is_after_fsync))
+                }
+                CommandEvent::AskedToCommit { offset: 1.., .. } => {
+                    activity.commit_requests.push(*at)
+                }
                 CommandEvent::Checked(check) => activity.check = Some(*check.clone()),
                 CommandEvent::Processed { .. } => activity.processed.push(*at),
                 CommandEvent::Committed { .. } => activity.commits.push(*at),
                 CommandEvent::CommitsInTransactions => activity.commits_in_transactions = true,
-                CommandEvent::Exited { code: 0 } => activity.ended_at = activity.ended_at.or(Some(*at)),
+                CommandEvent::Exited { code: 0 } => {
+                    activity.ended_at = activity.ended_at.or(Some(*at))
+                }
                 _ => {}
             }
         }
         activity
     }
 
-    /// The time at which it asked to commit past a record that it first processed only later. Of several such commits,
-    /// this is the one that was ahead for longest.
+    /// The time at which it asked to commit past a record that it first processed only later. Of
+    /// several such commits, this is the one that was ahead for longest.
     pub fn commit_ahead_of_work(&self) -> Option<Time> {
         let (mut asked, mut done) = (BTreeMap::<Place, Time>::new(), BTreeSet::new());
-        let leads = self.acts.iter().filter_map(|&&Act { at: Moment { at, .. }, ref what, .. }| match *what {
-            CommandEvent::AskedToCommit { partition, offset } => {
-                asked.entry((partition, offset)).or_insert(at);
-                None
-            }
-            CommandEvent::Processed { partition, offset, .. } if done.insert((partition, offset)) => {
-                let (_, commit) = asked.range((partition, offset + 1)..(partition, i64::MAX)).next()?;
-                (*commit < at).then(|| (at.since(*commit), *commit))
-            }
-            _ => None,
-        });
+        let leads = self.acts.iter().filter_map(
+            |&&Act { at: Moment { at, .. }, ref what, .. }| match *what {
+                CommandEvent::AskedToCommit { partition, offset } => {
+                    asked.entry((partition, offset)).or_insert(at);
+                    None
+                }
+                CommandEvent::Processed { partition, offset, .. }
+                    if done.insert((partition, offset)) =>
+                {
+                    let (_, commit) =
+                        asked.range((partition, offset + 1)..(partition, i64::MAX)).next()?;
+                    (*commit < at).then(|| (at.since(*commit), *commit))
+                }
+                _ => None,
+            },
+        );
         leads.max().map(|(_, commit)| commit)
     }
 
@@ -167,7 +199,8 @@ impl<'a> Program<'a> {
         self.all(|what| matches!(what, CommandEvent::Printed { .. })).collect()
     }
 
-    /// Its producers' settings, its failures and the addresses that it missed, each once, as the log has them.
+    /// Its producers' settings, its failures and the addresses that it missed, each once, as the
+    /// log has them.
     pub fn remarks(&self) -> Vec<String> {
         use CommandEvent::{CommitsInTransactions, Exited, Refused, RunAgain, Sends};
         const BY_SIGTERM: i32 = 128 + 15;
@@ -180,7 +213,8 @@ impl<'a> Program<'a> {
 
     pub fn work(&self, records: &FinalRecords) -> Work {
         let mut reached = BTreeMap::<Name, i64>::new();
-        let mut times: BTreeMap<Place, Vec<usize>> = records.keys().map(|place| (*place, Vec::new())).collect();
+        let mut times: BTreeMap<Place, Vec<usize>> =
+            records.keys().map(|place| (*place, Vec::new())).collect();
         for Act { at, what: event, .. } in &self.acts {
             let (CommandEvent::Processed { partition, offset, .. }
             | CommandEvent::Committed { partition, offset }
@@ -188,7 +222,10 @@ impl<'a> Program<'a> {
             else {
                 continue;
             };
-            reached.entry(partition).and_modify(|known| *known = offset.max(*known)).or_insert(offset);
+            reached
+                .entry(partition)
+                .and_modify(|known| *known = offset.max(*known))
+                .or_insert(offset);
             // After a loss another record may have had this offset.
             if let CommandEvent::Processed { value, .. } = event
                 && (value.is_none() || records.get(&(partition, offset)) == Some(value))
@@ -201,9 +238,11 @@ impl<'a> Program<'a> {
                 self.drop_aborted(*place, times);
             }
         }
-        let (done, missed): (Vec<_>, Vec<_>) = times.into_iter().partition(|(_, times)| !times.is_empty());
+        let (done, missed): (Vec<_>, Vec<_>) =
+            times.into_iter().partition(|(_, times)| !times.is_empty());
         let is_passed = |(partition, offset): &Place| reached.get(partition) > Some(offset);
-        let (skipped, left): (Vec<Place>, Vec<Place>) = missed.into_iter().map(|(place, _)| place).partition(is_passed);
+        let (skipped, left): (Vec<Place>, Vec<Place>) =
+            missed.into_iter().map(|(place, _)| place).partition(is_passed);
         let repeated: Vec<_> = done.iter().filter(|(_, times)| times.len() > 1).cloned().collect();
         let launches = Vec::from_iter(self.all(|what| *what == CommandEvent::Launched));
         let last_fetch = self.all(|what| matches!(what, CommandEvent::Fetched { .. })).next_back();
@@ -212,13 +251,18 @@ impl<'a> Program<'a> {
         Work { processed: done.len(), repeated, skipped, unprocessed: left, is_unmatched }
     }
 
-    pub fn all(&self, is_meant: impl Fn(&CommandEvent) -> bool) -> impl DoubleEndedIterator<Item = usize> {
+    pub fn all(
+        &self,
+        is_meant: impl Fn(&CommandEvent) -> bool,
+    ) -> impl DoubleEndedIterator<Item = usize> {
         self.acts.iter().filter(move |act| is_meant(&act.what)).map(|act| act.at.event)
     }
 
     pub fn fetches(&self, (of, offset): Place) -> impl DoubleEndedIterator<Item = usize> {
         self.all(move |what| match *what {
-            CommandEvent::Fetched { partition, first, last } => partition == of && (first..=last).contains(&offset),
+            CommandEvent::Fetched { partition, first, last } => {
+                partition == of && (first..=last).contains(&offset)
+            }
             _ => false,
         })
     }
@@ -231,23 +275,34 @@ impl<'a> Program<'a> {
         fit: impl Fn(i64) -> bool,
     ) -> impl DoubleEndedIterator<Item = usize> {
         self.all(move |what| match *what {
-            CommandEvent::Committed { partition, offset } => are_commits && partition == of && fit(offset),
-            CommandEvent::Processed { partition, offset, .. } => !are_commits && partition == of && fit(offset),
+            CommandEvent::Committed { partition, offset } => {
+                are_commits && partition == of && fit(offset)
+            }
+            CommandEvent::Processed { partition, offset, .. } => {
+                !are_commits && partition == of && fit(offset)
+            }
             _ => false,
         })
     }
 
-    /// Removes the times at which a record was processed in a transaction that did not commit. It then was aborted, or
-    /// the record was processed again, before any commit had passed the record.
+    /// Removes the times at which a record was processed in a transaction that did not commit. It
+    /// then was aborted, or the record was processed again, before any commit had passed the
+    /// record.
     fn drop_aborted(&self, (partition, offset): Place, times: &mut Vec<usize>) {
-        let committed = self.steps(partition, true, |committed| committed > offset).next().unwrap_or(usize::MAX);
+        let committed = self
+            .steps(partition, true, |committed| committed > offset)
+            .next()
+            .unwrap_or(usize::MAX);
         times.drain(..times.partition_point(|at| *at < committed).saturating_sub(1));
         let Some(&first) = times.first() else { return };
         let later = &self.acts[self.acts.partition_point(|act| act.at.event < first)..];
-        let mut own =
-            later.iter().take_while(|act| act.at.event < committed).filter(|act| act.machine == later[0].machine);
+        let mut own = later
+            .iter()
+            .take_while(|act| act.at.event < committed)
+            .filter(|act| act.machine == later[0].machine);
         // After a crash the commit may have succeeded unseen.
-        let next = own.find(|act| matches!(act.what, CommandEvent::Aborted | CommandEvent::Launched));
+        let next =
+            own.find(|act| matches!(act.what, CommandEvent::Aborted | CommandEvent::Launched));
         if next.is_some_and(|act| act.what == CommandEvent::Aborted) {
             times.remove(0);
         }

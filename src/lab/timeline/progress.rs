@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent};
+use faultline_protocol::observe::{
+    ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent,
+};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
 use faultline_scenario::{CONTROLLERS, Condition, Counter, When};
 use faultline_trace::{MemberEvent, TraceEvent, TraceKind};
@@ -52,8 +54,9 @@ impl<'a> Progress<'a> {
         Progress { trace, period, next: 0, now, partitions, faults, controller: 1 }
     }
 
-    /// Continues until the stop, and returns its time in microseconds since the workloads began. Without `when`, the
-    /// stop is the end of the run. Returns `None` if the run does not reach the stop.
+    /// Continues until the stop, and returns its time in microseconds since the workloads began.
+    /// Without `when`, the stop is the end of the run. Returns `None` if the run does not reach the
+    /// stop.
     pub fn reach(&mut self, when: Option<&(When, Duration)>) -> Option<u64> {
         let due = match when {
             None => self.period.end,
@@ -81,7 +84,9 @@ impl<'a> Progress<'a> {
             TraceKind::Acked { partition, .. } => self.count(partition, |of| of.acked += 1),
             TraceKind::Processed { partition, .. } => self.count(partition, |of| of.read += 1),
             TraceKind::Member(MemberEvent::Placed { partition, offset, .. })
-            | TraceKind::PositionReset { partition, to: offset, .. } => self.count(partition, |of| of.placed = *offset),
+            | TraceKind::PositionReset { partition, to: offset, .. } => {
+                self.count(partition, |of| of.placed = *offset)
+            }
             TraceKind::Observed(Observation::Log(partition, LogEvent::StartMoved { to, .. })) => {
                 self.count(&partition.name, |of| of.log_start = to.0);
             }
@@ -113,7 +118,9 @@ impl<'a> Progress<'a> {
                 let id = event.machine.rsplit_once('-').and_then(|(_, id)| id.parse().ok());
                 self.controller = id.unwrap_or(0);
             }
-            TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) => self.controller = 0,
+            TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) => {
+                self.controller = 0
+            }
             _ => {}
         }
     }
@@ -126,7 +133,9 @@ impl<'a> Progress<'a> {
 
     /// Evaluates a condition as the nemesis does for faults during a run.
     fn holds(&self, condition: &Condition) -> bool {
-        let one = |name: &str| self.partitions.iter().find(|(partition, _)| partition.is_of(name)).map(|(_, of)| of);
+        let one = |name: &str| {
+            self.partitions.iter().find(|(partition, _)| partition.is_of(name)).map(|(_, of)| of)
+        };
         match condition {
             Condition::Count { what, of, compare, value } => {
                 let count = |partition: &Partition| match what {
@@ -137,7 +146,9 @@ impl<'a> Progress<'a> {
                 let meant = self.partitions.iter().filter(|(partition, _)| partition.is_of(of));
                 compare.holds(meant.map(|(_, partition)| count(partition)).sum(), *value)
             }
-            Condition::Isr { partition, equals } => one(partition).is_some_and(|of| of.isr == *equals),
+            Condition::Isr { partition, equals } => {
+                one(partition).is_some_and(|of| of.isr == *equals)
+            }
             Condition::IsrSize { partition, compare, value } => {
                 one(partition).is_some_and(|of| compare.holds(of.isr.len() as u64, *value))
             }
@@ -154,7 +165,8 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// Looks up a current number of `partition`, such as `acked`, or of another one, such as `orders-1.acked`.
+    /// Looks up a current number of `partition`, such as `acked`, or of another one, such as
+    /// `orders-1.acked`.
     pub fn number(&self, partition: &str, name: &str) -> Option<String> {
         let (partition, name) = name.rsplit_once('.').unwrap_or((partition, name));
         let (_, of) = self.partitions.iter().find(|(known, _)| known.is_of(partition))?;

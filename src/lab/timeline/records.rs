@@ -12,8 +12,8 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::{Moment, Timeline};
 
-/// What the application knows of a record that it has sent. If it sent the record several times, the outcome that comes
-/// later in this list counts.
+/// What the application knows of a record that it has sent. If it sent the record several times,
+/// the outcome that comes later in this list counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Outcome {
     /// The send has not ended, or nobody knows how its transaction ended.
@@ -24,12 +24,14 @@ pub enum Outcome {
     Failed,
     /// The send ended with an error, and the record may have been written.
     InDoubt,
-    /// The application treats the record as written, because it sent it with acks=0 or ignored its error.
+    /// The application treats the record as written, because it sent it with acks=0 or ignored its
+    /// error.
     Assumed,
     Acked,
 }
 
-/// What has become of a record at the end of a complete run. Every count of missing records follows from this.
+/// What has become of a record at the end of a complete run. Every count of missing records follows
+/// from this.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fate {
     /// The final read has returned it.
@@ -40,7 +42,8 @@ pub enum Fate {
     Unconfirmed,
     /// Its application treats it as written, and it was removed on purpose.
     Removed(Removal),
-    /// Its application treats it as written, and nobody has removed it. If it was acknowledged, it is also *lost*.
+    /// Its application treats it as written, and nobody has removed it. If it was acknowledged, it
+    /// is also *lost*.
     Gone,
 }
 
@@ -63,13 +66,15 @@ pub struct Record {
     pub sent: Option<Sent>,
     /// The first acknowledgement. With acks=0, the moment at which the record left the producer.
     pub written: Option<Moment>,
-    /// The offset of the first acknowledgement, or else the one at which a consumer first read the record.
+    /// The offset of the first acknowledgement, or else the one at which a consumer first read the
+    /// record.
     pub offset: Option<i64>,
     /// A poll returned it during the final read. In a run without one, every poll counts.
     pub is_read_back: bool,
 }
 
-/// What tells a record from the others of its partition. The copies that retries write have the same value.
+/// What tells a record from the others of its partition. The copies that retries write have the
+/// same value.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Identity {
     Value(u64),
@@ -100,13 +105,14 @@ impl Record {
         self.written.filter(|_| self.outcome == Some(Outcome::Acked))
     }
 
-    /// The offset at which groups should process the record. With acks=0, only the final read proves that it is there.
+    /// The offset at which groups should process the record. With acks=0, only the final read
+    /// proves that it is there.
     pub(crate) fn due_offset(&self) -> Option<i64> {
         self.written.and(self.offset).filter(|_| self.acked().is_some() || self.is_read_back)
     }
 
-    /// `removal` says whether the record was removed on purpose. Only the judge can tell that, because a broker with a
-    /// bug may delete what it must keep.
+    /// `removal` says whether the record was removed on purpose. Only the judge can tell that,
+    /// because a broker with a bug may delete what it must keep.
     pub fn fate(&self, removal: impl FnOnce() -> Option<Removal>) -> Fate {
         match self.outcome {
             _ if self.is_read_back => Fate::Kept,
@@ -181,8 +187,11 @@ impl Timeline {
 
     #[inline]
     fn unpack(&self, row: &Row) -> Record {
-        let sent =
-            |placed| Sent { producer: self.records.producers[row.producer as usize], wanted_at: row.wanted_at, placed };
+        let sent = |placed| Sent {
+            producer: self.records.producers[row.producer as usize],
+            wanted_at: row.wanted_at,
+            placed,
+        };
         Record {
             partition: row.partition,
             value: row.has_value.then_some(row.value),
@@ -190,7 +199,11 @@ impl Timeline {
             sent: unpacked(row.placed, row.placed_at).map(sent),
             written: unpacked(row.written, row.written_at),
             offset: (row.offset >= 0).then_some(row.offset),
-            is_read_back: if self.final_read.is_some() { row.is_polled_finally } else { row.is_polled },
+            is_read_back: if self.final_read.is_some() {
+                row.is_polled_finally
+            } else {
+                row.is_polled
+            },
         }
     }
 
@@ -198,14 +211,21 @@ impl Timeline {
     pub fn latencies(&self) -> impl Iterator<Item = Latency> {
         self.records().filter_map(|record| {
             let (sent, acked_at) = (record.sent?, record.acked()?.at);
-            let latency = Latency { partition: record.partition, acked_at, took: acked_at.since(sent.wanted_at) };
+            let latency = Latency {
+                partition: record.partition,
+                acked_at,
+                took: acked_at.since(sent.wanted_at),
+            };
             (Some(sent.placed) > self.began).then_some(latency)
         })
     }
 
     /// Notes that a send was moved to a recreated topic before it could reach this partition.
     pub fn withdraw(&mut self, partition: Name, value: u64) {
-        self.records.row(partition, value.into()).outcome.take_if(|outcome| *outcome == Outcome::Open);
+        self.records
+            .row(partition, value.into())
+            .outcome
+            .take_if(|outcome| *outcome == Outcome::Open);
     }
 }
 
@@ -230,7 +250,9 @@ impl Rising {
 
     /// The moment at which it first was above `offset`.
     fn passed(&self, offset: i64) -> Option<Moment> {
-        self.0.get(self.0.partition_point(|(reached, _)| *reached <= offset)).map(|(_, moment)| *moment)
+        self.0
+            .get(self.0.partition_point(|(reached, _)| *reached <= offset))
+            .map(|(_, moment)| *moment)
     }
 }
 
@@ -239,7 +261,8 @@ impl Records {
         self.rows = RecordMap::with_capacity(records);
     }
 
-    /// The moment at which retention, a client or the deletion of its topic first removed an offset.
+    /// The moment at which retention, a client or the deletion of its topic first removed an
+    /// offset.
     pub fn deleted(&self, partition: Name, offset: i64) -> Option<Moment> {
         self.deleted.get(&partition)?.passed(offset)
     }
@@ -247,14 +270,21 @@ impl Records {
     pub fn observe(&mut self, now: Moment, observation: &Observation) {
         let (partition, below) = match observation {
             Observation::Log(partition, LogEvent::StartMoved { to, .. }) => (partition, to.0),
-            Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }) => (partition, i64::MAX),
+            Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }) => {
+                (partition, i64::MAX)
+            }
             _ => return,
         };
         self.deleted.entry(partition.name).or_default().reach(below, now);
     }
 
     /// `wanted_at` gives the time of the wish to send a value, if that came before this event.
-    pub fn apply(&mut self, now: Moment, event: &TraceEvent, wanted_at: impl FnOnce(u64) -> Option<Time>) {
+    pub fn apply(
+        &mut self,
+        now: Moment,
+        event: &TraceEvent,
+        wanted_at: impl FnOnce(u64) -> Option<Time>,
+    ) {
         match event.what {
             TraceKind::Sent { partition, value } => {
                 let producer = self.producers.insert_full(event.machine).0 as u32;
@@ -264,7 +294,9 @@ impl Records {
                     (row.producer, row.wanted_at) = (producer, wanted_at(value).unwrap_or(now.at));
                 }
             }
-            TraceKind::Acked { partition, value, offset } => self.row(partition, value.into()).acknowledge(now, offset),
+            TraceKind::Acked { partition, value, offset } => {
+                self.row(partition, value.into()).acknowledge(now, offset)
+            }
             TraceKind::Unknown { partition, value, error: OperationError::NotAwaited } => {
                 let row = self.row(partition, value.into());
                 if row.written == NEVER {

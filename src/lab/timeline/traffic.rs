@@ -1,11 +1,13 @@
 //! The account of one partition of a server, which sees only its brokers and may run forever.
 //!
-//! It has ranges of offsets in place of a row for each record, so its size does not grow with the load. There is no
-//! final read. A record is lost when a later leader's log lacks it.
+//! It has ranges of offsets in place of a row for each record, so its size does not grow with the
+//! load. There is no final read. A record is lost when a later leader's log lacks it.
 
 use std::collections::BTreeMap;
 
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_protocol::observe::{
+    ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent,
+};
 use faultline_protocol::{BrokerId, PartitionEpoch};
 
 use crate::Moment;
@@ -39,7 +41,8 @@ pub struct Reads {
 
 impl Reads {
     pub fn merge(&mut self, other: &Reads) {
-        self.again += other.again + other.sent.0.iter().map(|(from, to)| self.sent.add(*from, *to)).sum::<u64>();
+        self.again += other.again
+            + other.sent.0.iter().map(|(from, to)| self.sent.add(*from, *to)).sum::<u64>();
     }
 }
 
@@ -53,10 +56,12 @@ impl Traffic {
     pub fn note(&mut self, broker: Option<BrokerId>, observation: &Observation) {
         let is_deposed = self.leads.is_some() && self.leads != broker;
         match observation {
-            // A leader that is cut off still acknowledges with acks=1, and nobody will ever copy these records.
-            Observation::Response(_, ResponseEvent::Acknowledged { required_acks: 1, base_offset, last_offset })
-                if is_deposed =>
-            {
+            // A leader that is cut off still acknowledges with acks=1, and nobody will ever copy
+            // these records.
+            Observation::Response(
+                _,
+                ResponseEvent::Acknowledged { required_acks: 1, base_offset, last_offset },
+            ) if is_deposed => {
                 self.lost += (last_offset.0 + 1 - base_offset.0).unsigned_abs();
             }
             Observation::Log(_, LogEvent::Appended { .. }) if is_deposed => {}
@@ -66,9 +71,11 @@ impl Traffic {
                 }
             }
             // The marker that was just appended is no record.
-            Observation::Log(_, LogEvent::TransactionEnded { offset, .. }) if !is_deposed => self.written.cut(offset.0),
-            // The new leader's log counts. Records that only its predecessor had are gone, and their offsets are
-            // reused.
+            Observation::Log(_, LogEvent::TransactionEnded { offset, .. }) if !is_deposed => {
+                self.written.cut(offset.0)
+            }
+            // The new leader's log counts. Records that only its predecessor had are gone, and
+            // their offsets are reused.
             Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
                 self.leads = broker;
                 self.lost += self.acknowledged.above(log_end.0);
@@ -80,25 +87,30 @@ impl Traffic {
                     reads.sent.cut(log_end.0);
                 }
             }
-            Observation::Response(_, ResponseEvent::Acknowledged { required_acks, base_offset, last_offset })
-                if *required_acks != 0 =>
-            {
+            Observation::Response(
+                _,
+                ResponseEvent::Acknowledged { required_acks, base_offset, last_offset },
+            ) if *required_acks != 0 => {
                 self.acknowledged.add(base_offset.0, last_offset.0 + 1);
             }
             Observation::Response(_, ResponseEvent::Served { from, to }) => {
                 self.sent_again += self.sent.add(from.0, to.0);
             }
-            Observation::Replica(_, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) => {
-                self.high_watermark = offset.0
-            }
-            Observation::Log(_, LogEvent::Loaded { high_watermark, .. }) if self.written.0.is_empty() => {
+            Observation::Replica(
+                _,
+                ReplicaEvent::HighWatermark { offset, as_leader: true, .. },
+            ) => self.high_watermark = offset.0,
+            Observation::Log(_, LogEvent::Loaded { high_watermark, .. })
+                if self.written.0.is_empty() =>
+            {
                 self.high_watermark = self.high_watermark.max(high_watermark.0);
             }
             // Every controller reports each change, and some do so late.
-            Observation::Controller(change @ ControllerEvent::PartitionChanged { partition_epoch, .. })
-                if self.decided.as_ref().is_none_or(|(known, _)| known <= partition_epoch) =>
-            {
-                self.decided = Leadership::of(Moment::default(), change).map(|state| (*partition_epoch, state));
+            Observation::Controller(
+                change @ ControllerEvent::PartitionChanged { partition_epoch, .. },
+            ) if self.decided.as_ref().is_none_or(|(known, _)| known <= partition_epoch) => {
+                self.decided = Leadership::of(Moment::default(), change)
+                    .map(|state| (*partition_epoch, state));
             }
             _ => {}
         }
@@ -120,13 +132,17 @@ impl Ranges {
         let end = first + self.0[first..].partition_point(|range| range.0 <= to);
         let known = self.0[first..end].iter().map(|range| overlap(*range, (from, to))).sum();
         let touched = self.0[first..end].iter();
-        let joined = touched.fold((from, to), |joined, range| (joined.0.min(range.0), joined.1.max(range.1)));
+        let joined = touched
+            .fold((from, to), |joined, range| (joined.0.min(range.0), joined.1.max(range.1)));
         self.0.splice(first..end, [joined]);
         known
     }
 
     pub fn remove(&mut self, from: i64, to: i64) {
-        let sides = self.0.iter().flat_map(|range| [(range.0, range.1.min(from)), (range.0.max(to), range.1)]);
+        let sides = self
+            .0
+            .iter()
+            .flat_map(|range| [(range.0, range.1.min(from)), (range.0.max(to), range.1)]);
         self.0 = sides.filter(|range| range.0 < range.1).collect();
     }
 
@@ -144,10 +160,17 @@ impl Ranges {
 
     /// Counts the offsets below `before` that are not in `others`.
     pub fn without(&self, others: &Ranges, before: i64) -> u64 {
-        let own = self.0.iter().map(|range| (range.0, range.1.min(before))).filter(|range| range.0 < range.1);
+        let own = self
+            .0
+            .iter()
+            .map(|range| (range.0, range.1.min(before)))
+            .filter(|range| range.0 < range.1);
         let in_others = |range: (i64, i64)| {
             let later = others.0[others.0.partition_point(|other| other.1 <= range.0)..].iter();
-            later.take_while(|other| other.0 < range.1).map(|other| overlap(*other, range)).sum::<u64>()
+            later
+                .take_while(|other| other.0 < range.1)
+                .map(|other| overlap(*other, range))
+                .sum::<u64>()
         };
         own.map(|range| (range.1 - range.0).unsigned_abs() - in_others(range)).sum()
     }
@@ -164,7 +187,10 @@ mod tests {
     #[test]
     fn ranges_join_where_they_touch() {
         let mut ranges = Ranges::default();
-        assert_eq!([ranges.add(0, 5), ranges.add(10, 15), ranges.add(5, 10), ranges.add(3, 12)], [0, 0, 0, 9]);
+        assert_eq!(
+            [ranges.add(0, 5), ranges.add(10, 15), ranges.add(5, 10), ranges.add(3, 12)],
+            [0, 0, 0, 9]
+        );
         assert_eq!(ranges.0, [(0, 15)]);
         ranges.remove(5, 7);
         ranges.remove(12, 15);

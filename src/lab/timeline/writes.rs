@@ -1,12 +1,15 @@
 //! When applications wanted to write and could not.
 //!
-//! A pause of a partition runs from the first wish to send there to the next acknowledgement there. Measuring from the
-//! wish avoids coordinated omission, as wrk2 does: a `send()` that blocks or fails at once is time without writes too.
+//! A pause of a partition runs from the first wish to send there to the next acknowledgement there.
+//! Measuring from the wish avoids coordinated omission, as wrk2 does: a `send()` that blocks or
+//! fails at once is time without writes too.
 //!
-//! - A send without a partition counts for all partitions of its topic. If it fails so, it counts until the next
-//!   acknowledgement in that topic.
-//! - If no acknowledgement ever follows a failure, the pause ends with the last send that counts for the partition.
-//! - A transaction stays open as long as its application likes. Its records wait from the call that ends it.
+//! - A send without a partition counts for all partitions of its topic. If it fails so, it counts
+//!   until the next acknowledgement in that topic.
+//! - If no acknowledgement ever follows a failure, the pause ends with the last send that counts
+//!   for the partition.
+//! - A transaction stays open as long as its application likes. Its records wait from the call that
+//!   ends it.
 //! - A producer with acks=0 waits for nothing.
 
 use std::time::Duration;
@@ -21,12 +24,13 @@ use rustc_hash::FxHashMap;
 
 use crate::{Moment, Timeline};
 
-/// A longer wait for an acknowledgement counts as a pause. The limit is well above a round trip and one retry backoff,
-/// and well below the shortest failover. If all producers of a topic linger, it is at least twice their lowest
-/// `linger.ms`.
+/// A longer wait for an acknowledgement counts as a pause. The limit is well above a round trip and
+/// one retry backoff, and well below the shortest failover. If all producers of a topic linger, it
+/// is at least twice their lowest `linger.ms`.
 pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
 
-/// A time in which an application wanted to write to a partition, and nothing was acknowledged there.
+/// A time in which an application wanted to write to a partition, and nothing was acknowledged
+/// there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pause {
     /// If the topic was recreated, this is the partition that existed at the end of the pause.
@@ -44,13 +48,15 @@ impl Pause {
 }
 
 impl Timeline {
-    /// The pauses of each partition that has any, in the order of time. A recreated partition continues its list.
+    /// The pauses of each partition that has any, in the order of time. A recreated partition
+    /// continues its list.
     pub fn pauses(&self) -> Vec<Vec<Pause>> {
         let Writes { partitions, topics, .. } = &self.writes;
         let of_partition = |partition: &Partition| {
             let is_waiting = partition.demand.waiting + topics[partition.topic].demand.waiting > 0;
-            let last =
-                partition.current.map(|pause| if is_waiting { Pause { until: self.now, ..pause } } else { pause });
+            let last = partition
+                .current
+                .map(|pause| if is_waiting { Pause { until: self.now, ..pause } } else { pause });
             partition
                 .pauses
                 .iter()
@@ -73,8 +79,8 @@ pub(crate) struct Writes {
     producers: FxHashMap<Address, Producer>,
 }
 
-/// Stands for an interned name, and hashes faster than its text. It differs between processes, so nothing may iterate
-/// over a map with such keys.
+/// Stands for an interned name, and hashes faster than its text. It differs between processes, so
+/// nothing may iterate over a map with such keys.
 type Address = usize;
 
 fn address(name: Name) -> Address {
@@ -187,9 +193,14 @@ impl Writes {
             TraceKind::Transaction { call: TransactionCall::Begin, .. } => {
                 self.producer(machine).is_transactional = true
             }
-            TraceKind::Transaction { call: TransactionCall::Commit | TransactionCall::Abort, .. } => {
+            TraceKind::Transaction {
+                call: TransactionCall::Commit | TransactionCall::Abort,
+                ..
+            } => {
                 let sends = self.producer(machine).sends.iter();
-                for (value, stage) in sends.map(|(value, send)| (*value, send.stage)).collect::<Vec<_>>() {
+                for (value, stage) in
+                    sends.map(|(value, send)| (*value, send.stage)).collect::<Vec<_>>()
+                {
                     if let Stage::InOpenTransaction(target) = stage {
                         self.enter(cause, value, Stage::Waits(target), false);
                     }
@@ -200,7 +211,8 @@ impl Writes {
                 self.end(cause, value, false);
                 self.acknowledge(cause, partition);
             }
-            TraceKind::Failed { value, ref error, .. } | TraceKind::Unknown { value, ref error, .. } => {
+            TraceKind::Failed { value, ref error, .. }
+            | TraceKind::Unknown { value, ref error, .. } => {
                 self.end(cause, value, !error.is_by_application());
             }
             _ => {}
@@ -228,15 +240,21 @@ impl Writes {
             }
             SendEvent::Resumed { .. } => {}
             SendEvent::Overdue { value, due } => {
-                self.producer(machine).sends.insert(value, OpenSend { wanted_at: due, stage: Stage::Due });
+                self.producer(machine)
+                    .sends
+                    .insert(value, OpenSend { wanted_at: due, stage: Stage::Due });
             }
         }
     }
 
-    /// Moves a send to its next stage. The new wait begins before the old one ends, so that they form one pause.
+    /// Moves a send to its next stage. The new wait begins before the old one ends, so that they
+    /// form one pause.
     fn enter(&mut self, cause @ (now, machine): Cause, value: u64, next: Stage, has_failed: bool) {
-        let send =
-            self.producer(machine).sends.entry(value).or_insert(OpenSend { wanted_at: now.at, stage: Stage::Due });
+        let send = self
+            .producer(machine)
+            .sends
+            .entry(value)
+            .or_insert(OpenSend { wanted_at: now.at, stage: Stage::Due });
         let previous = std::mem::replace(&mut send.stage, next);
         if let Stage::Waits(target) = next {
             self.change(cause, target, |demand| demand.waiting += 1);
@@ -274,7 +292,12 @@ impl Writes {
     }
 
     /// Changes a demand, and begins or ends the pauses that depend on it.
-    fn change(&mut self, cause @ (now, machine): Cause, target: Target, change: impl FnOnce(&mut Demand)) {
+    fn change(
+        &mut self,
+        cause @ (now, machine): Cause,
+        target: Target,
+        change: impl FnOnce(&mut Demand),
+    ) {
         if self.producer(machine).never_waits {
             return;
         }
@@ -292,7 +315,8 @@ impl Writes {
         };
         for index in affected {
             let partition = &mut self.partitions[*index];
-            let is_wanted = partition.demand.exists() || self.topics[partition.topic].demand.exists();
+            let is_wanted =
+                partition.demand.exists() || self.topics[partition.topic].demand.exists();
             partition.update(cause, is_wanted);
         }
     }
@@ -303,12 +327,18 @@ impl Writes {
 
     fn add_topic(&mut self, name: Name) -> usize {
         self.topics.iter().position(|topic| topic.name == name).unwrap_or_else(|| {
-            self.topics.push(Topic { name, demand: Demand::default(), partitions: Vec::new(), wait: None });
+            self.topics.push(Topic {
+                name,
+                demand: Demand::default(),
+                partitions: Vec::new(),
+                wait: None,
+            });
             self.topics.len() - 1
         })
     }
 
-    /// Returns the index of a partition. An application cannot tell a recreated one from the first, so they share it.
+    /// Returns the index of a partition. An application cannot tell a recreated one from the first,
+    /// so they share it.
     pub fn add_partition(&mut self, name: Name) -> usize {
         if let Some(index) = self.indexes.get(&address(name)) {
             return *index;
@@ -318,8 +348,14 @@ impl Writes {
         if index == self.partitions.len() {
             let topic = self.add_topic(Name::of(topic_of(&name)));
             let Topic { partitions, wait, .. } = &mut self.topics[topic];
-            // A send that waits already may go to the new partition, and then has waited all this time for it.
-            let current = wait.map(|(from, (until, producer))| Pause { partition: name, producer, from, until });
+            // A send that waits already may go to the new partition, and then has waited all this
+            // time for it.
+            let current = wait.map(|(from, (until, producer))| Pause {
+                partition: name,
+                producer,
+                from,
+                until,
+            });
             partitions.push(index);
             let linger = self.lingers.get(&self.topics[topic].name);
             let limit = linger.map_or(PAUSE_BEYOND, |linger| PAUSE_BEYOND.max(*linger * 2));
@@ -339,7 +375,8 @@ impl Writes {
 }
 
 impl Partition {
-    /// Extends the current wait to this event. The wait continues or begins if a write `is_wanted`, and else it ends.
+    /// Extends the current wait to this event. The wait continues or begins if a write `is_wanted`,
+    /// and else it ends.
     fn update(&mut self, (now, producer): Cause, is_wanted: bool) {
         let from = self.current.take().map_or(now, |pause| pause.from);
         let pause = Pause { partition: self.name, producer, from, until: now };

@@ -21,7 +21,8 @@ pub enum CommandEvent {
         acks: i16,
         is_idempotent: bool,
     },
-    /// The records with these numbers were sent in one batch. Its newest timestamp had this age by the sender's clock.
+    /// The records with these numbers were sent in one batch. Its newest timestamp had this age by
+    /// the sender's clock.
     Stamped {
         first: u64,
         last: u64,
@@ -43,7 +44,8 @@ pub enum CommandEvent {
         first: i64,
         last: i64,
     },
-    /// A line has reported this record. `value` is unknown while equal records await their acknowledgements.
+    /// A line has reported this record. `value` is unknown while equal records await their
+    /// acknowledgements.
     Processed {
         partition: Name,
         offset: i64,
@@ -86,7 +88,8 @@ pub enum CommandEvent {
     },
     /// It called `fsync` or `fdatasync`.
     Flushed,
-    /// It sent a new record, which has this number in the history. `text` is the beginning of its key and value.
+    /// It sent a new record, which has this number in the history. `text` is the beginning of its
+    /// key and value.
     Numbered {
         number: u64,
         text: Box<str>,
@@ -105,7 +108,8 @@ pub enum CommandEvent {
     Exited {
         code: i32,
     },
-    /// It had ended without an error before the end of its topic, and all faults are over. So it runs again.
+    /// It had ended without an error before the end of its topic, and all faults are over. So it
+    /// runs again.
     RunAgain,
 }
 
@@ -121,7 +125,8 @@ pub struct Checked {
 pub struct ProgramResult {
     /// The service's first machine.
     pub service: String,
-    /// An output topic, whose lines are its keys with their last values. `None` stands for the service's check.
+    /// An output topic, whose lines are its keys with their last values. `None` stands for the
+    /// service's check.
     pub topic: Option<String>,
     pub found: Vec<String>,
     pub expected: Result<Vec<String>, Unjudged>,
@@ -154,18 +159,30 @@ impl fmt::Display for CommandEvent {
             CommandEvent::Fetched { partition, first, last } => {
                 write!(f, "fetched offsets {first} to {last} of {partition}")
             }
-            CommandEvent::Processed { partition, offset, .. } => write!(f, "processed offset {offset} of {partition}"),
-            CommandEvent::Equal { number, earlier } => write!(f, "sent record {number}, which equals record {earlier}"),
+            CommandEvent::Processed { partition, offset, .. } => {
+                write!(f, "processed offset {offset} of {partition}")
+            }
+            CommandEvent::Equal { number, earlier } => {
+                write!(f, "sent record {number}, which equals record {earlier}")
+            }
             CommandEvent::AskedToCommit { partition, offset } => {
                 write!(f, "asked to commit offset {offset} of {partition}")
             }
-            CommandEvent::Began { partition, offset } => write!(f, "began to read {partition} at offset {offset}"),
-            CommandEvent::RunAgain => f.write_str("had ended before the end of its topic, and was run again"),
-            CommandEvent::Committed { partition, offset } => write!(f, "committed offset {offset} of {partition}"),
-            CommandEvent::Stamped { age_ms, .. } => write!(f, "sent a batch whose timestamps were {age_ms} ms old"),
+            CommandEvent::Began { partition, offset } => {
+                write!(f, "began to read {partition} at offset {offset}")
+            }
+            CommandEvent::RunAgain => {
+                f.write_str("had ended before the end of its topic, and was run again")
+            }
+            CommandEvent::Committed { partition, offset } => {
+                write!(f, "committed offset {offset} of {partition}")
+            }
+            CommandEvent::Stamped { age_ms, .. } => {
+                write!(f, "sent a batch whose timestamps were {age_ms} ms old")
+            }
             CommandEvent::CommitsInTransactions => f.write_str(
-                "commits its offsets in transactions, so aborted work is not counted, even if it had effects outside \
-                 Kafka",
+                "commits its offsets in transactions, so aborted work is not counted, even if it \
+                 had effects outside Kafka",
             ),
             CommandEvent::Aborted => f.write_str("aborted its transaction"),
             CommandEvent::Refused { address } => {
@@ -177,11 +194,15 @@ impl fmt::Display for CommandEvent {
             CommandEvent::AskedToJoin => f.write_str("asked to join a group"),
             CommandEvent::Listens { port } => write!(f, "listens on port {port}"),
             CommandEvent::Flushed => f.write_str("called fsync"),
-            CommandEvent::Numbered { number, text } => write!(f, "sent `{text}` as record {number}"),
+            CommandEvent::Numbered { number, text } => {
+                write!(f, "sent `{text}` as record {number}")
+            }
             CommandEvent::Rejected { number } => write!(f, "received an error for record {number}"),
             CommandEvent::NeverRetried { number } => write!(f, "had not retried record {number}"),
             CommandEvent::Worked => f.write_str("wrote to a file or to another program"),
-            CommandEvent::Responded { is_after_fsync: true } => f.write_str("responded after an fsync"),
+            CommandEvent::Responded { is_after_fsync: true } => {
+                f.write_str("responded after an fsync")
+            }
             CommandEvent::Responded { is_after_fsync: false } => f.write_str("responded"),
             CommandEvent::Checked(check) => write!(f, "was checked: {}", check.lines.join(" | ")),
             CommandEvent::Terminated => f.write_str("received SIGTERM"),

@@ -11,7 +11,8 @@ use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The reason why a send, a transaction or a commit has no acknowledgement. It is saved as its text.
+/// The reason why a send, a transaction or a commit has no acknowledgement. It is saved as its
+/// text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OperationError {
     /// The client has reported this error.
@@ -26,7 +27,8 @@ pub enum OperationError {
     Exited,
     /// The record was sent with acks=0.
     NotAwaited,
-    /// The application did not look at the result. Only the history says so, and the trace has the real error.
+    /// The application did not look at the result. Only the history says so, and the trace has the
+    /// real error.
     Ignored,
     /// A user's program ended before a response to its request had acknowledged the record.
     Unanswered,
@@ -45,19 +47,31 @@ impl OperationError {
 
     /// Whether the application itself chose not to wait for an acknowledgement.
     pub fn is_by_application(self) -> bool {
-        matches!(self, Self::Aborted | Self::Abandoned | Self::Exited | Self::NotAwaited | Self::Ignored)
+        matches!(
+            self,
+            Self::Aborted | Self::Abandoned | Self::Exited | Self::NotAwaited | Self::Ignored
+        )
     }
 
     /// Reads the text of a saved trace or history.
     pub fn parse(text: &str) -> OperationError {
         static KNOWN: LazyLock<FxHashMap<String, OperationError>> = LazyLock::new(|| {
-            use ClientError::{BufferExhausted, Closed, RecordTooLarge, Timeout, TransactionAborted};
-            use OperationError::{Abandoned, Aborted, Client, Exited, Ignored, NotAwaited, Unanswered};
+            use ClientError::{
+                BufferExhausted, Closed, RecordTooLarge, Timeout, TransactionAborted,
+            };
+            use OperationError::{
+                Abandoned, Aborted, Client, Exited, Ignored, NotAwaited, Unanswered,
+            };
             let own = [Aborted, Abandoned, Exited, NotAwaited, Ignored, Unanswered];
-            let of_clients = [Timeout, BufferExhausted, RecordTooLarge, TransactionAborted, Closed].map(Client);
-            let of_commits = [CommitError::CommitFailed, CommitError::RebalanceInProgress].map(Into::into);
-            let all =
-                own.into_iter().chain(of_clients).chain(of_commits).chain(ErrorName::all().map(|name| name.0.into()));
+            let of_clients =
+                [Timeout, BufferExhausted, RecordTooLarge, TransactionAborted, Closed].map(Client);
+            let of_commits =
+                [CommitError::CommitFailed, CommitError::RebalanceInProgress].map(Into::into);
+            let all = own
+                .into_iter()
+                .chain(of_clients)
+                .chain(of_commits)
+                .chain(ErrorName::all().map(|name| name.0.into()));
             all.map(|error| (error.to_string(), error)).collect()
         });
         KNOWN.get(text).copied().unwrap_or_else(|| OperationError::Foreign(Name::of(text)))
@@ -72,7 +86,11 @@ impl From<ClientError> for OperationError {
 
 impl From<CommitError> for OperationError {
     fn from(error: CommitError) -> OperationError {
-        if let CommitError::Broker(code) = error { code.into() } else { OperationError::Commit(error) }
+        if let CommitError::Broker(code) = error {
+            code.into()
+        } else {
+            OperationError::Commit(error)
+        }
     }
 }
 

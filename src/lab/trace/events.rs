@@ -35,7 +35,8 @@ impl Trace {
         self.selection.is_none().then_some(&self.events)
     }
 
-    /// The kept events. A position in this slice is not the number of an event, unless the trace is whole.
+    /// The kept events. A position in this slice is not the number of an event, unless the trace is
+    /// whole.
     #[inline]
     pub fn kept(&self) -> &[TraceEvent] {
         &self.events
@@ -51,8 +52,12 @@ impl Trace {
     }
 
     /// The kept events whose numbers are in a range, each with its number.
-    pub fn range(&self, numbers: Range<usize>) -> impl DoubleEndedIterator<Item = (usize, &TraceEvent)> + Clone {
-        (self.position(numbers.start)..self.position(numbers.end)).map(|at| (self.number(at), &self.events[at]))
+    pub fn range(
+        &self,
+        numbers: Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = (usize, &TraceEvent)> + Clone {
+        (self.position(numbers.start)..self.position(numbers.end))
+            .map(|at| (self.number(at), &self.events[at]))
     }
 
     /// The kept events, each with its number.
@@ -65,7 +70,8 @@ impl Trace {
         self.range(number..number + 1).next().map(|(_, event)| event)
     }
 
-    /// The number of the first kept event that is not `is_before`, as [`slice::partition_point`] finds it.
+    /// The number of the first kept event that is not `is_before`, as [`slice::partition_point`]
+    /// finds it.
     pub fn partition_point(&self, is_before: impl FnMut(&TraceEvent) -> bool) -> usize {
         let position = self.events.partition_point(is_before);
         if position < self.events.len() { self.number(position) } else { self.count() }
@@ -113,13 +119,17 @@ impl Trace {
 
     /// Most runs are never asked for their digests, so a whole trace computes them only on demand.
     fn all_digests(&self) -> Digests {
-        self.selection.as_ref().map_or_else(|| Digests::of(&self.events), |selection| selection.digests.clone())
+        self.selection
+            .as_ref()
+            .map_or_else(|| Digests::of(&self.events), |selection| selection.digests.clone())
     }
 
     fn select(&mut self) -> &mut Selection {
         let events = &self.events;
-        self.selection
-            .get_or_insert_with(|| Selection { numbers: (0..events.len()).collect(), digests: Digests::of(events) })
+        self.selection.get_or_insert_with(|| Selection {
+            numbers: (0..events.len()).collect(),
+            digests: Digests::of(events),
+        })
     }
 
     /// The position of the first kept event with at least this number.
@@ -137,8 +147,8 @@ impl Trace {
     }
 }
 
-/// The last kept event up to this number. Polls and rulings are dated by the event before them, which may belong to
-/// another partition and may have been dropped.
+/// The last kept event up to this number. Polls and rulings are dated by the event before them,
+/// which may belong to another partition and may have been dropped.
 impl Index<usize> for Trace {
     type Output = TraceEvent;
 

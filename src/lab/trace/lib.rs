@@ -1,9 +1,9 @@
-//! The record of a run, as plain data: the trace of all events ([`TraceEvent`]), the clients' [`history`] and
-//! the [`outcome`]. [`Replica`] replays a trace to find what one replica held.
+//! The record of a run, as plain data: the trace of all events ([`TraceEvent`]), the clients'
+//! [`history`] and the [`outcome`]. [`Replica`] replays a trace to find what one replica held.
 //!
-//! The runner writes these types. The judge, the reports and the fuzzer read them. This crate states facts only, and
-//! `faultline-judge` decides whether they are allowed. Digests hash trace events with `derive(Hash)`, so reordering
-//! their variants or fields changes every digest.
+//! The runner writes these types. The judge, the reports and the fuzzer read them. This crate
+//! states facts only, and `faultline-judge` decides whether they are allowed. Digests hash trace
+//! events with `derive(Hash)`, so reordering their variants or fields changes every digest.
 
 mod command;
 mod error;
@@ -50,12 +50,12 @@ pub struct TraceEvent {
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Because {
-    /// A fault of the schedule, by its index from 0. A stop, a start, a failure to process and a reset of offsets name
-    /// their fault.
+    /// A fault of the schedule, by its index from 0. A stop, a start, a failure to process and a
+    /// reset of offsets name their fault.
     Fault(u32),
-    /// An earlier event, by its number from 0. A change of a partition names its decision, and a truncation the change
-    /// that began its epoch. A processing names the move of the position from which its record was delivered. The end
-    /// of an application names the error that it threw.
+    /// An earlier event, by its number from 0. A change of a partition names its decision, and a
+    /// truncation the change that began its epoch. A processing names the move of the position from
+    /// which its record was delivered. The end of an application names the error that it threw.
     Event(u32),
 }
 
@@ -83,9 +83,10 @@ pub enum TraceKind {
         value: u64,
         error: OperationError,
     },
-    /// A producer sent a batch with `values` to `broker`. `attempt` counts from 1. The CRC identifies the batch,
-    /// because every attempt sends the same bytes. A `restated` batch has the same records but a new CRC, because its
-    /// idempotent producer has bumped its epoch since the last attempt.
+    /// A producer sent a batch with `values` to `broker`. `attempt` counts from 1. The CRC
+    /// identifies the batch, because every attempt sends the same bytes. A `restated` batch has the
+    /// same records but a new CRC, because its idempotent producer has bumped its epoch since the
+    /// last attempt.
     BatchSent {
         partition: Name,
         crc: u32,
@@ -95,7 +96,8 @@ pub enum TraceKind {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         restated: bool,
     },
-    /// An attempt failed, and the producer will retry. It splits the batch first if the batch was too large.
+    /// An attempt failed, and the producer will retry. It splits the batch first if the batch was
+    /// too large.
     BatchRetried {
         partition: Name,
         crc: u32,
@@ -127,7 +129,8 @@ pub enum TraceKind {
         partition: Name,
         offset: i64,
     },
-    /// The application of a producer with this transactional id began a transaction, or asked to end it.
+    /// The application of a producer with this transactional id began a transaction, or asked to
+    /// end it.
     Transaction {
         id: Name,
         call: TransactionCall,
@@ -163,7 +166,8 @@ pub enum TraceKind {
         index: usize,
         targets: Vec<String>,
     },
-    /// Fault `index` (0-based) of the schedule affected one message. A rejected request is an event of its client.
+    /// Fault `index` (0-based) of the schedule affected one message. A rejected request is an event
+    /// of its client.
     FaultHit {
         index: usize,
         detail: String,
@@ -193,13 +197,14 @@ pub enum TraceKind {
         partition: Name,
         offset: i64,
     },
-    /// The active controller has decided to change partitions, for a reason that concerns `broker`. The changes name
-    /// this event when they are committed.
+    /// The active controller has decided to change partitions, for a reason that concerns `broker`.
+    /// The changes name this event when they are committed.
     Decided {
         reason: DecisionReason,
         broker: Option<BrokerId>,
     },
-    /// A client has waited for one thing from `since` until now. Short waits of its routine are left out.
+    /// A client has waited for one thing from `since` until now. Short waits of its routine are
+    /// left out.
     Waited {
         /// `None` if the whole client has waited.
         partition: Option<Name>,
@@ -215,7 +220,9 @@ impl TraceKind {
     /// The partition that the event is about.
     pub fn partition(&self) -> Option<Name> {
         match self {
-            TraceKind::Observed(observation) => observation.partition().map(|partition| partition.name),
+            TraceKind::Observed(observation) => {
+                observation.partition().map(|partition| partition.name)
+            }
             TraceKind::Sent { partition, .. }
             | TraceKind::Acked { partition, .. }
             | TraceKind::Failed { partition, .. }
@@ -228,7 +235,8 @@ impl TraceKind {
             | TraceKind::OffsetReset { partition, .. }
             | TraceKind::Resent { partition, .. }
             | TraceKind::Member(
-                MemberEvent::Placed { partition, .. } | MemberEvent::ProcessingFailed { partition, .. },
+                MemberEvent::Placed { partition, .. }
+                | MemberEvent::ProcessingFailed { partition, .. },
             )
             | TraceKind::Committed { partition, .. } => Some(*partition),
             TraceKind::ReadFailed { partition, .. } => *partition,
@@ -236,40 +244,50 @@ impl TraceKind {
         }
     }
 
-    /// Whether it is a usual step of a record or a batch. The number of such events grows with the load.
+    /// Whether it is a usual step of a record or a batch. The number of such events grows with the
+    /// load.
     pub fn is_routine(&self) -> bool {
         use TraceKind::{Acked, BatchSent, Committed, Observed, Processed, Sent, Unknown};
         match self {
             Observed(Observation::Log(_, event)) => {
                 matches!(event, LogEvent::Appended { .. } | LogEvent::Flushed { .. })
             }
-            Observed(Observation::Replica(_, event)) => matches!(event, ReplicaEvent::HighWatermark { .. }),
+            Observed(Observation::Replica(_, event)) => {
+                matches!(event, ReplicaEvent::HighWatermark { .. })
+            }
             Observed(Observation::Response(_, event)) => {
                 matches!(event, ResponseEvent::Acknowledged { .. } | ResponseEvent::Served { .. })
             }
             Unknown { error, .. } => *error == OperationError::NotAwaited,
-            _ => matches!(self, Sent { .. } | BatchSent { .. } | Acked { .. } | Processed { .. } | Committed { .. }),
+            _ => matches!(
+                self,
+                Sent { .. } | BatchSent { .. } | Acked { .. } | Processed { .. } | Committed { .. }
+            ),
         }
     }
 }
 
-/// What happens to a send before its [`TraceKind::Sent`]. A send that gets its partition at once has no such event.
+/// What happens to a send before its [`TraceKind::Sent`]. A send that gets its partition at once
+/// has no such event.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SendEvent {
     /// The application has called `send()`, and the producer has not chosen a partition.
     AwaitsPartition { topic: Name, value: u64 },
-    /// That send has ended without a partition. Unless the application sends the record again, a `Sent` and its outcome
-    /// follow at once, because the history needs some partition for every record.
+    /// That send has ended without a partition. Unless the application sends the record again, a
+    /// `Sent` and its outcome follow at once, because the history needs some partition for every
+    /// record.
     GotNoPartition { value: u64, is_resent: bool },
-    /// A record is due, and the application cannot call `send()`. It awaits a transaction or its own restart.
+    /// A record is due, and the application cannot call `send()`. It awaits a transaction or its
+    /// own restart.
     Blocked { topic: Name },
     /// That wait is over, because the application sends again or has ended.
     Unblocked,
     /// The next record was due earlier, while the application was blocked.
     Overdue { value: u64, due: Time },
-    /// The application has restarted at its stored position, which is the value `from`. It had already sent the values
-    /// below `reached`, and sends those from `from` on again. The cause is the [`TraceKind::Process`] of the restart.
+    /// The application has restarted at its stored position, which is the value `from`. It had
+    /// already sent the values below `reached`, and sends those from `from` on again. The cause is
+    /// the [`TraceKind::Process`] of the restart.
     Resumed { from: u64, reached: u64 },
 }
 
@@ -277,7 +295,8 @@ pub enum SendEvent {
 #[derive(Clone, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberEvent {
-    /// The member's search for its coordinator has begun to fail. There is no error if no broker responded.
+    /// The member's search for its coordinator has begun to fail. There is no error if no broker
+    /// responded.
     NoCoordinator {
         error: Option<OperationError>,
     },
@@ -289,13 +308,15 @@ pub enum MemberEvent {
     Owns {
         partitions: Vec<Name>,
     },
-    /// The member has set its position. A reset of an invalid position is a [`TraceKind::PositionReset`] instead.
+    /// The member has set its position. A reset of an invalid position is a
+    /// [`TraceKind::PositionReset`] instead.
     Placed {
         partition: Name,
         offset: i64,
         by: Placement,
     },
-    /// The member leaves its group, because its application has not polled within `max.poll.interval.ms`.
+    /// The member leaves its group, because its application has not polled within
+    /// `max.poll.interval.ms`.
     PollOverdue,
     CommitFailed {
         error: OperationError,
@@ -311,15 +332,16 @@ pub enum MemberEvent {
         attempt: u32,
         then: Handling,
     },
-    /// The application has ended, and owns no partition any more. It has not left its group unless it `closed` its
-    /// consumer.
+    /// The application has ended, and owns no partition any more. It has not left its group unless
+    /// it `closed` its consumer.
     Ended {
         closed: bool,
         restarts: bool,
     },
 }
 
-/// An application's call of `KafkaProducer.beginTransaction`, `commitTransaction` or `abortTransaction`.
+/// An application's call of `KafkaProducer.beginTransaction`, `commitTransaction` or
+/// `abortTransaction`.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TransactionCall {

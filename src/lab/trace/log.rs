@@ -1,13 +1,17 @@
-//! Writes events to `tracing`, in the sentences of the trace. This module chooses their targets and levels, and words
-//! the controller's decisions, which are not in a trace.
+//! Writes events to `tracing`, in the sentences of the trace. This module chooses their targets and
+//! levels, and words the controller's decisions, which are not in a trace.
 //!
-//! A process calls `tracing` itself only for a reason that no event has, such as the lag of a follower.
+//! A process calls `tracing` itself only for a reason that no event has, such as the lag of a
+//! follower.
 
 use std::fmt::Display;
 
-use faultline_protocol::detail::{Assignment, Decision, Detail, PartitionRequest, RaftStep, Role, Transition, Trigger};
+use faultline_protocol::detail::{
+    Assignment, Decision, Detail, PartitionRequest, RaftStep, Role, Transition, Trigger,
+};
 use faultline_protocol::observe::{
-    ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent, TransactionEvent,
+    ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
+    TransactionEvent,
 };
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -33,15 +37,20 @@ enum Part {
 pub fn event(at: Time, machine: Name, what: &TraceKind) {
     let (part, level) = match what {
         TraceKind::Observed(observed) => return observation(at, machine, observed),
-        TraceKind::Sent { .. } | TraceKind::Acked { .. } | TraceKind::Processed { .. } | TraceKind::Process { .. } => {
+        TraceKind::Sent { .. }
+        | TraceKind::Acked { .. }
+        | TraceKind::Processed { .. }
+        | TraceKind::Process { .. } => (Part::Client, Level::TRACE),
+        TraceKind::Unknown { error: crate::OperationError::NotAwaited, .. } => {
             (Part::Client, Level::TRACE)
         }
-        TraceKind::Unknown { error: crate::OperationError::NotAwaited, .. } => (Part::Client, Level::TRACE),
-        TraceKind::BatchSent { .. } | TraceKind::Committed { .. } | TraceKind::Transaction { .. } => {
-            (Part::Client, Level::DEBUG)
-        }
+        TraceKind::BatchSent { .. }
+        | TraceKind::Committed { .. }
+        | TraceKind::Transaction { .. } => (Part::Client, Level::DEBUG),
         TraceKind::Member(
-            MemberEvent::PollOverdue | MemberEvent::CommitFailed { .. } | MemberEvent::ProcessingFailed { .. },
+            MemberEvent::PollOverdue
+            | MemberEvent::CommitFailed { .. }
+            | MemberEvent::ProcessingFailed { .. },
         ) => (Part::Client, Level::WARN),
         TraceKind::Command(
             CommandEvent::Stamped { .. }
@@ -90,30 +99,39 @@ pub fn observation(at: Time, machine: Name, observation: &Observation) {
         Observation::Log(_, LogEvent::OfTopic { .. }) => return,
         Observation::Log(
             _,
-            LogEvent::Appended { .. } | LogEvent::Flushed { .. } | LogEvent::TransactionEnded { .. },
+            LogEvent::Appended { .. }
+            | LogEvent::Flushed { .. }
+            | LogEvent::TransactionEnded { .. },
         ) => (Part::Log, Level::DEBUG),
         Observation::Log(..) => (Part::Log, Level::INFO),
         Observation::Replica(_, ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd) => {
             (Part::Broker, Level::ERROR)
         }
         Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader: false, .. })
-        | Observation::Response(_, ResponseEvent::Served { .. } | ResponseEvent::LatestOffset { .. }) => {
-            (Part::Broker, Level::TRACE)
-        }
-        Observation::Replica(_, ReplicaEvent::HighWatermark { .. } | ReplicaEvent::IsrView { .. })
+        | Observation::Response(
+            _,
+            ResponseEvent::Served { .. } | ResponseEvent::LatestOffset { .. },
+        ) => (Part::Broker, Level::TRACE),
+        Observation::Replica(
+            _,
+            ReplicaEvent::HighWatermark { .. } | ReplicaEvent::IsrView { .. },
+        )
         | Observation::Response(..) => (Part::Broker, Level::DEBUG),
         Observation::Replica(..) | Observation::Broker(_) => (Part::Broker, Level::INFO),
         // The decision has a line of its own, with the reason.
-        Observation::Controller(ControllerEvent::PartitionChanged { .. } | ControllerEvent::Fenced { .. }) => {
-            (Part::Controller, Level::DEBUG)
-        }
+        Observation::Controller(
+            ControllerEvent::PartitionChanged { .. } | ControllerEvent::Fenced { .. },
+        ) => (Part::Controller, Level::DEBUG),
         Observation::Controller(_) => (Part::Controller, Level::INFO),
-        Observation::Quorum(QuorumEvent::Stored { .. } | QuorumEvent::Committed { .. }) => (Part::Quorum, Level::TRACE),
+        Observation::Quorum(QuorumEvent::Stored { .. } | QuorumEvent::Committed { .. }) => {
+            (Part::Quorum, Level::TRACE)
+        }
         Observation::Quorum(_) => (Part::Quorum, Level::INFO),
         Observation::Group(..)
-        | Observation::Transaction(_, TransactionEvent::Initialized { .. } | TransactionEvent::Decided { .. }) => {
-            (Part::Coordinator, Level::INFO)
-        }
+        | Observation::Transaction(
+            _,
+            TransactionEvent::Initialized { .. } | TransactionEvent::Decided { .. },
+        ) => (Part::Coordinator, Level::INFO),
         Observation::Transaction(..) => (Part::Coordinator, Level::DEBUG),
     };
     write(part, level, (at, machine), observation);
@@ -127,11 +145,19 @@ fn detail(origin: (Time, Name), detail: &Detail) {
             let leader = standing.leader.filter(|_| standing.role == Role::Follower);
             let of = leader.map_or_else(String::new, |leader| format!(" of node {leader}"));
             let level = if standing.high_watermark.is_some() { Level::DEBUG } else { Level::INFO };
-            write(Part::Quorum, level, origin, &format_args!("is {:?}{of} in epoch {}", standing.role, standing.epoch));
+            write(
+                Part::Quorum,
+                level,
+                origin,
+                &format_args!("is {:?}{of} in epoch {}", standing.role, standing.epoch),
+            );
         }
         Detail::Raft(RaftStep::Granted { candidate, epoch, log: (_, end), is_pre_vote }) => {
             let vote = if *is_pre_vote { "pre-vote" } else { "vote" };
-            quorum(&format_args!("gave its {vote} in epoch {epoch} to node {}, whose log ends at {end}", candidate.id));
+            quorum(&format_args!(
+                "gave its {vote} in epoch {epoch} to node {}, whose log ends at {end}",
+                candidate.id
+            ));
         }
         // The other details serve the rules, and Kafka has no line for them.
         _ => {}
@@ -145,7 +171,9 @@ fn decided(origin: (Time, Name), decision: &Decision) {
     for after in &decision.brokers_after {
         let before = decision.brokers_before.iter().find(|before| before.id == after.id);
         let verb = match before {
-            Some(before) if before.epoch == after.epoch && before.is_fenced == after.is_fenced => continue,
+            Some(before) if before.epoch == after.epoch && before.is_fenced == after.is_fenced => {
+                continue;
+            }
             Some(before) if before.epoch == after.epoch => {
                 if after.is_fenced {
                     "fences"
@@ -162,28 +190,40 @@ fn decided(origin: (Time, Name), decision: &Decision) {
         let Some(before) = before else { continue };
         let cause = match request {
             Some(PartitionRequest::Isr { .. }) => "its leader proposed a new ISR",
-            Some(PartitionRequest::Reassign(_) | PartitionRequest::Cancel) => "an operator changed its replicas",
-            Some(PartitionRequest::PreferredElection) => "a preferred election was due or requested",
+            Some(PartitionRequest::Reassign(_) | PartitionRequest::Cancel) => {
+                "an operator changed its replicas"
+            }
+            Some(PartitionRequest::PreferredElection) => {
+                "a preferred election was due or requested"
+            }
             Some(PartitionRequest::UncleanElection) => "an operator requested an unclean election",
             None => &cause,
         };
         if before.isr != *isr {
             say(
                 Level::INFO,
-                format!("changes the ISR of {partition} from {:?} to {isr:?}, because {cause}", before.isr),
+                format!(
+                    "changes the ISR of {partition} from {:?} to {isr:?}, because {cause}",
+                    before.isr
+                ),
             );
         }
         match leader {
             _ if before.leader == *leader => {}
             Some(leader) => {
                 let (level, why) = choice(transition, before);
-                let elects = format!("elects broker-{leader} for {partition} in epoch {leader_epoch}");
-                say(level, format!("{elects}, because {cause}. Of the replicas {replicas:?} it is {why}"));
+                let elects =
+                    format!("elects broker-{leader} for {partition} in epoch {leader_epoch}");
+                say(
+                    level,
+                    format!("{elects}, because {cause}. Of the replicas {replicas:?} it is {why}"),
+                );
             }
             None => say(
                 Level::INFO,
                 format!(
-                    "leaves {partition} without a leader, because {cause}. No in-sync or eligible replica can lead"
+                    "leaves {partition} without a leader, because {cause}. No in-sync or eligible \
+                     replica can lead"
                 ),
             ),
         }
@@ -192,9 +232,11 @@ fn decided(origin: (Time, Name), decision: &Decision) {
 
 /// What made the controller decide.
 fn cause(decision: &Decision) -> String {
-    let Some(id) = decision.broker else { return "the controller checked its partitions".to_owned() };
-    let [before, after] =
-        [&decision.brokers_before, &decision.brokers_after].map(|all| all.iter().find(|of| of.id == id));
+    let Some(id) = decision.broker else {
+        return "the controller checked its partitions".to_owned();
+    };
+    let [before, after] = [&decision.brokers_before, &decision.brokers_after]
+        .map(|all| all.iter().find(|of| of.id == id));
     let what = match decision.trigger {
         Trigger::SessionCheck => "sent no heartbeat within broker.session.timeout.ms",
         Trigger::Heartbeat { wants_shutdown: true, .. } => "is shutting down",
@@ -204,7 +246,9 @@ fn cause(decision: &Decision) -> String {
         Trigger::Heartbeat { wants_fence: true, .. } => "asked to be fenced",
         Trigger::Heartbeat { .. } => "sent a heartbeat and has caught up with the metadata",
         Trigger::Registration { .. } if before.is_none() => "started",
-        Trigger::Registration { clean_epoch } if before.is_some_and(|of| of.epoch == clean_epoch) => {
+        Trigger::Registration { clean_epoch }
+            if before.is_some_and(|of| of.epoch == clean_epoch) =>
+        {
             "restarted after a clean shutdown"
         }
         Trigger::Registration { .. } => "restarted after an unclean shutdown",
@@ -215,7 +259,10 @@ fn cause(decision: &Decision) -> String {
 }
 
 /// Why the new leader was chosen among the replicas (`PartitionChangeBuilder.electLeader`).
-fn choice(Transition { request, after, .. }: &Transition, before: &Assignment) -> (Level, &'static str) {
+fn choice(
+    Transition { request, after, .. }: &Transition,
+    before: &Assignment,
+) -> (Level, &'static str) {
     let is_among = |brokers: &[_]| after.leader.is_some_and(|leader| brokers.contains(&leader));
     if is_among(&before.isr) || matches!(request, Some(PartitionRequest::Isr { .. })) {
         (Level::INFO, "the first that is in sync and can lead")
@@ -224,12 +271,16 @@ fn choice(Transition { request, after, .. }: &Transition, before: &Assignment) -
     } else if after.leader == before.last_known_leader {
         (Level::WARN, "the last known leader, and none is in sync or eligible. Records may be lost")
     } else {
-        (Level::WARN, "the first that can lead, and it is not in sync. This unclean election may lose records")
+        (
+            Level::WARN,
+            "the first that can lead, and it is not in sync. This unclean election may lose \
+             records",
+        )
     }
 }
 
-/// `tracing` needs a constant target and level at each call. The targets are the module paths of the parts, so one
-/// filter also covers the lines that a part writes itself.
+/// `tracing` needs a constant target and level at each call. The targets are the module paths of
+/// the parts, so one filter also covers the lines that a part writes itself.
 fn write(part: Part, level: Level, (at, machine): (Time, Name), text: &dyn Display) {
     let (ns, machine) = (at.as_nanos(), machine.as_str());
     macro_rules! to {

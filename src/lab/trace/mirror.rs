@@ -1,4 +1,5 @@
-//! The events by which a record is followed into a second cluster. That cluster's own events have their own trace.
+//! The events by which a record is followed into a second cluster. That cluster's own events have
+//! their own trace.
 
 use std::fmt;
 
@@ -8,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{OperationError, saved_name};
 
-/// `partition` and `offset` are on the source. `copy` is a partition of the target, and `to` an offset in it.
+/// `partition` and `offset` are on the source. `copy` is a partition of the target, and `to` an
+/// offset in it.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MirrorEvent {
@@ -30,7 +32,8 @@ pub enum MirrorEvent {
         partition: Name,
         offset: i64,
     },
-    /// A refresh has found a group. The first process knows the groups that start at time zero without this.
+    /// A refresh has found a group. The first process knows the groups that start at time zero
+    /// without this.
     Found {
         group: Name,
     },
@@ -76,7 +79,8 @@ pub enum MirrorEvent {
     TargetLost {
         copy: Name,
     },
-    /// The final read of the target has begun here, because retention had deleted the offsets below.
+    /// The final read of the target has begun here, because retention had deleted the offsets
+    /// below.
     Begins {
         copy: Name,
         to: i64,
@@ -99,20 +103,30 @@ impl fmt::Display for MirrorEvent {
             Copied { partition, offset, value, copy, to } => {
                 write!(f, "copied {value} from {partition}@{offset} to {copy}@{to}")
             }
-            SyncRead { partition, offset } => write!(f, "read the offset sync of {partition}@{offset}"),
+            SyncRead { partition, offset } => {
+                write!(f, "read the offset sync of {partition}@{offset}")
+            }
             Translated { group, partition, offset, to: Some(to) } => {
                 write!(f, "translated {partition}@{offset} of group {group} to {to}")
             }
             Translated { group, partition, offset, to: None } => {
                 write!(f, "could not translate {partition}@{offset} of group {group}")
             }
-            Synced { group, copy, to } => write!(f, "committed {copy}@{to} for group {group} on the target"),
+            Synced { group, copy, to } => {
+                write!(f, "committed {copy}@{to} for group {group} on the target")
+            }
             Found { group } => write!(f, "found group {group}"),
             Failed { error } => write!(f, "stopped copying: {error}"),
             FailedOver => f.write_str("stopped the mirror, and moves the clients to the target"),
-            Sent { copy, value, is_written: true, .. } => write!(f, "wrote {value} to {copy} on the target"),
-            Sent { copy, value, .. } => write!(f, "got an error for {value} to {copy} on the target"),
-            Processed { copy, to, value } => write!(f, "processed {value} at {copy}@{to} on the target"),
+            Sent { copy, value, is_written: true, .. } => {
+                write!(f, "wrote {value} to {copy} on the target")
+            }
+            Sent { copy, value, .. } => {
+                write!(f, "got an error for {value} to {copy} on the target")
+            }
+            Processed { copy, to, value } => {
+                write!(f, "processed {value} at {copy}@{to} on the target")
+            }
             TargetLost { copy } => write!(f, "the target has lost committed records of {copy}"),
             Begins { copy, to } => write!(f, "{copy} begins at offset {to} on the target"),
             Held { copy, to, value } => write!(f, "found {value} at {copy}@{to} on the target"),

@@ -9,7 +9,8 @@ use serde::Serialize;
 
 /// The name of the consumer that reads all records after the faults have been healed.
 pub const FINAL_READER: &str = "final-reader";
-/// A group that has processed no new record for this long stands still, so a run no longer waits for it.
+/// A group that has processed no new record for this long stands still, so a run no longer waits
+/// for it.
 pub const GROUP_PATIENCE: Duration = Duration::from_secs(300);
 
 /// A record that a topic holds at the end of the run.
@@ -52,11 +53,12 @@ pub struct GroupFigures {
     pub dead_lettered: u64,
     /// Generations in which a member received a new assignment.
     pub rebalances: u64,
-    /// The number of aggregates that members printed, and of those not over consecutive records of one partition.
+    /// The number of aggregates that members printed, and of those not over consecutive records of
+    /// one partition.
     pub windows: u64,
     pub broken_windows: u64,
-    /// Milliseconds without an owner, summed over partitions, from the first complete assignment until the workloads
-    /// end.
+    /// Milliseconds without an owner, summed over partitions, from the first complete assignment
+    /// until the workloads end.
     pub unowned_ms: u64,
 }
 

@@ -1,4 +1,5 @@
-//! Replays one replica's log from the trace, to find what it held at each time and how it lost each record.
+//! Replays one replica's log from the trace, to find what it held at each time and how it lost each
+//! record.
 
 use faultline_protocol::observe::{BatchInfo, LogEvent, TruncationReason};
 use faultline_protocol::{LeaderEpoch, Offset};
@@ -43,8 +44,9 @@ pub struct Replica {
     pub batches: Vec<BatchInfo>,
     log_end: i64,
     log_start: i64,
-    /// The offset at which its log restarted after a truncation below its log start. It never fetches the leader's
-    /// records below that (`UnifiedLog.truncateTo`, `truncateFullyAndStartAt`).
+    /// The offset at which its log restarted after a truncation below its log start. It never
+    /// fetches the leader's records below that (`UnifiedLog.truncateTo`,
+    /// `truncateFullyAndStartAt`).
     pub begun_anew_at: i64,
     flushed: i64,
     /// It lost power and has not loaded its log since.
@@ -77,7 +79,8 @@ impl Replica {
         at_base(&self.batches, batch.base_offset) == Some(batch)
     }
 
-    /// The offset up to which it certainly still holds its records. After a power loss that is the flushed offset.
+    /// The offset up to which it certainly still holds its records. After a power loss that is the
+    /// flushed offset.
     pub fn sure_end(&self) -> Offset {
         if self.power_lost { self.log_end().min(self.flushed()) } else { self.log_end() }
     }
@@ -97,8 +100,8 @@ impl Replica {
             .map_or((Gone::NeverHad, offset..offset), |(from, end, gone)| (*gone, *from..*end))
     }
 
-    /// Applies a change of its log. `deleted_to` is the highest log start that retention or a client set on any
-    /// replica.
+    /// Applies a change of its log. `deleted_to` is the highest log start that retention or a
+    /// client set on any replica.
     pub fn apply(&mut self, event: &LogEvent, deleted_to: Offset) {
         match event {
             LogEvent::Loaded { batches, log_start, log_end, .. } => {
@@ -122,15 +125,19 @@ impl Replica {
                 self.batches.splice(start..end.max(start), batches.iter().copied());
             }
             LogEvent::Flushed { offset } => self.flushed = self.flushed.max(offset.0),
-            LogEvent::OfTopic { .. } | LogEvent::ProducersExpired { .. } | LogEvent::TransactionEnded { .. } => {}
+            LogEvent::OfTopic { .. }
+            | LogEvent::ProducersExpired { .. }
+            | LogEvent::TransactionEnded { .. } => {}
         }
     }
 
-    /// Records that it became leader or follower. A broker with an empty directory reports nothing else about its log.
+    /// Records that it became leader or follower. A broker with an empty directory reports nothing
+    /// else about its log.
     pub fn begin(&mut self, epoch: LeaderEpoch, leads: bool, log_end: Offset) {
         (self.epoch, self.leads, self.power_lost) = (Some(epoch), leads, false);
         if log_end < self.log_end() {
-            let gone = if log_end.0 < self.flushed { Gone::FlushedAndLost } else { Gone::PowerLoss };
+            let gone =
+                if log_end.0 < self.flushed { Gone::FlushedAndLost } else { Gone::PowerLoss };
             self.remove_from(log_end, gone);
         }
     }
@@ -165,7 +172,12 @@ impl Replica {
 
     /// Records that the first segments are missing although nothing deleted them.
     fn lose_below(&mut self, log_start: Offset) {
-        let last = self.batches.iter().map(|batch| batch.last_offset).take_while(|last| *last < log_start).last();
+        let last = self
+            .batches
+            .iter()
+            .map(|batch| batch.last_offset)
+            .take_while(|last| *last < log_start)
+            .last();
         let gone = last.map_or(Gone::Restart, |last| self.lost_at_start(last));
         self.remove_below(log_start, gone);
     }
@@ -179,18 +191,27 @@ impl Replica {
         }
     }
 
-    fn load(&mut self, batches: &[BatchInfo], log_start: Offset, log_end: Offset, deleted_to: Offset) {
+    fn load(
+        &mut self,
+        batches: &[BatchInfo],
+        log_start: Offset,
+        log_end: Offset,
+        deleted_to: Offset,
+    ) {
         self.leads = false;
         // Deleted records may still have been in its files when it last loaded them.
         self.remove_below(log_start.min(deleted_to), Gone::Expired);
         self.lose_below(log_start);
-        // The log may start earlier than before, because a crash can lose the log start and restore deleted records.
+        // The log may start earlier than before, because a crash can lose the log start and restore
+        // deleted records.
         let start = self.batches.first().map_or(Offset::ZERO, |first| first.base_offset);
         let known = &batches[batches.partition_point(|batch| batch.last_offset < start)..];
         let kept = self.batches.iter().zip(known).take_while(|(old, new)| old == new).count();
         let lost = self.batches.get(kept).map(|first| (first.base_offset, first.last_offset));
         // If all its records were deleted, it may have lost only its end offset.
-        if let Some((from, last)) = lost.or((log_end < self.log_end()).then_some((log_end, log_end))) {
+        if let Some((from, last)) =
+            lost.or((log_end < self.log_end()).then_some((log_end, log_end)))
+        {
             let gone = self.lost_at_start(last);
             self.remove_from(from.min(log_end), gone);
         }

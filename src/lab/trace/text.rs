@@ -1,6 +1,6 @@
-//! The two text forms of a trace. People read `12.345678s broker-1 truncated orders-0 from 210 to 200 (diverging
-//! epoch)`. A saved trace has one JSON object per line, `{"ns": …, "machine": "broker-1", "what": {…}}`, and can be
-//! read back.
+//! The two text forms of a trace. People read `12.345678s broker-1 truncated orders-0 from 210 to
+//! 200 (diverging epoch)`. A saved trace has one JSON object per line, `{"ns": …, "machine":
+//! "broker-1", "what": {…}}`, and can be read back.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -11,7 +11,9 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 
-use super::{Handling, MemberEvent, Phase, SendEvent, Trace, TraceEvent, TraceKind, TransactionCall};
+use super::{
+    Handling, MemberEvent, Phase, SendEvent, Trace, TraceEvent, TraceKind, TransactionCall,
+};
 
 /// An event as one line: simulated time, machine, what happened.
 pub struct Line<'a>(pub &'a TraceEvent);
@@ -45,9 +47,15 @@ impl Trace {
         Ok(())
     }
 
-    /// The last `events_max` events up to `until` that explain the state of `partition` (of any, if `None`). They
-    /// are the decisions of brokers, the controller and the nemesis, not the individual records.
-    pub fn leading_up_to(&self, until: Time, partition: Option<&str>, events_max: usize) -> Vec<String> {
+    /// The last `events_max` events up to `until` that explain the state of `partition` (of any, if
+    /// `None`). They are the decisions of brokers, the controller and the nemesis, not the
+    /// individual records.
+    pub fn leading_up_to(
+        &self,
+        until: Time,
+        partition: Option<&str>,
+        events_max: usize,
+    ) -> Vec<String> {
         let trace = self.kept();
         let concerns = |event: &&TraceEvent| match &event.what {
             TraceKind::Observed(observation) => concerns(observation, partition),
@@ -96,21 +104,33 @@ impl Trace {
 impl TraceEvent {
     /// The event as a line of a log whose times count from `start`.
     pub fn log_line(&self, start: Time) -> String {
-        format!("{} {} {}", seconds(self.at.since(start).as_millis() as u64), self.machine, What(&self.what))
+        format!(
+            "{} {} {}",
+            seconds(self.at.since(start).as_millis() as u64),
+            self.machine,
+            What(&self.what)
+        )
     }
 }
 
-/// Whether an observation is a decision about the partition `of`. The routine progress of a record is not.
+/// Whether an observation is a decision about the partition `of`. The routine progress of a record
+/// is not.
 fn concerns(observation: &Observation, of: Option<&str>) -> bool {
     let is_decision = match observation {
         Observation::Log(_, event) => !matches!(event, LogEvent::Flushed { .. }),
-        Observation::Replica(_, event) => !matches!(event, ReplicaEvent::HighWatermark { as_leader: false, .. }),
+        Observation::Replica(_, event) => {
+            !matches!(event, ReplicaEvent::HighWatermark { as_leader: false, .. })
+        }
         Observation::Response(_, event) => matches!(event, ResponseEvent::ReferredTo { .. }),
-        Observation::Controller(_) | Observation::Quorum(_) | Observation::Group(..) | Observation::Broker(_) => true,
+        Observation::Controller(_)
+        | Observation::Quorum(_)
+        | Observation::Group(..)
+        | Observation::Broker(_) => true,
         Observation::Transaction(..) | Observation::Detail(_) => false,
     };
     let partition = observation.partition();
-    is_decision && of.is_none_or(|of| partition.is_none_or(|partition| partition.name.as_str() == of))
+    is_decision
+        && of.is_none_or(|of| partition.is_none_or(|partition| partition.name.as_str() == of))
 }
 
 /// An event as a clause whose subject is its machine.
@@ -124,7 +144,9 @@ impl fmt::Display for What<'_> {
             TraceKind::Acked { partition, value, offset: Some(offset) } => {
                 write!(f, "got {value} acknowledged at {partition} offset {offset}")
             }
-            TraceKind::Acked { partition, value, offset: None } => write!(f, "got {value} acknowledged at {partition}"),
+            TraceKind::Acked { partition, value, offset: None } => {
+                write!(f, "got {value} acknowledged at {partition}")
+            }
             TraceKind::Failed { partition, value, error } => {
                 write!(f, "failed to send {value} to {partition}: {error}")
             }
@@ -132,15 +154,26 @@ impl fmt::Display for What<'_> {
                 write!(f, "does not know what became of {value} to {partition}: {error}")
             }
             TraceKind::BatchSent { partition, crc, values, attempt, broker, restated } => {
-                write!(f, "asked broker-{broker} to append {} to {partition} (crc {crc:08x}", Values(values))?;
+                write!(
+                    f,
+                    "asked broker-{broker} to append {} to {partition} (crc {crc:08x}",
+                    Values(values)
+                )?;
                 f.write_str(if *restated { ", in a new producer epoch" } else { "" })?;
                 if *attempt > 1 { write!(f, ", attempt {attempt})") } else { f.write_str(")") }
             }
             TraceKind::BatchRetried { partition, crc, attempt, error } => {
-                write!(f, "will retry crc {crc:08x} of {partition} after attempt {attempt}: {error}")
+                write!(
+                    f,
+                    "will retry crc {crc:08x} of {partition} after attempt {attempt}: {error}"
+                )
             }
             TraceKind::PositionReset { partition, from, to, reason } => {
-                write!(f, "moved its position in {partition} from {from} to {to} ({})", reset_text(*reason))
+                write!(
+                    f,
+                    "moved its position in {partition} from {from} to {to} ({})",
+                    reset_text(*reason)
+                )
             }
             TraceKind::Processed { partition, offset, value: Some(value) } => {
                 write!(f, "processed {value} at {partition} offset {offset}")
@@ -149,9 +182,14 @@ impl fmt::Display for What<'_> {
                 write!(f, "processed a record without a value at {partition} offset {offset}")
             }
             TraceKind::Unfinished { partition, from, to } => {
-                write!(f, "was still processing offsets {from} to {to} of {partition} when the run ended")
+                write!(
+                    f,
+                    "was still processing offsets {from} to {to} of {partition} when the run ended"
+                )
             }
-            TraceKind::Committed { partition, offset } => write!(f, "committed {offset} for {partition}"),
+            TraceKind::Committed { partition, offset } => {
+                write!(f, "committed {offset} for {partition}")
+            }
             TraceKind::Transaction { id, call } => {
                 let verb = match call {
                     TransactionCall::Begin => "began",
@@ -165,7 +203,9 @@ impl fmt::Display for What<'_> {
             TraceKind::Joined { generation } => write!(f, "joined generation {generation}"),
             TraceKind::Member(event) => event.fmt(f),
             TraceKind::Mirror(event) => event.fmt(f),
-            TraceKind::Resent { partition, value } => write!(f, "called send() again for {value} to {partition}"),
+            TraceKind::Resent { partition, value } => {
+                write!(f, "called send() again for {value} to {partition}")
+            }
             TraceKind::OffsetReset { group, partition, offset } => {
                 write!(f, "reset group {group} to offset {offset} of {partition}")
             }
@@ -174,9 +214,14 @@ impl fmt::Display for What<'_> {
                 broker.map_or(Ok(()), |broker| write!(f, " of broker-{broker}"))
             }
             TraceKind::Waited { partition, awaited, broker, error, .. } => {
-                let details =
-                    [partition.map(|it| it.to_string()), broker.map(crate::machine_of), error.map(|it| it.to_string())];
-                let what = std::iter::once(saved_name(awaited)).chain(details.into_iter().flatten()).join(", ");
+                let details = [
+                    partition.map(|it| it.to_string()),
+                    broker.map(crate::machine_of),
+                    error.map(|it| it.to_string()),
+                ];
+                let what = std::iter::once(saved_name(awaited))
+                    .chain(details.into_iter().flatten())
+                    .join(", ");
                 write!(f, "ended a wait: {what}")
             }
             TraceKind::Command(event) => event.fmt(f),
@@ -184,13 +229,19 @@ impl fmt::Display for What<'_> {
                 SendEvent::AwaitsPartition { topic, value } => {
                     write!(f, "waits for a partition of {topic} for {value}")
                 }
-                SendEvent::GotNoPartition { value, .. } => write!(f, "got no partition for {value}"),
-                SendEvent::Blocked { topic } => write!(f, "has a record for {topic}, and cannot send it yet"),
+                SendEvent::GotNoPartition { value, .. } => {
+                    write!(f, "got no partition for {value}")
+                }
+                SendEvent::Blocked { topic } => {
+                    write!(f, "has a record for {topic}, and cannot send it yet")
+                }
                 SendEvent::Unblocked => write!(f, "no longer waits to send"),
                 SendEvent::Resumed { from, reached } => {
                     write!(f, "restarted at its stored position {from}, and had reached {reached}")
                 }
-                SendEvent::Overdue { value, .. } => write!(f, "is behind its schedule with {value}"),
+                SendEvent::Overdue { value, .. } => {
+                    write!(f, "is behind its schedule with {value}")
+                }
             },
             TraceKind::Process { process } => write!(f, "is process {process} of the history"),
             TraceKind::Violated { name, partition, detail } => {
@@ -199,8 +250,12 @@ impl fmt::Display for What<'_> {
             TraceKind::FaultStarted { index, targets } => {
                 write!(f, "fault {} started on {}", index + 1, names(targets))
             }
-            TraceKind::FaultEnded { index, targets } => write!(f, "fault {} ended on {}", index + 1, names(targets)),
-            TraceKind::FaultHit { index, detail, .. } => write!(f, "by fault {}: {detail}", index + 1),
+            TraceKind::FaultEnded { index, targets } => {
+                write!(f, "fault {} ended on {}", index + 1, names(targets))
+            }
+            TraceKind::FaultHit { index, detail, .. } => {
+                write!(f, "by fault {}: {detail}", index + 1)
+            }
             TraceKind::Started => f.write_str("started"),
             TraceKind::Stopped { power_lost: true } => f.write_str("lost power"),
             TraceKind::Stopped { power_lost: false } => f.write_str("stopped"),
@@ -220,16 +275,28 @@ impl fmt::Display for MemberEvent {
         let list = |partitions: &[Name]| partitions.iter().map(|name| name.as_str()).join(", ");
         match self {
             MemberEvent::NoCoordinator { error } => {
-                write!(f, "found no coordinator: {}", error.map_or("no response".to_owned(), |error| error.to_string()))
+                write!(
+                    f,
+                    "found no coordinator: {}",
+                    error.map_or("no response".to_owned(), |error| error.to_string())
+                )
             }
-            MemberEvent::Coordinator { broker } => write!(f, "found its coordinator, broker-{broker}"),
-            MemberEvent::Owns { partitions } if partitions.is_empty() => f.write_str("owns no partition"),
+            MemberEvent::Coordinator { broker } => {
+                write!(f, "found its coordinator, broker-{broker}")
+            }
+            MemberEvent::Owns { partitions } if partitions.is_empty() => {
+                f.write_str("owns no partition")
+            }
             MemberEvent::Owns { partitions } => write!(f, "owns {}", list(partitions)),
             MemberEvent::Placed { partition, offset, by } => {
                 let (verb, why) = match by {
                     Placement::Committed => ("began at", ", the group's committed offset"),
-                    Placement::Earliest => ("began at", " without a committed offset (auto.offset.reset=earliest)"),
-                    Placement::Latest => ("began at", " without a committed offset (auto.offset.reset=latest)"),
+                    Placement::Earliest => {
+                        ("began at", " without a committed offset (auto.offset.reset=earliest)")
+                    }
+                    Placement::Latest => {
+                        ("began at", " without a committed offset (auto.offset.reset=latest)")
+                    }
                     Placement::Sought => ("sought to", ""),
                     Placement::Reset => ("moved to", ""),
                 };
@@ -239,7 +306,9 @@ impl fmt::Display for MemberEvent {
                 f.write_str("left its group, because it had not polled within max.poll.interval.ms")
             }
             MemberEvent::CommitFailed { error } => write!(f, "could not commit: {error}"),
-            MemberEvent::Paused { partitions } if partitions.is_empty() => f.write_str("has no paused partition"),
+            MemberEvent::Paused { partitions } if partitions.is_empty() => {
+                f.write_str("has no paused partition")
+            }
             MemberEvent::Paused { partitions } => write!(f, "paused {}", list(partitions)),
             MemberEvent::ProcessingFailed { partition, offset, attempt, then } => {
                 let then = match then {
@@ -249,10 +318,17 @@ impl fmt::Display for MemberEvent {
                     Handling::RetryTopic => "moved it to the retry topic",
                     Handling::DeadLetter => "moved it to the dead letter topic",
                 };
-                write!(f, "could not process {partition} offset {offset} (attempt {attempt}), and {then}")
+                write!(
+                    f,
+                    "could not process {partition} offset {offset} (attempt {attempt}), and {then}"
+                )
             }
             MemberEvent::Ended { closed, restarts } => {
-                f.write_str(if *closed { "closed its consumer and ended" } else { "ended without leaving its group" })?;
+                f.write_str(if *closed {
+                    "closed its consumer and ended"
+                } else {
+                    "ended without leaving its group"
+                })?;
                 f.write_str(if *restarts { "" } else { ", and is not restarted" })
             }
         }
@@ -277,7 +353,9 @@ impl fmt::Display for Values<'_> {
         match self.0 {
             [] => f.write_str("values given up"),
             [one] => write!(f, "{one}"),
-            [first, .., last] if last - first + 1 == self.0.len() as u64 => write!(f, "{first} to {last}"),
+            [first, .., last] if last - first + 1 == self.0.len() as u64 => {
+                write!(f, "{first} to {last}")
+            }
             [first, .., last] => write!(f, "{} values from {first} to {last}", self.0.len()),
         }
     }

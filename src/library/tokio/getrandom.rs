@@ -1,10 +1,11 @@
-//! Gives the same random numbers to programs that ask the kernel directly, past libc's `getrandom`, which madsim
-//! replaces. The crates `getrandom` 0.2 and `rand` 0.8 do that.
+//! Gives the same random numbers to programs that ask the kernel directly, past libc's `getrandom`,
+//! which madsim replaces. The crates `getrandom` 0.2 and `rand` 0.8 do that.
 
 use std::ffi::{c_char, c_long, c_void};
 use std::sync::OnceLock;
 
-type Syscall = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
+type Syscall =
+    unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
 const GETRANDOM: c_long = if cfg!(target_arch = "x86_64") { 318 } else { 278 };
 
@@ -31,7 +32,8 @@ unsafe extern "C" fn syscall(
     let libc = LIBC.get_or_init(|| {
         /// `RTLD_NEXT`: the definition after this one.
         const NEXT: *mut c_void = -1_isize as *mut c_void;
-        // SAFETY: libc has a function of this name and type; it takes up to six arguments after the number.
+        // SAFETY: libc has a function of this name and type; it takes up to six arguments after the
+        // number.
         unsafe { std::mem::transmute::<*mut c_void, Syscall>(dlsym(NEXT, c"syscall".as_ptr())) }
     });
     // SAFETY: the caller's own arguments.

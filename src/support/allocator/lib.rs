@@ -1,5 +1,6 @@
-//! The allocator of Faultline's programs: mimalloc, because a simulated message makes some thirty small
-//! allocations. It is a crate of its own so that it is optimised, which the programs' own code is not.
+//! The allocator of Faultline's programs: mimalloc, because a simulated message makes some thirty
+//! small allocations. It is a crate of its own so that it is optimised, which the programs' own
+//! code is not.
 //!
 //! Linking this crate sets the global allocator, so only the crates of programs may depend on it.
 
@@ -7,14 +8,15 @@ use std::alloc::{GlobalAlloc, Layout};
 
 use mimalloc::MiMalloc;
 
-/// `MiMalloc` asks for an alignment with every call, which takes a longer path. Almost no allocation needs that.
+/// `MiMalloc` asks for an alignment with every call, which takes a longer path. Almost no
+/// allocation needs that.
 struct Allocator;
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 
-// SAFETY: every block of `mi_malloc` is aligned to a word, and mimalloc frees and resizes all of its blocks in the same
-// way.
+// SAFETY: every block of `mi_malloc` is aligned to a word, and mimalloc frees and resizes all of
+// its blocks in the same way.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -38,18 +40,20 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// `mi_option_purge_delay` of mimalloc.h, in milliseconds. With -1 (never), [`release_memory`] would do nothing.
+/// `mi_option_purge_delay` of mimalloc.h, in milliseconds. With -1 (never), [`release_memory`]
+/// would do nothing.
 const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
 
-/// Keeps the memory of a run for the next run. Returning it to the system and having it cleared again costs a tenth of
-/// a short run. Call this first, while there is only one thread.
+/// Keeps the memory of a run for the next run. Returning it to the system and having it cleared
+/// again costs a tenth of a short run. Call this first, while there is only one thread.
 pub fn keep_memory() {
     // SAFETY: two threads may not set options at once, and no other thread exists yet.
     unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, 3_600_000) };
 }
 
-/// Undoes [`keep_memory`] for runs with this many records, if that is large. Their tables differ in size, so kept
-/// memory would add up and not be used again. Call this while there is only one thread.
+/// Undoes [`keep_memory`] for runs with this many records, if that is large. Their tables differ in
+/// size, so kept memory would add up and not be used again. Call this while there is only one
+/// thread.
 pub fn expect_records(records: usize) {
     const LARGE_RUN: usize = 200_000;
     if records >= LARGE_RUN {
@@ -58,8 +62,8 @@ pub fn expect_records(records: usize) {
     }
 }
 
-/// Returns unused memory to the system after a run with this many events, if the run was large. Its simulated disks are
-/// free then, but in pieces that are too small for the tables of its report.
+/// Returns unused memory to the system after a run with this many events, if the run was large. Its
+/// simulated disks are free then, but in pieces that are too small for the tables of its report.
 pub fn release_memory(events: u64) {
     /// A run of this size takes about a second, so the cost of fresh memory does not matter.
     const LARGE_RUN: u64 = 400_000;

@@ -1,5 +1,5 @@
-//! Test helpers that several crates share: record batches and a simulated machine ([`log`]), and golden scripts
-//! ([`script`]). This crate is only ever a dev-dependency.
+//! Test helpers that several crates share: record batches and a simulated machine ([`log`]), and
+//! golden scripts ([`script`]). This crate is only ever a dev-dependency.
 
 pub mod log;
 pub mod script;
@@ -7,7 +7,8 @@ pub mod script;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::{BrokerId, LeaderEpoch, PartitionEpoch, TopicPartition};
 
-/// Builds a change of a partition with the replicas 1, 2 and 3. `epochs` are the leader epoch and the partition epoch.
+/// Builds a change of a partition with the replicas 1, 2 and 3. `epochs` are the leader epoch and
+/// the partition epoch.
 pub fn partition_changed(
     partition: TopicPartition,
     leader: i32,
@@ -28,13 +29,14 @@ pub fn partition_changed(
     })
 }
 
-/// The size of a sweep over seeds or scenarios. `cargo test` takes a `sample`. The suites `sweeps` and `unit-sweeps` set
-/// `FAULTLINE_SWEEP` and take `all`, and so do the long suites.
+/// The size of a sweep over seeds or scenarios. `cargo test` takes a `sample`. The suites `sweeps`
+/// and `unit-sweeps` set `FAULTLINE_SWEEP` and take `all`, and so do the long suites.
 pub fn sweep<T>(sample: T, all: T) -> T {
     if std::env::var_os("FAULTLINE_SWEEP").is_some() || is_long() { all } else { sample }
 }
 
-/// Whether a long suite runs the test. Its sweeps then take all scenarios and more seeds, and many minutes.
+/// Whether a long suite runs the test. Its sweeps then take all scenarios and more seeds, and many
+/// minutes.
 pub fn is_long() -> bool {
     std::env::var_os("FAULTLINE_LONG").is_some()
 }

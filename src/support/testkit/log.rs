@@ -1,4 +1,5 @@
-//! Helpers for tests of logs: batch builders, and a machine whose process can be killed or lose power.
+//! Helpers for tests of logs: batch builders, and a machine whose process can be killed or lose
+//! power.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,19 +11,24 @@ use faultline_protocol::{LeaderEpoch, Offset, TopicPartition};
 use faultline_world::Disk;
 use faultline_world::sim::{Chooser, SimConfig, Simulation};
 use kafka_protocol::records::{
-    Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
+    Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, Record, RecordBatchEncoder,
+    RecordEncodeOptions, TimestampType,
 };
 use uuid::Uuid;
 
-/// A producer's batch of `count` records with values of `value_bytes`, at `timestamp`, `timestamp + 1`, ….
+/// A producer's batch of `count` records with values of `value_bytes`, at `timestamp`, `timestamp +
+/// 1`, ….
 pub fn batch_of(count: usize, value_bytes: usize, timestamp: i64) -> Bytes {
     batch_at(&(0..count as i64).map(|at| timestamp + at).collect::<Vec<_>>(), value_bytes)
 }
 
 /// A producer's batch with one record per timestamp.
 pub fn batch_at(timestamps: &[i64], value_bytes: usize) -> Bytes {
-    let records: Vec<Record> =
-        timestamps.iter().enumerate().map(|(at, &timestamp)| record(at, timestamp, value_bytes)).collect();
+    let records: Vec<Record> = timestamps
+        .iter()
+        .enumerate()
+        .map(|(at, &timestamp)| record(at, timestamp, value_bytes))
+        .collect();
     encode(&records)
 }
 
@@ -52,7 +58,8 @@ fn record(at: usize, timestamp: i64, value_bytes: usize) -> Record {
     }
 }
 
-/// A producer's batch of keyed records, at `timestamp`, `timestamp + 1`, …; a value of `None` is a tombstone.
+/// A producer's batch of keyed records, at `timestamp`, `timestamp + 1`, …; a value of `None` is a
+/// tombstone.
 pub fn keyed_batch(records: &[(&str, Option<&str>)], timestamp: i64) -> Bytes {
     let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
     let keyed = |(at, (key, value)): (usize, &(&str, Option<&str>))| Record {
@@ -65,7 +72,12 @@ pub fn keyed_batch(records: &[(&str, Option<&str>)], timestamp: i64) -> Bytes {
 }
 
 /// The batch as a producer sends it in a transaction.
-pub fn transactional(plain: &Bytes, producer_id: i64, producer_epoch: i16, base_sequence: i32) -> Bytes {
+pub fn transactional(
+    plain: &Bytes,
+    producer_id: i64,
+    producer_epoch: i16,
+    base_sequence: i32,
+) -> Bytes {
     let header = batch::Header::parse(plain).unwrap();
     let attributes = header.attributes | batch::TRANSACTIONAL;
     let header = batch::Header { attributes, producer_id, producer_epoch, base_sequence, ..header };
@@ -95,7 +107,10 @@ pub fn open_directory(disk: &Disk, config: &LogConfig) -> (LogDirectory, Vec<Loa
     try_open_directory(disk, config).expect("the log directory opens")
 }
 
-pub fn try_open_directory(disk: &Disk, config: &LogConfig) -> std::io::Result<(LogDirectory, Vec<LoadedLog>)> {
+pub fn try_open_directory(
+    disk: &Disk,
+    config: &LogConfig,
+) -> std::io::Result<(LogDirectory, Vec<LoadedLog>)> {
     LogDirectory::open(disk.clone(), "data", |_| config.clone(), || DIRECTORY_ID, config.defects)
 }
 
@@ -202,6 +217,7 @@ pub fn reopen(disk: &Disk, config: &LogConfig) -> (LogDirectory, Log, RecoveryRe
 
 /// Appends a producer's batch and returns its first and last offset.
 pub fn append(log: &mut Log, count: usize, epoch: i32) -> (i64, i64) {
-    let appended = log.append_from_client(&batch_of(count, 100, 1_000), LeaderEpoch(epoch), 0).unwrap();
+    let appended =
+        log.append_from_client(&batch_of(count, 100, 1_000), LeaderEpoch(epoch), 0).unwrap();
     (appended.base_offset.0, appended.last_offset.0)
 }

@@ -1,5 +1,6 @@
-//! Golden scripts, which test decision code from the `testdata` folder of its module. A script opens with the claim
-//! that it shows. Each block then has one or more commands, `----`, and their full output.
+//! Golden scripts, which test decision code from the `testdata` folder of its module. A script
+//! opens with the claim that it shows. Each block then has one or more commands, `----`, and their
+//! full output.
 //!
 //! `FAULTLINE_BLESS=1` rewrites the outputs. Commit them only when you understand them.
 
@@ -13,11 +14,12 @@ use faultline_protocol::ErrorCode;
 
 const SEPARATOR: &str = "----";
 
-/// Checks every script in `dir`, which is relative to the crate under test. `run` takes a script and returns it with
-/// its current outputs.
+/// Checks every script in `dir`, which is relative to the crate under test. `run` takes a script
+/// and returns it with its current outputs.
 pub fn check(dir: &str, run: impl Fn(&str) -> String) {
     let dir = Path::new(dir);
-    let mut paths: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<_> =
+        std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     assert!(!paths.is_empty());
     for path in paths {
@@ -28,7 +30,12 @@ pub fn check(dir: &str, run: impl Fn(&str) -> String) {
             std::fs::write(&path, actual).unwrap();
         } else {
             let differs = actual.lines().zip(expected.lines()).position(|(a, e)| a != e);
-            assert!(actual == expected, "{}:{} differs; now:\n{actual}", path.display(), differs.map_or(0, |i| i + 1));
+            assert!(
+                actual == expected,
+                "{}:{} differs; now:\n{actual}",
+                path.display(),
+                differs.map_or(0, |i| i + 1)
+            );
         }
     }
 }
@@ -58,12 +65,14 @@ impl<'a> Script<'a> {
 
     pub fn next_command(&mut self) -> Option<Args<'a>> {
         while self.commands.is_empty() {
-            if let Some(line) = self.lines.next_if(|line| line.is_empty() || line.starts_with('#')) {
+            if let Some(line) = self.lines.next_if(|line| line.is_empty() || line.starts_with('#'))
+            {
                 self.copy(line);
                 continue;
             }
             self.lines.peek()?;
-            while let Some(line) = self.lines.next_if(|line| !line.is_empty() && *line != SEPARATOR) {
+            while let Some(line) = self.lines.next_if(|line| !line.is_empty() && *line != SEPARATOR)
+            {
                 self.copy(line);
                 self.commands.push_back(line);
             }
@@ -84,7 +93,10 @@ impl<'a> Script<'a> {
 /// The error of that name, such as `NotEnoughReplicas`.
 pub fn error_named(name: &str) -> ErrorCode {
     let known = (-1..200).filter_map(ErrorCode::try_from_code);
-    known.into_iter().find(|error| format!("{error:?}") == name).unwrap_or_else(|| panic!("no error {name}"))
+    known
+        .into_iter()
+        .find(|error| format!("{error:?}") == name)
+        .unwrap_or_else(|| panic!("no error {name}"))
 }
 
 /// A command: words, and `name=value` pairs.
@@ -98,7 +110,8 @@ pub struct Args<'a> {
 
 impl<'a> Args<'a> {
     fn parse(line: &'a str) -> Args<'a> {
-        let (named, words): (Vec<&str>, Vec<&str>) = line.split_whitespace().partition(|word| word.contains('='));
+        let (named, words): (Vec<&str>, Vec<&str>) =
+            line.split_whitespace().partition(|word| word.contains('='));
         let named = named.into_iter().map(|word| word.split_once('=').unwrap()).collect();
         Args { words, named, is_last: false }
     }
@@ -114,12 +127,17 @@ impl<'a> Args<'a> {
 
     /// The value of `name`.
     pub fn get<T: FromStr<Err: Debug>>(&self, name: &str) -> Option<T> {
-        self.named.get(name).map(|value| value.parse().unwrap_or_else(|error| panic!("{name}={value}: {error:?}")))
+        self.named
+            .get(name)
+            .map(|value| value.parse().unwrap_or_else(|error| panic!("{name}={value}: {error:?}")))
     }
 
     /// The value of `name`, separated by commas; empty without one.
     pub fn list<T: FromStr<Err: Debug>>(&self, name: &str) -> Option<Vec<T>> {
-        let parse = |value: &str| value.parse().unwrap_or_else(|error| panic!("{name}={value}: {error:?}"));
-        self.named.get(name).map(|values| values.split(',').filter(|value| !value.is_empty()).map(parse).collect())
+        let parse =
+            |value: &str| value.parse().unwrap_or_else(|error| panic!("{name}={value}: {error:?}"));
+        self.named
+            .get(name)
+            .map(|values| values.split(',').filter(|value| !value.is_empty()).map(parse).collect())
     }
 }

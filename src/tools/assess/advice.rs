@@ -1,4 +1,5 @@
-//! Tries the fixes, and keeps those that help. Only those that make no single failure worse are scripted.
+//! Tries the fixes, and keeps those that help. Only those that make no single failure worse are
+//! scripted.
 
 use std::collections::BTreeMap;
 
@@ -45,10 +46,17 @@ pub(super) struct Advice<'a> {
 }
 
 impl<'a> Advice<'a> {
-    /// `is_future` says that the survey is of the cluster after a plan, to which no script can be applied yet.
-    pub fn of(now: &'a Survey, is_future: bool, bench: &mut Bench<'_>) -> Result<Advice<'a>, AssessError> {
+    /// `is_future` says that the survey is of the cluster after a plan, to which no script can be
+    /// applied yet.
+    pub fn of(
+        now: &'a Survey,
+        is_future: bool,
+        bench: &mut Bench<'_>,
+    ) -> Result<Advice<'a>, AssessError> {
         let topics = &now.cluster.topics;
-        let is_unsafe = |nth: usize| !doubts::is_guess(&topics[nth]) && now.verdicts(nth).iter().any(is_avoidable);
+        let is_unsafe = |nth: usize| {
+            !doubts::is_guess(&topics[nth]) && now.verdicts(nth).iter().any(is_avoidable)
+        };
         let proposal = Proposal::of(&now.cluster, is_unsafe);
         let fixed = Survey::of(proposal.cluster.clone(), bench)?;
         let helps = |nth: &usize| {
@@ -59,13 +67,16 @@ impl<'a> Advice<'a> {
             };
             is_unsafe(*nth) && badness(&after) < badness(&before) && !before.iter().any(is_worse)
         };
-        let mut helped = BTreeMap::from_iter((0..topics.len()).filter(helps).map(|nth| (nth, None)));
+        let mut helped =
+            BTreeMap::from_iter((0..topics.len()).filter(helps).map(|nth| (nth, None)));
         // A user may run the script and do nothing else, so that is simulated too.
         let (mut alone, mut scripted) = (now.cluster.clone(), Vec::new());
         for (&nth, obstacle) in &mut helped {
-            if proposal.changes[nth].iter().any(|it| it.copies_replicas() || it.setting().is_some()) {
-                *obstacle = script::obstacle(&now.cluster, &topics[nth], &fixed.cluster.topics[nth])
-                    .or(is_future.then_some(Obstacle::NotReady));
+            if proposal.changes[nth].iter().any(|it| it.copies_replicas() || it.setting().is_some())
+            {
+                *obstacle =
+                    script::obstacle(&now.cluster, &topics[nth], &fixed.cluster.topics[nth])
+                        .or(is_future.then_some(Obstacle::NotReady));
                 if obstacle.is_none() {
                     alone.topics[nth] = fixed.cluster.topics[nth].clone();
                     scripted.push(nth);
@@ -75,7 +86,9 @@ impl<'a> Advice<'a> {
         let alone = Survey::of(alone, bench)?;
         let is_harmed = |nth: &mut usize| {
             let mut cells = itertools::izip!(&now.incidents, &now.cells[*nth], &alone.cells[*nth]);
-            cells.any(|(incident, old, new)| incident.kind.is_single() && new.outcome.verdict() > old.outcome.verdict())
+            cells.any(|(incident, old, new)| {
+                incident.kind.is_single() && new.outcome.verdict() > old.outcome.verdict()
+            })
         };
         helped.extend(scripted.extract_if(.., is_harmed).map(|nth| (nth, Some(Obstacle::Harmful))));
         Ok(Advice { now, proposal, fixed, helped, scripted })
@@ -95,15 +108,23 @@ impl<'a> Advice<'a> {
     pub fn fix(&self, topics: &[usize]) -> Option<Fix> {
         let (first, obstacle) = self.helped.get_key_value(topics.first()?)?;
         let partitions = |nth: &usize| {
-            self.now.cluster.topics[*nth].partitions.iter().zip(self.fixed.cluster.topics[*nth].partitions.iter())
+            self.now.cluster.topics[*nth]
+                .partitions
+                .iter()
+                .zip(self.fixed.cluster.topics[*nth].partitions.iter())
         };
         let existing = topics.iter().filter(|nth| !self.now.cluster.topics[**nth].is_assumed());
-        let copies = (existing.flat_map(partitions))
-            .map(|(old, new)| (new.replicas.iter().filter(|id| !old.settled().contains(id)).count(), old.bytes));
+        let copies = (existing.flat_map(partitions)).map(|(old, new)| {
+            (new.replicas.iter().filter(|id| !old.settled().contains(id)).count(), old.bytes)
+        });
         Some(Fix {
-            changes: self.proposal.changes[*first].iter().map(|change| change.text(&self.now.cluster)).collect(),
+            changes: self.proposal.changes[*first]
+                .iter()
+                .map(|change| change.text(&self.now.cluster))
+                .collect(),
             verdicts: self.fixed.verdicts(*first),
-            latency_us: [self.now, &self.fixed].map(|survey| survey.by_kind(*first)[&Kind::Restart].latency_us),
+            latency_us: [self.now, &self.fixed]
+                .map(|survey| survey.by_kind(*first)[&Kind::Restart].latency_us),
             replicas_to_copy: copies.clone().map(|(replicas, _)| replicas).sum(),
             bytes_to_copy: copies.map(|(replicas, bytes)| Some(replicas as u64 * bytes?)).sum(),
             not_scripted: obstacle.map(|it| say!("not-scripted", why = <&str>::from(it))),
@@ -113,7 +134,8 @@ impl<'a> Advice<'a> {
     /// Everything to do, in a safe order.
     pub fn actions(&self) -> Vec<Action> {
         let cluster = &self.now.cluster;
-        let mut all = BTreeMap::from_iter(fixes::restore(cluster).map(|change| (change, Vec::new())));
+        let mut all =
+            BTreeMap::from_iter(fixes::restore(cluster).map(|change| (change, Vec::new())));
         let is_known = |topic: &Topic| !topic.is_wholly_assumed();
         for nth in self.helped.keys().filter(|nth| is_known(&cluster.topics[**nth])) {
             for change in &self.proposal.changes[*nth] {
@@ -124,12 +146,16 @@ impl<'a> Advice<'a> {
             let fix = self.fix(&topics);
             let cost = match &change {
                 Change::Restore(_) | Change::AwaitMove => say!("cost-catch-up"),
-                Change::AddBrokers(_) | Change::AddControllers { .. } | Change::MoveControllers { .. } => {
+                Change::AddBrokers(_)
+                | Change::AddControllers { .. }
+                | Change::MoveControllers { .. } => {
                     say!("cost-machines")
                 }
                 Change::PersistStorage => say!("cost-disks"),
                 Change::SetRack => say!("cost-restart"),
-                Change::Acks { .. } => fix.and_then(|fix| fix.latency()).unwrap_or_else(|| say!("cost-deploy")),
+                Change::Acks { .. } => {
+                    fix.and_then(|fix| fix.latency()).unwrap_or_else(|| say!("cost-deploy"))
+                }
                 Change::Replicas(..) | Change::Spread => {
                     fix.and_then(|fix| fix.copies()).unwrap_or_else(|| say!("cost-disks"))
                 }
@@ -154,7 +180,8 @@ impl Action {
 impl Fix {
     fn copies(&self) -> Option<Text> {
         let size = self.bytes_to_copy.map(|bytes| format!("{:.1} GB", bytes as f64 / 1e9));
-        (self.replicas_to_copy > 0).then(|| say!("cost-copies", number = self.replicas_to_copy, size))
+        (self.replicas_to_copy > 0)
+            .then(|| say!("cost-copies", number = self.replicas_to_copy, size))
     }
 
     fn latency(&self) -> Option<Text> {
@@ -176,14 +203,19 @@ impl Fix {
         let is_new = |(kind, verdict): &(&Kind, &Verdict)| {
             before.get(kind) == Some(&Verdict::Safe) && **verdict == Verdict::Stops
         };
-        let stops = self.verdicts.iter().filter(is_new).map(|(kind, _)| say!("cost-stop", when = kind.clause()));
+        let stops = self
+            .verdicts
+            .iter()
+            .filter(is_new)
+            .map(|(kind, _)| say!("cost-stop", when = kind.clause()));
         let sentences = [
             Some(say!("fix", changes = Text::paragraph(self.changes.clone()))),
             left(Verdict::Loses),
             left(Verdict::Stops),
             (!self.verdicts.iter().any(is_avoidable))
                 .then(|| say!("fix-survives", has_zones = self.verdicts.contains_key(&Kind::Zone))),
-            some(self.copies().into_iter().chain(self.latency()).chain(stops), 9).map(|price| say!("fix-price", price)),
+            some(self.copies().into_iter().chain(self.latency()).chain(stops), 9)
+                .map(|price| say!("fix-price", price)),
             self.not_scripted.clone(),
         ];
         Text::paragraph(sentences.into_iter().flatten())

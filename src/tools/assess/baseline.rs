@@ -53,7 +53,9 @@ impl Baseline {
     /// The worst verdict in each kind of incident, and the number of single failures that have it.
     fn verdicts(&self, topic: &Topic) -> BTreeMap<Kind, (Verdict, usize)> {
         let mut worst = BTreeMap::new();
-        for (kind, verdict) in self.incidents.iter().filter_map(|it| Some((it.kind, *topic.incidents.get(&it.name)?))) {
+        for (kind, verdict) in
+            self.incidents.iter().filter_map(|it| Some((it.kind, *topic.incidents.get(&it.name)?)))
+        {
             let known = worst.entry(kind).or_insert((verdict, 0));
             *known = (*known).max((verdict, 0));
             known.1 += usize::from(known.0 == verdict);
@@ -69,10 +71,12 @@ impl Baseline {
         self.incidents.iter().filter(|it| it.kind == kind).map(|it| it.keeps_quorum).min()
     }
 
-    /// Finds what became safer or less safe. A stop in a double failure is the price of the usual advice, and does not
-    /// count. A new topic is compared with one that follows that advice.
+    /// Finds what became safer or less safe. A stop in a double failure is the price of the usual
+    /// advice, and does not count. A new topic is compared with one that follows that advice.
     pub fn compare(&self, assessment: &Assessment) -> Comparison {
-        let now: Baseline = serde_json::to_value(assessment).and_then(serde_json::from_value).expect("it is a report");
+        let now: Baseline = serde_json::to_value(assessment)
+            .and_then(serde_json::from_value)
+            .expect("it is a report");
         let mut comparison = Comparison::default();
         let mut note = |is_worse: bool, text: Text| {
             if is_worse { &mut comparison.less_safe } else { &mut comparison.safer }.push(text);
@@ -80,11 +84,16 @@ impl Baseline {
         let earlier = BTreeMap::from_iter(self.all_topics().map(|topic| (&topic.name, topic)));
         let mut topics: IndexMap<(bool, Text), Vec<Text>> = IndexMap::new();
         for topic in now.all_topics() {
-            let name =
-                if topic.is_assumed { say!("assumed-name", name = topic.name) } else { Text::verbatim(&topic.name) };
+            let name = if topic.is_assumed {
+                say!("assumed-name", name = topic.name)
+            } else {
+                Text::verbatim(&topic.name)
+            };
             let differences = self.differences(earlier.get(&topic.name).copied(), &now, topic);
             for is_worse in [true, false] {
-                let own = Vec::from_iter(differences.iter().filter(|it| it.0 == is_worse).map(|it| it.1.clone()));
+                let own = Vec::from_iter(
+                    differences.iter().filter(|it| it.0 == is_worse).map(|it| it.1.clone()),
+                );
                 if !own.is_empty() {
                     topics.entry((is_worse, Text::joined(&own))).or_default().push(name.clone());
                 }
@@ -95,7 +104,9 @@ impl Baseline {
         }
         for kind in Kind::ALL.into_iter().filter(|kind| kind.is_single()) {
             match (self.keeps_quorum(kind), now.keeps_quorum(kind)) {
-                (Some(_), None) if kind != Kind::Split => note(true, say!("changed-unchecked", kind = kind.heading())),
+                (Some(_), None) if kind != Kind::Split => {
+                    note(true, say!("changed-unchecked", kind = kind.heading()))
+                }
                 (Some(old), Some(keeps)) if old != keeps => {
                     note(old, say!("changed-quorum", keeps, when = kind.clause()))
                 }
@@ -104,7 +115,11 @@ impl Baseline {
         }
         for safe in [false, true] {
             let has_turned = |new: &&Restart| {
-                new.safe == Some(safe) && self.restart.iter().any(|old| old.node == new.node && old.safe == Some(!safe))
+                new.safe == Some(safe)
+                    && self
+                        .restart
+                        .iter()
+                        .any(|old| old.node == new.node && old.safe == Some(!safe))
             };
             if let Some(names) = some(now.restart.iter().filter(has_turned).map(|it| it.node), 20) {
                 note(!safe, say!("changed-restart", names, safe));
@@ -122,7 +137,8 @@ impl Baseline {
         let earlier = old.map(|old| self.verdicts(old));
         for (kind, (after, ways)) in now.verdicts(new) {
             let Some(earlier) = &earlier else {
-                let text = || (true, say!("changed-new", kind = kind.heading(), after = after.text()));
+                let text =
+                    || (true, say!("changed-new", kind = kind.heading(), after = after.text()));
                 all.extend(is_avoidable((&kind, &after)).then(text));
                 continue;
             };
@@ -133,16 +149,29 @@ impl Baseline {
                     && !(new.is_stopped && after < *before)
                     && !(old.is_some_and(|it| it.is_stopped) && after > *before)
             };
-            let Some(&(before, ways_before)) = earlier.get(&kind).filter(is_compared) else { continue };
+            let Some(&(before, ways_before)) = earlier.get(&kind).filter(is_compared) else {
+                continue;
+            };
             if before != after {
                 all.push((
                     after > before,
-                    say!("changed-verdict", kind = kind.heading(), before = before.text(), after = after.text()),
+                    say!(
+                        "changed-verdict",
+                        kind = kind.heading(),
+                        before = before.text(),
+                        after = after.text()
+                    ),
                 ));
             } else if after != Verdict::Safe && ways != ways_before {
                 all.push((
                     ways > ways_before,
-                    say!("changed-ways", kind = kind.heading(), after = after.text(), ways, ways_before),
+                    say!(
+                        "changed-ways",
+                        kind = kind.heading(),
+                        after = after.text(),
+                        ways,
+                        ways_before
+                    ),
                 ));
             }
         }
@@ -154,7 +183,13 @@ impl Comparison {
     pub fn markdown(&self, language: Language) -> String {
         let sections = [(say!("less-safe"), &self.less_safe), (say!("safer"), &self.safer)];
         let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
-        let text: String = sections.map(|(heading, lines)| super::render::bullets(&heading, lines, language)).collect();
-        if text.is_empty() { format!("{}\n", say!("unchanged").get(language)) } else { text.trim_start().to_owned() }
+        let text: String = sections
+            .map(|(heading, lines)| super::render::bullets(&heading, lines, language))
+            .collect();
+        if text.is_empty() {
+            format!("{}\n", say!("unchanged").get(language))
+        } else {
+            text.trim_start().to_owned()
+        }
     }
 }

@@ -1,5 +1,5 @@
-//! Sorts partitions into classes for each incident, and simulates one partition of each class. So the cost grows with
-//! the number of classes, and not with that of partitions or brokers.
+//! Sorts partitions into classes for each incident, and simulates one partition of each class. So
+//! the cost grows with the number of classes, and not with that of partitions or brokers.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,7 +52,11 @@ impl Settings {
         let flush_ms = topic.config.get("flush.ms").and_then(|ms| ms.parse().ok());
         Settings {
             // Coordinators write with acks=all.
-            acks: if topic.is_internal() { "all" } else { super::acks(cluster.producers_of(&topic.name)) },
+            acks: if topic.is_internal() {
+                "all"
+            } else {
+                super::acks(cluster.producers_of(&topic.name))
+            },
             team: cluster.team_of(&topic.name),
             min_insync_replicas: config.min_insync_replicas,
             caps_min_isr: brokers.caps_min_isr,
@@ -64,12 +68,19 @@ impl Settings {
 
     /// The size of the ISR that a write with acks=all needs (`Partition.effectiveMinIsr`).
     pub fn needed(self, partition: &Partition) -> usize {
-        (self.min_insync_replicas as usize).min(if self.caps_min_isr { partition.replicas.len() } else { usize::MAX })
+        (self.min_insync_replicas as usize).min(if self.caps_min_isr {
+            partition.replicas.len()
+        } else {
+            usize::MAX
+        })
     }
 
     fn config(self) -> Config {
-        let values =
-            [self.min_insync_replicas.to_string(), self.is_unclean.to_string(), self.flush_messages.to_string()];
+        let values = [
+            self.min_insync_replicas.to_string(),
+            self.is_unclean.to_string(),
+            self.flush_messages.to_string(),
+        ];
         let values = values.into_iter().chain(self.flush_ms.map(|ms| ms.to_string()));
         SIMULATED_KEYS.map(str::to_owned).into_iter().zip(values).chain(unbounded()).collect()
     }
@@ -85,7 +96,8 @@ pub fn log_config(cluster: &Inventory, topic: &Topic) -> LogConfig {
 
 /// The settings of a topic that removes no record on purpose.
 pub fn unbounded() -> Config {
-    let settings = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+    let settings =
+        [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
     settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
@@ -93,7 +105,8 @@ pub fn unbounded() -> Config {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Class {
     kind: Kind,
-    /// How many of its voters the incident may hit and still leave a majority. It is -1 if there is none anyway.
+    /// How many of its voters the incident may hit and still leave a majority. It is -1 if there is
+    /// none anyway.
     spare_votes: isize,
     had_quorum: bool,
     settings: Settings,
@@ -113,15 +126,21 @@ struct Machine {
 impl Machine {
     fn of(cluster: &Inventory, id: NodeId) -> Machine {
         let is_voter = cluster.controller(id).is_some_and(|voter| voter.is_up());
-        Machine { is_voter, is_ephemeral: cluster.broker(id).is_some_and(|broker| broker.is_ephemeral) }
+        Machine {
+            is_voter,
+            is_ephemeral: cluster.broker(id).is_some_and(|broker| broker.is_ephemeral),
+        }
     }
 }
 
-/// The brokers in the ISR: the leader, and then the followers whose failure costs most. A partition without a leader
-/// still has records to lose, so it is simulated with its last ISR. If that is empty, one replica stands for it.
+/// The brokers in the ISR: the leader, and then the followers whose failure costs most. A partition
+/// without a leader still has records to lose, so it is simulated with its last ISR. If that is
+/// empty, one replica stands for it.
 fn in_sync(cluster: &Inventory, partition: &Partition) -> Vec<NodeId> {
-    let leader = partition.leader.or(partition.isr.iter().chain(&partition.replicas).next().copied());
-    let followers = partition.replicas.iter().filter(|id| partition.isr.contains(id) && Some(**id) != leader);
+    let leader =
+        partition.leader.or(partition.isr.iter().chain(&partition.replicas).next().copied());
+    let followers =
+        partition.replicas.iter().filter(|id| partition.isr.contains(id) && Some(**id) != leader);
     let mut all = Vec::from_iter(leader.into_iter().chain(followers.copied()));
     all[1..].sort_by_key(|id| Reverse(Machine::of(cluster, *id)));
     all
@@ -139,13 +158,19 @@ impl Class {
         // An incident that names its nodes has counted their votes already.
         let hit = |id: &NodeId| match kind.is_by_role() {
             true => Some(Machine::of(cluster, *id)),
-            false => incident.nodes.contains(id).then(|| Machine { is_voter: false, ..Machine::of(cluster, *id) }),
+            false => incident
+                .nodes
+                .contains(id)
+                .then(|| Machine { is_voter: false, ..Machine::of(cluster, *id) }),
         };
         let mut isr = Vec::from_iter(in_sync.iter().map(hit));
         isr[1..].sort_by_key(|machine| Reverse(*machine));
         let voters = isr.iter().flatten().filter(|machine| machine.is_voter).count() as isize;
-        let spare_votes =
-            if kind.is_by_role() { votes.clamp(-1, voters) } else { -isize::from(!incident.keeps_quorum) };
+        let spare_votes = if kind.is_by_role() {
+            votes.clamp(-1, voters)
+        } else {
+            -isize::from(!incident.keeps_quorum)
+        };
         Class {
             kind,
             spare_votes,
@@ -159,7 +184,8 @@ impl Class {
     /// Whether it can share a run in which the brokers of `first` take the roles.
     fn fits(&self, first: &Class) -> bool {
         let others = first.isr.strip_prefix(self.isr.as_slice());
-        !self.kind.is_by_role() || others.is_some_and(|others| others.iter().flatten().all(|it| !it.is_voter))
+        !self.kind.is_by_role()
+            || others.is_some_and(|others| others.iter().flatten().all(|it| !it.is_voter))
     }
 }
 
@@ -180,7 +206,19 @@ pub fn probe(cluster: &Inventory, topic: &Topic, index: usize) -> Probe {
 }
 
 /// The answer for a topic in an incident.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize, strum::IntoStaticStr)]
+#[derive(
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Debug,
+    Default,
+    Serialize,
+    Deserialize,
+    strum::IntoStaticStr
+)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Verdict {
@@ -205,7 +243,8 @@ impl Verdict {
 /// The worst that happened to a class in its runs, or to a topic in its classes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Outcome {
-    /// The time over which the lost records were sent. It is [`Outcome::EVERYTHING`] if even the oldest is gone.
+    /// The time over which the lost records were sent. It is [`Outcome::EVERYTHING`] if even the
+    /// oldest is gone.
     pub lost_ms: u64,
     pub stops: bool,
     /// No write was acknowledged before the incident.
@@ -227,7 +266,8 @@ impl Outcome {
 
     #[must_use]
     pub fn and(self, other: Outcome) -> Outcome {
-        let (lost_ms, latency_us) = (self.lost_ms.max(other.lost_ms), self.latency_us.max(other.latency_us));
+        let (lost_ms, latency_us) =
+            (self.lost_ms.max(other.lost_ms), self.latency_us.max(other.latency_us));
         Outcome {
             lost_ms,
             stops: self.stops || other.stops,
@@ -238,14 +278,16 @@ impl Outcome {
 
     /// Measures each partition of a run, by its name.
     pub(super) fn all(run: &RunOutcome, play: &Play<'_>) -> BTreeMap<Name, Outcome> {
-        // Each record that its producer reported as done has the times of its send and of that report, in microseconds.
+        // Each record that its producer reported as done has the times of its send and of that
+        // report, in microseconds.
         let mut done = BTreeMap::<Name, Vec<(u64, u64, bool)>>::new();
         let micros = |at: Time| at.since(run.started_at).as_micros() as u64;
         for record in run.timeline.records() {
             let Some(sent) = record.sent else { continue };
             // No topic of an assessment removes records on purpose.
             let is_gone = record.fate(|| None) == Fate::Gone;
-            let times = record.written.map(|written| (micros(sent.wanted_at), micros(written.at), is_gone));
+            let times =
+                record.written.map(|written| (micros(sent.wanted_at), micros(written.at), is_gone));
             done.entry(record.partition).or_default().extend(times);
         }
         let measure = |records: Vec<(u64, u64, bool)>| {
@@ -253,9 +295,14 @@ impl Outcome {
             by_send.sort_unstable();
             let lost = by_send.chunk_by(|one, next| one.2 == next.2).filter(|run| run[0].2);
             let lost_ms = lost.map(|run| (run[run.len() - 1].0 - run[0].0) / 1_000 + 1).sum();
-            let lost_ms = if records.first().is_some_and(|oldest| oldest.2) { Outcome::EVERYTHING } else { lost_ms };
-            let is_silent =
-                |end: &std::ops::Range<u64>| !records.iter().any(|(_, at, _)| end.contains(&(at / 1_000_000)));
+            let lost_ms = if records.first().is_some_and(|oldest| oldest.2) {
+                Outcome::EVERYTHING
+            } else {
+                lost_ms
+            };
+            let is_silent = |end: &std::ops::Range<u64>| {
+                !records.iter().any(|(_, at, _)| end.contains(&(at / 1_000_000)))
+            };
             let calm = records.iter().filter(|(_, at, _)| *at < (START_S - 2) * 1_000_000);
             let latency_us = median(calm.map(|(sent, at, _)| at - sent));
             Outcome {
@@ -284,7 +331,10 @@ pub struct Cell {
 pub enum AssessError {
     #[error("these settings cannot be simulated together")]
     Scenario(#[from] ScenarioError),
-    #[error("the cluster has {0} brokers, and Faultline simulates at most {BROKERS_MAX}. --restart has no such limit")]
+    #[error(
+        "the cluster has {0} brokers, and Faultline simulates at most {BROKERS_MAX}. --restart has \
+         no such limit"
+    )]
     TooLarge(usize),
     #[error("a run of the incident {0} did not finish, so there is no answer")]
     Unfinished(String),
@@ -308,18 +358,28 @@ impl<'a> Bench<'a> {
     }
 
     /// For each topic, its cell in each incident. A topic is as bad as its worst partition.
-    pub fn cells(&mut self, cluster: &Inventory, incidents: &[Incident]) -> Result<Vec<Vec<Cell>>, AssessError> {
+    pub fn cells(
+        &mut self,
+        cluster: &Inventory,
+        incidents: &[Incident],
+    ) -> Result<Vec<Vec<Cell>>, AssessError> {
         let layouts = |topic: &Topic| {
-            (Settings::of(cluster, topic), Vec::from_iter(topic.partitions.iter().map(|it| in_sync(cluster, it))))
-        };
-        let topics = Vec::from_iter(cluster.topics.iter().map(|topic| (topic, layouts(topic))));
-        let classes = |incident: &Incident, (topic, (settings, layouts)): &(&Topic, (Settings, Vec<Vec<NodeId>>))| {
-            let partitions = topic.partitions.iter().zip(layouts);
-            Vec::from_iter(
-                partitions.map(|(partition, in_sync)| Class::of(cluster, incident, *settings, partition, in_sync)),
+            (
+                Settings::of(cluster, topic),
+                Vec::from_iter(topic.partitions.iter().map(|it| in_sync(cluster, it))),
             )
         };
-        let (mut seen, mut batches) = (BTreeSet::from_iter(self.known.keys().cloned()), Vec::<Batch<'_>>::new());
+        let topics = Vec::from_iter(cluster.topics.iter().map(|topic| (topic, layouts(topic))));
+        let classes =
+            |incident: &Incident,
+             (topic, (settings, layouts)): &(&Topic, (Settings, Vec<Vec<NodeId>>))| {
+                let partitions = topic.partitions.iter().zip(layouts);
+                Vec::from_iter(partitions.map(|(partition, in_sync)| {
+                    Class::of(cluster, incident, *settings, partition, in_sync)
+                }))
+            };
+        let (mut seen, mut batches) =
+            (BTreeSet::from_iter(self.known.keys().cloned()), Vec::<Batch<'_>>::new());
         for incident in incidents {
             let mut new = Vec::new();
             for topic in &topics {
@@ -344,34 +404,49 @@ impl<'a> Bench<'a> {
         let cell = |incident: &Incident, topic: &(&Topic, _)| {
             let outcome = |(class, partition): (&Class, &Partition)| {
                 let mut simulated = self.known[class];
-                // A producer stays with a deposed leader if its metadata comes from the same site. Only some runs have
-                // such a producer, so a run without one proves nothing.
-                simulated.stops |= class.kind == Kind::Split && class.isr[0].is_some() && class.settings.acks == "all";
-                // The probe of an offline partition takes writes only so that its disk has records to lose.
+                // A producer stays with a deposed leader if its metadata comes from the same site.
+                // Only some runs have such a producer, so a run without one proves nothing.
+                simulated.stops |= class.kind == Kind::Split
+                    && class.isr[0].is_some()
+                    && class.settings.acks == "all";
+                // The probe of an offline partition takes writes only so that its disk has records
+                // to lose.
                 let lost_ms = if incident.kind == Kind::Disk { simulated.lost_ms } else { 0 };
                 match partition.leader {
                     Some(_) => simulated,
                     None => Outcome { lost_ms, stops: true, never_began: true, latency_us: 0 },
                 }
             };
-            let outcomes = Vec::from_iter(classes(incident, topic).iter().zip(topic.0.partitions.iter()).map(outcome));
+            let outcomes = Vec::from_iter(
+                classes(incident, topic).iter().zip(topic.0.partitions.iter()).map(outcome),
+            );
             Cell {
                 outcome: outcomes.iter().fold(Outcome::default(), |all, one| all.and(*one)),
                 worst: (0..outcomes.len())
                     .rev()
                     .max_by_key(|index| (outcomes[*index].lost_ms, outcomes[*index].stops))
                     .unwrap_or(0),
-                harmed: outcomes.iter().filter(|outcome| outcome.verdict() != Verdict::Safe).count(),
+                harmed: outcomes
+                    .iter()
+                    .filter(|outcome| outcome.verdict() != Verdict::Safe)
+                    .count(),
             }
         };
-        Ok(topics.iter().map(|topic| incidents.iter().map(|incident| cell(incident, topic)).collect()).collect())
+        Ok(topics
+            .iter()
+            .map(|topic| incidents.iter().map(|incident| cell(incident, topic)).collect())
+            .collect())
     }
 
     fn simulate(&mut self, cluster: &Inventory, batches: &[Batch<'_>]) -> Result<(), AssessError> {
-        let plays = Vec::from_iter(batches.iter().map(|(incident, (_, probes))| Play::new(cluster, incident, probes)));
-        let texts = plays.iter().zip(batches).map(|(play, (_, (_, probes)))| play.with_probes(probes));
-        let scenarios =
-            texts.map(|text| faultline_scenario::parse("assess", "", &text)).collect::<Result<Vec<_>, _>>()?;
+        let plays = Vec::from_iter(
+            batches.iter().map(|(incident, (_, probes))| Play::new(cluster, incident, probes)),
+        );
+        let texts =
+            plays.iter().zip(batches).map(|(play, (_, (_, probes)))| play.with_probes(probes));
+        let scenarios = texts
+            .map(|text| faultline_scenario::parse("assess", "", &text))
+            .collect::<Result<Vec<_>, _>>()?;
         let results = self.run(&scenarios, |nth, run| Outcome::all(run, &plays[nth]));
         for ((incident, (classes, probes)), runs) in batches.iter().zip(results) {
             let runs = runs.ok_or_else(|| AssessError::Unfinished(incident.name.clone()))?;
@@ -384,19 +459,28 @@ impl<'a> Bench<'a> {
                         ..Outcome::default()
                     })
                 };
-                self.known.insert(class.clone(), runs.iter().map(of_run).fold(Outcome::default(), Outcome::and));
+                self.known.insert(
+                    class.clone(),
+                    runs.iter().map(of_run).fold(Outcome::default(), Outcome::and),
+                );
             }
         }
         Ok(())
     }
 
-    /// Measures each scenario under every seed. A scenario has `None` if one of its runs did not finish.
+    /// Measures each scenario under every seed. A scenario has `None` if one of its runs did not
+    /// finish.
     pub(super) fn run<T: Send>(
         &self,
         scenarios: &[Scenario],
         measure: impl Fn(usize, &RunOutcome) -> T + Sync,
     ) -> Vec<Option<Vec<T>>> {
-        let cells = table::measure(self.pool, scenarios.iter().map(|scenario| (scenario, 0)), self.seeds, measure);
+        let cells = table::measure(
+            self.pool,
+            scenarios.iter().map(|scenario| (scenario, 0)),
+            self.seeds,
+            measure,
+        );
         cells.into_iter().map(|runs| (runs.unfinished == 0).then_some(runs.finished)).collect()
     }
 }

@@ -1,9 +1,11 @@
-//! Proposes the changes that the usual advice asks for. The assessment runs the changed cluster, and keeps those that
-//! helped.
+//! Proposes the changes that the usual advice asks for. The assessment runs the changed cluster,
+//! and keeps those that helped.
 
 use std::collections::BTreeMap;
 
-use faultline_inventory::{INTERNAL, Inventory, Known, Node, NodeId, Partition, Platform, Role, State, Topic};
+use faultline_inventory::{
+    INTERNAL, Inventory, Known, Node, NodeId, Partition, Platform, Role, State, Topic,
+};
 
 use super::classes::{MIN_ISR, Settings, UNCLEAN};
 use super::doubts;
@@ -42,11 +44,14 @@ pub enum Place {
 
 impl Place {
     fn of(topic: &Topic, key: &str) -> Place {
-        let prefix = INTERNAL.iter().find(|(name, _)| *name == topic.name).map(|(_, prefix)| *prefix);
+        let prefix =
+            INTERNAL.iter().find(|(name, _)| *name == topic.name).map(|(_, prefix)| *prefix);
         Place::Default(match (key, prefix) {
             _ if topic.resource.is_some() => return Place::Resource,
             _ if !topic.is_assumed() => return Place::Topic,
-            (MIN_ISR, Some(prefix)) if topic.config.contains_key(key) => format!("{prefix}.min.isr"),
+            (MIN_ISR, Some(prefix)) if topic.config.contains_key(key) => {
+                format!("{prefix}.min.isr")
+            }
             (MIN_ISR | UNCLEAN, _) => key.to_owned(),
             (_, prefix) => format!("{}.{key}", prefix.unwrap_or("default")),
         })
@@ -80,25 +85,39 @@ impl Change {
             Change::Restore(nodes) => say!("do-restore", nodes),
             Change::AwaitMove => say!("do-await-move"),
             Change::PersistStorage => say!("do-persist", platform),
-            Change::AddBrokers(number) => say!("do-add-brokers", number, origin = cluster.brokers.origin, platform),
-            Change::AddControllers { in_three_zones } => {
-                say!("do-add-controllers", voters, in_three_zones, has_zookeeper = cluster.has_zookeeper)
+            Change::AddBrokers(number) => {
+                say!("do-add-brokers", number, origin = cluster.brokers.origin, platform)
             }
-            Change::MoveControllers { number, zone } => say!("do-move-controllers", number, zone, voters),
+            Change::AddControllers { in_three_zones } => {
+                say!(
+                    "do-add-controllers",
+                    voters,
+                    in_three_zones,
+                    has_zookeeper = cluster.has_zookeeper
+                )
+            }
+            Change::MoveControllers { number, zone } => {
+                say!("do-move-controllers", number, zone, voters)
+            }
             Change::Acks { setting, file } => say!("do-acks", setting, file),
             Change::SetRack => say!("do-rack", key = rack_key(cluster)),
             Change::Replicas(number, Place::Topic) => say!("do-replicas", number),
-            Change::Replicas(number, Place::Resource) => say!("do-replicas-resource", number, has_cruise_control),
+            Change::Replicas(number, Place::Resource) => {
+                say!("do-replicas-resource", number, has_cruise_control)
+            }
             Change::Replicas(number, Place::Default(key)) => {
                 say!("do-replicas-default", number, key = broker_key(cluster, key), platform)
             }
             Change::Spread => say!("do-spread", has_cruise_control),
-            Change::LowerMinIsr(_, place) | Change::RaiseMinIsr(_, place) | Change::ElectCleanly(place) => {
+            Change::LowerMinIsr(_, place)
+            | Change::RaiseMinIsr(_, place)
+            | Change::ElectCleanly(place) => {
                 let (key, value) = self.setting().expect("these changes set one");
                 match place {
                     Place::Topic => say!("do-set", key, value),
                     Place::Resource => say!("do-set-resource", key, value),
-                    // A file reaches neither a topic that has copied the value, nor a cluster with ELR (KIP-966).
+                    // A file reaches neither a topic that has copied the value, nor a cluster with
+                    // ELR (KIP-966).
                     Place::Default(default) => say!(
                         "do-set-default",
                         key,
@@ -116,7 +135,9 @@ impl Change {
     /// The key and the value, if it changes a setting of a topic.
     pub fn setting(&self) -> Option<(&'static str, String)> {
         match self {
-            Change::LowerMinIsr(value, _) | Change::RaiseMinIsr(value, _) => Some((MIN_ISR, value.to_string())),
+            Change::LowerMinIsr(value, _) | Change::RaiseMinIsr(value, _) => {
+                Some((MIN_ISR, value.to_string()))
+            }
             Change::ElectCleanly(_) => Some((UNCLEAN, "false".to_owned())),
             _ => None,
         }
@@ -129,7 +150,9 @@ impl Change {
 
 /// Asks for the return of all nodes that are not up, if there are any.
 pub fn restore(cluster: &Inventory) -> Option<Change> {
-    let is_away = |node: &&Node| !node.is_up() || cluster.controller(node.id).is_some_and(|voter| !voter.is_up());
+    let is_away = |node: &&Node| {
+        !node.is_up() || cluster.controller(node.id).is_some_and(|voter| !voter.is_up())
+    };
     let away = Vec::from_iter(cluster.machines().filter(is_away).map(|node| node.id));
     (!away.is_empty()).then_some(Change::Restore(away))
 }
@@ -142,31 +165,45 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// Changes the topics for which `is_unsafe` holds by their index, and the machines and producers that they need.
+    /// Changes the topics for which `is_unsafe` holds by their index, and the machines and
+    /// producers that they need.
     pub fn of(before: &Inventory, is_unsafe: impl Fn(usize) -> bool) -> Proposal {
         let mut cluster = before.clone();
         let of_machines = fix_machines(&mut cluster);
-        for producer in cluster.teams.iter_mut().map(|team| &mut team.producers.producer).chain([&mut cluster.producer])
+        for producer in cluster
+            .teams
+            .iter_mut()
+            .map(|team| &mut team.producers.producer)
+            .chain([&mut cluster.producer])
         {
             producer.insert("acks".to_owned(), "all".to_owned());
         }
         let mut load = BTreeMap::from_iter(cluster.brokers.iter().map(|broker| (broker.id, 0)));
-        for id in cluster.topics.iter().flat_map(|it| it.partitions.iter()).flat_map(Partition::settled) {
+        for id in
+            cluster.topics.iter().flat_map(|it| it.partitions.iter()).flat_map(Partition::settled)
+        {
             *load.entry(*id).or_default() += 1;
         }
         // A broker that is away gets a new replica only if no other one fits.
-        load.extend(before.brokers.iter().filter(|it| !it.is_up()).map(|it| (it.id, usize::MAX / 2)));
+        load.extend(
+            before.brokers.iter().filter(|it| !it.is_up()).map(|it| (it.id, usize::MAX / 2)),
+        );
         let (mut topics, mut all) = (cluster.topics.clone(), Vec::new());
         for (nth, topic) in topics.iter_mut().enumerate() {
             let mut changes = of_machines.clone();
-            changes.extend(topic.partitions.iter().any(|it| it.moving.is_some()).then_some(Change::AwaitMove));
+            changes.extend(
+                topic.partitions.iter().any(|it| it.moving.is_some()).then_some(Change::AwaitMove),
+            );
             for partition in topic.partitions.iter_mut() {
                 reassign(partition, partition.settled().to_vec());
             }
             if Settings::of(before, topic).acks != "all" {
                 let producers = before.producers_of(&topic.name);
                 let team = before.team_of(&topic.name).map(|nth| before.teams[nth].file.clone());
-                let (setting, file) = (producers.client().spell("acks", "all"), producers.acks_place.clone().or(team));
+                let (setting, file) = (
+                    producers.client().spell("acks", "all"),
+                    producers.acks_place.clone().or(team),
+                );
                 changes.push(Change::Acks { setting, file });
             }
             if is_unsafe(nth) {
@@ -179,15 +216,18 @@ impl Proposal {
     }
 }
 
-/// Makes a partition what it is when these replicas are in sync. A leader that stays a replica continues to lead.
+/// Makes a partition what it is when these replicas are in sync. A leader that stays a replica
+/// continues to lead.
 pub fn reassign(partition: &mut Partition, replicas: Vec<NodeId>) {
-    let leader = partition.leader.filter(|leader| replicas.contains(leader)).or(replicas.first().copied());
+    let leader =
+        partition.leader.filter(|leader| replicas.contains(leader)).or(replicas.first().copied());
     *partition = Partition { leader, bytes: partition.bytes, ..Partition::on(replicas) };
 }
 
 fn fix_machines(cluster: &mut Inventory) -> Vec<Change> {
     let mut changes = Vec::from_iter(restore(cluster));
-    changes.extend(cluster.machines().any(|node| node.is_ephemeral).then_some(Change::PersistStorage));
+    changes
+        .extend(cluster.machines().any(|node| node.is_ephemeral).then_some(Change::PersistStorage));
     for node in cluster.brokers.iter_mut().chain(cluster.controllers.iter_mut()) {
         (node.state, node.is_ephemeral) = (Known::assumed(State::Up), false);
     }
@@ -201,8 +241,10 @@ fn fix_machines(cluster: &mut Inventory) -> Vec<Change> {
     changes.extend((!added.is_empty()).then_some(Change::AddBrokers(added.len())));
     cluster.brokers.extend(added);
 
-    let in_zone = |zone: &String| cluster.controllers.iter().filter(|it| it.zone() == Some(zone)).count();
-    let (count, fullest) = (cluster.controllers.len(), zones.iter().map(|zone| (in_zone(zone), zone)).max());
+    let in_zone =
+        |zone: &String| cluster.controllers.iter().filter(|it| it.zone() == Some(zone)).count();
+    let (count, fullest) =
+        (cluster.controllers.len(), zones.iter().map(|zone| (in_zone(zone), zone)).max());
     changes.push(match fullest.filter(|(most, _)| zones.len() >= ENOUGH && 2 * most >= count) {
         Some((most, zone)) if count >= ENOUGH && count % 2 == 1 => {
             Change::MoveControllers { number: most - count / 2, zone: zone.clone() }
@@ -215,7 +257,11 @@ fn fix_machines(cluster: &mut Inventory) -> Vec<Change> {
     changes
 }
 
-fn fix_topic(cluster: &Inventory, topic: &mut Topic, load: &mut BTreeMap<NodeId, usize>) -> Vec<Change> {
+fn fix_topic(
+    cluster: &Inventory,
+    topic: &mut Topic,
+    load: &mut BTreeMap<NodeId, usize>,
+) -> Vec<Change> {
     let (settings, zones, before) = (Settings::of(cluster, topic), cluster.zones(), topic.clone());
     // Two replicas must be left without the largest zone. With two zones, that takes two in each.
     let in_zone = |zone: &&str| cluster.brokers.iter().filter(|it| it.zone() == Some(zone)).count();
@@ -232,7 +278,9 @@ fn fix_topic(cluster: &Inventory, topic: &mut Topic, load: &mut BTreeMap<NodeId,
     if before.replication_factor() < factor {
         changes.push(Change::Replicas(factor, Place::of(topic, "replication.factor")));
     } else if before.partitions != topic.partitions {
-        changes.extend(cluster.ignores_zones().then_some(Change::SetRack).into_iter().chain([Change::Spread]));
+        changes.extend(
+            cluster.ignores_zones().then_some(Change::SetRack).into_iter().chain([Change::Spread]),
+        );
     }
     // The minimum rises only as far as every single failure allows, and it never falls below two.
     let old = settings.min_insync_replicas as usize;
@@ -240,12 +288,20 @@ fn fix_topic(cluster: &Inventory, topic: &mut Topic, load: &mut BTreeMap<NodeId,
     changes.extend((new < old).then(|| Change::LowerMinIsr(new, Place::of(topic, MIN_ISR))));
     changes.extend((new > old).then(|| Change::RaiseMinIsr(new, Place::of(topic, MIN_ISR))));
     changes.extend(settings.is_unclean.then(|| Change::ElectCleanly(Place::of(topic, UNCLEAN))));
-    topic.config.extend(changes.iter().filter_map(Change::setting).map(|(key, value)| (key.to_owned(), value)));
+    topic.config.extend(
+        changes.iter().filter_map(Change::setting).map(|(key, value)| (key.to_owned(), value)),
+    );
     changes
 }
 
-/// Keeps as many replicas as an even spread over the zones allows, and adds the brokers with the fewest replicas.
-fn place(cluster: &Inventory, replicas: &[NodeId], factor: usize, load: &mut BTreeMap<NodeId, usize>) -> Vec<NodeId> {
+/// Keeps as many replicas as an even spread over the zones allows, and adds the brokers with the
+/// fewest replicas.
+fn place(
+    cluster: &Inventory,
+    replicas: &[NodeId],
+    factor: usize,
+    load: &mut BTreeMap<NodeId, usize>,
+) -> Vec<NodeId> {
     let (most, mut placed) = (factor.div_ceil(cluster.zones().len().max(1)), Vec::new());
     for id in replicas {
         if cluster.in_zone_of(*id, &placed) < most {
@@ -254,7 +310,8 @@ fn place(cluster: &Inventory, replicas: &[NodeId], factor: usize, load: &mut BTr
     }
     while placed.len() < factor {
         let free = cluster.brokers.iter().map(|broker| broker.id).filter(|id| !placed.contains(id));
-        let Some(id) = free.min_by_key(|id| (cluster.in_zone_of(*id, &placed), !replicas.contains(id), load[id]))
+        let Some(id) = free
+            .min_by_key(|id| (cluster.in_zone_of(*id, &placed), !replicas.contains(id), load[id]))
         else {
             break;
         };

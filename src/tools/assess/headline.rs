@@ -29,7 +29,11 @@ pub enum Standing {
 impl Assessment {
     /// The topics that count for the verdict, each with its result.
     fn counted(&self) -> impl Iterator<Item = (&Topic, &TopicResult)> + Clone {
-        let all = self.topics.iter().chain(&self.internal_topics).map(|it| (&self.inventory.topics[it.nth], it));
+        let all = self
+            .topics
+            .iter()
+            .chain(&self.internal_topics)
+            .map(|it| (&self.inventory.topics[it.nth], it));
         all.filter(|(topic, _)| !doubts::is_guess(topic))
     }
 
@@ -40,11 +44,15 @@ impl Assessment {
         let needs_work = self.classes.iter().any(|class| class.needs_work())
             || !self.of_machines().is_empty()
             || self.groups.iter().flatten().any(|group| group.is_urgent());
-        if cluster.spare_votes(|_| false) < 0 || known().any(|(topic, it)| !topic.is_assumed() && it.is_stopped) {
+        if cluster.spare_votes(|_| false) < 0
+            || known().any(|(topic, it)| !topic.is_assumed() && it.is_stopped)
+        {
             Standing::Failing
         } else if known().count() == 0 {
             Standing::NotKnown
-        } else if known().any(|(_, topic)| single().any(|it| topic.incidents[&it.name] != Verdict::Safe)) {
+        } else if known()
+            .any(|(_, topic)| single().any(|it| topic.incidents[&it.name] != Verdict::Safe))
+        {
             Standing::AtRisk
         } else if needs_work {
             Standing::NeedsWork
@@ -58,14 +66,30 @@ impl Assessment {
     /// What a plan does, the state of the machines, and what single failures do.
     pub(super) fn findings(&self) -> Vec<Text> {
         let stuck = some(&self.stuck_after_plan, 3).map(|names| say!("plan-stuck", names));
-        let worse = self.worse_after_plan.as_ref().filter(|worse| !worse.is_empty() || stuck.is_none());
+        let worse =
+            self.worse_after_plan.as_ref().filter(|worse| !worse.is_empty() || stuck.is_none());
         let worse = worse.map(|worse| say!("plan", number = worse.len(), names = some(worse, 3)));
-        let stopped = self.counted().filter(|(_, it)| it.is_stopped).map(|(topic, _)| doubts::name(topic));
+        let stopped =
+            self.counted().filter(|(_, it)| it.is_stopped).map(|(topic, _)| doubts::name(topic));
         let stopped = some(stopped, 3).map(|names| say!("stopped", names));
-        let groups = self.groups.iter().flatten().filter(|group| group.is_urgent()).map(|group| &group.name);
+        let groups =
+            self.groups.iter().flatten().filter(|group| group.is_urgent()).map(|group| &group.name);
         let groups = some(groups, 3).map(|names| say!("groups-urgent", names));
-        let of_topics = if self.standing == Standing::NotKnown { vec![say!("no-topics")] } else { self.of_topics() };
-        itertools::chain!(stuck, worse, stopped, self.last_holders(), self.of_machines(), of_topics, groups).collect()
+        let of_topics = if self.standing == Standing::NotKnown {
+            vec![say!("no-topics")]
+        } else {
+            self.of_topics()
+        };
+        itertools::chain!(
+            stuck,
+            worse,
+            stopped,
+            self.last_holders(),
+            self.of_machines(),
+            of_topics,
+            groups
+        )
+        .collect()
     }
 
     /// What the findings do not cover, and what they assume.
@@ -87,11 +111,17 @@ impl Assessment {
         for topic in self.inventory.topics.iter().filter(|topic| topic.partitions.is_read()) {
             for (number, partition) in topic.partitions.iter().enumerate() {
                 if partition.leader.is_none() && !partition.isr.is_empty() {
-                    waiting.entry(&partition.isr).or_default().push(format!("{}-{number}", topic.name));
+                    waiting
+                        .entry(&partition.isr)
+                        .or_default()
+                        .push(format!("{}-{number}", topic.name));
                 }
             }
         }
-        waiting.into_iter().map(|(nodes, names)| say!("last-holders", nodes, names = some(names, 3))).collect()
+        waiting
+            .into_iter()
+            .map(|(nodes, names)| say!("last-holders", nodes, names = some(names, 3)))
+            .collect()
     }
 
     fn of_machines(&self) -> Vec<Text> {
@@ -100,16 +130,30 @@ impl Assessment {
             Some(Vec::from_iter(cluster.machines().filter(|it| is_so(it)).map(|it| it.id)))
                 .filter(|ids| !ids.is_empty())
         };
-        let states = [Known::read(State::Down), Known::assumed(State::Down), Known::read(State::NotInSync)];
+        let states =
+            [Known::read(State::Down), Known::assumed(State::Down), Known::read(State::NotInSync)];
         let states = states.into_iter().filter_map(|state| {
-            Some(say!("nodes", nodes = with(&|it| it.state == state)?, origin = state.origin, state = *state))
+            Some(say!(
+                "nodes",
+                nodes = with(&|it| it.state == state)?,
+                origin = state.origin,
+                state = *state
+            ))
         });
-        let ephemeral =
-            with(&|it| it.is_ephemeral && cluster.broker(it.id).is_some()).map(|nodes| say!("ephemeral", nodes));
-        let impossible =
-            INTERNAL.iter().filter(|(name, _)| cluster.impossible_topics.contains(name)).map(|(name, prefix)| {
+        let ephemeral = with(&|it| it.is_ephemeral && cluster.broker(it.id).is_some())
+            .map(|nodes| say!("ephemeral", nodes));
+        let impossible = INTERNAL
+            .iter()
+            .filter(|(name, _)| cluster.impossible_topics.contains(name))
+            .map(|(name, prefix)| {
                 let key = fixes::broker_key(cluster, &format!("{prefix}.replication.factor"));
-                say!("impossible", name, key, number = cluster.brokers.len(), is_offsets = **name == *INTERNAL[0].0)
+                say!(
+                    "impossible",
+                    name,
+                    key,
+                    number = cluster.brokers.len(),
+                    is_offsets = **name == *INTERNAL[0].0
+                )
             });
         itertools::chain!(states, self.weak_quorum(), ephemeral, impossible).collect()
     }
@@ -117,7 +161,8 @@ impl Assessment {
     /// Says so if the controllers have no majority, or if one node or one zone can take it.
     pub(super) fn weak_quorum(&self) -> Option<Text> {
         let cluster = Some(&self.inventory).filter(|cluster| !cluster.controllers.is_assumed())?;
-        let (voters, all, spare) = (doubts::voters(cluster), cluster.controllers.len(), cluster.spare_votes(|_| false));
+        let (voters, all, spare) =
+            (doubts::voters(cluster), cluster.controllers.len(), cluster.spare_votes(|_| false));
         if spare <= 0 {
             let up = cluster.controllers.iter().filter(|voter| voter.is_up()).count();
             return Some(say!(
@@ -129,9 +174,14 @@ impl Assessment {
                 origin = cluster.controllers.origin
             ));
         }
-        let are_placed = cluster.controllers.iter().all(|it| it.rack.as_ref().is_some_and(Known::is_read));
-        let zone =
-            self.incidents.iter().find(|it| are_placed && it.kind == Kind::Zone && !it.keeps_quorum)?.zone.as_deref();
+        let are_placed =
+            cluster.controllers.iter().all(|it| it.rack.as_ref().is_some_and(Known::is_read));
+        let zone = self
+            .incidents
+            .iter()
+            .find(|it| are_placed && it.kind == Kind::Zone && !it.keeps_quorum)?
+            .zone
+            .as_deref();
         let inside = cluster.controllers.iter().filter(|voter| voter.zone() == zone).count();
         Some(say!("quorum-zone", zone, inside, all, voters))
     }
@@ -140,12 +190,19 @@ impl Assessment {
         let has_zones = !self.cluster.zones.is_empty();
         let kinds = if has_zones { [Kind::Zone, Kind::CutOff] } else { [Kind::Broker, Kind::Disk] };
         let incidents = || self.incidents.iter().filter(|incident| kinds.contains(&incident.kind));
-        let worst = |topic: &TopicResult| incidents().map(|incident| topic.incidents[&incident.name]).max();
-        let (safe, all) = (self.topics.iter().filter(|it| worst(it) == Some(Verdict::Safe)).count(), self.topics.len());
+        let worst =
+            |topic: &TopicResult| incidents().map(|incident| topic.incidents[&incident.name]).max();
+        let (safe, all) = (
+            self.topics.iter().filter(|it| worst(it) == Some(Verdict::Safe)).count(),
+            self.topics.len(),
+        );
         let harms = self.harms();
-        let survivors = (safe > 0).then(|| say!("survivors", safe, all, has_zones, name = self.some_topics(1)));
+        let survivors =
+            (safe > 0).then(|| say!("survivors", safe, all, has_zones, name = self.some_topics(1)));
         let internal = [Verdict::Loses, Verdict::Stops].into_iter().filter_map(|verdict| {
-            let harmed = self.counted().filter(|(topic, it)| topic.is_internal() && worst(it) == Some(verdict));
+            let harmed = self
+                .counted()
+                .filter(|(topic, it)| topic.is_internal() && worst(it) == Some(verdict));
             Some(say!(
                 "harm-internal",
                 names = some(harmed.map(|(topic, _)| doubts::name(topic)), 2)?,
@@ -153,12 +210,18 @@ impl Assessment {
                 has_zones
             ))
         });
-        let classes = self.classes.iter().filter(|class| class.needs_work() && self.standing == Standing::NeedsWork);
+        let classes = self
+            .classes
+            .iter()
+            .filter(|class| class.needs_work() && self.standing == Standing::NeedsWork);
+        let other = classes.flat_map(|class| {
+            class.verdicts.iter().filter(|it| is_avoidable(*it)).map(move |it| (it, class))
+        });
         let other =
-            classes.flat_map(|class| class.verdicts.iter().filter(|it| is_avoidable(*it)).map(move |it| (it, class)));
-        let other = other.filter(|((kind, _), _)| **kind >= Kind::Split).min_by_key(|(harm, _)| *harm);
-        let other = other
-            .map(|((kind, verdict), class)| say!("harm-other", verdict, when = kind.clause(), names = class.names));
+            other.filter(|((kind, _), _)| **kind >= Kind::Split).min_by_key(|(harm, _)| *harm);
+        let other = other.map(|((kind, verdict), class)| {
+            say!("harm-other", verdict, when = kind.clause(), names = class.names)
+        });
         itertools::chain!(harms, survivors, internal, other).collect()
     }
 
@@ -170,29 +233,42 @@ impl Assessment {
         }
     }
 
-    /// One sentence each for a restart, the worst zone and any one broker, if they do harm. The most losses come first.
+    /// One sentence each for a restart, the worst zone and any one broker, if they do harm. The
+    /// most losses come first.
     fn harms(&self) -> Vec<Text> {
         // A topic that loses records and also stops counts twice.
         let harm = |incidents: &[&Incident]| {
             let with = |has: fn(&TopicResult, &String) -> bool| {
-                self.topics.iter().filter(|topic| incidents.iter().any(|it| has(topic, &it.name))).count()
+                self.topics
+                    .iter()
+                    .filter(|topic| incidents.iter().any(|it| has(topic, &it.name)))
+                    .count()
             };
             [
                 with(|topic, name| topic.incidents[name] == Verdict::Loses),
                 with(|topic, name| topic.stops.contains(name)),
             ]
         };
-        let of = |kinds: &[Kind]| Vec::from_iter(self.incidents.iter().filter(|it| kinds.contains(&it.kind)));
+        let of = |kinds: &[Kind]| {
+            Vec::from_iter(self.incidents.iter().filter(|it| kinds.contains(&it.kind)))
+        };
         let zone = of(&[Kind::Zone, Kind::CutOff]).into_iter().rev().max_by_key(|it| harm(&[it]));
         let mut all = vec![
             (harm(&of(&[Kind::Restart])), Kind::Restart, None),
             (harm(&of(&[Kind::Broker, Kind::Disk])), Kind::Broker, None),
         ];
         all.extend(zone.map(|it| (harm(&[it]), it.kind, it.zone.as_ref())));
-        all.sort_by_key(|([loses, stops], ..)| Reverse((*loses, if *loses == 0 { *stops } else { 0 })));
+        all.sort_by_key(|([loses, stops], ..)| {
+            Reverse((*loses, if *loses == 0 { *stops } else { 0 }))
+        });
         let sentence = |(numbers, kind, zone): ([usize; 2], Kind, Option<&String>)| {
-            let harms = [Verdict::Loses, Verdict::Stops].into_iter().zip(numbers).filter(|(_, number)| *number > 0);
-            let harms = harms.map(|(verdict, number)| say!("harm-verb", verdict, names = self.some_topics(number)));
+            let harms = [Verdict::Loses, Verdict::Stops]
+                .into_iter()
+                .zip(numbers)
+                .filter(|(_, number)| *number > 0);
+            let harms = harms.map(|(verdict, number)| {
+                say!("harm-verb", verdict, names = self.some_topics(number))
+            });
             Some(say!("harm", kind, zone, harms = some(harms, 2)?))
         };
         all.into_iter().filter_map(sentence).collect()

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::words::{Text, say};
 
 /// The kinds of incident, from the least that can go wrong to the most.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Kind {
@@ -65,11 +66,13 @@ pub struct Incident {
     pub nodes: BTreeSet<NodeId>,
     #[serde(skip)]
     pub zone: Option<String>,
-    /// A majority of the controllers is still up and connected. An incident by role hits as many of them as it can.
+    /// A majority of the controllers is still up and connected. An incident by role hits as many of
+    /// them as it can.
     pub keeps_quorum: bool,
 }
 
-/// The incidents of a cluster in the order of their kinds, and each kind that cannot apply with the reason.
+/// The incidents of a cluster in the order of their kinds, and each kind that cannot apply with the
+/// reason.
 pub fn all(cluster: &Inventory) -> (Vec<Incident>, Vec<(Kind, Text)>) {
     let nodes = || cluster.machines();
     let incident = |name: String, kind: Kind, zone: Option<&str>, nodes: BTreeSet<NodeId>| {
@@ -93,28 +96,36 @@ pub fn all(cluster: &Inventory) -> (Vec<Incident>, Vec<(Kind, Text)>) {
         let name = kind.name().to_owned();
         match kind {
             Kind::Broker | Kind::Disk => {
-                all.extend(
-                    cluster
-                        .brokers
-                        .iter()
-                        .map(|it| incident(format!("{name}-{}", it.id.short()), kind, None, [it.id].into())),
-                );
+                all.extend(cluster.brokers.iter().map(|it| {
+                    incident(format!("{name}-{}", it.id.short()), kind, None, [it.id].into())
+                }));
             }
-            Kind::Zone | Kind::CutOff | Kind::Split if zones.is_empty() => unfit.push((kind, say!("unfit-zones"))),
-            Kind::Zone => all.extend(all_zones.iter().map(|zone| of_zone(format!("zone-{zone}"), kind, zone))),
-            Kind::CutOff => all.extend(all_zones.iter().map(|zone| of_zone(format!("cut-off-{zone}"), kind, zone))),
+            Kind::Zone | Kind::CutOff | Kind::Split if zones.is_empty() => {
+                unfit.push((kind, say!("unfit-zones")))
+            }
+            Kind::Zone => {
+                all.extend(all_zones.iter().map(|zone| of_zone(format!("zone-{zone}"), kind, zone)))
+            }
+            Kind::CutOff => all.extend(
+                all_zones.iter().map(|zone| of_zone(format!("cut-off-{zone}"), kind, zone)),
+            ),
             Kind::Split if zones.len() != 2 => unfit.push((kind, say!("unfit-split"))),
             // The site with fewer controllers loses the split.
-            Kind::Split => {
-                all.extend(zones.iter().map(|zone| of_zone(name.clone(), kind, zone)).max_by_key(|it| it.keeps_quorum))
-            }
+            Kind::Split => all.extend(
+                zones
+                    .iter()
+                    .map(|zone| of_zone(name.clone(), kind, zone))
+                    .max_by_key(|it| it.keeps_quorum),
+            ),
             Kind::TwoBrokers | Kind::LastReplica if cluster.brokers.len() < 2 => {
                 unfit.push((kind, say!("unfit-brokers")))
             }
             Kind::Restart => all.push(incident(name, kind, None, first(1))),
             Kind::TwoBrokers => all.push(incident(name, kind, None, first(2))),
             Kind::LastReplica => all.push(incident(name, kind, None, first(3))),
-            Kind::AllPower => all.push(incident(name, kind, None, nodes().map(|node| node.id).collect())),
+            Kind::AllPower => {
+                all.push(incident(name, kind, None, nodes().map(|node| node.id).collect()))
+            }
         }
     }
     (all, unfit)

@@ -1,9 +1,11 @@
-//! Says which topics of a user's cluster lose records or stop in which incident, and tries the fixes.
+//! Says which topics of a user's cluster lose records or stop in which incident, and tries the
+//! fixes.
 //!
-//! `incidents` lists what can happen to an [`Inventory`]. `classes` simulates one partition of each class, in scenarios
-//! that `scenario` writes. `fixes` proposes changes, `advice` simulates them in the same way, and `script` writes them.
-//! `doubts` says what all this does not cover. [`Assessment`] holds the result, a [`Rule`] checks it, and a
-//! [`Baseline`] compares it. `headline` and `sections` word it for `render` and `page`.
+//! `incidents` lists what can happen to an [`Inventory`]. `classes` simulates one partition of each
+//! class, in scenarios that `scenario` writes. `fixes` proposes changes, `advice` simulates them in
+//! the same way, and `script` writes them. `doubts` says what all this does not cover.
+//! [`Assessment`] holds the result, a [`Rule`] checks it, and a [`Baseline`] compares it.
+//! `headline` and `sections` word it for `render` and `page`.
 //!
 //! [`Restarts`] answers whether a node may restart now, without a simulation.
 
@@ -81,8 +83,8 @@ pub struct Assessment {
     /// The topics with the same settings and the same answers, the worst first.
     pub classes: Vec<Class>,
     pub consumers: Vec<GroupResult>,
-    /// The topics that the user's reassignment plan makes less safe, if there is a plan. All else is then said of the
-    /// cluster after the plan.
+    /// The topics that the user's reassignment plan makes less safe, if there is a plan. All else
+    /// is then said of the cluster after the plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worse_after_plan: Option<Vec<String>>,
     /// The partitions whose planned move cannot end, because a node that it needs is down.
@@ -149,12 +151,14 @@ pub struct Class {
     pub replication_factor: usize,
     pub min_insync_replicas: i32,
     pub verdicts: BTreeMap<Kind, Verdict>,
-    /// For each kind that loses records, the time over which they were sent. `null` means all records.
+    /// For each kind that loses records, the time over which they were sent. `null` means all
+    /// records.
     pub lost_ms: BTreeMap<Kind, Option<u64>>,
     /// The scenario of the least that harms it, as a file of [`Assessment::files`].
     pub watch: Option<String>,
     pub fix: Option<Fix>,
-    /// For each kind, the mean share of its incidents in which a topic loses records, and in which it stops.
+    /// For each kind, the mean share of its incidents in which a topic loses records, and in which
+    /// it stops.
     #[serde(skip)]
     shares: BTreeMap<Kind, [f64; 2]>,
     /// The zones that do each harm to some topic.
@@ -173,7 +177,10 @@ pub struct Class {
 }
 
 fn acks(cluster: &Inventory) -> &'static str {
-    ["0", "1"].into_iter().find(|acks| cluster.producer.get("acks").is_some_and(|own| own == acks)).unwrap_or("all")
+    ["0", "1"]
+        .into_iter()
+        .find(|acks| cluster.producer.get("acks").is_some_and(|own| own == acks))
+        .unwrap_or("all")
 }
 
 /// The settings of the simulated producers. They write without transactions.
@@ -207,7 +214,10 @@ impl Survey {
     fn by_kind(&self, topic: usize) -> BTreeMap<Kind, Outcome> {
         let mut worst = BTreeMap::<Kind, Outcome>::new();
         for (incident, cell) in self.incidents.iter().zip(&self.cells[topic]) {
-            worst.entry(incident.kind).and_modify(|all| *all = all.and(cell.outcome)).or_insert(cell.outcome);
+            worst
+                .entry(incident.kind)
+                .and_modify(|all| *all = all.and(cell.outcome))
+                .or_insert(cell.outcome);
         }
         worst
     }
@@ -221,16 +231,25 @@ impl Survey {
     }
 
     fn result(&self, nth: usize) -> TopicResult {
-        let (topic, cells) = (&self.cluster.topics[nth], || self.incidents.iter().zip(&self.cells[nth]));
+        let (topic, cells) =
+            (&self.cluster.topics[nth], || self.incidents.iter().zip(&self.cells[nth]));
         TopicResult {
             name: topic.name.clone(),
             replication_factor: topic.replication_factor(),
             min_insync_replicas: Settings::of(&self.cluster, topic).min_insync_replicas,
             partitions: topic.partitions.len(),
             acks: Settings::of(&self.cluster, topic).acks,
-            producer_file: self.cluster.team_of(&topic.name).map(|nth| self.cluster.teams[nth].file.clone()),
-            incidents: cells().map(|(incident, cell)| (incident.name.clone(), cell.outcome.verdict())).collect(),
-            stops: cells().filter(|(_, cell)| cell.outcome.stops).map(|(incident, _)| incident.name.clone()).collect(),
+            producer_file: self
+                .cluster
+                .team_of(&topic.name)
+                .map(|nth| self.cluster.teams[nth].file.clone()),
+            incidents: cells()
+                .map(|(incident, cell)| (incident.name.clone(), cell.outcome.verdict()))
+                .collect(),
+            stops: cells()
+                .filter(|(_, cell)| cell.outcome.stops)
+                .map(|(incident, _)| incident.name.clone())
+                .collect(),
             is_stopped: self.is_stopped(nth),
             is_assumed: topic.is_assumed(),
             nth,
@@ -238,27 +257,34 @@ impl Survey {
     }
 }
 
-/// Whether the usual advice is meant to prevent this verdict. It lets a topic stop when several things fail, and lose
-/// records when all machines lose power.
+/// Whether the usual advice is meant to prevent this verdict. It lets a topic stop when several
+/// things fail, and lose records when all machines lose power.
 fn is_avoidable((kind, verdict): (&Kind, &Verdict)) -> bool {
-    *verdict > if kind.is_single() { Verdict::Safe } else { Verdict::Stops } && *kind != Kind::AllPower
+    *verdict > if kind.is_single() { Verdict::Safe } else { Verdict::Stops }
+        && *kind != Kind::AllPower
 }
 
-/// Orders topics by their avoidable losses, and then by their avoidable stops. The least that must go wrong counts
-/// most.
+/// Orders topics by their avoidable losses, and then by their avoidable stops. The least that must
+/// go wrong counts most.
 fn badness(verdicts: &BTreeMap<Kind, Verdict>) -> [[bool; Kind::ALL.len()]; 2] {
-    let has =
-        |wanted| Kind::ALL.map(|kind| verdicts.get(&kind).is_some_and(|it| *it >= wanted && is_avoidable((&kind, it))));
+    let has = |wanted| {
+        Kind::ALL.map(|kind| {
+            verdicts.get(&kind).is_some_and(|it| *it >= wanted && is_avoidable((&kind, it)))
+        })
+    };
     [has(Verdict::Loses), has(Verdict::Stops)]
 }
 
-/// The cluster as it is after the user's reassignment plan, if there is one, and the partitions whose move cannot end.
+/// The cluster as it is after the user's reassignment plan, if there is one, and the partitions
+/// whose move cannot end.
 fn after_plan(cluster: &Inventory) -> Option<(Inventory, Vec<String>)> {
     let (mut after, mut stuck) = (cluster.clone(), Vec::new());
     for topic in after.topics.iter_mut() {
         for (number, partition) in topic.partitions.iter_mut().enumerate() {
             let Some(target) = partition.planned.take() else { continue };
-            let adding = Vec::from_iter(target.iter().copied().filter(|id| !partition.replicas.contains(id)));
+            let adding = Vec::from_iter(
+                target.iter().copied().filter(|id| !partition.replicas.contains(id)),
+            );
             let can_copy = partition.leader.is_some() && cluster.spare_votes(|_| false) >= 0;
             let missing = Vec::from_iter(partition.missing());
             let joins = |id: &NodeId| can_copy && !cluster.is_down(*id) && !missing.contains(id);
@@ -279,11 +305,16 @@ fn after_plan(cluster: &Inventory) -> Option<(Inventory, Vec<String>)> {
 }
 
 impl Assessment {
-    /// Assesses a complete inventory. Each class is simulated under `seeds` seeds, and its worst outcome counts.
+    /// Assesses a complete inventory. Each class is simulated under `seeds` seeds, and its worst
+    /// outcome counts.
     ///
     /// # Errors
     /// The settings contradict each other, or a run does not finish.
-    pub fn of(inventory: &Inventory, seeds: u64, pool: Pool<'_>) -> Result<Assessment, AssessError> {
+    pub fn of(
+        inventory: &Inventory,
+        seeds: u64,
+        pool: Pool<'_>,
+    ) -> Result<Assessment, AssessError> {
         if inventory.brokers.len() > classes::BROKERS_MAX {
             return Err(AssessError::TooLarge(inventory.brokers.len()));
         }
@@ -299,15 +330,20 @@ impl Assessment {
                         && (is_avoidable((&kind, &verdict)) || !before.is_stopped(*nth))
                 })
             };
-            worse_after_plan =
-                Some((0..now.cells.len()).filter(is_worse).map(|nth| now.cluster.topics[nth].name.clone()).collect());
+            worse_after_plan = Some(
+                (0..now.cells.len())
+                    .filter(is_worse)
+                    .map(|nth| now.cluster.topics[nth].name.clone())
+                    .collect(),
+            );
         }
         let advice = Advice::of(&now, worse_after_plan.is_some(), &mut bench)?;
         let mut files = vec![("cluster.toml".to_owned(), scenario::whole(&now.cluster))];
         files.extend(advice.files());
         let classes = classes(&now, &advice, &mut files);
-        let (internal_topics, topics): (Vec<_>, Vec<_>) =
-            (0..now.cells.len()).map(|nth| now.result(nth)).partition(|it| inventory.topics[it.nth].is_internal());
+        let (internal_topics, topics): (Vec<_>, Vec<_>) = (0..now.cells.len())
+            .map(|nth| now.result(nth))
+            .partition(|it| inventory.topics[it.nth].is_internal());
         let stopped = topics.iter().any(|topic| topic.is_stopped).then(|| say!("note-stopped"));
         let mut assessment = Assessment {
             schema: faultline_report::SCHEMA,
@@ -345,7 +381,8 @@ impl Assessment {
             inventory: now.cluster,
         };
         assessment.standing = assessment.judge();
-        assessment.sentence = Text::paragraph([assessment.findings(), assessment.reservations()].concat());
+        assessment.sentence =
+            Text::paragraph([assessment.findings(), assessment.reservations()].concat());
         Ok(assessment)
     }
 
@@ -367,8 +404,11 @@ impl Shape {
             }
         }
         let own = cluster.topics.iter().filter(|topic| !topic.is_internal());
-        let (brokers, controllers, partitions) =
-            (cluster.brokers.len(), cluster.controllers.len(), own.map(|it| it.partitions.len()).sum());
+        let (brokers, controllers, partitions) = (
+            cluster.brokers.len(),
+            cluster.controllers.len(),
+            own.map(|it| it.partitions.len()).sum(),
+        );
         Shape { kafka: cluster.kafka.value.clone(), brokers, controllers, zones, partitions }
     }
 }
@@ -377,30 +417,52 @@ impl Shape {
 fn classes(now: &Survey, advice: &Advice<'_>, files: &mut Vec<(String, String)>) -> Vec<Class> {
     let mut groups = BTreeMap::<_, Vec<usize>>::new();
     for (nth, topic) in now.cluster.topics.iter().enumerate() {
-        let shape = (topic.replication_factor(), Settings::of(&now.cluster, topic).min_insync_replicas);
-        let (own, remarks) = (topic.is_internal().then_some(nth), sections::remarks(&now.cluster, topic));
-        groups.entry((own, shape, remarks, now.verdicts(nth), advice.key(nth))).or_default().push(nth);
+        let shape =
+            (topic.replication_factor(), Settings::of(&now.cluster, topic).min_insync_replicas);
+        let (own, remarks) =
+            (topic.is_internal().then_some(nth), sections::remarks(&now.cluster, topic));
+        groups
+            .entry((own, shape, remarks, now.verdicts(nth), advice.key(nth)))
+            .or_default()
+            .push(nth);
     }
-    let mut classes = Vec::from_iter(groups.into_values().map(|topics| Class::of(now, advice, &topics, files)));
+    let mut classes =
+        Vec::from_iter(groups.into_values().map(|topics| Class::of(now, advice, &topics, files)));
     classes.sort_by_key(|class| {
         let topic = &now.cluster.topics[class.nth];
-        (topic.is_assumed() && topic.is_internal(), Reverse((badness(&class.verdicts), class.topics.len())), class.nth)
+        (
+            topic.is_assumed() && topic.is_internal(),
+            Reverse((badness(&class.verdicts), class.topics.len())),
+            class.nth,
+        )
     });
     classes
 }
 
 impl Class {
-    fn of(now: &Survey, advice: &Advice<'_>, topics: &[usize], files: &mut Vec<(String, String)>) -> Class {
+    fn of(
+        now: &Survey,
+        advice: &Advice<'_>,
+        topics: &[usize],
+        files: &mut Vec<(String, String)>,
+    ) -> Class {
         /// The most characters for the names of a class in a row.
         const NAMES_WIDTH: usize = 36;
         let (nth, cluster) = (topics[0], &now.cluster);
-        let (mut lost_ms, mut shares, mut zones) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        let (mut lost_ms, mut shares, mut zones) =
+            (BTreeMap::new(), BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for (column, Incident { kind, zone, .. }) in now.incidents.iter().enumerate() {
             let outcomes = || topics.iter().map(|nth| now.cells[*nth][column].outcome);
-            let cells = topics.len() * now.incidents.iter().filter(|other| other.kind == *kind).count();
-            let harmed = [outcomes().filter(|it| it.lost_ms > 0).count(), outcomes().filter(|it| it.stops).count()];
+            let cells =
+                topics.len() * now.incidents.iter().filter(|other| other.kind == *kind).count();
+            let harmed = [
+                outcomes().filter(|it| it.lost_ms > 0).count(),
+                outcomes().filter(|it| it.stops).count(),
+            ];
             let shares: &mut [f64; 2] = shares.entry(*kind).or_default();
-            for (share, harmed, harm) in itertools::izip!(shares, harmed, [Verdict::Loses, Verdict::Stops]) {
+            for (share, harmed, harm) in
+                itertools::izip!(shares, harmed, [Verdict::Loses, Verdict::Stops])
+            {
                 *share += harmed as f64 / cells as f64;
                 zones
                     .entry((*kind, harm))
@@ -411,25 +473,44 @@ impl Class {
             *most = outcomes().map(|it| it.lost_ms).fold(*most, u64::max);
         }
         lost_ms.retain(|_, ms| *ms > 0);
-        let names =
-            |most| some(topics.iter().map(|nth| doubts::name(&cluster.topics[*nth])), most).expect("it has topics");
+        let names = |most| {
+            some(topics.iter().map(|nth| doubts::name(&cluster.topics[*nth])), most)
+                .expect("it has topics")
+        };
         let TopicResult { replication_factor, min_insync_replicas, .. } = now.result(nth);
-        let (remarks, is_guess) =
-            (sections::remarks(cluster, &cluster.topics[nth]), doubts::is_guess(&cluster.topics[nth]));
+        let (remarks, is_guess) = (
+            sections::remarks(cluster, &cluster.topics[nth]),
+            doubts::is_guess(&cluster.topics[nth]),
+        );
         Class {
             topics: topics.iter().map(|nth| cluster.topics[*nth].name.clone()).collect(),
             settings: Text::joined(
-                &[&[say!("settings", number = replication_factor, min_insync_replicas)], &remarks[..]].concat(),
+                &[
+                    &[say!("settings", number = replication_factor, min_insync_replicas)],
+                    &remarks[..],
+                ]
+                .concat(),
             ),
             replication_factor,
             min_insync_replicas,
             verdicts: now.verdicts(nth),
-            lost_ms: lost_ms.into_iter().map(|(kind, ms)| (kind, (ms != Outcome::EVERYTHING).then_some(ms))).collect(),
-            watch: if is_guess { None } else { watch(now, nth).map(|file| files.push_mut(file).0.clone()) },
+            lost_ms: lost_ms
+                .into_iter()
+                .map(|(kind, ms)| (kind, (ms != Outcome::EVERYTHING).then_some(ms)))
+                .collect(),
+            watch: if is_guess {
+                None
+            } else {
+                watch(now, nth).map(|file| files.push_mut(file).0.clone())
+            },
             fix: advice.fix(topics),
             shares,
             zones,
-            names: [3, 2].map(names).into_iter().find(|it| it.len() <= NAMES_WIDTH).unwrap_or_else(|| names(1)),
+            names: [3, 2]
+                .map(names)
+                .into_iter()
+                .find(|it| it.len() <= NAMES_WIDTH)
+                .unwrap_or_else(|| names(1)),
             remarks,
             nth,
             is_guess,
@@ -437,24 +518,37 @@ impl Class {
     }
 }
 
-/// The name and the text of the scenario with the least that makes a topic lose records, or else stop.
+/// The name and the text of the scenario with the least that makes a topic lose records, or else
+/// stop.
 fn watch(now: &Survey, nth: usize) -> Option<(String, String)> {
     let rank = |(incident, cell): &(&Incident, &Cell)| {
         let verdict = cell.outcome.verdict();
-        (!is_avoidable((&incident.kind, &verdict)), !incident.kind.is_single(), Reverse(verdict), incident.kind)
+        (
+            !is_avoidable((&incident.kind, &verdict)),
+            !incident.kind.is_single(),
+            Reverse(verdict),
+            incident.kind,
+        )
     };
-    let (incident, cell) =
-        now.incidents.iter().zip(&now.cells[nth]).filter(|(_, cell)| cell.harmed > 0).min_by_key(rank)?;
+    let (incident, cell) = now
+        .incidents
+        .iter()
+        .zip(&now.cells[nth])
+        .filter(|(_, cell)| cell.harmed > 0)
+        .min_by_key(rank)?;
     // No scenario begins with a partition that is offline.
     now.cluster.topics[nth].partitions[cell.worst].leader?;
     let probes = [classes::probe(&now.cluster, &now.cluster.topics[nth], cell.worst)];
     let name = format!("runs/{}-{}.toml", probes[0].name, incident.name.replace(['/', ' '], "-"));
     let play = Play::new(&now.cluster, incident, &probes);
     let text = play.with_probes(&probes);
-    // The partition is now alone, so its run is another one. Only a seed that shows the verdict is worth watching.
+    // The partition is now alone, so its run is another one. Only a seed that shows the verdict is
+    // worth watching.
     let scenario = faultline_scenario::parse("assess", "", &text).ok()?;
     let shows = |seed: &u64| {
-        Outcome::all(&run_one(&scenario, 0, *seed), &play).values().any(|it| it.verdict() == cell.outcome.verdict())
+        Outcome::all(&run_one(&scenario, 0, *seed), &play)
+            .values()
+            .any(|it| it.verdict() == cell.outcome.verdict())
     };
     let seed = (1..=WATCH_SEEDS).find(shows)?;
     Some((name, text.replacen("duration =", &format!("seed = {seed}\nduration ="), 1)))

@@ -27,19 +27,34 @@ struct Fold {
 }
 
 impl Fold {
-    fn new(Section { heading, lines }: Section, detail: &Text, classes: &[&Class], language: Language) -> Fold {
+    fn new(
+        Section { heading, lines }: Section,
+        detail: &Text,
+        classes: &[&Class],
+        language: Language,
+    ) -> Fold {
         let words = |text: &Text| text.get(language).to_owned();
         let chip = |kind: Kind| {
-            let worst = classes.iter().filter(|it| it.needs_work()).filter_map(|it| it.verdicts.get(&kind)).max()?;
+            let worst = classes
+                .iter()
+                .filter(|it| it.needs_work())
+                .filter_map(|it| it.verdicts.get(&kind))
+                .max()?;
             is_avoidable((&kind, worst))
                 .then(|| (*worst, words(&say!("pair", one = kind.heading(), other = worst.text()))))
         };
         let chips = Kind::ALL.into_iter().filter_map(chip).collect();
-        Fold { name: words(&heading), detail: words(detail), chips, lines: lines.iter().map(words).collect() }
+        Fold {
+            name: words(&heading),
+            detail: words(detail),
+            chips,
+            lines: lines.iter().map(words).collect(),
+        }
     }
 }
 
-/// The part of a topic's name that usually stands for its team, such as `payments` in `payments.refunds`.
+/// The part of a topic's name that usually stands for its team, such as `payments` in
+/// `payments.refunds`.
 fn prefix(topic: &str) -> &str {
     let separators: &[char] = if topic.contains('.') { &['.'] } else { &['-', '_'] };
     topic.split(separators).next().filter(|prefix| !prefix.is_empty()).unwrap_or(topic)
@@ -53,7 +68,9 @@ impl Assessment {
 
     fn picture_titled(&self, title: &str) -> Picture {
         let kinds = self.kinds();
-        let level = |verdict: Verdict| ([Level::Good, Level::Warning, Level::Bad][verdict as usize], Vec::new());
+        let level = |verdict: Verdict| {
+            ([Level::Good, Level::Warning, Level::Bad][verdict as usize], Vec::new())
+        };
         let row = |class: &Class| {
             let settings = class.settings.replace("min.insync.replicas=", "min ISR ");
             (
@@ -68,7 +85,11 @@ impl Assessment {
             .map(|more| format!(" The {} safest classes are left out.", more + 1));
         Matrix {
             title: title.to_owned(),
-            subtitle: format!("Simulated: {}{}", self.understood().lines[0], left_out.unwrap_or_default()),
+            subtitle: format!(
+                "Simulated: {}{}",
+                self.understood().lines[0],
+                left_out.unwrap_or_default()
+            ),
             columns: kinds.iter().map(|kind| kind.heading().to_string()).collect(),
             rows: self.classes.iter().take(ROWS_MAX).map(row).collect(),
             levels: [
@@ -83,8 +104,11 @@ impl Assessment {
     /// The topics by their prefixes, those with the most work first.
     fn prefixes(&self, language: Language) -> Vec<Fold> {
         let mut all = BTreeMap::<&str, BTreeMap<usize, Vec<&String>>>::new();
-        for (nth, class) in
-            self.classes.iter().enumerate().filter(|(_, it)| !self.inventory.topics[it.nth].is_assumed())
+        for (nth, class) in self
+            .classes
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| !self.inventory.topics[it.nth].is_assumed())
         {
             for topic in &class.topics {
                 all.entry(prefix(topic)).or_default().entry(nth).or_default().push(topic);
@@ -95,13 +119,24 @@ impl Assessment {
             let (classes, names): (Vec<_>, Vec<_>) =
                 by_class.iter().map(|(nth, names)| (&self.classes[*nth], names)).unzip();
             let lines = classes.iter().zip(&names).map(|(class, names)| {
-                let topics =
-                    say!("sentence", words = say!("pair", one = some(*names, usize::MAX), other = class.settings));
-                Text::paragraph([topics].into_iter().chain(class.fix.iter().flat_map(|fix| fix.changes.clone())))
+                let topics = say!(
+                    "sentence",
+                    words = say!("pair", one = some(*names, usize::MAX), other = class.settings)
+                );
+                Text::paragraph(
+                    [topics]
+                        .into_iter()
+                        .chain(class.fix.iter().flat_map(|fix| fix.changes.clone())),
+                )
             });
-            let number: usize =
-                classes.iter().zip(&names).filter(|(it, _)| it.needs_work()).map(|(_, it)| it.len()).sum();
-            let detail = say!("need-work", number, all = names.iter().map(|it| it.len()).sum::<usize>());
+            let number: usize = classes
+                .iter()
+                .zip(&names)
+                .filter(|(it, _)| it.needs_work())
+                .map(|(_, it)| it.len())
+                .sum();
+            let detail =
+                say!("need-work", number, all = names.iter().map(|it| it.len()).sum::<usize>());
             let section = Section { heading: Text::verbatim(prefix), lines: lines.collect() };
             folds.push((Reverse(number), Fold::new(section, &detail, &classes, language)));
         }
@@ -118,10 +153,22 @@ impl Assessment {
         let words = |text: Text| text.get(language).to_owned();
         let plain = |section: Section| Fold::new(section, &Text::default(), &[], language);
         let class = |it: &Class| {
-            Fold::new(Section { heading: it.label(), ..it.section(self, view) }, &it.settings, &[it], language)
+            Fold::new(
+                Section { heading: it.label(), ..it.section(self, view) },
+                &it.settings,
+                &[it],
+                language,
+            )
         };
-        let date = self.inventory.dated.and_then(|seconds| chrono::DateTime::from_timestamp(seconds as i64, 0));
-        let actions = self.actions.iter().take(FIRST_ACTIONS).map(|it| [it.change.clone(), it.detail()].map(words));
+        let date = self
+            .inventory
+            .dated
+            .and_then(|seconds| chrono::DateTime::from_timestamp(seconds as i64, 0));
+        let actions = self
+            .actions
+            .iter()
+            .take(FIRST_ACTIONS)
+            .map(|it| [it.change.clone(), it.detail()].map(words));
         let restarts = self.restart_rows().into_iter().map(|(safe, row)| (safe, row.map(words)));
         let details = [self.understood()].into_iter().chain(self.details(view)).map(plain);
         let labels = context! {
@@ -141,7 +188,8 @@ impl Assessment {
             page_language => language.code(),
             standing => Value::from(Serde(self.standing)),
             verdict => words(self.verdict()),
-            date => words(say!("dated", date = date.map(|date| date.format("%F %R UTC").to_string()))),
+            date => words(say!("dated", date =
+                date.map(|date| date.format("%F %R UTC").to_string()))),
             findings => words(Text::paragraph(self.findings())),
             reservations => words(Text::paragraph(self.reservations())),
             actions => Value::from(Serde(Vec::from_iter(actions))),
@@ -149,15 +197,16 @@ impl Assessment {
             prefixes => Value::from(Serde(self.prefixes(language))),
             restarts => Value::from(Serde(Vec::from_iter(restarts))),
             restart_advice => Value::from_iter(self.restarts.advice().into_iter().map(words)),
-            sections => Value::from(Serde([self.policy_section(), self.group_section(view)].map(plain))),
+            sections => Value::from(
+                Serde([self.policy_section(), self.group_section(view)].map(plain))),
             picture => self.picture_titled(&say!("h-grid")).html(),
             details => Value::from(Serde(Vec::from_iter(details))),
         };
         page::render(include_str!("assess.html"), origin, values)
     }
 
-    /// A test case for each rule of the policy. Without a policy, each topic is one, and must survive every single
-    /// failure.
+    /// A test case for each rule of the policy. Without a policy, each topic is one, and must
+    /// survive every single failure.
     ///
     /// # Errors
     /// Only if the XML cannot be written.
@@ -173,8 +222,8 @@ impl Assessment {
         let mut suite = TestSuite::new("assess");
         for check in &self.policy {
             let mut case = case(&check.rule, check.broken_by.iter().map(Text::to_string).collect());
-            case.system_out =
-                (!check.limits.is_empty()).then(|| Text::paragraph(check.limits.clone()).to_string().into());
+            case.system_out = (!check.limits.is_empty())
+                .then(|| Text::paragraph(check.limits.clone()).to_string().into());
             suite.add_test_case(case);
         }
         if let Some(doubt) = doubts::zones(&self.inventory).filter(|_| self.policy.is_empty()) {
@@ -182,17 +231,18 @@ impl Assessment {
             status.set_message(&*doubt);
             suite.add_test_case(TestCase::new("the loss of a zone", status));
         }
-        for topic in self
-            .topics
-            .iter()
-            .chain(&self.internal_topics)
-            .filter(|it| self.policy.is_empty() && !doubts::is_guess(&self.inventory.topics[it.nth]))
-        {
-            let single =
-                self.incidents.iter().filter(|it| it.kind.is_single() && topic.incidents[&it.name] != Verdict::Safe);
+        for topic in self.topics.iter().chain(&self.internal_topics).filter(|it| {
+            self.policy.is_empty() && !doubts::is_guess(&self.inventory.topics[it.nth])
+        }) {
+            let single = self
+                .incidents
+                .iter()
+                .filter(|it| it.kind.is_single() && topic.incidents[&it.name] != Verdict::Safe);
             suite.add_test_case(case(
                 &topic.name,
-                single.map(|it| format!("{} in {}", topic.incidents[&it.name].name(), it.name)).collect(),
+                single
+                    .map(|it| format!("{} in {}", topic.incidents[&it.name].name(), it.name))
+                    .collect(),
             ));
         }
         let mut report = Report::new("faultline");

@@ -32,9 +32,16 @@ impl Check {
         let (rule, more) = (&self.rule, self.broken_by.len().saturating_sub(3));
         match (self.broken_by.is_empty(), self.limits.is_empty()) {
             (true, true) => say!("rule-holds", rule),
-            (true, false) => say!("rule-limited", rule, limits = Text::paragraph(self.limits.clone())),
+            (true, false) => {
+                say!("rule-limited", rule, limits = Text::paragraph(self.limits.clone()))
+            }
             (false, _) => {
-                say!("rule-broken", rule, reasons = Text::paragraph(self.broken_by.iter().take(3).cloned()), more)
+                say!(
+                    "rule-broken",
+                    rule,
+                    reasons = Text::paragraph(self.broken_by.iter().take(3).cloned()),
+                    more
+                )
             }
         }
     }
@@ -54,10 +61,13 @@ impl Rule {
         );
         let (pattern, allowed, incidents) = match words[..] {
             [pattern, "survives" | "survive", incidents] => (pattern, Verdict::Safe, incidents),
-            [pattern, "loses" | "lose", "nothing", "in", incidents] => (pattern, Verdict::Stops, incidents),
+            [pattern, "loses" | "lose", "nothing", "in", incidents] => {
+                (pattern, Verdict::Stops, incidents)
+            }
             _ => {
                 return Err(format!(
-                    "`{text}` is not of the form `payments.* survives any zone` or `logs loses nothing in zone-a`"
+                    "`{text}` is not of the form `payments.* survives any zone` or `logs loses \
+                     nothing in zone-a`"
                 ));
             }
         };
@@ -66,25 +76,35 @@ impl Rule {
         Ok(Rule { text: text.trim().to_owned(), topics, allowed, incidents: incidents.to_owned() })
     }
 
-    /// Checks the rule. `any zone` includes a zone that is cut off. An incident that cannot apply breaks the rule.
+    /// Checks the rule. `any zone` includes a zone that is cut off. An incident that cannot apply
+    /// breaks the rule.
     ///
     /// # Errors
     /// The rule names no topic or no incident of this cluster.
     pub fn check(&self, assessment: &Assessment) -> Result<Check, String> {
-        let is_kind =
-            |kind: Kind| kind.name() == self.incidents || (kind == Kind::CutOff && self.incidents == Kind::Zone.name());
-        let incidents =
-            Vec::from_iter(assessment.incidents.iter().filter(|it| is_kind(it.kind) || it.name == self.incidents));
+        let is_kind = |kind: Kind| {
+            kind.name() == self.incidents
+                || (kind == Kind::CutOff && self.incidents == Kind::Zone.name())
+        };
+        let incidents = Vec::from_iter(
+            assessment.incidents.iter().filter(|it| is_kind(it.kind) || it.name == self.incidents),
+        );
         // Only a pattern that begins like the internal topics means them.
         let internal = assessment.internal_topics.iter().filter(|_| self.text.starts_with("__"));
-        let topics =
-            Vec::from_iter(assessment.topics.iter().chain(internal).filter(|topic| self.topics.matches(&topic.name)));
+        let topics = Vec::from_iter(
+            assessment
+                .topics
+                .iter()
+                .chain(internal)
+                .filter(|topic| self.topics.matches(&topic.name)),
+        );
         if topics.is_empty() {
             return Err(format!("`{}`: no topic matches `{}`", self.text, self.topics));
         }
         let mut broken_by = Vec::new();
         if incidents.is_empty() {
-            let Some(unfit) = assessment.not_applicable.iter().find(|unfit| is_kind(unfit.kind)) else {
+            let Some(unfit) = assessment.not_applicable.iter().find(|unfit| is_kind(unfit.kind))
+            else {
                 let kinds = Kind::ALL.map(Kind::name).join(", ");
                 return Err(format!(
                     "`{}`: there is no incident `{}`; the kinds are {kinds}",
@@ -96,18 +116,23 @@ impl Rule {
         let cluster = &assessment.inventory;
         let harm = |topic: &TopicResult| {
             let all = incidents.iter().rev().map(|it| (topic.incidents[&it.name], &it.name));
-            let (verdict, incident) = all.max_by_key(|(verdict, _)| *verdict).filter(|worst| worst.0 > self.allowed)?;
+            let (verdict, incident) =
+                all.max_by_key(|(verdict, _)| *verdict).filter(|worst| worst.0 > self.allowed)?;
             let name = doubts::name(&cluster.topics[topic.nth]);
             Some(say!("rule-harm", name, verdict, incident, is_stopped = topic.is_stopped))
         };
         broken_by.extend(topics.iter().copied().filter_map(harm));
-        let is_chosen =
-            &|topic: &Topic| self.topics.matches(&topic.name) && (!topic.is_internal() || self.text.starts_with("__"));
+        let is_chosen = &|topic: &Topic| {
+            self.topics.matches(&topic.name)
+                && (!topic.is_internal() || self.text.starts_with("__"))
+        };
         let is_of_zones = incidents.iter().any(|it| it.zone.is_some());
-        let without_quorum = some(incidents.iter().filter(|it| !it.keeps_quorum).map(|it| &it.name), 3);
+        let without_quorum =
+            some(incidents.iter().filter(|it| !it.keeps_quorum).map(|it| &it.name), 3);
         if broken_by.is_empty() {
             // No input says which records a partition still has, if it takes no writes.
-            let stopped = some(topics.iter().filter(|topic| topic.is_stopped).map(|topic| &topic.name), 3);
+            let stopped =
+                some(topics.iter().filter(|topic| topic.is_stopped).map(|topic| &topic.name), 3);
             let doubts = itertools::chain!(
                 doubts::zones(cluster).filter(|_| is_of_zones),
                 stopped.map(|names| say!("stopped", names)),
@@ -119,8 +144,15 @@ impl Rule {
         let internal = assessment.internal_topics.iter().map(|it| (it, &cluster.topics[it.nth]));
         let internal = internal.filter(|(_, topic)| !is_chosen(topic) && !doubts::is_guess(topic));
         let limits = itertools::chain!(
-            internal.filter_map(|(it, topic)| Some(Text::paragraph([harm(it)?, sections::while_stopped(topic)]))),
-            without_quorum.map(|names| say!("quorum-lost-in", names, voters = doubts::voters(cluster))),
+            internal.filter_map(|(it, topic)| Some(Text::paragraph([
+                harm(it)?,
+                sections::while_stopped(topic)
+            ]))),
+            without_quorum.map(|names| say!(
+                "quorum-lost-in",
+                names,
+                voters = doubts::voters(cluster)
+            )),
             doubts::no_rack(cluster).filter(|_| is_of_zones),
             doubts::short_retention(cluster, is_chosen),
             doubts::decisive(cluster, is_chosen)

@@ -19,13 +19,18 @@ fn escaped(text: &Text, language: Language) -> String {
 /// A section in Markdown, or nothing if it has no lines.
 pub(super) fn bullets(heading: &Text, lines: &[Text], language: Language) -> String {
     let lines = lines.iter().map(|line| format!("- {}\n", escaped(line, language))).join("");
-    if lines.is_empty() { lines } else { format!("\n### {}\n\n{lines}", escaped(heading, language)) }
+    if lines.is_empty() {
+        lines
+    } else {
+        format!("\n### {}\n\n{lines}", escaped(heading, language))
+    }
 }
 
 /// A table in Markdown, whose first row is its heading.
 fn table(rows: impl Iterator<Item = Vec<Text>>, language: Language) -> String {
     let line = |(nth, row): (usize, Vec<Text>)| {
-        let rule = if nth == 0 { format!("|{}\n", "---|".repeat(row.len())) } else { String::new() };
+        let rule =
+            if nth == 0 { format!("|{}\n", "---|".repeat(row.len())) } else { String::new() };
         format!("| {} |\n{rule}", row.iter().map(|cell| escaped(cell, language)).join(" | "))
     };
     rows.enumerate().map(line).collect()
@@ -51,7 +56,8 @@ impl Assessment {
         )
     }
 
-    /// The verdicts of the classes. The headings are the names that rules use, broken at their hyphens.
+    /// The verdicts of the classes. The headings are the names that rules use, broken at their
+    /// hyphens.
     fn grid(&self, look: Look) -> String {
         let mut rows = vec![format!("{:>14}  ", "min"), "topics  RF ISR  ".to_owned()];
         for class in &self.classes {
@@ -67,15 +73,21 @@ impl Assessment {
             let width = first.len().max(second.len()).max(5) + 1;
             let cells = self.classes.iter().map(|class| {
                 let verdict = class.verdicts[&kind];
-                look.paint(["", "33", "1;31"][verdict as usize], &padded(verdict.text().get(look.language), width))
+                look.paint(
+                    ["", "33", "1;31"][verdict as usize],
+                    &padded(verdict.text().get(look.language), width),
+                )
             });
-            for (row, cell) in rows.iter_mut().zip([first, second].map(|it| padded(it, width)).into_iter().chain(cells))
+            for (row, cell) in rows
+                .iter_mut()
+                .zip([first, second].map(|it| padded(it, width)).into_iter().chain(cells))
             {
                 *row += &cell;
             }
         }
         for (row, class) in rows[2..].iter_mut().zip(&self.classes) {
-            *row += Text::joined(&[std::slice::from_ref(&class.names), &class.remarks].concat()).get(look.language);
+            *row += Text::joined(&[std::slice::from_ref(&class.names), &class.remarks].concat())
+                .get(look.language);
         }
         rows.iter().map(|row| format!("{}\n", row.trim_end())).join("")
     }
@@ -98,10 +110,13 @@ impl Assessment {
         if !self.restarts.nodes.is_empty() {
             text += &format!("\n{}\n", look.bold(say!("h-restart").get(language)));
             let rows = self.restart_rows();
-            let width =
-                |column: usize| rows.iter().map(|(_, row)| row[column].get(language).width()).max().unwrap_or(0);
+            let width = |column: usize| {
+                rows.iter().map(|(_, row)| row[column].get(language).width()).max().unwrap_or(0)
+            };
             for (_, row) in &rows {
-                let lead = (0..3).map(|column| padded(row[column].get(language), width(column).min(12))).join("  ");
+                let lead = (0..3)
+                    .map(|column| padded(row[column].get(language), width(column).min(12)))
+                    .join("  ");
                 wrap(&mut text, row[3].get(language), &format!("  {lead}  "), look);
             }
             for line in self.restarts.advice() {
@@ -114,11 +129,13 @@ impl Assessment {
         text.trim_start().to_owned()
     }
 
-    /// What became safer or less safe since the baseline, if there is one, and the policy. It is Markdown.
+    /// What became safer or less safe since the baseline, if there is one, and the policy. It is
+    /// Markdown.
     pub fn changes(&self, view: &View) -> Option<String> {
         let policy = self.policy_section();
         Some(
-            self.comparison.as_ref()?.markdown(view.language) + &bullets(&policy.heading, &policy.lines, view.language),
+            self.comparison.as_ref()?.markdown(view.language)
+                + &bullets(&policy.heading, &policy.lines, view.language),
         )
     }
 
@@ -126,18 +143,25 @@ impl Assessment {
     pub fn markdown(&self, view: &View) -> String {
         let (language, kinds) = (view.language, self.kinds());
         let section = |it: Section| bullets(&it.heading, &it.lines, language);
-        let heading =
-            [say!("column-topics")].into_iter().chain(kinds.iter().map(|kind| Text::verbatim(kind.name()))).collect();
+        let heading = [say!("column-topics")]
+            .into_iter()
+            .chain(kinds.iter().map(|kind| Text::verbatim(kind.name())))
+            .collect();
         let row = |class: &Class| {
             let label = say!("pair", one = class.label(), other = class.settings);
             [label].into_iter().chain(class.verdicts.values().copied().map(Verdict::text)).collect()
         };
-        let mut text = format!("## {}\n\n{}\n", escaped(&self.verdict(), language), escaped(&self.sentence, language));
+        let mut text = format!(
+            "## {}\n\n{}\n",
+            escaped(&self.verdict(), language),
+            escaped(&self.sentence, language)
+        );
         text += &(section(self.first_actions()) + &section(self.understood()));
         let grid = table([heading].into_iter().chain(self.classes.iter().map(row)), language);
         text += &format!("\n{grid}\n{}\n", say!("legend").get(language));
         if !self.restarts.nodes.is_empty() {
-            let rows = table(self.restart_rows().into_iter().map(|(_, row)| row.to_vec()), language);
+            let rows =
+                table(self.restart_rows().into_iter().map(|(_, row)| row.to_vec()), language);
             let advice = escaped(&Text::paragraph(self.restarts.advice()), language);
             text += &format!("\n### {}\n\n{rows}\n{advice}\n", say!("h-restart").get(language));
         }

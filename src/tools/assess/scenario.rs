@@ -31,10 +31,16 @@ pub struct Probe {
     pub producer: Config,
 }
 
-/// The brokers in the order of their numbers in a scenario. There, the first brokers are those with a controller.
+/// The brokers in the order of their numbers in a scenario. There, the first brokers are those with
+/// a controller.
 pub fn in_order(cluster: &Inventory) -> impl Iterator<Item = &Node> {
-    let is_combined = |broker: &&Node| cluster.controllers.iter().any(|controller| controller.id == broker.id);
-    cluster.brokers.iter().filter(is_combined).chain(cluster.brokers.iter().filter(move |it| !is_combined(it)))
+    let is_combined =
+        |broker: &&Node| cluster.controllers.iter().any(|controller| controller.id == broker.id);
+    cluster
+        .brokers
+        .iter()
+        .filter(is_combined)
+        .chain(cluster.brokers.iter().filter(move |it| !is_combined(it)))
 }
 
 fn number(cluster: &Inventory, id: NodeId) -> usize {
@@ -50,7 +56,9 @@ fn quoted(text: &str) -> String {
 }
 
 fn table(config: &Config) -> String {
-    let pairs = Vec::from_iter(config.iter().map(|(key, value)| format!("{} = {}", quoted(key), quoted(value))));
+    let pairs = Vec::from_iter(
+        config.iter().map(|(key, value)| format!("{} = {}", quoted(key), quoted(value))),
+    );
     format!("{{ {} }}", pairs.join(", "))
 }
 
@@ -66,23 +74,30 @@ struct Content {
     duration_s: Option<u64>,
     /// Each has a name, the numbers of the brokers of each partition, and settings.
     topics: Vec<(String, Vec<Vec<usize>>, Config)>,
-    /// The number of further brokers, which stand for replicas outside the ISR and are down from the start.
+    /// The number of further brokers, which stand for replicas outside the ISR and are down from
+    /// the start.
     spare: usize,
-    /// Controllers share the processes of brokers. Otherwise they have machines of their own, which faults hit too.
+    /// Controllers share the processes of brokers. Otherwise they have machines of their own, which
+    /// faults hit too.
     is_combined: bool,
     /// These settings replace those of the brokers.
     config: Config,
 }
 
-/// The one way from an inventory to a scenario. The caller appends workloads, and the faults of an incident.
+/// The one way from an inventory to a scenario. The caller appends workloads, and the faults of an
+/// incident.
 fn scenario(cluster: &Inventory, content: Content) -> String {
     let Content { claim, duration_s, topics, spare, is_combined, config } = content;
     let mut text = format!("# {claim}\n");
-    for (number, broker) in (1..).zip(in_order(cluster)).filter(|(number, broker)| broker.id != *number) {
+    for (number, broker) in
+        (1..).zip(in_order(cluster)).filter(|(number, broker)| broker.id != *number)
+    {
         text += &format!("# Broker {number} is your broker {}.\n", broker.id.short());
     }
     for number in (cluster.brokers.len() + 1..).take(spare) {
-        text += &format!("# Broker {number} is none of yours. It stands for a replica that is outside the ISR.\n");
+        text += &format!(
+            "# Broker {number} is none of yours. It stands for a replica that is outside the ISR.\n"
+        );
     }
     text.extend(duration_s.map(|seconds| format!("duration = \"{seconds}s\"\n")));
     let (brokers, controllers) = (cluster.brokers.len() + spare, cluster.controllers.len());
@@ -91,7 +106,9 @@ fn scenario(cluster: &Inventory, content: Content) -> String {
         "[cluster]\nkafka = {}\nbrokers = {brokers}\ncontrollers = {controllers}",
         quoted(&cluster.kafka)
     );
-    let racks = |nodes: &mut dyn Iterator<Item = &Node>| Vec::from_iter(nodes.filter_map(|node| node.zone().map(rack)));
+    let racks = |nodes: &mut dyn Iterator<Item = &Node>| {
+        Vec::from_iter(nodes.filter_map(|node| node.zone().map(rack)))
+    };
     if is_combined {
         text += "combined = true\n";
     }
@@ -100,10 +117,15 @@ fn scenario(cluster: &Inventory, content: Content) -> String {
         of_brokers.resize(brokers, "behind".to_owned());
         let _ = writeln!(text, "racks = {of_brokers:?}");
         if !is_combined {
-            let _ = writeln!(text, "controller-racks = {:?}", racks(&mut cluster.controllers.iter()));
+            let _ =
+                writeln!(text, "controller-racks = {:?}", racks(&mut cluster.controllers.iter()));
         }
     }
-    let _ = writeln!(text, "config = {}", table(&cluster.config.value.clone().into_iter().chain(config).collect()));
+    let _ = writeln!(
+        text,
+        "config = {}",
+        table(&cluster.config.value.clone().into_iter().chain(config).collect())
+    );
     for (name, replicas, config) in topics {
         let _ = write!(
             text,
@@ -115,21 +137,24 @@ fn scenario(cluster: &Inventory, content: Content) -> String {
     text.extend((cluster.brokers.len() + 1..=brokers).map(|broker| absent(0, "broker", broker)));
     // The ISRs were shrunk before the majority was lost.
     let at_s = if cluster.spare_votes(|_| false) < 0 { START_S / 2 } else { 0 };
-    let away = (1..).zip(cluster.controllers.iter()).filter(|(_, voter)| !voter.is_up() && !is_combined);
+    let away =
+        (1..).zip(cluster.controllers.iter()).filter(|(_, voter)| !voter.is_up() && !is_combined);
     text.extend(away.map(|(nth, _)| absent(at_s, "controller", nth)));
     text
 }
 
 fn absent(at_s: u64, role: &str, number: usize) -> String {
     format!(
-        "\n[[fault]] # It is down or not in sync.\nat = \"{at_s}s\"\ndo = \"crash\"\ntarget = \"{role}({number})\"\n"
+        "\n[[fault]] # It is down or not in sync.\nat = \"{at_s}s\"\ndo = \"crash\"\n\
+         target = \"{role}({number})\"\n"
     )
 }
 
 /// The length of an outage in seconds. It is longer than a producer waits.
 pub fn outage_s(cluster: &Inventory) -> u64 {
     let producers = cluster.teams.iter().map(|team| &team.producers).chain([cluster]);
-    let patience_ms = producers.filter_map(|it| it.producer.get("delivery.timeout.ms")?.parse::<u64>().ok());
+    let patience_ms =
+        producers.filter_map(|it| it.producer.get("delivery.timeout.ms")?.parse::<u64>().ok());
     patience_ms.fold(120_000, u64::max).min(600_000) / 1_000 + 10
 }
 
@@ -140,7 +165,8 @@ pub fn whole(cluster: &Inventory) -> String {
     let placed = topics.clone().map(|topic| {
         // A scenario has one replication factor for a topic.
         let factor = topic.replication_factor();
-        let partitions = topic.partitions.iter().take(1_000).map(|it| numbers(cluster, &it.settled()[..factor]));
+        let partitions =
+            topic.partitions.iter().take(1_000).map(|it| numbers(cluster, &it.settled()[..factor]));
         (topic.name.clone(), partitions.collect(), topic.config.value.clone())
     });
     let mut text = scenario(
@@ -155,8 +181,13 @@ pub fn whole(cluster: &Inventory) -> String {
     let down = (1..).zip(in_order(cluster)).filter(|(_, broker)| cluster.is_down(broker.id));
     text.extend(down.map(|(number, _)| absent(0, "broker", number)));
     for topic in topics.take(LOADED_MAX) {
-        text += &(producer(&topic.name, &super::producer(cluster.producers_of(&topic.name)), 0, 2_000, 100.0)
-            + "keys = 100\n");
+        text += &(producer(
+            &topic.name,
+            &super::producer(cluster.producers_of(&topic.name)),
+            0,
+            2_000,
+            100.0,
+        ) + "keys = 100\n");
     }
     text + "\n[expect]\n\"*\" = { gone = 0 }\n"
 }
@@ -164,14 +195,18 @@ pub fn whole(cluster: &Inventory) -> String {
 /// The lines of a workload that name its library and its settings.
 fn settings(config: &Config) -> String {
     let mut config = config.clone();
-    let client = config.remove("client").map(|client| format!("client = {}\n", quoted(&client))).unwrap_or_default();
+    let client = config
+        .remove("client")
+        .map(|client| format!("client = {}\n", quoted(&client)))
+        .unwrap_or_default();
     format!("{client}config = {}\n", table(&config))
 }
 
 fn producer(topic: &str, config: &Config, start_ms: u64, records: u64, rate: f64) -> String {
     let (topic, config) = (quoted(topic), settings(config));
     format!(
-        "\n[[workload]]\nkind = \"produce\"\ntopic = {topic}\nstart = \"{start_ms}ms\"\nrecords = {records}\n\
+        "\n[[workload]]\nkind = \"produce\"\ntopic = {topic}\nstart = \"{start_ms}ms\"\n\
+         records = {records}\n\
          rate = {rate}\n{config}"
     )
 }
@@ -180,7 +215,8 @@ fn producer(topic: &str, config: &Config, start_ms: u64, records: u64, rate: f64
 pub struct Play<'a> {
     cluster: &'a Inventory,
     incident: &'a Incident,
-    /// The brokers that take the roles of the leader and the followers, if the incident hits by role.
+    /// The brokers that take the roles of the leader and the followers, if the incident hits by
+    /// role.
     roles: Vec<NodeId>,
     outage_s: u64,
 }
@@ -192,12 +228,13 @@ impl<'a> Play<'a> {
         Play { cluster, incident, roles, outage_s: outage_s(cluster) }
     }
 
-    /// The last seconds of each outage. A partition that acknowledges nothing in one of them has stopped.
+    /// The last seconds of each outage. A partition that acknowledges nothing in one of them has
+    /// stopped.
     pub fn ends(&self) -> Vec<Range<u64>> {
         let ends = match self.incident.kind {
-            Kind::Restart => {
-                Vec::from_iter((0..self.roles.len() as u64).map(|nth| START_S + nth * RESTART_S[0] + RESTART_S[1]))
-            }
+            Kind::Restart => Vec::from_iter(
+                (0..self.roles.len() as u64).map(|nth| START_S + nth * RESTART_S[0] + RESTART_S[1]),
+            ),
             Kind::LastReplica => vec![START_S + self.outage_s - 20],
             _ => vec![START_S + self.outage_s],
         };
@@ -213,49 +250,75 @@ impl<'a> Play<'a> {
         scenario(self.cluster, Content { claim, duration_s: Some(self.length_s()), ..content })
     }
 
-    /// The scenario with a steady producer for each probe, and one that sends a burst just when the incident begins.
+    /// The scenario with a steady producer for each probe, and one that sends a burst just when the
+    /// incident begins.
     pub fn with_probes(&self, probes: &[Probe]) -> String {
-        let (brokers, spare) = (self.cluster.brokers.len(), probes.iter().map(|probe| probe.behind).max().unwrap_or(0));
+        let (brokers, spare) = (
+            self.cluster.brokers.len(),
+            probes.iter().map(|probe| probe.behind).max().unwrap_or(0),
+        );
         let topics = probes.iter().map(|probe| {
-            let in_sync =
-                if self.incident.kind.is_by_role() { &self.roles[..probe.in_sync.len()] } else { &probe.in_sync };
-            let replicas = numbers(self.cluster, in_sync).into_iter().chain((brokers + 1..).take(probe.behind));
+            let in_sync = if self.incident.kind.is_by_role() {
+                &self.roles[..probe.in_sync.len()]
+            } else {
+                &probe.in_sync
+            };
+            let replicas = numbers(self.cluster, in_sync)
+                .into_iter()
+                .chain((brokers + 1..).take(probe.behind));
             (probe.name.clone(), vec![replicas.collect()], probe.config.clone())
         });
         let subject = if let [only] = probes { &only.name } else { "each class of partitions" };
-        let mut text = self.begin(subject, Content { topics: topics.collect(), spare, ..Content::default() });
+        let mut text =
+            self.begin(subject, Content { topics: topics.collect(), spare, ..Content::default() });
         for probe in probes {
             text += &producer(&probe.name, &probe.producer, 0, 2 * (self.length_s() - 5), 2.0);
             text += &producer(&probe.name, &probe.producer, START_S * 1_000 - 700, 50, 50.0);
-            // Java's producer opens no new connection while it waits for one to a dead machine, and with two dead
-            // machines that can go on for minutes. A producer that starts late shows whether the partition itself takes
-            // writes.
+            // Java's producer opens no new connection while it waits for one to a dead machine, and
+            // with two dead machines that can go on for minutes. A producer that starts late shows
+            // whether the partition itself takes writes.
             if self.incident.kind != Kind::Restart {
-                text += &producer(&probe.name, &probe.producer, (START_S + 30) * 1_000, (self.outage_s - 30) / 2, 0.5);
+                text += &producer(
+                    &probe.name,
+                    &probe.producer,
+                    (START_S + 30) * 1_000,
+                    (self.outage_s - 30) / 2,
+                    0.5,
+                );
             }
         }
         if brokers > 1 {
             let (at, by) = (START_S - 1, LAG_MS / 2);
             text += &format!(
-                "\n[[fault]] # The followers are {LAG_MS} ms behind.\nat = \"{at}s\"\ndo = \"delay\"\n\
+                "\n[[fault]] # The followers are {LAG_MS} ms behind.\nat = \"{at}s\"\n\
+                 do = \"delay\"\n\
                  from = \"brokers\"\nto = \"brokers\"\nby = \"{by}ms\"\nfor = \"1100ms\"\n"
             );
         }
         text + &self.faults()
     }
 
-    /// The scenario of a group with a member in each zone. Its offsets have the ISR and the minimum of `offsets`.
+    /// The scenario of a group with a member in each zone. Its offsets have the ISR and the minimum
+    /// of `offsets`.
     pub fn with_group(&self, offsets: &Probe) -> String {
         let (cluster, zones) = (self.cluster, self.cluster.zones());
-        let running = Vec::from_iter(cluster.brokers.iter().map(|broker| broker.id).filter(|id| !cluster.is_down(*id)));
+        let running = Vec::from_iter(
+            cluster.brokers.iter().map(|broker| broker.id).filter(|id| !cluster.is_down(*id)),
+        );
         let partition = |nth: usize| {
             let mut ids = running.clone();
             ids.rotate_left(nth % running.len());
-            let nth_in_zone =
-                |id: &NodeId| cluster.in_zone_of(*id, &Vec::from_iter(ids.iter().copied().take_while(|it| it != id)));
-            numbers(cluster, &Vec::from_iter(ids.iter().copied().sorted_by_key(nth_in_zone).take(3)))
+            let nth_in_zone = |id: &NodeId| {
+                cluster
+                    .in_zone_of(*id, &Vec::from_iter(ids.iter().copied().take_while(|it| it != id)))
+            };
+            numbers(
+                cluster,
+                &Vec::from_iter(ids.iter().copied().sorted_by_key(nth_in_zone).take(3)),
+            )
         };
-        let lenient = unbounded().into_iter().chain([(MIN_ISR.to_owned(), "1".to_owned())]).collect();
+        let lenient =
+            unbounded().into_iter().chain([(MIN_ISR.to_owned(), "1".to_owned())]).collect();
         let config = Config::from([
             ("offsets.topic.num.partitions".to_owned(), "1".to_owned()),
             ("offsets.topic.replication.factor".to_owned(), offsets.in_sync.len().to_string()),
@@ -265,12 +328,15 @@ impl<'a> Play<'a> {
             ("leader.imbalance.check.interval.seconds".to_owned(), "15".to_owned()),
         ]);
         let topics = vec![("events".to_owned(), (0..6).map(partition).collect(), lenient)];
-        let mut text = self.begin("a consumer group", Content { topics, config, ..Content::default() });
+        let mut text =
+            self.begin("a consumer group", Content { topics, config, ..Content::default() });
         let replicas = numbers(cluster, &offsets.in_sync);
         text += &format!(
-            "\n[[fault]]\nat = \"10s\"\ndo = \"reassign\"\ntarget = \"__consumer_offsets\"\nreplicas = {replicas:?}\n"
+            "\n[[fault]]\nat = \"10s\"\ndo = \"reassign\"\ntarget = \"__consumer_offsets\"\n\
+             replicas = {replicas:?}\n"
         );
-        // The producer starts when the group is complete, because a new group begins at the end of the log.
+        // The producer starts when the group is complete, because a new group begins at the end of
+        // the log.
         text += &producer(
             "events",
             &Config::from([("acks".into(), "all".into())]),
@@ -280,11 +346,17 @@ impl<'a> Play<'a> {
         );
         let places = Vec::from_iter(zones.iter().map(|zone| format!("rack = {:?}\n", rack(zone))));
         for place in if places.is_empty() { vec![String::new(); 2] } else { places } {
-            let config = settings(&super::with_client(self.cluster.consumer.value.clone(), self.cluster));
-            let is_manual = self.cluster.consumer.get("enable.auto.commit").is_some_and(|value| value == "false");
+            let config =
+                settings(&super::with_client(self.cluster.consumer.value.clone(), self.cluster));
+            let is_manual = self
+                .cluster
+                .consumer
+                .get("enable.auto.commit")
+                .is_some_and(|value| value == "false");
             let commit = if is_manual { "after" } else { "automatic" };
             text += &format!(
-                "\n[[workload]]\nkind = \"consume\"\ntopic = \"events\"\ngroup = \"app\"\ncommit = \"{commit}\"\n\
+                "\n[[workload]]\nkind = \"consume\"\ntopic = \"events\"\ngroup = \"app\"\n\
+                 commit = \"{commit}\"\n\
                  processing = \"5ms\"\n{place}{config}"
             );
         }
@@ -292,17 +364,28 @@ impl<'a> Play<'a> {
     }
 
     fn faults(&self) -> String {
-        let (lasts, zone) = (self.outage_s, self.incident.zone.as_deref().map(|zone| format!("rack({})", rack(zone))));
-        let brokers = self.cluster.brokers.iter().filter(|broker| self.incident.nodes.contains(&broker.id));
-        let each = |action: &str| brokers.clone().map(|it| self.hit(it.id, START_S, action, lasts)).collect();
-        let emptied: String = brokers.clone().filter_map(|it| self.emptied(it.id, START_S, lasts)).collect();
+        let (lasts, zone) = (
+            self.outage_s,
+            self.incident.zone.as_deref().map(|zone| format!("rack({})", rack(zone))),
+        );
+        let brokers =
+            self.cluster.brokers.iter().filter(|broker| self.incident.nodes.contains(&broker.id));
+        let each = |action: &str| {
+            brokers.clone().map(|it| self.hit(it.id, START_S, action, lasts)).collect()
+        };
+        let emptied: String =
+            brokers.clone().filter_map(|it| self.emptied(it.id, START_S, lasts)).collect();
         match (self.incident.kind, zone) {
             (Kind::Split, Some(zone)) => {
-                let other =
-                    self.cluster.zones().into_iter().find(|other| Some(*other) != self.incident.zone.as_deref());
+                let other = self
+                    .cluster
+                    .zones()
+                    .into_iter()
+                    .find(|other| Some(*other) != self.incident.zone.as_deref());
                 let groups = [[zone], [format!("rack({})", rack(other.unwrap_or_default()))]];
                 format!(
-                    "\n[[fault]]\nat = \"{START_S}s\"\ndo = \"partition\"\ngroups = {groups:?}\nfor = \"{}s\"\n",
+                    "\n[[fault]]\nat = \"{START_S}s\"\ndo = \"partition\"\ngroups = {groups:?}\n\
+                     for = \"{}s\"\n",
                     self.outage_s
                 )
             }
@@ -311,22 +394,31 @@ impl<'a> Play<'a> {
             (Kind::Disk, None) => each("disk-replace"),
             (Kind::Restart, None) => {
                 let turns = self.roles.iter().zip((START_S..).step_by(RESTART_S[0] as usize));
-                turns.map(|(id, at)| self.hit(*id, at, "controlled-shutdown", RESTART_S[1])).collect()
+                turns
+                    .map(|(id, at)| self.hit(*id, at, "controlled-shutdown", RESTART_S[1]))
+                    .collect()
             }
-            (Kind::TwoBrokers, None) => {
-                self.roles.iter().take(2).map(|broker| self.hit(*broker, START_S, "power-loss", lasts)).collect()
-            }
+            (Kind::TwoBrokers, None) => self
+                .roles
+                .iter()
+                .take(2)
+                .map(|broker| self.hit(*broker, START_S, "power-loss", lasts))
+                .collect(),
             (Kind::LastReplica, None) => {
-                // The followers leave one after another. The one with the fewest records returns first, and the leader
-                // last.
+                // The followers leave one after another. The one with the fewest records returns
+                // first, and the leader last.
                 let back = |role: usize| START_S + self.outage_s - if role == 1 { 20 } else { 10 };
-                let away =
-                    |(role, at): (usize, u64)| self.hit(self.roles[role], at, "controlled-shutdown", back(role) - at);
+                let away = |(role, at): (usize, u64)| {
+                    self.hit(self.roles[role], at, "controlled-shutdown", back(role) - at)
+                };
                 (1..self.roles.len()).zip((10..START_S).step_by(3)).map(away).collect::<String>()
                     + &self.hit(self.roles[0], START_S, "power-loss", lasts)
             }
             (Kind::AllPower, None) => {
-                ["brokers", "controllers"].map(|all| fault(START_S, "power-loss", all, lasts)).concat() + &emptied
+                ["brokers", "controllers"]
+                    .map(|all| fault(START_S, "power-loss", all, lasts))
+                    .concat()
+                    + &emptied
             }
             (_, None) => each("power-loss"),
         }
@@ -335,27 +427,46 @@ impl<'a> Play<'a> {
     /// A broker with ephemeral storage returns from any stop with an empty disk.
     fn emptied(&self, id: NodeId, stopped_at: u64, lasts: u64) -> Option<String> {
         let disk = format!("disk(broker({}))", number(self.cluster, id));
-        self.cluster.broker(id)?.is_ephemeral.then(|| fault(stopped_at + 10, "disk-replace", &disk, lasts - 10))
+        self.cluster
+            .broker(id)?
+            .is_ephemeral
+            .then(|| fault(stopped_at + 10, "disk-replace", &disk, lasts - 10))
     }
 
     /// A fault of a broker, and of the controller in its process.
     fn hit(&self, id: NodeId, at: u64, action: &str, lasts: u64) -> String {
         let broker = number(self.cluster, id);
-        let controller = self.cluster.controllers.iter().position(|voter| voter.id == id && voter.is_up());
-        let target =
-            if action == "disk-replace" { format!("disk(broker({broker}))") } else { format!("broker({broker})") };
-        // A node that shuts down stops its broker first. The metadata log is taken to survive a dead disk of data.
+        let controller =
+            self.cluster.controllers.iter().position(|voter| voter.id == id && voter.is_up());
+        let target = if action == "disk-replace" {
+            format!("disk(broker({broker}))")
+        } else {
+            format!("broker({broker})")
+        };
+        // A node that shuts down stops its broker first. The metadata log is taken to survive a
+        // dead disk of data.
         let (after, action_too) = if action == "controlled-shutdown" {
             (2, if self.cluster.controllers.len() > 1 { action } else { "crash" })
         } else {
             (0, "power-loss")
         };
-        let too = |nth: usize| fault(at + after, action_too, &format!("controller({})", nth + 1), lasts - after);
-        itertools::chain!([fault(at, action, &target, lasts)], controller.map(too), self.emptied(id, at, lasts))
-            .collect()
+        let too = |nth: usize| {
+            fault(at + after, action_too, &format!("controller({})", nth + 1), lasts - after)
+        };
+        itertools::chain!(
+            [fault(at, action, &target, lasts)],
+            controller.map(too),
+            self.emptied(id, at, lasts)
+        )
+        .collect()
     }
 }
 
 fn fault(at_s: u64, action: &str, target: &str, lasts_s: u64) -> String {
-    faultline_scenario::fault_table(&format!("at = \"{at_s}s\""), action, target, &format!("{lasts_s}s"))
+    faultline_scenario::fault_table(
+        &format!("at = \"{at_s}s\""),
+        action,
+        target,
+        &format!("{lasts_s}s"),
+    )
 }

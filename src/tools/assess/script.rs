@@ -1,4 +1,5 @@
-//! Writes fixes for Kafka's tools. A script has only what was read, and only what can be done to the cluster as it is.
+//! Writes fixes for Kafka's tools. A script has only what was read, and only what can be done to
+//! the cluster as it is.
 
 use faultline_inventory::{Inventory, Known, NodeId, Origin, Partition, Platform, Topic};
 use itertools::Itertools as _;
@@ -22,7 +23,8 @@ pub enum Obstacle {
     Harmful,
 }
 
-/// Finds what keeps a topic from becoming `fixed` by a script, apart from harm, which a simulation has to show.
+/// Finds what keeps a topic from becoming `fixed` by a script, apart from harm, which a simulation
+/// has to show.
 pub fn obstacle(cluster: &Inventory, topic: &Topic, fixed: &Topic) -> Option<Obstacle> {
     let is_up = |id: &NodeId| cluster.broker(*id).is_some_and(|broker| broker.is_up());
     let is_ready = |(old, new): (&Partition, &Partition)| {
@@ -36,7 +38,11 @@ pub fn obstacle(cluster: &Inventory, topic: &Topic, fixed: &Topic) -> Option<Obs
         Some(Obstacle::Assumed)
     } else if cluster.origin_of(topic, MIN_ISR) != Origin::Read {
         Some(Obstacle::AssumedSettings)
-    } else if cluster.brokers.iter().any(|broker| broker.rack.as_ref().is_some_and(Known::is_assumed)) {
+    } else if cluster
+        .brokers
+        .iter()
+        .any(|broker| broker.rack.as_ref().is_some_and(Known::is_assumed))
+    {
         Some(Obstacle::AssumedZones)
     } else {
         let has_quorum = cluster.spare_votes(|_| false) >= 0 && !cluster.is_quorum_silent;
@@ -55,11 +61,14 @@ pub fn files(before: &Inventory, proposal: &Proposal, topics: &[usize]) -> Vec<(
         for change in &proposal.changes[nth] {
             let resource = old.resource.as_deref().map(quoted);
             if let (Change::Replicas(factor, _), Some(resource)) = (change, &resource) {
-                is_moved_by_operator = before.platform == Platform::Strimzi { has_cruise_control: true };
+                is_moved_by_operator =
+                    before.platform == Platform::Strimzi { has_cruise_control: true };
                 middle += &format!("edit {resource} spec.replicas={factor}\n");
             } else if let Some((key, value)) = change.setting() {
-                // A higher min.insync.replicas would stop a topic whose new replicas are not in sync yet.
-                let step = if matches!(change, Change::RaiseMinIsr(..)) { &mut last } else { &mut first };
+                // A higher min.insync.replicas would stop a topic whose new replicas are not in
+                // sync yet.
+                let step =
+                    if matches!(change, Change::RaiseMinIsr(..)) { &mut last } else { &mut first };
                 *step += &match resource {
                     Some(resource) => format!("edit {resource} spec.config.{key}={value}\n"),
                     None => format!("alter {} {key}={value}\n", quoted(&old.name)),
@@ -68,16 +77,30 @@ pub fn files(before: &Inventory, proposal: &Proposal, topics: &[usize]) -> Vec<(
         }
         for (index, (was, is)) in old.partitions.iter().zip(new.partitions.iter()).enumerate() {
             if was.replicas != is.replicas && !is_moved_by_operator {
-                moves.push(serde_json::json!({ "topic": old.name, "partition": index, "replicas": is.replicas }));
+                moves.push(serde_json::json!({
+                    "topic": old.name,
+                    "partition": index,
+                    "replicas": is.replicas,
+                }));
             }
         }
     }
     let script = include_str!("fixes.sh")
-        .replace("#TOPICS", &topics.iter().map(|nth| quoted(&before.topics[*nth].name)).join("\n    "))
+        .replace(
+            "#TOPICS",
+            &topics.iter().map(|nth| quoted(&before.topics[*nth].name)).join("\n    "),
+        )
         .replace("#FIRST\n", &first)
-        .replace("#MOVE\n", &format!("{}{middle}", if moves.is_empty() { "" } else { "reassign\n" }))
+        .replace(
+            "#MOVE\n",
+            &format!("{}{middle}", if moves.is_empty() { "" } else { "reassign\n" }),
+        )
         .replace("#LAST\n", &last);
     let plan = format!("{{\"version\": 1, \"partitions\": [\n{}\n]}}\n", moves.iter().join(",\n"));
     let files = [("fixes.sh", script, topics.len()), ("reassignment.json", plan, moves.len())];
-    files.into_iter().filter(|(.., items)| *items > 0).map(|(name, text, _)| (name.to_owned(), text)).collect()
+    files
+        .into_iter()
+        .filter(|(.., items)| *items > 0)
+        .map(|(name, text, _)| (name.to_owned(), text))
+        .collect()
 }

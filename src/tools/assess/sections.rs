@@ -50,7 +50,13 @@ impl View {
 
 /// Counts the listed partitions that are degraded already.
 pub fn degraded(cluster: &Inventory) -> Option<Text> {
-    let listed = || cluster.topics.iter().filter(|it| it.partitions.is_read()).flat_map(|it| it.partitions.iter());
+    let listed = || {
+        cluster
+            .topics
+            .iter()
+            .filter(|it| it.partitions.is_read())
+            .flat_map(|it| it.partitions.iter())
+    };
     let short = listed().filter(|it| it.leader.is_some() && it.missing().count() > 0).count();
     let offline = listed().filter(|it| it.leader.is_none()).count();
     let moving = listed().filter(|it| it.moving.is_some()).count();
@@ -60,7 +66,9 @@ pub fn degraded(cluster: &Inventory) -> Option<Text> {
 /// What sets a topic apart from others with as many replicas and the same minimum.
 pub fn remarks(cluster: &Inventory, topic: &Topic) -> Vec<Text> {
     let (own, zones) = (Settings::of(cluster, topic), cluster.zones().len().max(1));
-    let is_crowded = |all: &[NodeId]| all.iter().any(|id| cluster.in_zone_of(*id, all) > all.len().div_ceil(zones));
+    let is_crowded = |all: &[NodeId]| {
+        all.iter().any(|id| cluster.in_zone_of(*id, all) > all.len().div_ceil(zones))
+    };
     let any = |is_so: &dyn Fn(&Partition) -> bool| topic.partitions.iter().any(is_so);
     let remarks = [
         ("unclean", own.is_unclean),
@@ -69,8 +77,11 @@ pub fn remarks(cluster: &Inventory, topic: &Topic) -> Vec<Text> {
         ("moving", any(&|it| it.moving.is_some())),
         ("hidden", !topic.is_assumed() && cluster.origin_of(topic, MIN_ISR) != Origin::Read),
     ];
-    let team = cluster.team_of(&topic.name).map(|nth| format!("acks={} ({})", own.acks, cluster.teams[nth].file));
-    let remarks = remarks.into_iter().filter(|(_, is_so)| *is_so).map(|(remark, _)| say!("remark", remark));
+    let team = cluster
+        .team_of(&topic.name)
+        .map(|nth| format!("acks={} ({})", own.acks, cluster.teams[nth].file));
+    let remarks =
+        remarks.into_iter().filter(|(_, is_so)| *is_so).map(|(remark, _)| say!("remark", remark));
     remarks.chain(team.map(Text::verbatim)).collect()
 }
 
@@ -93,7 +104,8 @@ impl Class {
     pub(super) fn clause(&self, kind: Kind, harm: Verdict) -> Text {
         match self.zones.get(&(kind, harm)).map(Vec::as_slice) {
             Some([first, others @ ..]) => {
-                let zones = others.iter().fold(Text::verbatim(first), |one, other| say!("or", one, other));
+                let zones =
+                    others.iter().fold(Text::verbatim(first), |one, other| say!("or", one, other));
                 say!("clause-zones", kind, zones)
             }
             _ => kind.clause(),
@@ -105,14 +117,24 @@ impl Class {
         let names = some(&self.topics, usize::MAX)
             .filter(|names| view.is_verbose && self.topics.len() > 1 && *names != self.names);
         let loss = self.lost_ms.first_key_value().map(|(kind, ms)| {
-            say!("least-loss", when = self.clause(*kind, Verdict::Loses), span = ms.map(|ms| duration(ms * 1_000)))
+            say!(
+                "least-loss",
+                when = self.clause(*kind, Verdict::Loses),
+                span = ms.map(|ms| duration(ms * 1_000))
+            )
         });
-        let wiped = self.lost_ms.iter().find_position(|(_, ms)| ms.is_none()).filter(|(nth, _)| *nth > 0);
+        let wiped =
+            self.lost_ms.iter().find_position(|(_, ms)| ms.is_none()).filter(|(nth, _)| *nth > 0);
         let wiped = wiped.map(|(_, (kind, _))| say!("loses-all", when = kind.clause()));
-        let stops = self.shares.iter().filter(|(kind, [_, stops])| kind.is_single() && *stops > 0.0);
-        let stops = some(stops.map(|(kind, _)| say!("when", when = self.clause(*kind, Verdict::Stops))), 9);
+        let stops =
+            self.shares.iter().filter(|(kind, [_, stops])| kind.is_single() && *stops > 0.0);
+        let stops =
+            some(stops.map(|(kind, _)| say!("when", when = self.clause(*kind, Verdict::Stops))), 9);
         let [loses, stopped] = [0, 1].map(|nth| {
-            let times = view.per_year.iter().filter_map(|(kind, times)| Some(self.shares.get(kind)?[nth] * times));
+            let times = view
+                .per_year
+                .iter()
+                .filter_map(|(kind, times)| Some(self.shares.get(kind)?[nth] * times));
             format!("{:.1}", times.sum::<f64>().abs())
         });
         let no_fix = self.needs_work().then(|| say!("no-fix", zones = all.cluster.zones.len()));
@@ -125,7 +147,10 @@ impl Class {
             self.fix.as_ref().map(|fix| fix.text(&self.verdicts)).or(no_fix),
             self.watch.as_ref().map(|file| say!("watch", directory = view.directory, file)),
         ];
-        section(say!("pair", one = self.label(), other = self.settings), lines.into_iter().flatten())
+        section(
+            say!("pair", one = self.label(), other = self.settings),
+            lines.into_iter().flatten(),
+        )
     }
 }
 
@@ -138,31 +163,60 @@ impl Assessment {
     pub(super) fn understood(&self) -> Section {
         let (shape, cluster) = (&self.cluster, &self.inventory);
         let mark = |what: Text, origin: Origin| say!("marked", what, origin);
-        let acks = |of: &Inventory| mark(Text::verbatim(format!("acks={}", super::acks(of))), of.producer.origin);
-        let zones = shape.zones.iter().map(|(zone, ids)| format!("{zone} [{}]", ids.iter().join(", "))).join(", ");
-        let of_zones = cluster.brokers.iter().filter_map(|broker| Some(broker.rack.as_ref()?.origin)).max();
-        let is_combined = cluster.controllers.iter().any(|voter| cluster.broker(voter.id).is_some());
-        let of_topics =
-            if self.topics.iter().any(|it| it.is_assumed) { Origin::Assumed } else { cluster.topics.origin };
+        let acks = |of: &Inventory| {
+            mark(Text::verbatim(format!("acks={}", super::acks(of))), of.producer.origin)
+        };
+        let zones = shape
+            .zones
+            .iter()
+            .map(|(zone, ids)| format!("{zone} [{}]", ids.iter().join(", ")))
+            .join(", ");
+        let of_zones =
+            cluster.brokers.iter().filter_map(|broker| Some(broker.rack.as_ref()?.origin)).max();
+        let is_combined =
+            cluster.controllers.iter().any(|voter| cluster.broker(voter.id).is_some());
+        let of_topics = if self.topics.iter().any(|it| it.is_assumed) {
+            Origin::Assumed
+        } else {
+            cluster.topics.origin
+        };
         let parts = [
             mark(Text::verbatim(format!("Kafka {}", shape.kafka)), cluster.kafka.origin),
             mark(say!("brokers", number = shape.brokers), cluster.brokers.origin),
             of_zones.map_or_else(|| say!("no-zones"), |origin| mark(say!("zones", zones), origin)),
             mark(
-                say!("controllers", number = shape.controllers, is_combined, has_zookeeper = cluster.has_zookeeper),
+                say!(
+                    "controllers",
+                    number = shape.controllers,
+                    is_combined,
+                    has_zookeeper = cluster.has_zookeeper
+                ),
                 cluster.controllers.origin,
             ),
             mark(
-                say!("topics-with", topics = say!("topics", number = self.topics.len()), number = shape.partitions),
+                say!(
+                    "topics-with",
+                    topics = say!("topics", number = self.topics.len()),
+                    number = shape.partitions
+                ),
                 of_topics,
             ),
             acks(cluster),
         ];
         let teams = cluster.teams.iter().map(|Team { pattern, file, topics, producers }| {
-            say!("team", file, pattern, topics = say!("topics", number = topics.len()), acks = acks(producers))
+            say!(
+                "team",
+                file,
+                pattern,
+                topics = say!("topics", number = topics.len()),
+                acks = acks(producers)
+            )
         });
         let sources = some(&cluster.sources, usize::MAX).map(|sources| say!("sources", sources));
-        section(say!("h-cluster"), itertools::chain!([say!("sentence", words = Text::joined(&parts))], sources, teams))
+        section(
+            say!("h-cluster"),
+            itertools::chain!([say!("sentence", words = Text::joined(&parts))], sources, teams),
+        )
     }
 
     /// The kinds of incident that apply, in order.
@@ -171,20 +225,27 @@ impl Assessment {
     }
 
     pub(super) fn first_actions(&self) -> Section {
-        let lines = (1..=FIRST_ACTIONS)
-            .zip(&self.actions)
-            .map(|(nth, it)| Text::paragraph([Text::verbatim(format!("{nth}.")), it.change.clone(), it.detail()]));
+        let lines = (1..=FIRST_ACTIONS).zip(&self.actions).map(|(nth, it)| {
+            Text::paragraph([Text::verbatim(format!("{nth}.")), it.change.clone(), it.detail()])
+        });
         section(say!("h-first"), lines)
     }
 
-    /// The heading and the rows of the table of restarts. Neighbours with the same answer share a row.
+    /// The heading and the rows of the table of restarts. Neighbours with the same answer share a
+    /// row.
     pub(super) fn restart_rows(&self) -> Vec<(Option<bool>, [Text; 4])> {
-        let heading = [say!("column-node"), say!("column-state"), say!("column-restart"), say!("column-why")];
+        let heading =
+            [say!("column-node"), say!("column-state"), say!("column-restart"), say!("column-why")];
         let same = self.restarts.nodes.iter().chunk_by(|it| (it.state, it.safe, it.remark()));
         let rows = same.into_iter().map(|((state, safe, remark), nodes)| {
             (
                 safe,
-                [Text::verbatim(nodes.map(|it| it.node).join(",")), say!("state", state), say!("safe", safe), remark],
+                [
+                    Text::verbatim(nodes.map(|it| it.node).join(",")),
+                    say!("state", state),
+                    say!("safe", safe),
+                    remark,
+                ],
             )
         });
         [(None, heading)].into_iter().chain(rows).collect()
@@ -192,14 +253,23 @@ impl Assessment {
 
     /// The classes that need work.
     pub(super) fn class_sections(&self, view: &View) -> Vec<Section> {
-        let (shown, more) = view.shorten(self.classes.iter().filter(|it| view.is_verbose || it.needs_work()).collect());
-        shown.iter().map(|class| class.section(self, view)).chain([section(say!("h-further"), more)]).collect()
+        let (shown, more) = view
+            .shorten(self.classes.iter().filter(|it| view.is_verbose || it.needs_work()).collect());
+        shown
+            .iter()
+            .map(|class| class.section(self, view))
+            .chain([section(say!("h-further"), more)])
+            .collect()
     }
 
     pub(super) fn group_section(&self, view: &View) -> Section {
-        let Some(groups) = &self.groups else { return section(say!("h-groups"), [say!("groups-unknown")]) };
-        let (lines, more) = view.shorten(groups.iter().map(|group| group.text(&self.inventory)).collect());
-        let unknown = some(groups.iter().filter(|it| !it.start_unknown.is_empty()).map(|it| &it.name), 3);
+        let Some(groups) = &self.groups else {
+            return section(say!("h-groups"), [say!("groups-unknown")]);
+        };
+        let (lines, more) =
+            view.shorten(groups.iter().map(|group| group.text(&self.inventory)).collect());
+        let unknown =
+            some(groups.iter().filter(|it| !it.start_unknown.is_empty()).map(|it| &it.name), 3);
         let unknown = unknown.map(|names| say!("groups-start-unknown", names));
         section(
             say!("h-groups"),
@@ -212,12 +282,21 @@ impl Assessment {
         if !cluster.controllers.is_read() {
             return vec![say!("quorum-unchecked", has_zookeeper = cluster.has_zookeeper)];
         }
-        let without = self.incidents.iter().filter(|it| it.kind.is_single() && !it.keeps_quorum).map(|it| &it.name);
+        let without = self
+            .incidents
+            .iter()
+            .filter(|it| it.kind.is_single() && !it.keeps_quorum)
+            .map(|it| &it.name);
         let lost = some(without, 6).map(|names| say!("quorum-lost-in", voters, names));
         let mut lines = Vec::from_iter(self.weak_quorum().into_iter().chain(lost));
         if lines.is_empty() {
             let is_sure = !cluster.controllers.iter().any(Node::is_unseen);
-            lines.push(say!("quorum-kept", voters, is_sure, has_zones = doubts::zones(cluster).is_none()));
+            lines.push(say!(
+                "quorum-kept",
+                voters,
+                is_sure,
+                has_zones = doubts::zones(cluster).is_none()
+            ));
         }
         lines
     }
@@ -225,11 +304,20 @@ impl Assessment {
     /// The sections at the end of a report. Some may be empty.
     pub(super) fn details(&self, view: &View) -> Vec<Section> {
         let directory = &view.directory;
-        let is_assumed =
-            self.internal_topics.iter().any(|it| it.is_assumed && it.name == faultline_inventory::INTERNAL[0].0);
+        let is_assumed = self
+            .internal_topics
+            .iter()
+            .any(|it| it.is_assumed && it.name == faultline_inventory::INTERNAL[0].0);
         let runs = self.consumers.iter().map(GroupResult::text);
-        let script = self.files.iter().any(|(name, _)| name == "fixes.sh").then(|| say!("file-script", directory));
-        let unfit = self.not_applicable.iter().map(|it| say!("because", kind = it.kind.heading(), reason = it.reason));
+        let script = self
+            .files
+            .iter()
+            .any(|(name, _)| name == "fixes.sh")
+            .then(|| say!("file-script", directory));
+        let unfit = self
+            .not_applicable
+            .iter()
+            .map(|it| say!("because", kind = it.kind.heading(), reason = it.reason));
         vec![
             section(say!("h-controllers"), self.quorum()),
             section(

@@ -1,6 +1,8 @@
 use std::collections::BTreeSet;
 
-use faultline_inventory::{Group, Known, Node, Origin, Partition, Platform, Position, State, Team, Topic};
+use faultline_inventory::{
+    Group, Known, Node, Origin, Partition, Platform, Position, State, Team, Topic,
+};
 use faultline_runner::run::run_one;
 use faultline_world::name::Name;
 
@@ -9,7 +11,9 @@ use super::*;
 use faultline_runner::table::IN_TURN;
 
 fn config(settings: &[(&str, &str)]) -> Known<Config> {
-    Known::read(settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
+    Known::read(
+        settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+    )
 }
 
 fn ids(ids: &[i32]) -> Vec<NodeId> {
@@ -21,14 +25,21 @@ fn assessed(cluster: &Inventory) -> Assessment {
 }
 
 fn topic(name: &str, min_isr: &str, partitions: &[&[i32]]) -> Topic {
-    let partitions = Known::read(partitions.iter().map(|replicas| Partition::on(ids(replicas))).collect());
-    Topic { name: name.to_owned(), config: config(&[("min.insync.replicas", min_isr)]), partitions, ..Topic::default() }
+    let partitions =
+        Known::read(partitions.iter().map(|replicas| Partition::on(ids(replicas))).collect());
+    Topic {
+        name: name.to_owned(),
+        config: config(&[("min.insync.replicas", min_isr)]),
+        partitions,
+        ..Topic::default()
+    }
 }
 
 /// Brokers 1 and 4 are in zone a, 2 and 5 in b, and 3 and 6 in c. Each zone has a controller.
 fn three_zones(topics: Vec<Topic>) -> Inventory {
     let rack = |id: i32| Some(Known::read(["a", "b", "c"][(id as usize - 1) % 3].to_owned()));
-    let node = |id: i32| Node { rack: rack(id), state: Known::read(State::Up), ..Node::new(id.into()) };
+    let node =
+        |id: i32| Node { rack: rack(id), state: Known::read(State::Up), ..Node::new(id.into()) };
     let [brokers, controllers] = [1..=6, 7..=9].map(|ids| Known::read(ids.map(node).collect()));
     Inventory {
         kafka: Known::read("4.4".to_owned()),
@@ -41,7 +52,8 @@ fn three_zones(topics: Vec<Topic>) -> Inventory {
 
 /// The verdict of each topic in one incident.
 fn verdicts(cluster: &Inventory, incident: &str) -> Vec<Verdict> {
-    let incidents = Vec::from_iter(incidents::all(cluster).0.into_iter().filter(|it| it.name == incident));
+    let incidents =
+        Vec::from_iter(incidents::all(cluster).0.into_iter().filter(|it| it.name == incident));
     let cells = Bench::new(IN_TURN, 1).cells(cluster, &incidents).expect("it can be simulated");
     cells.iter().map(|cells| cells[0].outcome.verdict()).collect()
 }
@@ -59,40 +71,52 @@ fn mixed() -> Inventory {
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_partition_of_each_class_gives_the_same_answers_as_the_whole_cluster() {
     let cluster = mixed();
-    assert_eq!(verdicts(&cluster, "zone-a"), [Verdict::Safe, Verdict::Stops, Verdict::Stops, Verdict::Loses]);
+    assert_eq!(
+        verdicts(&cluster, "zone-a"),
+        [Verdict::Safe, Verdict::Stops, Verdict::Stops, Verdict::Loses]
+    );
     // The bench simulates zone c with the classes that it has from the other zones.
     let mut incidents = incidents::all(&cluster).0;
     incidents.retain(|incident| incident.kind == Kind::Zone);
     let mut bench = Bench::new(IN_TURN, 1);
     let cells = bench.cells(&cluster, &incidents).expect("it can be simulated");
     let partitions = || {
-        cluster.topics.iter().map(|topic| (0..topic.partitions.len()).map(|nth| classes::probe(&cluster, topic, nth)))
+        cluster.topics.iter().map(|topic| {
+            (0..topic.partitions.len()).map(|nth| classes::probe(&cluster, topic, nth))
+        })
     };
     let probes = Vec::from_iter(partitions().flatten());
     assert!(bench.classes() < probes.len() * incidents.len() / 2, "{} classes", bench.classes());
     for (nth, incident) in incidents.iter().enumerate().skip(2) {
         let play = Play::new(&cluster, incident, &probes);
-        let whole = faultline_scenario::parse("whole", "", &play.with_probes(&probes)).expect("it is valid");
+        let whole = faultline_scenario::parse("whole", "", &play.with_probes(&probes))
+            .expect("it is valid");
         let outcomes = Outcome::all(&run_one(&whole, 0, 7), &play);
         for (probes, cells) in partitions().zip(&cells) {
-            let verdicts =
-                Vec::from_iter(probes.map(|probe| outcomes[&Name::of(&format!("{}-0", probe.name))].verdict()));
+            let verdicts = Vec::from_iter(
+                probes.map(|probe| outcomes[&Name::of(&format!("{}-0", probe.name))].verdict()),
+            );
             let harmed = verdicts.iter().filter(|verdict| **verdict != Verdict::Safe).count();
-            assert_eq!((verdicts.into_iter().max(), harmed), (Some(cells[nth].outcome.verdict()), cells[nth].harmed));
+            assert_eq!(
+                (verdicts.into_iter().max(), harmed),
+                (Some(cells[nth].outcome.verdict()), cells[nth].harmed)
+            );
         }
     }
 }
 
 #[test]
 fn two_replicas_lose_where_three_only_stop() {
-    let cluster = three_zones(vec![topic("two", "1", &[&[1, 2]]), topic("three", "2", &[&[1, 2, 3]])]);
+    let cluster =
+        three_zones(vec![topic("two", "1", &[&[1, 2]]), topic("three", "2", &[&[1, 2, 3]])]);
     assert_eq!(verdicts(&cluster, "two-brokers"), [Verdict::Loses, Verdict::Stops]);
     assert_eq!(verdicts(&cluster, "last-replica"), [Verdict::Loses, Verdict::Stops]);
 }
 
 #[test]
 fn an_unclean_election_loses_where_a_clean_one_waits() {
-    let mut cluster = three_zones(vec![topic("clean", "2", &[&[1, 2, 3]]), topic("unclean", "2", &[&[1, 2, 3]])]);
+    let mut cluster =
+        three_zones(vec![topic("clean", "2", &[&[1, 2, 3]]), topic("unclean", "2", &[&[1, 2, 3]])]);
     cluster.topics[1].config.extend(config(&[("unclean.leader.election.enable", "true")]).value);
     assert_eq!(verdicts(&cluster, "last-replica"), [Verdict::Stops, Verdict::Loses]);
 }
@@ -101,7 +125,9 @@ fn an_unclean_election_loses_where_a_clean_one_waits() {
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_producer_that_is_stuck_on_two_dead_machines_is_no_stop_of_the_topic() {
     let cluster = three_zones(vec![topic("lenient", "1", &[&[1, 2, 3]])]);
-    let incidents = Vec::from_iter(incidents::all(&cluster).0.into_iter().filter(|it| it.kind == Kind::TwoBrokers));
+    let incidents = Vec::from_iter(
+        incidents::all(&cluster).0.into_iter().filter(|it| it.kind == Kind::TwoBrokers),
+    );
     let cells = Bench::new(IN_TURN, 6).cells(&cluster, &incidents).expect("it can be simulated");
     assert_eq!(cells[0][0].outcome.verdict(), Verdict::Safe);
 }
@@ -111,7 +137,10 @@ fn a_producer_that_is_stuck_on_two_dead_machines_is_no_stop_of_the_topic() {
 fn a_zone_with_most_controllers_stops_a_good_topic() {
     let mut cluster = three_zones(vec![topic("good", "2", &[&[2, 3, 1]])]);
     cluster.controllers[1].rack = Some(Known::read("a".to_owned()));
-    assert_eq!([verdicts(&cluster, "zone-a"), verdicts(&cluster, "zone-b")], [[Verdict::Stops], [Verdict::Safe]]);
+    assert_eq!(
+        [verdicts(&cluster, "zone-a"), verdicts(&cluster, "zone-b")],
+        [[Verdict::Stops], [Verdict::Safe]]
+    );
 }
 
 #[test]
@@ -127,7 +156,8 @@ fn a_short_isr_and_the_producers_acks_count() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_restart_on_ephemeral_storage_empties_the_disk() {
-    let mut cluster = three_zones(vec![topic("one", "1", &[&[1]]), topic("good", "2", &[&[1, 2, 3]])]);
+    let mut cluster =
+        three_zones(vec![topic("one", "1", &[&[1]]), topic("good", "2", &[&[1, 2, 3]])]);
     assert_eq!(verdicts(&cluster, "restart"), [Verdict::Stops, Verdict::Safe]);
     cluster.brokers[1].is_ephemeral = true;
     assert_eq!(verdicts(&cluster, "restart"), [Verdict::Stops, Verdict::Safe]);
@@ -142,7 +172,9 @@ fn the_fixes_were_tried_and_come_in_a_safe_order() {
     cluster.topics.push(topic("strict", "3", &[&[1, 2, 3]]));
     let assessment = assessed(&cluster);
     assert!(
-        assessment.sentence.contains("Losing zone a can lose records in 1 topic and stop 4 topics. "),
+        assessment
+            .sentence
+            .contains("Losing zone a can lose records in 1 topic and stop 4 topics. "),
         "{}",
         assessment.sentence
     );
@@ -150,25 +182,47 @@ fn the_fixes_were_tried_and_come_in_a_safe_order() {
         assert_eq!(class.fix.is_none(), class.topics == ["good"], "{class:?}");
         assert!(class.fix.iter().all(|fix| !fix.verdicts.iter().any(is_avoidable)), "{class:?}");
     }
-    let file = |name: &str| &assessment.files.iter().find(|(file, _)| file == name).expect("it is written").1;
-    let steps = ["alter 'strict' min.insync.replicas=2\n", "\nreassign\n", "alter 'one' min.insync.replicas=2\n"];
+    let file = |name: &str| {
+        &assessment.files.iter().find(|(file, _)| file == name).expect("it is written").1
+    };
+    let steps = [
+        "alter 'strict' min.insync.replicas=2\n",
+        "\nreassign\n",
+        "alter 'one' min.insync.replicas=2\n",
+    ];
     assert!(steps.map(|step| file("fixes.sh").find(step).expect("it is a step")).is_sorted());
-    assert!(file("reassignment.json").contains(r#""replicas":[1,2,"#) && !file("reassignment.json").contains("good"));
+    assert!(
+        file("reassignment.json").contains(r#""replicas":[1,2,"#)
+            && !file("reassignment.json").contains("good")
+    );
     for (name, text) in assessment.files.iter().filter(|(name, _)| name.ends_with(".toml")) {
-        faultline_scenario::parse(name, name, text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
+        faultline_scenario::parse(name, name, text)
+            .unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
     }
-    let check =
-        |rule: &str| Rule::parse(rule).and_then(|rule| rule.check(&assessment)).map(|check| english(&check.broken_by));
+    let check = |rule: &str| {
+        Rule::parse(rule)
+            .and_then(|rule| rule.check(&assessment))
+            .map(|check| english(&check.broken_by))
+    };
     assert_eq!(check("good survives any zone"), Ok(Vec::new()));
     assert_eq!(check("two loses nothing in any zone"), Ok(Vec::new()));
     assert_eq!(check("tw* survives zone-b"), Ok(vec!["two stops in zone-b.".to_owned()]));
-    assert!(check("good survives a split").is_ok_and(|broken| broken[0].starts_with("It cannot be checked")));
-    assert!(["god survives any zone", "good survives any zoo", "good is fine"].iter().all(|rule| check(rule).is_err()));
+    assert!(
+        check("good survives a split")
+            .is_ok_and(|broken| broken[0].starts_with("It cannot be checked"))
+    );
+    assert!(
+        ["god survives any zone", "good survives any zoo", "good is fine"]
+            .iter()
+            .all(|rule| check(rule).is_err())
+    );
 }
 
 #[test]
 fn no_script_changes_a_topic_that_is_degraded_or_assumed() {
-    let obstacle = |it: &Inventory| script::obstacle(it, &it.topics[0], &Proposal::of(it, |_| true).cluster.topics[0]);
+    let obstacle = |it: &Inventory| {
+        script::obstacle(it, &it.topics[0], &Proposal::of(it, |_| true).cluster.topics[0])
+    };
     let mut cluster = three_zones(vec![topic("two", "1", &[&[1, 2]])]);
     assert_eq!(obstacle(&cluster), None);
     cluster.topics[0].partitions[0].isr.pop();
@@ -225,10 +279,14 @@ fn nothing_is_called_safe_on_zones_that_are_unknown_or_assumed() {
     let mut cluster = small(vec![topic("good", "2", &[&[1, 2, 3]])]);
     let mut assessment = assessed(&cluster);
     let plain = check("good survives any zone", &assessment);
-    assert_eq!((assessment.standing, plain.broken_by, plain.limits), (Standing::Safe, Vec::new(), Vec::new()));
+    assert_eq!(
+        (assessment.standing, plain.broken_by, plain.limits),
+        (Standing::Safe, Vec::new(), Vec::new())
+    );
     for (is_broker, hint) in [(false, "Add 7=ZONE to"), (true, "--racks 1=ZONE,2=ZONE")] {
         let Inventory { brokers, controllers, .. } = &mut assessment.inventory;
-        (if is_broker { brokers } else { controllers })[0].rack = Some(Known::assumed("a".to_owned()));
+        (if is_broker { brokers } else { controllers })[0].rack =
+            Some(Known::assumed("a".to_owned()));
         assert_eq!(assessment.judge(), Standing::PartlyChecked);
         assert!(check("good survives any zone", &assessment).broken_by[0].contains(hint));
         assert!(check("good survives any broker", &assessment).broken_by.is_empty());
@@ -239,7 +297,10 @@ fn nothing_is_called_safe_on_zones_that_are_unknown_or_assumed() {
     let mut assessment = assessed(&cluster);
     assessment.policy = vec![check("good survives any zone", &assessment)];
     let junit = assessment.junit().expect("it can be written");
-    assert!(!assessment.fails() && junit.contains("stops in zone-b. While it stops, groups"), "{junit}");
+    assert!(
+        !assessment.fails() && junit.contains("stops in zone-b. While it stops, groups"),
+        "{junit}"
+    );
     assert!(junit.contains("assumes the placement"), "{junit}");
 }
 
@@ -262,14 +323,28 @@ fn a_topic_that_takes_no_writes_is_in_the_headline_and_passes_no_rule() {
     assert_eq!(verdicts(&cluster, "zone-b"), [Verdict::Safe, Verdict::Stops]);
     cluster.kafka.value = "3.6".to_owned();
     let assessment = assessed(&cluster);
-    assert!(assessment.sentence.starts_with("Writes to short and offline fail even without an incident."));
+    assert!(
+        assessment
+            .sentence
+            .starts_with("Writes to short and offline fail even without an incident.")
+    );
     let broken_by = |rule: &str| english(&check(rule, &assessment).broken_by);
-    assert_eq!(broken_by("short survives zone-b"), ["short rejects writes even without an incident."]);
-    assert_eq!(broken_by("offline loses nothing in any disk"), ["offline loses records in disk-1."]);
+    assert_eq!(
+        broken_by("short survives zone-b"),
+        ["short rejects writes even without an incident."]
+    );
+    assert_eq!(
+        broken_by("offline loses nothing in any disk"),
+        ["offline loses records in disk-1."]
+    );
     assert!(broken_by("offline loses nothing in disk-2")[0].starts_with("It cannot be checked"));
     assert!(broken_by("short loses nothing in disk-1")[0].starts_with("It cannot be checked"));
-    let short = assessment.classes.iter().find(|class| class.topics == ["short"]).expect("it is a class");
-    assert!(short.lost_ms.is_empty() && short.watch.is_some(), "a topic without acknowledged writes loses none");
+    let short =
+        assessment.classes.iter().find(|class| class.topics == ["short"]).expect("it is a class");
+    assert!(
+        short.lost_ms.is_empty() && short.watch.is_some(),
+        "a topic without acknowledged writes loses none"
+    );
 }
 
 #[test]
@@ -298,13 +373,15 @@ fn a_group_is_named_by_where_it_stands_in_the_log() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_team_decides_only_for_its_topics_and_the_report_names_its_file_and_the_zone() {
-    let mut cluster = small(["clicks", "orders"].map(|name| topic(name, "2", &[&[1, 2, 3]])).to_vec());
+    let mut cluster =
+        small(["clicks", "orders"].map(|name| topic(name, "2", &[&[1, 2, 3]])).to_vec());
     let producers = Inventory { producer: config(&[("acks", "1")]), ..Inventory::default() };
     let (pattern, file) = ("cl*".to_owned(), "web.properties".to_owned());
     cluster.teams.push(Team { pattern, file, topics: ["clicks".to_owned()].into(), producers });
     cluster.producer.origin = Origin::Assumed;
     let assessment = assessed(&cluster);
-    let results = Vec::from_iter(assessment.topics.iter().map(|it| (it.acks, it.incidents["zone-a"])));
+    let results =
+        Vec::from_iter(assessment.topics.iter().map(|it| (it.acks, it.incidents["zone-a"])));
     assert_eq!(results, [("1", Verdict::Loses), ("all", Verdict::Safe)]);
     let text = assessment.markdown(&View::default());
     for said in [
@@ -315,14 +392,21 @@ fn a_team_decides_only_for_its_topics_and_the_report_names_its_file_and_the_zone
         assert!(text.contains(said), "{text}");
     }
     assert_eq!(&*assessment.classes[0].clause(Kind::Zone, Verdict::Loses), "zone a loses power");
-    let limits = ["clicks survives zone-b", "orders survives zone-b"].map(|rule| check(rule, &assessment).limits.len());
+    let limits = ["clicks survives zone-b", "orders survives zone-b"]
+        .map(|rule| check(rule, &assessment).limits.len());
     assert_eq!(limits, [0, 1], "only the acks of orders is assumed");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_headline_leads_with_the_most_losses_and_counts_a_topic_that_also_stops() {
-    let placed = [("fast", &[1, 2, 3][..]), ("one", &[1]), ("other", &[2]), ("good", &[1, 2, 3]), ("fine", &[1, 2, 3])];
+    let placed = [
+        ("fast", &[1, 2, 3][..]),
+        ("one", &[1]),
+        ("other", &[2]),
+        ("good", &[1, 2, 3]),
+        ("fine", &[1, 2, 3]),
+    ];
     let mut cluster = small(placed.map(|(name, replicas)| topic(name, "2", &[replicas])).to_vec());
     let (producer, acks_place) = (config(&[("acks", "1")]), Some("app.yml (line 9)".to_owned()));
     let producers = Inventory { producer, acks_place, ..Inventory::default() };
@@ -330,12 +414,14 @@ fn the_headline_leads_with_the_most_losses_and_counts_a_topic_that_also_stops() 
     let assessment = assessed(&cluster);
     assert_eq!(
         &*assessment.sentence,
-        "One broker's failure can lose records in 3 topics and stop 2 topics. Losing zone a can lose records in 2 \
-         topics and stop 1 topic. A rolling restart can lose records in 1 topic and stop 2 topics. Of the 5 topics, 2 \
-         survive any single zone."
+        "One broker's failure can lose records in 3 topics and stop 2 topics. Losing zone a can \
+         lose records in 2 topics and stop 1 topic. A rolling restart can lose records in 1 topic \
+         and stop 2 topics. Of the 5 topics, 2 survive any single zone."
     );
     let page = assessment.page(&View::default(), &Default::default()).expect("it renders");
-    for said in ["2 topics (good and fine)", "no change is proposed", "Set acks=all in app.yml (line 9)"] {
+    for said in
+        ["2 topics (good and fine)", "no change is proposed", "Set acks=all in app.yml (line 9)"]
+    {
         assert!(page.contains(said), "{said}");
     }
 }
@@ -346,19 +432,27 @@ fn a_label_of_the_chart_wraps_and_the_headline_names_a_zone_with_most_controller
     let mut cluster = small(vec![topic("good", "2", &[&[1, 2, 3]])]);
     cluster.controllers[1].rack = Some(Known::read("a".to_owned()));
     let mut assessment = assessed(&cluster);
-    assert!(assessment.sentence.contains("Zone a has 2 of the 3 controllers"), "{}", assessment.sentence);
+    assert!(
+        assessment.sentence.contains("Zone a has 2 of the 3 controllers"),
+        "{}",
+        assessment.sentence
+    );
     let changes = assessment.classes[0].fix.as_ref().map(|fix| Text::joined(&fix.changes));
     assert_eq!(changes.as_deref(), Some("Move 1 of the controllers out of zone a."));
-    assessment.classes[0].settings = Text::verbatim("3 replicas, min ISR 2, unclean, badly spread, degraded, acks=0");
+    assessment.classes[0].settings =
+        Text::verbatim("3 replicas, min ISR 2, unclean, badly spread, degraded, acks=0");
     assert!(assessment.picture().html().contains("acks=0"));
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn brokers_without_racks_get_advice_and_no_pass_on_an_assumed_placement() {
-    let cluster = Inventory { lacks_racks: true, ..three_zones(vec![topic("good", "2", &[&[1, 2, 3]])]) };
+    let cluster =
+        Inventory { lacks_racks: true, ..three_zones(vec![topic("good", "2", &[&[1, 2, 3]])]) };
     let mut assessment = assessed(&cluster);
-    assert!(assessment.sentence.starts_with("The topic good survives any single zone. Set broker.rack"));
+    assert!(
+        assessment.sentence.starts_with("The topic good survives any single zone. Set broker.rack")
+    );
     let given = check("good survives any zone", &assessment);
     assert!(given.broken_by.is_empty() && given.limits[0].contains("broker.rack"));
     assessment.inventory.topics[0].partitions.origin = Origin::Assumed;
@@ -375,8 +469,11 @@ fn the_script_leaves_a_managed_topic_to_its_resource() {
         assert_eq!(plan.contains("managed"), !has_cruise_control);
     }
     let script = script::files(&cluster, &Proposal::of(&cluster, |_| true), &[0, 1]).remove(0).1;
-    let steps = Vec::from_iter(script.lines().filter(|line| line.starts_with("edit '") || line.starts_with("alter '")));
-    let edits = ["edit 'its-name' spec.replicas=3", "edit 'its-name' spec.config.min.insync.replicas=2"];
+    let steps = Vec::from_iter(
+        script.lines().filter(|line| line.starts_with("edit '") || line.starts_with("alter '")),
+    );
+    let edits =
+        ["edit 'its-name' spec.replicas=3", "edit 'its-name' spec.config.min.insync.replicas=2"];
     assert_eq!(steps, [edits[0], edits[1], "alter 'plain' min.insync.replicas=2"]);
 }
 
@@ -387,23 +484,32 @@ fn a_scenario_to_watch_has_the_real_replicas_and_hits_them() {
     for kind in [Kind::Restart, Kind::TwoBrokers, Kind::LastReplica] {
         let mut cluster = cluster.clone();
         cluster.producer = config(&[("acks", if kind == Kind::Restart { "1" } else { "all" })]);
-        let incidents = Vec::from_iter(incidents::all(&cluster).0.into_iter().filter(|it| it.kind == kind));
-        let cells = Bench::new(IN_TURN, 1).cells(&cluster, &incidents).expect("it can be simulated");
+        let incidents =
+            Vec::from_iter(incidents::all(&cluster).0.into_iter().filter(|it| it.kind == kind));
+        let cells =
+            Bench::new(IN_TURN, 1).cells(&cluster, &incidents).expect("it can be simulated");
         let (_, text) = watch(&Survey { cluster, incidents, cells }, 0).expect("it shows the loss");
-        let hit = BTreeSet::from_iter(text.lines().filter_map(|line| line.strip_prefix("target = ")));
-        assert!(text.contains("replicas = [[5, 3]]") && hit == ["\"broker(3)\"", "\"broker(5)\""].into(), "{text}");
+        let hit =
+            BTreeSet::from_iter(text.lines().filter_map(|line| line.strip_prefix("target = ")));
+        assert!(
+            text.contains("replicas = [[5, 3]]")
+                && hit == ["\"broker(3)\"", "\"broker(5)\""].into(),
+            "{text}"
+        );
     }
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_rule_cannot_be_checked_on_a_drifted_topic_or_with_the_acks_of_an_old_producer() {
-    let cluster = three_zones(["good", "other"].map(|name| topic(name, "2", &[&[1, 2, 3]])).to_vec());
+    let cluster =
+        three_zones(["good", "other"].map(|name| topic(name, "2", &[&[1, 2, 3]])).to_vec());
     let mut assessment = assessed(&cluster);
     assessment.inventory.topics[1].has_drifted = true;
     assert!(check("good survives any zone", &assessment).broken_by.is_empty());
     assert!(
-        check("other survives any zone", &assessment).broken_by[0].contains("differs from the KafkaTopic of other")
+        check("other survives any zone", &assessment).broken_by[0]
+            .contains("differs from the KafkaTopic of other")
     );
     assessment.inventory.may_have_old_acks = true;
     assert!(check("good survives any zone", &assessment).broken_by[0].contains("Set acks=all"));

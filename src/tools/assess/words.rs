@@ -1,4 +1,5 @@
-//! Words an assessment through the table of `faultline-statement`, whose messages for it begin with `assess-`.
+//! Words an assessment through the table of `faultline-statement`, whose messages for it begin with
+//! `assess-`.
 
 use std::fmt;
 
@@ -23,12 +24,16 @@ impl Text {
 
     pub(super) fn paragraph(sentences: impl IntoIterator<Item = Text>) -> Text {
         let sentences = Vec::from_iter(sentences);
-        Text::new(|language| language.paragraph(sentences.iter().map(|it| it.get(language).to_owned())))
+        Text::new(|language| {
+            language.paragraph(sentences.iter().map(|it| it.get(language).to_owned()))
+        })
     }
 
     pub(super) fn joined(parts: &[Text]) -> Text {
         let comma = say!("comma");
-        Text::new(|language| Vec::from_iter(parts.iter().map(|it| it.get(language))).join(comma.get(language)))
+        Text::new(|language| {
+            Vec::from_iter(parts.iter().map(|it| it.get(language))).join(comma.get(language))
+        })
     }
 
     pub fn get(&self, language: Language) -> &str {
@@ -56,7 +61,8 @@ impl Serialize for Text {
     }
 }
 
-/// `say!("name", field = value, other)` words a message. A field without a value is the variable of that name.
+/// `say!("name", field = value, other)` words a message. A field without a value is the variable of
+/// that name.
 macro_rules! say {
     ($message:literal $(, $field:ident $(= $value:expr)?)* $(,)?) => {{
         $($(let $field = &$value;)?)*
@@ -137,7 +143,9 @@ pub(super) fn some<T: Field>(items: impl IntoIterator<Item = T>, most: usize) ->
 
 /// A setting's time in the largest unit that divides it, such as `7 days`.
 pub(super) fn period(ms: u64) -> Text {
-    let units = [("days", 86_400_000), ("hours", 3_600_000), ("minutes", 60_000), ("seconds", 1_000)];
-    let (unit, size) = units.into_iter().find(|(_, size)| ms > 0 && ms.is_multiple_of(*size)).unwrap_or(("ms", 1));
+    let units =
+        [("days", 86_400_000), ("hours", 3_600_000), ("minutes", 60_000), ("seconds", 1_000)];
+    let (unit, size) =
+        units.into_iter().find(|(_, size)| ms > 0 && ms.is_multiple_of(*size)).unwrap_or(("ms", 1));
     say!("period", unit, number = ms / size)
 }

@@ -14,7 +14,12 @@ use faultline_report::page::{self, Origin, quote};
 pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     let (rules, per_year) = (rules(args)?, frequencies(&args.per_year)?);
     let baseline = args.baseline.as_deref().map(baseline).transpose()?;
-    let node = args.restart.as_deref().map(str::parse).transpose().map_err(|why| anyhow!("--restart: {why}"))?;
+    let node = args
+        .restart
+        .as_deref()
+        .map(str::parse)
+        .transpose()
+        .map_err(|why| anyhow!("--restart: {why}"))?;
     let inventory = inventory(args)?;
     if let Some(node) = node {
         return restart(&Restarts::of(&inventory).only(node), args.format);
@@ -28,8 +33,11 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
             return Ok(Exit::Broken);
         }
     };
-    assessment.policy =
-        rules.iter().map(|rule| rule.check(&assessment)).collect::<Result<_, _>>().map_err(|it| anyhow!(it))?;
+    assessment.policy = rules
+        .iter()
+        .map(|rule| rule.check(&assessment))
+        .collect::<Result<_, _>>()
+        .map_err(|it| anyhow!(it))?;
     assessment.comparison = baseline.map(|baseline| baseline.compare(&assessment));
     let view = View {
         directory: args.out.display().to_string(),
@@ -37,9 +45,12 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
         is_verbose: args.verbose,
         language: stdout_look().language,
     };
-    write(args, &assessment, &view).with_context(|| format!("cannot write to {}", args.out.display()))?;
+    write(args, &assessment, &view)
+        .with_context(|| format!("cannot write to {}", args.out.display()))?;
     print(&match args.format {
-        Format::Human | Format::Markdown if let Some(changes) = assessment.changes(&view) => changes,
+        Format::Human | Format::Markdown if let Some(changes) = assessment.changes(&view) => {
+            changes
+        }
         Format::Human => assessment.text(stdout_look(), &view),
         Format::Markdown => assessment.markdown(&view),
         Format::Json => to_json(&assessment)?,
@@ -69,7 +80,12 @@ fn restart(restarts: &Restarts, format: Format) -> anyhow::Result<Exit> {
 }
 
 fn baseline(path: &Path) -> anyhow::Result<Baseline> {
-    let hint = || format!("--baseline {} is no report.json that `faultline assess` has written", path.display());
+    let hint = || {
+        format!(
+            "--baseline {} is no report.json that `faultline assess` has written",
+            path.display()
+        )
+    };
     serde_json::from_str(&read(path)?).with_context(hint)
 }
 
@@ -82,7 +98,12 @@ fn inventory(args: &AssessArgs) -> anyhow::Result<Inventory> {
         files: [&args.files[..], &args.properties[..]].concat(),
         consumer: args.consumer.clone(),
         client: args.client,
-        racks: args.racks.as_deref().map(faultline_inventory::parse_racks).transpose()?.unwrap_or_default(),
+        racks: args
+            .racks
+            .as_deref()
+            .map(faultline_inventory::parse_racks)
+            .transpose()?
+            .unwrap_or_default(),
         kafka: args.kafka.clone(),
         ..Inputs::default()
     };
@@ -90,12 +111,19 @@ fn inventory(args: &AssessArgs) -> anyhow::Result<Inventory> {
         if let Some((pattern, file)) = text.split_once('=').filter(|_| !Path::new(text).exists()) {
             inputs.teams.push((pattern.to_owned(), file.into()));
         } else if let Some(first) = inputs.producer.replace(text.into()) {
-            bail!("--producer {} and {text} are both for all topics. Write one as PATTERN=FILE", first.display());
+            bail!(
+                "--producer {} and {text} are both for all topics. Write one as PATTERN=FILE",
+                first.display()
+            );
         }
     }
     if let Some(server) = &args.bootstrap_server {
-        let config =
-            args.command_config.as_deref().map(faultline_inventory::command_config).transpose()?.unwrap_or_default();
+        let config = args
+            .command_config
+            .as_deref()
+            .map(faultline_inventory::command_config)
+            .transpose()?
+            .unwrap_or_default();
         let live = faultline_inventory::live::read(server, &config)?;
         if args.restart.is_none() {
             let (file, json) = (args.out.join("snapshot.json"), to_json(&live)?);
@@ -116,7 +144,10 @@ fn rules(args: &AssessArgs) -> anyhow::Result<Vec<Rule>> {
     if let Some(file) = &args.policy {
         for (number, line) in (1..).zip(read(file)?.lines().map(str::trim)) {
             if !line.is_empty() && !line.starts_with('#') {
-                rules.push(Rule::parse(line).map_err(|error| anyhow!("{}, line {number}: {error}", file.display()))?);
+                rules.push(
+                    Rule::parse(line)
+                        .map_err(|error| anyhow!("{}, line {number}: {error}", file.display()))?,
+                );
             }
         }
         if rules.is_empty() {
@@ -136,7 +167,9 @@ fn frequencies(texts: &[String]) -> anyhow::Result<BTreeMap<Kind, f64>> {
     texts
         .iter()
         .map(|text| {
-            frequency(text).with_context(|| format!("--per-year {text} is not KIND=TIMES; the kinds are {kinds}"))
+            frequency(text).with_context(|| {
+                format!("--per-year {text} is not KIND=TIMES; the kinds are {kinds}")
+            })
         })
         .collect()
 }
@@ -158,13 +191,20 @@ fn origin(args: &AssessArgs) -> Origin {
     ];
     let options = args.producer.iter().map(|text| ("producer", Some(text.clone()))).chain(options);
     let options = options.chain(args.require.iter().map(|rule| ("require", Some(rule.clone()))));
-    let options = options.filter_map(|(option, value)| Some(format!(" --{option} {}", quote(&value?))));
-    let words: String = files.iter().map(|file| format!(" {}", quote(file))).chain(options).collect();
-    let others = args.producer.iter().cloned().chain(args.consumer.iter().chain(&args.policy).map(name));
+    let options =
+        options.filter_map(|(option, value)| Some(format!(" --{option} {}", quote(&value?))));
+    let words: String =
+        files.iter().map(|file| format!(" {}", quote(file))).chain(options).collect();
+    let others =
+        args.producer.iter().cloned().chain(args.consumer.iter().chain(&args.policy).map(name));
     let live = args.bootstrap_server.iter().map(|server| format!("the cluster at {server}"));
     let inputs = Vec::from_iter(live.chain(files).chain(others));
     Origin {
-        input: if inputs.is_empty() { "no file, so every setting is assumed".to_owned() } else { inputs.join(", ") },
+        input: if inputs.is_empty() {
+            "no file, so every setting is assumed".to_owned()
+        } else {
+            inputs.join(", ")
+        },
         seeds: Some(page::seeds(1, args.seeds)),
         command: Some(format!("faultline assess{words}")),
         neighbours: None,
@@ -175,7 +215,12 @@ fn write(args: &AssessArgs, assessment: &Assessment, view: &View) -> anyhow::Res
     fs::create_dir_all(args.out.join("runs"))?;
     // The fixes of an earlier assessment must not be taken for those of this one.
     for stale in ["fixes.sh", "reassignment.json"].map(|name| args.out.join(name)) {
-        if stale.exists() && !args.files.iter().any(|input| input.canonicalize().ok() == stale.canonicalize().ok()) {
+        if stale.exists()
+            && !args
+                .files
+                .iter()
+                .any(|input| input.canonicalize().ok() == stale.canonicalize().ok())
+        {
             fs::remove_file(stale)?;
         }
     }
@@ -184,11 +229,16 @@ fn write(args: &AssessArgs, assessment: &Assessment, view: &View) -> anyhow::Res
         ("report.md", assessment.markdown(view)),
         ("report.html", assessment.page(view, &origin(args))?),
     ];
-    for (name, text) in assessment.files.iter().cloned().chain(reports.map(|(name, text)| (name.to_owned(), text))) {
+    for (name, text) in
+        assessment.files.iter().cloned().chain(reports.map(|(name, text)| (name.to_owned(), text)))
+    {
         fs::write(args.out.join(&name), text)?;
         #[cfg(unix)]
         if name == "fixes.sh" {
-            fs::set_permissions(args.out.join(name), std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+            fs::set_permissions(
+                args.out.join(name),
+                std::os::unix::fs::PermissionsExt::from_mode(0o755),
+            )?;
         }
     }
     Ok(assessment.picture().save(&args.out, "topics", args.png)?)

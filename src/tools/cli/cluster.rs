@@ -74,8 +74,10 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Connects to the cluster, and waits a few seconds for a broker to listen.
     pub fn connect(to: &Connection) -> Result<Cluster, RequestError> {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime does not start")?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .context("the runtime does not start")?;
         let mut bootstrap = to.bootstrap_server.clone();
         let Some(first) = runtime.block_on(listening(&bootstrap)) else {
             return Err(RequestError::NotReady(format!(
@@ -85,7 +87,8 @@ impl Cluster {
         };
         bootstrap.swap(0, first);
         // Nothing is written; a world has a disk.
-        let world = World::Real(RealWorld::new(std::env::temp_dir()).context("the temporary directory")?);
+        let world =
+            World::Real(RealWorld::new(std::env::temp_dir()).context("the temporary directory")?);
         let timeout = Duration::from_secs(to.timeout);
         let deadline = world.now() + timeout;
         Ok(Cluster { runtime, world, bootstrap, timeout, deadline, format: to.format })
@@ -102,11 +105,16 @@ impl Cluster {
 
     fn timed_out(&self) -> RequestError {
         let (brokers, timeout) = (list(&self.bootstrap), self.timeout.as_secs());
-        RequestError::NotReady(format!("no response from {brokers} within {timeout} s: is a broker running there?"))
+        RequestError::NotReady(format!(
+            "no response from {brokers} within {timeout} s: is a broker running there?"
+        ))
     }
 
     /// Makes one call of the admin client.
-    pub fn call(&self, call: impl FnOnce(&mut Admin, Time, &mut Endpoint)) -> Result<AdminOutcome, RequestError> {
+    pub fn call(
+        &self,
+        call: impl FnOnce(&mut Admin, Time, &mut Endpoint),
+    ) -> Result<AdminOutcome, RequestError> {
         let admin = Admin::new(&self.world, "faultline", self.bootstrap.clone());
         let (world, deadline) = (self.world.clone(), self.deadline);
         let process = OneCall { admin, call: Some(call), world, deadline, outcome: None };
@@ -152,7 +160,9 @@ impl Cluster {
         let process = OneRequest { rpc, world, broker, request, version, deadline, result: None };
         match self.run(process).result.context("the process ended without an outcome")? {
             Ok(reply) => Ok(reply.decode::<R>().context("a response that is not understood")?),
-            Err(RpcError::UnsupportedVersion) => Err(rejected("the cluster is too old", ErrorCode::UnsupportedVersion)),
+            Err(RpcError::UnsupportedVersion) => {
+                Err(rejected("the cluster is too old", ErrorCode::UnsupportedVersion))
+            }
             Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => {
                 let HostPort { host, port } = broker;
                 Err(RequestError::NotReady(format!("no response from {host}:{port}")))
@@ -166,7 +176,8 @@ fn list(brokers: &[HostPort]) -> String {
     brokers.iter().map(HostPort::to_string).join(",")
 }
 
-/// Returns the index of the first broker that accepts a connection. It waits, because a server may still be starting.
+/// Returns the index of the first broker that accepts a connection. It waits, because a server may
+/// still be starting.
 async fn listening(brokers: &[HostPort]) -> Option<usize> {
     const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
     let connect = |HostPort { host, port }: &HostPort| {
@@ -177,7 +188,8 @@ async fn listening(brokers: &[HostPort]) -> Option<usize> {
             }
         })
     };
-    let first = tokio::time::timeout(CONNECT_TIMEOUT, select_all(brokers.iter().map(connect))).await;
+    let first =
+        tokio::time::timeout(CONNECT_TIMEOUT, select_all(brokers.iter().map(connect))).await;
     first.ok().map(|((), position, _)| position)
 }
 
@@ -238,7 +250,10 @@ struct OneRequest<'a, R> {
 
 impl<R> OneRequest<'_, R> {
     fn take(&mut self, completions: Vec<Completion<()>>) {
-        self.result = self.result.take().or(completions.into_iter().next().map(|completion| completion.result));
+        self.result = self
+            .result
+            .take()
+            .or(completions.into_iter().next().map(|completion| completion.result));
     }
 }
 

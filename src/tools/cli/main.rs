@@ -1,7 +1,8 @@
 //! The program `faultline-tools`: `serve`, `assess`, `test`, users' commands and real Kafka.
 //!
-//! `faultline` calls it for these, as git calls its subcommands. It takes the same arguments, and also has the whole
-//! testbed, because any command of the testbed can get a scenario with a user's command.
+//! `faultline` calls it for these, as git calls its subcommands. It takes the same arguments, and
+//! also has the whole testbed, because any command of the testbed can get a scenario with a user's
+//! command.
 
 mod assess;
 mod cluster;

@@ -16,7 +16,10 @@ const WALL_CLOCK_ZERO: i64 = 1_704_067_200_000_000_000;
 
 pub fn simulate(args: &SimulateArgs) -> anyhow::Result<Exit> {
     let directory = std::env::current_dir()?;
-    let files = (!args.keep_files).then(|| Files::copy_of(&directory)).transpose().map_err(|why| anyhow!(why))?;
+    let files = (!args.keep_files)
+        .then(|| Files::copy_of(&directory))
+        .transpose()
+        .map_err(|why| anyhow!(why))?;
     let launch = Launch {
         command: args.command.clone(),
         directory,
@@ -26,20 +29,23 @@ pub fn simulate(args: &SimulateArgs) -> anyhow::Result<Exit> {
         ..Launch::default()
     };
     let printed = |now, line: &str| print(&format!("{:>9} {line}\n", time(now)));
-    let Some((code, now)) = run_to_end(launch, args.limit, printed)? else { return Ok(Exit::Broken) };
+    let Some((code, now)) = run_to_end(launch, args.limit, printed)? else {
+        return Ok(Exit::Broken);
+    };
     inform(&format!("exited with code {code} after {} of simulated time", time(now)));
     Ok(if code == 0 { Exit::AsExpected } else { Exit::Unexpected })
 }
 
-/// Runs this program again on simulated time, with the same arguments, and with `variables` from its environment. It
-/// changes the real files.
+/// Runs this program again on simulated time, with the same arguments, and with `variables` from
+/// its environment. It changes the real files.
 pub fn run_self(seed: u64, variables: &[&str]) -> anyhow::Result<Exit> {
     // The supervisor joins both output streams, so stdout takes the way through a file.
     let stdout = tempfile::NamedTempFile::new()?;
     let redirect = ["sh", "-c", r#"exec "$@" >"$0""#].map(OsString::from);
     let own = [stdout.path().into(), std::env::current_exe()?.into()];
     let command = redirect.into_iter().chain(own).chain(std::env::args_os().skip(1));
-    let environment = variables.iter().filter_map(|key| Some((key.to_string(), std::env::var(key).ok()?)));
+    let environment =
+        variables.iter().filter_map(|key| Some((key.to_string(), std::env::var(key).ok()?)));
     let launch = Launch {
         command: command.map(|word| word.to_string_lossy().into_owned()).collect(),
         directory: std::env::current_dir()?,
@@ -62,16 +68,22 @@ fn time(now: Duration) -> String {
     seconds(now.as_millis() as u64)
 }
 
-/// Returns the exit code and its time. A command that has to be stopped has none, and the user is told why.
+/// Returns the exit code and its time. A command that has to be stopped has none, and the user is
+/// told why.
 fn run_to_end(
     launch: Launch,
     limit_seconds: u32,
     printed: impl Fn(Duration, &str) -> io::Result<()>,
 ) -> anyhow::Result<Option<(i32, Duration)>> {
-    let mut machine = Machine::start(launch).map_err(|why| anyhow!("the command cannot start: {why}"))?;
+    let mut machine =
+        Machine::start(launch).map_err(|why| anyhow!("the command cannot start: {why}"))?;
     let (mut now, mut inputs) = (Duration::ZERO, Vec::new());
     let why = loop {
-        let report = match machine.run(&Turn { now: now.as_nanos() as u64, wall_clock_zero: WALL_CLOCK_ZERO, inputs }) {
+        let report = match machine.run(&Turn {
+            now: now.as_nanos() as u64,
+            wall_clock_zero: WALL_CLOCK_ZERO,
+            inputs,
+        }) {
             Ok(report) => report,
             Err(why) => break why,
         };
@@ -89,7 +101,11 @@ fn run_to_end(
         match report.wake_at.map(Duration::from_nanos) {
             _ if !inputs.is_empty() => {}
             Some(next) if next.as_secs() < limit_seconds.into() => now = next,
-            Some(_) => break format!("it has not ended within {limit_seconds} simulated seconds (--limit)"),
+            Some(_) => {
+                break format!(
+                    "it has not ended within {limit_seconds} simulated seconds (--limit)"
+                );
+            }
             None => break "all its threads wait, and nothing can wake them".to_owned(),
         }
     };

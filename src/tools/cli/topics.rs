@@ -1,4 +1,5 @@
-//! `faultline topics`: create, list, describe, alter and delete topics of a running cluster, as `kafka-topics` does.
+//! `faultline topics`: create, list, describe, alter and delete topics of a running cluster, as
+//! `kafka-topics` does.
 
 use std::collections::BTreeMap;
 
@@ -34,8 +35,17 @@ fn run(verb: Verb) -> Result<(), RequestError> {
             create(&Cluster::connect(&to)?, &topic, if_not_exists)
         }
         Verb::List { to, exclude_internal } => list(&Cluster::connect(&to)?, exclude_internal),
-        Verb::Describe { to, topic, exclude_internal, under_replicated_partitions, unavailable_partitions } => {
-            let only = Only { under_replicated: under_replicated_partitions, unavailable: unavailable_partitions };
+        Verb::Describe {
+            to,
+            topic,
+            exclude_internal,
+            under_replicated_partitions,
+            unavailable_partitions,
+        } => {
+            let only = Only {
+                under_replicated: under_replicated_partitions,
+                unavailable: unavailable_partitions,
+            };
             describe(&Cluster::connect(&to)?, topic.as_deref(), exclude_internal, only)
         }
         Verb::Alter { to, topic, partitions, if_exists } => {
@@ -58,21 +68,35 @@ fn create(cluster: &Cluster, topic: &NewTopic, if_not_exists: bool) -> Result<()
     }
 }
 
-fn alter(cluster: &Cluster, topic: &str, partitions: i32, if_exists: bool) -> Result<(), RequestError> {
+fn alter(
+    cluster: &Cluster,
+    topic: &str,
+    partitions: i32,
+    if_exists: bool,
+) -> Result<(), RequestError> {
     let wanted = BTreeMap::from([(name_of(topic), partitions)]);
     let outcome = cluster.call(move |admin, now, net| {
         admin.create_partitions(now, &wanted, net);
     })?;
-    let AdminOutcome::PartitionsCreated(altered) = outcome else { return Err(unexpected(&outcome)) };
+    let AdminOutcome::PartitionsCreated(altered) = outcome else {
+        return Err(unexpected(&outcome));
+    };
     match altered.into_iter().find_map(|(_, error)| error) {
         Some(ErrorCode::UnknownTopicOrPartition) if if_exists => Ok(()),
         Some(ErrorCode::InvalidPartitions) => {
-            let why =
-                format!("topic `{topic}` has {partitions} partitions or more already, and none can be taken away");
+            let why = format!(
+                "topic `{topic}` has {partitions} partitions or more already, and none can be \
+                 taken away"
+            );
             Err(rejected(&why, ErrorCode::InvalidPartitions))
         }
         Some(error) => Err(rejected(&format!("topic `{topic}` was not altered"), error)),
-        None => done(cluster, "altered", topic, &format!("Topic {topic} has {partitions} partitions.\n")),
+        None => done(
+            cluster,
+            "altered",
+            topic,
+            &format!("Topic {topic} has {partitions} partitions.\n"),
+        ),
     }
 }
 
@@ -102,7 +126,10 @@ fn list(cluster: &Cluster, exclude_internal: bool) -> Result<(), RequestError> {
         .filter_map(|topic| topic.name.as_ref().map(|name| name.as_str()))
         .collect();
     names.sort_unstable();
-    cluster.print(|| names.iter().map(|name| format!("{name}\n")).collect(), &json!({ "topics": names }))
+    cluster.print(
+        || names.iter().map(|name| format!("{name}\n")).collect(),
+        &json!({ "topics": names }),
+    )
 }
 
 /// The filters for partitions. Without a filter, all partitions are shown.
@@ -125,34 +152,54 @@ impl Only {
     }
 }
 
-fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only: Only) -> Result<(), RequestError> {
+fn describe(
+    cluster: &Cluster,
+    topic: Option<&str>,
+    exclude_internal: bool,
+    only: Only,
+) -> Result<(), RequestError> {
     let mut metadata = cluster.metadata(topic.map(name_of))?;
     if let Some(topic) = topic
-        && metadata.topics.iter().any(|found| found.error_code == ErrorCode::UnknownTopicOrPartition.code())
+        && metadata
+            .topics
+            .iter()
+            .any(|found| found.error_code == ErrorCode::UnknownTopicOrPartition.code())
     {
         return Err(RequestError::Rejected(format!("topic `{topic}` does not exist")));
     }
     metadata.topics.retain(|topic| !(exclude_internal && topic.is_internal));
     metadata.topics.sort_by(|a, b| a.name.cmp(&b.name));
-    let names: Vec<TopicName> = metadata.topics.iter().filter_map(|topic| topic.name.clone()).collect();
+    let names: Vec<TopicName> =
+        metadata.topics.iter().filter_map(|topic| topic.name.clone()).collect();
     let configs = if names.is_empty() { BTreeMap::new() } else { configs(cluster, names)? };
-    let mut topics: Vec<Value> = metadata.topics.iter().map(|topic| described(topic, &configs, only)).collect();
+    let mut topics: Vec<Value> =
+        metadata.topics.iter().map(|topic| described(topic, &configs, only)).collect();
     for topic in &mut topics {
         add_eligible(cluster, topic);
     }
-    cluster.print(|| topics.iter().map(|topic| human(topic, only)).collect(), &json!({ "topics": topics }))
+    cluster.print(
+        || topics.iter().map(|topic| human(topic, only)).collect(),
+        &json!({ "topics": topics }),
+    )
 }
 
 /// Adds the eligible leader replicas (KIP-966). A broker before Kafka 3.8 does not report them.
 fn add_eligible(cluster: &Cluster, topic: &mut Value) {
-    let wanted = TopicRequest::default().with_name(name_of(topic["topic"].as_str().unwrap_or_default()));
-    let Ok(response) = cluster.ask(&DescribeTopicPartitionsRequest::default().with_topics(vec![wanted]), 0) else {
+    let wanted =
+        TopicRequest::default().with_name(name_of(topic["topic"].as_str().unwrap_or_default()));
+    let Ok(response) =
+        cluster.ask(&DescribeTopicPartitionsRequest::default().with_topics(vec![wanted]), 0)
+    else {
         return;
     };
     for partition in topic["partitions"].as_array_mut().into_iter().flatten() {
         let mut all = response.topics.iter().flat_map(|topic| &topic.partitions);
-        let Some(found) = all.find(|found| partition["partition"] == found.partition_index) else { continue };
-        for (key, ids) in [("elr", &found.eligible_leader_replicas), ("last-known-elr", &found.last_known_elr)] {
+        let Some(found) = all.find(|found| partition["partition"] == found.partition_index) else {
+            continue;
+        };
+        for (key, ids) in
+            [("elr", &found.eligible_leader_replicas), ("last-known-elr", &found.last_known_elr)]
+        {
             partition[key] = ids.iter().flatten().map(|id| id.0).collect();
         }
     }
@@ -163,7 +210,9 @@ fn described(
     configs: &BTreeMap<String, BTreeMap<String, String>>,
     only: Only,
 ) -> Value {
-    let ids = |ids: &[kafka_protocol::messages::BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
+    let ids = |ids: &[kafka_protocol::messages::BrokerId]| {
+        ids.iter().map(|id| id.0).collect::<Vec<i32>>()
+    };
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
     partitions.sort_by_key(|partition| partition.partition_index);
     let partitions = partitions.into_iter().map(|partition| {
@@ -182,7 +231,8 @@ fn described(
         "topic-id": faultline_log::uuid_text::encode(topic.topic_id),
         "internal": topic.is_internal,
         "partition-count": topic.partitions.len(),
-        "replication-factor": topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
+        "replication-factor": topic.partitions.first()
+            .map_or(0, |partition| partition.replica_nodes.len()),
         "configs": configs.get(name),
         "partitions": partitions.filter(|partition| only.wants(partition)).collect::<Vec<_>>(),
     })
@@ -199,7 +249,8 @@ fn human(topic: &Value, only: Only) -> String {
     let name = text(&topic["topic"]);
     if only.is_everything() {
         let configs = topic["configs"].as_object().into_iter().flatten();
-        let configs: Vec<String> = configs.map(|(key, value)| format!("{key}={}", text(value))).collect();
+        let configs: Vec<String> =
+            configs.map(|(key, value)| format!("{key}={}", text(value))).collect();
         out += &format!(
             "Topic: {name}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}\n",
             text(&topic["topic-id"]),
@@ -209,9 +260,12 @@ fn human(topic: &Value, only: Only) -> String {
         );
     }
     for partition in topic["partitions"].as_array().into_iter().flatten() {
-        let leader = partition["leader"].as_i64().map_or_else(|| "none".to_owned(), |leader| leader.to_string());
+        let leader = partition["leader"]
+            .as_i64()
+            .map_or_else(|| "none".to_owned(), |leader| leader.to_string());
         out += &format!(
-            "\tTopic: {name}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: {}\tLastKnownElr: {}\n",
+            "\tTopic: {name}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: \
+             {}\tLastKnownElr: {}\n",
             partition["partition"],
             list(&partition["replicas"]),
             list(&partition["isr"]),
@@ -230,11 +284,15 @@ fn configs(
     let outcome = cluster.call(move |admin, now, net| {
         admin.describe_configs(now, &topics, net);
     })?;
-    let AdminOutcome::ConfigsDescribed(response) = outcome else { return Err(unexpected(&outcome)) };
+    let AdminOutcome::ConfigsDescribed(response) = outcome else {
+        return Err(unexpected(&outcome));
+    };
     let mut by_topic = BTreeMap::new();
     for result in response.results {
-        let set = result.configs.into_iter().filter(|config| config.config_source != DEFAULT_CONFIG);
-        let set = set.map(|config| (config.name.to_string(), config.value.unwrap_or_default().to_string()));
+        let set =
+            result.configs.into_iter().filter(|config| config.config_source != DEFAULT_CONFIG);
+        let set = set
+            .map(|config| (config.name.to_string(), config.value.unwrap_or_default().to_string()));
         by_topic.insert(result.resource_name.to_string(), set.collect());
     }
     Ok(by_topic)

@@ -1,4 +1,5 @@
-//! Reads the Kafka and ZooKeeper services of a Compose file, for the images of Apache, Confluent and Bitnami.
+//! Reads the Kafka and ZooKeeper services of a Compose file, for the images of Apache, Confluent
+//! and Bitnami.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,27 +10,34 @@ use crate::draft::{Draft, Sign};
 use crate::yaml::Yaml;
 use crate::{Origin, Platform};
 
-const KAFKA_IMAGES: &str = "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka confluent-local";
+const KAFKA_IMAGES: &str =
+    "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka confluent-local";
 
 /// A service with one of these keys is a node of Kafka, whatever its image.
 const IDENTITY: &str = "node.id broker.id process.roles advertised.listeners advertised.host.name";
 
 /// Variables of the images' scripts and of the JVM, as keys. They do not reach `server.properties`.
-const OF_IMAGE: &str = "opts *.opts jmx.* log4j.* tools.log4j.* version kraft.cluster.id enable.kraft client.users \
-    client.passwords *.user *.password certificate.* tls.* zookeeper.protocol zookeeper.tls.* rest.*";
+const OF_IMAGE: &str = "opts *.opts jmx.* log4j.* tools.log4j.* version kraft.cluster.id \
+    enable.kraft client.users client.passwords *.user *.password certificate.* tls.* \
+    zookeeper.protocol zookeeper.tls.* rest.*";
 
-/// Bitnami's image takes only these keys without `CFG_` (`kafka_create_alias_environment_variables`).
-const BITNAMI_ALIASES: &str = "advertised.listeners broker.id node.id controller.quorum.voters process.roles \
-    default.replication.factor delete.topic.enable inter.broker.listener.name listeners listener.security.protocol.map \
-    log.dirs log.flush.interval.* log.message.format.version log.retention.bytes log.retention.hours \
-    log.segment.bytes message.max.bytes num.io.threads num.network.threads num.partitions \
-    num.recovery.threads.per.data.dir offsets.topic.replication.factor socket.* ssl.endpoint.identification.algorithm \
-    transaction.state.log.min.isr transaction.state.log.replication.factor zookeeper.connect \
-    zookeeper.connection.timeout.ms";
+/// Bitnami's image takes only these keys without `CFG_`
+/// (`kafka_create_alias_environment_variables`).
+const BITNAMI_ALIASES: &str = "advertised.listeners broker.id node.id controller.quorum.voters \
+    process.roles default.replication.factor delete.topic.enable inter.broker.listener.name \
+    listeners listener.security.protocol.map log.dirs log.flush.interval.* \
+    log.message.format.version log.retention.bytes log.retention.hours log.segment.bytes \
+    message.max.bytes num.io.threads num.network.threads num.partitions \
+    num.recovery.threads.per.data.dir offsets.topic.replication.factor socket.* \
+    ssl.endpoint.identification.algorithm transaction.state.log.min.isr \
+    transaction.state.log.replication.factor zookeeper.connect zookeeper.connection.timeout.ms";
 
 /// Kafka's sample `server.properties` sets these to 1, and some images start from that file.
-const ONE_IN_SAMPLE: [&str; 3] =
-    ["offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr"];
+const ONE_IN_SAMPLE: [&str; 3] = [
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+    "transaction.state.log.min.isr",
+];
 
 impl Draft {
     pub fn compose(&mut self, services: &Yaml) -> Result<(), Refusal> {
@@ -39,7 +47,9 @@ impl Draft {
             let image = Image::of(service);
             zookeepers += usize::from(image.name.ends_with("zookeeper"));
             let Some(mut entries) = self.node_settings(name, service, &image)? else { continue };
-            let has_id = entries.iter().any(|entry| is_among("node.id broker.id", &entry.key) && entry.value != "-1");
+            let has_id = entries
+                .iter()
+                .any(|entry| is_among("node.id broker.id", &entry.key) && entry.value != "-1");
             if !has_id {
                 // With ZooKeeper, generated ids begin after `reserved.broker.max.id`.
                 entries.push(Entry {
@@ -48,24 +58,42 @@ impl Draft {
                     value: (1001 + ids.len()).to_string(),
                 });
             }
-            let directory = entries.iter().rev().find(|entry| is_among("log.dirs log.dir", &entry.key));
-            let directory = directory.map_or(image.data_directory(), |entry| &entry.value).to_owned();
+            let directory =
+                entries.iter().rev().find(|entry| is_among("log.dirs log.dir", &entry.key));
+            let directory =
+                directory.map_or(image.data_directory(), |entry| &entry.value).to_owned();
             let (id, is_broker) = self.server(format!("the service {name}"), entries)?;
             if !ids.insert(id) {
-                return Err(Refusal::new(service.line, format!("the service {name} has the id of another node")));
+                return Err(Refusal::new(
+                    service.line,
+                    format!("the service {name} has the id of another node"),
+                ));
             }
             brokers.extend(id.filter(|_| is_broker));
-            let holds_data =
-                |(target, _): &(String, bool)| directory.split(',').any(|dir| Path::new(dir).starts_with(target));
-            let is_in_memory =
-                mounts(service).into_iter().filter(holds_data).max().map(|(_, is_in_memory)| is_in_memory);
+            let holds_data = |(target, _): &(String, bool)| {
+                directory.split(',').any(|dir| Path::new(dir).starts_with(target))
+            };
+            let is_in_memory = mounts(service)
+                .into_iter()
+                .filter(holds_data)
+                .max()
+                .map(|(_, is_in_memory)| is_in_memory);
             in_container.extend((is_broker && is_in_memory.is_none()).then_some(name));
-            for node in self.brokers.values_mut().chain(self.controllers.values_mut()).filter(|it| Some(it.id) == id) {
+            for node in self
+                .brokers
+                .values_mut()
+                .chain(self.controllers.values_mut())
+                .filter(|it| Some(it.id) == id)
+            {
                 node.is_ephemeral = is_in_memory == Some(true);
                 node.origin = if has_id { Origin::Read } else { Origin::Assumed };
             }
             if let Some(version) = image.version() {
-                self.versions.insert((Sign::Software, version, format!("the tag of the image {}", image.name)));
+                self.versions.insert((
+                    Sign::Software,
+                    version,
+                    format!("the tag of the image {}", image.name),
+                ));
             }
         }
         if brokers.is_empty() {
@@ -80,44 +108,65 @@ impl Draft {
         if !in_container.is_empty() {
             let names = listed(in_container);
             self.note(format!(
-                "no volume holds the log.dirs of {names}. The data survives a restart, but not a new container."
+                "no volume holds the log.dirs of {names}. The data survives a restart, but not a \
+                 new container."
             ));
         }
         self.close_roster(&self.place.clone(), brokers);
         Ok(())
     }
 
-    /// Returns what the image writes into `server.properties`, or `None` if the service is no node of Kafka.
-    fn node_settings(&mut self, name: &str, service: &Yaml, image: &Image) -> Result<Option<Vec<Entry>>, Refusal> {
+    /// Returns what the image writes into `server.properties`, or `None` if the service is no node
+    /// of Kafka.
+    fn node_settings(
+        &mut self,
+        name: &str,
+        service: &Yaml,
+        image: &Image,
+    ) -> Result<Option<Vec<Entry>>, Refusal> {
         let mut entries = variables(service);
-        let identity =
-            |entry: &Entry| is_among(IDENTITY, entry.key.trim_start_matches("cfg.")) && entry.value != "ignored";
-        let command = ["command", "entrypoint"].map(|key| service.at(key)).into_iter().find(|node| node.exists());
-        let overrides =
-            command.filter(|node| node.values().chain([*node]).any(|word| word.text.contains("--override")));
+        let identity = |entry: &Entry| {
+            is_among(IDENTITY, entry.key.trim_start_matches("cfg.")) && entry.value != "ignored"
+        };
+        let command = ["command", "entrypoint"]
+            .map(|key| service.at(key))
+            .into_iter()
+            .find(|node| node.exists());
+        let overrides = command.filter(|node| {
+            node.values().chain([*node]).any(|word| word.text.contains("--override"))
+        });
         // Kafka's image also runs one-off commands, such as the creation of topics.
-        let runs_kafka = is_among(KAFKA_IMAGES, &image.name) && (command.is_none() || overrides.is_some());
+        let runs_kafka =
+            is_among(KAFKA_IMAGES, &image.name) && (command.is_none() || overrides.is_some());
         if !runs_kafka && !entries.iter().any(identity) {
             return Ok(None);
         }
-        let hidden = ["extends", "env_file"].map(|key| service.at(key)).into_iter().find(|node| node.exists());
+        let hidden = ["extends", "env_file"]
+            .map(|key| service.at(key))
+            .into_iter()
+            .find(|node| node.exists());
         let scaled = ["scale", "deploy/replicas"]
             .map(|key| service.at(key))
             .into_iter()
             .find(|node| node.exists() && node.text != "1");
         if let Some(node) = hidden.or(overrides).or(scaled) {
             let message = format!(
-                "expected {name} to be one node with all settings in `environment`. `docker compose config` \
-                 resolves other files"
+                "expected {name} to be one node with all settings in `environment`. `docker \
+                 compose config` resolves other files"
             );
             return Err(Refusal::new(node.line, message));
         }
-        if mounts(service).iter().any(|(target, _)| is_among("*server.properties /mnt/shared/config*", target)) {
-            self.mounting_service = Some(format!("{}, line {}: {name}", self.place, service.at("volumes").line));
+        if mounts(service)
+            .iter()
+            .any(|(target, _)| is_among("*server.properties /mnt/shared/config*", target))
+        {
+            self.mounting_service =
+                Some(format!("{}, line {}: {name}", self.place, service.at("volumes").line));
         }
         let is_bitnami = image.path.contains("bitnami")
             || !image.is_official() && entries.iter().any(|entry| entry.key.starts_with("cfg."));
-        self.inventory.platform = Platform::Compose { prefix: if is_bitnami { "KAFKA_CFG_" } else { "KAFKA_" } };
+        self.inventory.platform =
+            Platform::Compose { prefix: if is_bitnami { "KAFKA_CFG_" } else { "KAFKA_" } };
         let is_unconfigured = entries.iter().all(|entry| is_among(OF_IMAGE, &entry.key));
         entries.retain(|entry| !is_among(OF_IMAGE, &entry.key));
         // A variable with `CFG_` wins over its alias.
@@ -145,12 +194,14 @@ impl Draft {
         }
         let mut preset = Vec::new();
         // Only the scripts of wurstmeister's image have `KAFKA_CREATE_TOPICS`.
-        let is_wurstmeister =
-            image.path.contains("wurstmeister") || entries.iter().any(|entry| entry.key == "create.topics");
+        let is_wurstmeister = image.path.contains("wurstmeister")
+            || entries.iter().any(|entry| entry.key == "create.topics");
         if is_bitnami || is_wurstmeister || is_unconfigured || image.name == "confluent-local" {
             preset.extend(ONE_IN_SAMPLE.map(|key| (key, "1")));
         } else if !image.is_official() {
-            self.note("the image is unknown, so it is assumed to treat variables as Apache's image does.");
+            self.note(
+                "the image is unknown, so it is assumed to treat variables as Apache's image does.",
+            );
         }
         if is_unconfigured {
             preset.extend([("node.id", "1"), ("process.roles", "broker,controller")]);
@@ -171,7 +222,8 @@ impl Draft {
     }
 }
 
-/// `confluentinc/cp-kafka:7.6.0` has the path `confluentinc/cp-kafka`, the name `cp-kafka` and the tag `7.6.0`.
+/// `confluentinc/cp-kafka:7.6.0` has the path `confluentinc/cp-kafka`, the name `cp-kafka` and the
+/// tag `7.6.0`.
 struct Image {
     path: String,
     name: String,
@@ -182,8 +234,13 @@ impl Image {
     fn of(service: &Yaml) -> Image {
         let whole = with_defaults(&service.at("image").text, ":-");
         let whole = whole.split('@').next().unwrap_or_default();
-        let (path, tag) = whole.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((whole, ""));
-        Image { path: path.to_owned(), name: path.rsplit('/').next().unwrap_or(path).to_owned(), tag: tag.to_owned() }
+        let (path, tag) =
+            whole.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((whole, ""));
+        Image {
+            path: path.to_owned(),
+            name: path.rsplit('/').next().unwrap_or(path).to_owned(),
+            tag: tag.to_owned(),
+        }
     }
 
     fn is_confluent(&self) -> bool {
@@ -195,19 +252,29 @@ impl Image {
     }
 
     fn data_directory(&self) -> &'static str {
-        let known = [("bitnami", "/bitnami/kafka/data"), ("cp-", "/var/lib/kafka/data"), ("wurstmeister", "/kafka")];
+        let known = [
+            ("bitnami", "/bitnami/kafka/data"),
+            ("cp-", "/var/lib/kafka/data"),
+            ("wurstmeister", "/kafka"),
+        ];
         known
             .into_iter()
             .find(|(part, _)| self.path.contains(part))
             .map_or("/tmp/kafka-logs", |(_, directory)| directory)
     }
 
-    /// Returns the version of Apache Kafka in the image. The tag of somebody's own image says nothing about it.
+    /// Returns the version of Apache Kafka in the image. The tag of somebody's own image says
+    /// nothing about it.
     fn version(&self) -> Option<String> {
         let tag = match self.tag.split_once('-') {
             // The version of Scala comes first.
             Some((_, kafka)) if self.path.contains("wurstmeister") => kafka,
-            _ if self.is_official() || self.path.contains("bitnami") || self.path.contains("wurstmeister") => &self.tag,
+            _ if self.is_official()
+                || self.path.contains("bitnami")
+                || self.path.contains("wurstmeister") =>
+            {
+                &self.tag
+            }
             _ => return None,
         };
         let mut numbers = tag.split(['.', '-']).map(str::parse::<u8>);
@@ -226,14 +293,24 @@ impl Image {
     }
 }
 
-/// Returns the `KAFKA_*` variables of a service under the names of properties (`KafkaDockerWrapper`).
+/// Returns the `KAFKA_*` variables of a service under the names of properties
+/// (`KafkaDockerWrapper`).
 fn variables(service: &Yaml) -> Vec<Entry> {
     let entry = |(name, node): &(String, Yaml)| {
         let text = node.text.as_str();
-        let (name, value) =
-            if name.is_empty() { text.split_once('=').unwrap_or((text, "")) } else { (name.as_str(), text) };
-        let key = name.strip_prefix("KAFKA_")?.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
-        // In a list, a variable without `=` has no value, and its name may be the rest of a broken line.
+        let (name, value) = if name.is_empty() {
+            text.split_once('=').unwrap_or((text, ""))
+        } else {
+            (name.as_str(), text)
+        };
+        let key = name
+            .strip_prefix("KAFKA_")?
+            .to_lowercase()
+            .replace('_', ".")
+            .replace("...", "-")
+            .replace("..", "_");
+        // In a list, a variable without `=` has no value, and its name may be the rest of a broken
+        // line.
         let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c));
         is_name.then(|| Entry { line: node.line, key, value: value.trim().to_owned() })
     };
@@ -243,8 +320,10 @@ fn variables(service: &Yaml) -> Vec<Entry> {
 /// Returns the target of each mount, and whether it is in memory.
 fn mounts(service: &Yaml) -> Vec<(String, bool)> {
     let tmpfs = service.at("tmpfs");
-    let in_memory =
-        tmpfs.values().chain([tmpfs]).map(|node| (node.text.split(':').next().unwrap_or_default().to_owned(), true));
+    let in_memory = tmpfs
+        .values()
+        .chain([tmpfs])
+        .map(|node| (node.text.split(':').next().unwrap_or_default().to_owned(), true));
     let volumes = service.at("volumes").values().map(|volume| {
         let short = with_defaults(&volume.text, ":-");
         let target = short.split(':').nth(1).unwrap_or(&short);

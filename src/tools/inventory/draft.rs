@@ -7,7 +7,9 @@ use faultline_config::Scope;
 use faultline_scenario::settings::{self, Entry, Refusal, Sorter, is_among, listed};
 use itertools::Itertools as _;
 
-use crate::{Config, Error, Inventory, Known, Node, NodeId, Origin, Topic, foreign, listing, strimzi, yaml};
+use crate::{
+    Config, Error, Inventory, Known, Node, NodeId, Origin, Topic, foreign, listing, strimzi, yaml,
+};
 
 pub(crate) type Nodes = BTreeMap<NodeId, Node>;
 
@@ -34,12 +36,14 @@ pub(crate) struct Draft {
     pub rackless: BTreeSet<Option<NodeId>>,
     /// Some node is both a broker and a controller.
     pub is_combined: bool,
-    /// The numbers of addresses in `controller.quorum.bootstrap.servers` and of ZooKeeper's servers.
+    /// The numbers of addresses in `controller.quorum.bootstrap.servers` and of ZooKeeper's
+    /// servers.
     pub quorum_size: usize,
     pub zookeepers: usize,
     pub zookeepers_origin: Origin,
     pub is_zookeeper_ephemeral: bool,
-    /// The running nodes that fetch the metadata log without a vote. They are brokers, or else future voters.
+    /// The running nodes that fetch the metadata log without a vote. They are brokers, or else
+    /// future voters.
     pub observers: BTreeSet<NodeId>,
     pub has_all_voters: bool,
     pub has_all_topics: bool,
@@ -49,7 +53,8 @@ pub(crate) struct Draft {
     /// The value that was first stated for each subject, with the input that stated it.
     claims: BTreeMap<String, (String, String)>,
     pub contradiction: Option<String>,
-    /// The date of the file that is being read, and those of the inputs that show the cluster's state.
+    /// The date of the file that is being read, and those of the inputs that show the cluster's
+    /// state.
     pub date: Option<u64>,
     pub state_dates: BTreeSet<u64>,
     /// The settings of each node, with its name for messages.
@@ -72,24 +77,30 @@ pub(crate) enum Sign {
     Protocol,
 }
 
-const EXPECTED: &str = "Give the output of `kafka-topics --describe`, or use --bootstrap-server. Faultline also reads \
-    server.properties, a Compose file, Strimzi's resources and more: see `faultline help operators.md`";
-const CLIENT_HINT: &str = "these are the settings of a client. Give the file with --producer or --consumer";
+const EXPECTED: &str = "Give the output of `kafka-topics --describe`, or use --bootstrap-server. \
+    Faultline also reads server.properties, a Compose file, Strimzi's resources and more: see \
+    `faultline help operators.md`";
+const CLIENT_HINT: &str =
+    "these are the settings of a client. Give the file with --producer or --consumer";
 
 /// `server` reads these keys itself.
-const SHAPE: &str = "broker.rack controller.quorum.voters controller.quorum.bootstrap.servers metadata.log.dir log.dir";
+const SHAPE: &str = "broker.rack controller.quorum.voters controller.quorum.bootstrap.servers \
+     metadata.log.dir log.dir";
 
 impl Draft {
     /// Reads a file of the cluster, or that of a `client`.
     pub fn read_file(&mut self, path: &Path, client: Option<Scope>) -> Result<(), Error> {
         (self.place, self.sorter) = (path.display().to_string(), Sorter::default());
-        let bytes = std::fs::read(path).map_err(|error| Error(format!("{} cannot be read: {error}", self.place)))?;
-        self.date = path.metadata().and_then(|file| file.modified()).ok().and_then(crate::unix_seconds);
+        let bytes = std::fs::read(path)
+            .map_err(|error| Error(format!("{} cannot be read: {error}", self.place)))?;
+        self.date =
+            path.metadata().and_then(|file| file.modified()).ok().and_then(crate::unix_seconds);
         self.inventory.dated = self.inventory.dated.max(self.date);
         // A comment becomes an empty line, so that the other lines keep their numbers.
         let text = String::from_utf8_lossy(&bytes);
         let lines = text.trim_start_matches('\u{feff}').lines();
-        let text = lines.map(|line| if line.trim_start().starts_with('#') { "" } else { line }).join("\n");
+        let text =
+            lines.map(|line| if line.trim_start().starts_with('#') { "" } else { line }).join("\n");
         let kind = match client {
             Some(scope) => self.client(scope, &text),
             None => self.recognize(&text).map(str::to_owned),
@@ -117,8 +128,8 @@ impl Draft {
             Some((known, _)) if *known == value => {}
             Some((known, first)) => {
                 self.contradiction.get_or_insert(format!(
-                    "the inputs differ on {subject}: {first} has {known}, and {source} has {value}. Give only the \
-                     input that is true now"
+                    "the inputs differ on {subject}: {first} has {known}, and {source} has \
+                     {value}. Give only the input that is true now"
                 ));
             }
         }
@@ -138,7 +149,8 @@ impl Draft {
         }
     }
 
-    /// Takes over what a snapshot or a running cluster has read. Assumptions are made again, with all inputs.
+    /// Takes over what a snapshot or a running cluster has read. Assumptions are made again, with
+    /// all inputs.
     pub fn adopt(&mut self, name: &str, other: Inventory) {
         self.date = other.dated.or(self.date);
         if other.brokers.is_read() {
@@ -147,21 +159,28 @@ impl Draft {
         if other.controllers.is_read() && !other.controllers.is_empty() {
             self.name_voters(name, other.controllers.iter().map(|voter| voter.id).collect());
         }
-        let roles = other.brokers.iter().map(|it| (it, true)).chain(other.controllers.iter().map(|it| (it, false)));
+        let roles = other
+            .brokers
+            .iter()
+            .map(|it| (it, true))
+            .chain(other.controllers.iter().map(|it| (it, false)));
         for (new, is_broker) in roles.filter(|(new, _)| new.origin == Origin::Read) {
-            let known = self.add_node(name, new.id, is_broker, new.rack.clone().filter(Known::is_read));
+            let known =
+                self.add_node(name, new.id, is_broker, new.rack.clone().filter(Known::is_read));
             (known.state, known.is_unreachable) = (new.state.clone(), new.is_unreachable);
             known.is_ephemeral |= new.is_ephemeral;
         }
         let sign = if other.kafka.is_read() { Sign::Cluster } else { Sign::Protocol };
-        self.versions.extend((!other.kafka.is_empty()).then(|| (sign, other.kafka.value, name.to_owned())));
+        self.versions
+            .extend((!other.kafka.is_empty()).then(|| (sign, other.kafka.value, name.to_owned())));
         self.has_settings |= other.config.is_read();
         self.has_all_topics |= other.topics.is_read();
         self.configs.push((name.to_owned(), other.config.value));
         self.add_topics(name, other.topics.value.into_iter().filter(|topic| !topic.is_assumed()));
         let own = &mut self.inventory;
         (own.client, own.producer, own.consumer) = (other.client, other.producer, other.consumer);
-        (own.active_controller, own.is_quorum_silent) = (other.active_controller, other.is_quorum_silent);
+        (own.active_controller, own.is_quorum_silent) =
+            (other.active_controller, other.is_quorum_silent);
         own.groups = other.groups.or(own.groups.take());
         own.lacks_racks |= other.lacks_racks;
         own.sources.extend(other.sources);
@@ -169,19 +188,29 @@ impl Draft {
     }
 
     /// Adds a broker or a controller. A rack that was read replaces an assumed one.
-    pub fn add_node(&mut self, source: &str, id: NodeId, is_broker: bool, rack: Option<Known<String>>) -> &mut Node {
+    pub fn add_node(
+        &mut self,
+        source: &str,
+        id: NodeId,
+        is_broker: bool,
+        rack: Option<Known<String>>,
+    ) -> &mut Node {
         if let Some(rack) = rack.as_ref().filter(|rack| rack.is_read()) {
             self.claim(source, format!("the rack of node {id}"), rack.value.clone());
         }
-        let known = if is_broker { self.add_broker(source, id) } else { node(&mut self.controllers, id) };
+        let known =
+            if is_broker { self.add_broker(source, id) } else { node(&mut self.controllers, id) };
         known.rack = known.rack.take().into_iter().chain(rack).min_by_key(|rack| rack.origin);
         known
     }
 
-    /// Adds listed topics and their brokers. Of two listings that agree, the one that shows more settings is kept.
+    /// Adds listed topics and their brokers. Of two listings that agree, the one that shows more
+    /// settings is kept.
     pub fn add_topics(&mut self, source: &str, topics: impl IntoIterator<Item = Topic>) {
         self.state_dates.extend(self.date);
-        let mut index = BTreeMap::from_iter(self.inventory.topics.iter().map(|topic| topic.name.clone()).zip(0..));
+        let mut index = BTreeMap::from_iter(
+            self.inventory.topics.iter().map(|topic| topic.name.clone()).zip(0..),
+        );
         for topic in topics {
             self.claim_topic(source, &topic);
             let all = &mut self.inventory.topics;
@@ -199,13 +228,22 @@ impl Draft {
             self.claim(source, format!("`{key}` of {name}"), value.clone());
         }
         if config.is_read() {
-            self.claim(source, format!("the keys that {name} sets"), format!("[{}]", listed(config.keys())));
+            self.claim(
+                source,
+                format!("the keys that {name} sets"),
+                format!("[{}]", listed(config.keys())),
+            );
         }
         self.claim(source, format!("the partitions of {name}"), partitions.len().to_string());
         for (number, partition) in partitions.iter().enumerate() {
-            let (replicas, isr) = (listed(&partition.replicas), listed(partition.serving().iter().sorted()));
+            let (replicas, isr) =
+                (listed(&partition.replicas), listed(partition.serving().iter().sorted()));
             let leader = partition.leader.map_or("none".to_owned(), |id| id.to_string());
-            self.claim(source, format!("{name}-{number}"), format!("leader {leader} and ISR [{isr}] of [{replicas}]"));
+            self.claim(
+                source,
+                format!("{name}-{number}"),
+                format!("leader {leader} and ISR [{isr}] of [{replicas}]"),
+            );
             for id in &partition.replicas {
                 self.add_broker(source, *id);
             }
@@ -214,40 +252,59 @@ impl Draft {
 
     /// States that the cluster has only these brokers.
     pub fn close_roster(&mut self, source: &str, ids: BTreeSet<NodeId>) {
-        // A running cluster may not show a broker that is down and has no replica, so the longer list counts.
+        // A running cluster may not show a broker that is down and has no replica, so the longer
+        // list counts.
         if self.roster.as_ref().is_none_or(|(_, known)| known.len() < ids.len()) {
             self.roster = Some((source.to_owned(), ids));
         }
     }
 
     /// Reads the settings of one node. Returns its id if it has one, and whether it is a broker.
-    pub fn server(&mut self, name: String, mut entries: Vec<Entry>) -> Result<(Option<NodeId>, bool), Refusal> {
-        let find = |key: &str| entries.iter().rev().find(|entry| entry.key == key && !entry.value.is_empty());
+    pub fn server(
+        &mut self,
+        name: String,
+        mut entries: Vec<Entry>,
+    ) -> Result<(Option<NodeId>, bool), Refusal> {
+        let find = |key: &str| {
+            entries.iter().rev().find(|entry| entry.key == key && !entry.value.is_empty())
+        };
         let text = |key: &str| find(key).map(|entry| entry.value.as_str());
         let number = |entry: &Entry, text: &str| {
             let refusal = |_| {
                 Refusal::new(
                     entry.line,
-                    format!("expected the number of a node in `{}`. Fill in any placeholders", entry.key),
+                    format!(
+                        "expected the number of a node in `{}`. Fill in any placeholders",
+                        entry.key
+                    ),
                 )
             };
             settings::with_defaults(text, ":-").trim().parse::<i32>().map_err(refusal)
         };
-        let id = find("node.id").or(find("broker.id")).map(|entry| number(entry, &entry.value)).transpose()?;
+        let id = find("node.id")
+            .or(find("broker.id"))
+            .map(|entry| number(entry, &entry.value))
+            .transpose()?;
         let id = id.filter(|id| *id >= 0).map(NodeId::from);
         let roles = text("process.roles").unwrap_or("broker");
         let (is_broker, is_controller) = (roles.contains("broker"), roles.contains("controller"));
         if let Some(entry) = find("process.roles").filter(|_| !is_broker && !is_controller) {
-            return Err(Refusal::new(entry.line, "`process.roles` must be broker, controller or both"));
+            return Err(Refusal::new(
+                entry.line,
+                "`process.roles` must be broker, controller or both",
+            ));
         }
         if let Some(entry) = find("controller.quorum.voters") {
-            let id = |voter: &str| number(entry, voter.split('@').next().unwrap_or(voter)).map(NodeId::from);
+            let id = |voter: &str| {
+                number(entry, voter.split('@').next().unwrap_or(voter)).map(NodeId::from)
+            };
             self.name_voters(&name, entry.value.split(',').map(id).try_collect()?);
         }
         let addresses = |key| text(key).map_or(0, |list| list.split(',').count());
         self.quorum_size = self.quorum_size.max(addresses("controller.quorum.bootstrap.servers"));
         if find("process.roles").is_none() && self.zookeepers < addresses("zookeeper.connect") {
-            (self.zookeepers, self.zookeepers_origin) = (addresses("zookeeper.connect"), Origin::AtLeast);
+            (self.zookeepers, self.zookeepers_origin) =
+                (addresses("zookeeper.connect"), Origin::AtLeast);
         }
         self.is_combined |= is_broker && is_controller;
         let rack = text("broker.rack").filter(|rack| !rack.contains("${")).map(str::to_owned);
@@ -260,9 +317,15 @@ impl Draft {
         self.rackless.extend((is_broker && text("broker.rack").is_none()).then_some(id));
         self.dedicated.extend(id.filter(|_| !is_broker));
         if let Some(version) = text("inter.broker.protocol.version") {
-            self.versions.insert((Sign::Protocol, version.to_owned(), "inter.broker.protocol.version".to_owned()));
+            self.versions.insert((
+                Sign::Protocol,
+                version.to_owned(),
+                "inter.broker.protocol.version".to_owned(),
+            ));
         }
-        entries.retain(|entry| !is_among(SHAPE, &entry.key) && (entry.key != "log.dirs" || entry.value.contains(',')));
+        entries.retain(|entry| {
+            !is_among(SHAPE, &entry.key) && (entry.key != "log.dirs" || entry.value.contains(','))
+        });
         let config = self.sorter.sort(Scope::Broker, entries)?;
         self.configs.push((name, config));
         Ok((id, is_broker))
@@ -272,12 +335,15 @@ impl Draft {
     fn recognize(&mut self, text: &str) -> Result<&'static str, Refusal> {
         let first = 1 + text.lines().position(|line| !line.trim().is_empty()).unwrap_or(0);
         if text.trim_start().starts_with('{') && !text.trim_start().starts_with("{{") {
-            let json: serde_json::Value =
-                serde_json::from_str(text).map_err(|error| Refusal::new(error.line(), "expected JSON"))?;
+            let json: serde_json::Value = serde_json::from_str(text)
+                .map_err(|error| Refusal::new(error.line(), "expected JSON"))?;
             if let Some(kind) = self.json(&json, text)? {
                 return Ok(kind);
             }
-        } else if text.lines().any(|line| line.trim_start().starts_with("Topic:") && line.contains("Partition")) {
+        } else if text
+            .lines()
+            .any(|line| line.trim_start().starts_with("Topic:") && line.contains("Partition"))
+        {
             return self.describe(text).map(|()| "kafka-topics --describe");
         } else if text.contains("CURRENT-OFFSET") {
             return self.consumer_groups(text).map(|()| "kafka-consumer-groups --describe");
@@ -292,8 +358,12 @@ impl Draft {
                 Err(refusal) => return Err(foreign.unwrap_or(refusal)),
             };
             return match documents.as_slice() {
-                [file] if file.at("services").exists() => self.compose(file.at("services")).map(|()| "Compose file"),
-                _ if documents.iter().any(|file| file.at("spring").exists()) => Err(Refusal::new(first, CLIENT_HINT)),
+                [file] if file.at("services").exists() => {
+                    self.compose(file.at("services")).map(|()| "Compose file")
+                }
+                _ if documents.iter().any(|file| file.at("spring").exists()) => {
+                    Err(Refusal::new(first, CLIENT_HINT))
+                }
                 _ if self.strimzi_resources(&documents)? => Ok("Strimzi's resources"),
                 _ => Err(foreign.unwrap_or(Refusal::new(
                     first,
@@ -303,20 +373,29 @@ impl Draft {
         } else if let Some(refusal) = foreign {
             return Err(refusal);
         }
-        let entries = settings::parse(text)
-            .map_err(|refusal| Refusal::new(refusal.line, format!("{}. {EXPECTED}", refusal.message)))?;
+        let entries = settings::parse(text).map_err(|refusal| {
+            Refusal::new(refusal.line, format!("{}. {EXPECTED}", refusal.message))
+        })?;
         match settings::check_scope(Scope::Broker, &entries) {
-            Ok(()) if !entries.is_empty() => self.server(self.place.clone(), entries).map(|_| "server.properties"),
+            Ok(()) if !entries.is_empty() => {
+                self.server(self.place.clone(), entries).map(|_| "server.properties")
+            }
             Err(Some(_)) => Err(Refusal::new(first, CLIENT_HINT)),
             _ => Err(Refusal::new(first, format!("expected a setting of a broker. {EXPECTED}"))),
         }
     }
 
     fn client(&mut self, scope: Scope, text: &str) -> Result<String, Refusal> {
-        let entries = if is_yaml(text) { self.client_yaml(scope, text)? } else { settings::parse(text)? };
+        let entries =
+            if is_yaml(text) { self.client_yaml(scope, text)? } else { settings::parse(text)? };
         if settings::check_scope(scope, &entries).is_err() {
-            let message = format!("expected the settings of a {scope}, as Java, librdkafka or Spring Boot name them");
-            return Err(Refusal::new(entries[0].line, format!("{message}. {}", settings::FRAMEWORK_HINT)));
+            let message = format!(
+                "expected the settings of a {scope}, as Java, librdkafka or Spring Boot name them"
+            );
+            return Err(Refusal::new(
+                entries[0].line,
+                format!("{message}. {}", settings::FRAMEWORK_HINT),
+            ));
         }
         let config = self.sorter.sort(scope, entries)?;
         if let Some(client) = self.sorter.client.filter(|_| self.inventory.client.is_none()) {
@@ -326,33 +405,55 @@ impl Draft {
             let key = if key == "acks" { String::new() } else { format!(", {key}") };
             self.inventory.acks_place = Some(format!("{} (line {line}{key})", self.place));
         }
-        let own = if scope == Scope::Producer { &mut self.inventory.producer } else { &mut self.inventory.consumer };
+        let own = if scope == Scope::Producer {
+            &mut self.inventory.producer
+        } else {
+            &mut self.inventory.consumer
+        };
         *own = Known::read(config);
         Ok(format!("{scope}'s settings"))
     }
 
-    /// Returns the entries of the documents that apply. If the file names no active profile of Spring, then no profile
-    /// may change a modelled key.
+    /// Returns the entries of the documents that apply. If the file names no active profile of
+    /// Spring, then no profile may change a modelled key.
     fn client_yaml(&mut self, scope: Scope, text: &str) -> Result<Vec<Entry>, Refusal> {
         let documents = yaml::parse(text)?;
         let mut all: Vec<Entry> = Vec::new();
         for entries in documents.iter().map(yaml::Yaml::entries) {
-            let profile = entries.iter().find(|entry| is_among("spring.profiles spring.config.activate.*", &entry.key));
+            let profile = entries
+                .iter()
+                .find(|entry| is_among("spring.profiles spring.config.activate.*", &entry.key));
             let active = all.iter().find(|entry| entry.key == "spring.profiles.active");
             match (profile, active.map(|entry| settings::with_defaults(&entry.value, ":"))) {
-                (Some(profile), Some(active)) if !active.contains('$') && !profile.value.contains(['!', '&', '|']) => {
-                    self.note(format!("the active profile is assumed to be {active}, as the file says."));
-                    if !profile.value.split(',').any(|name| active.split(',').any(|other| other.trim() == name.trim()))
+                (Some(profile), Some(active))
+                    if !active.contains('$') && !profile.value.contains(['!', '&', '|']) =>
+                {
+                    self.note(format!(
+                        "the active profile is assumed to be {active}, as the file says."
+                    ));
+                    if !profile
+                        .value
+                        .split(',')
+                        .any(|name| active.split(',').any(|other| other.trim() == name.trim()))
                     {
                         continue;
                     }
                 }
                 (Some(profile), _) if documents.len() > 1 => {
-                    // The first entry makes both lists Spring's, so that they get the same defaults.
-                    let mark = [Entry { line: 0, key: "spring.kafka.client-id".to_owned(), value: String::new() }];
-                    let sorted = |more: &[Entry]| Sorter::default().sort(scope, [&mark, &all[..], more].concat());
+                    // The first entry makes both lists Spring's, so that they get the same
+                    // defaults.
+                    let mark = [Entry {
+                        line: 0,
+                        key: "spring.kafka.client-id".to_owned(),
+                        value: String::new(),
+                    }];
+                    let sorted = |more: &[Entry]| {
+                        Sorter::default().sort(scope, [&mark, &all[..], more].concat())
+                    };
                     if sorted(&entries)? != sorted(&[])? {
-                        let message = format!("this profile changes the {scope}. Set spring.profiles.active above it");
+                        let message = format!(
+                            "this profile changes the {scope}. Set spring.profiles.active above it"
+                        );
                         return Err(Refusal::new(profile.line, message));
                     }
                 }
@@ -364,8 +465,8 @@ impl Draft {
     }
 }
 
-/// YAML has a key with nothing after its colon, which a properties file has not, or is a resource of Kubernetes.
-/// JSON is YAML too.
+/// YAML has a key with nothing after its colon, which a properties file has not, or is a resource
+/// of Kubernetes. JSON is YAML too.
 fn is_yaml(text: &str) -> bool {
     let opens = |line: &str| {
         let line = line.split(" #").next().unwrap_or(line).trim_end();

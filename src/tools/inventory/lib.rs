@@ -1,7 +1,9 @@
-//! Reads a user's cluster into an [`Inventory`]: its machines, settings, topics and clients. It simulates nothing.
+//! Reads a user's cluster into an [`Inventory`]: its machines, settings, topics and clients. It
+//! simulates nothing.
 //!
-//! Nothing is guessed silently. A file that is not understood is an [`Error`], and each value carries its
-//! [`Origin`]. An inventory holds only keys that Faultline models, so it has no secrets.
+//! Nothing is guessed silently. A file that is not understood is an [`Error`], and each value
+//! carries its [`Origin`]. An inventory holds only keys that Faultline models, so it has no
+//! secrets.
 
 mod complete;
 mod compose;
@@ -64,7 +66,8 @@ pub fn read(inputs: &Inputs) -> Result<Inventory, Error> {
     if let Some(client) = inputs.client {
         draft.inventory.client = Some(Known::read(client.name.to_owned()));
     }
-    for (path, scope) in [(&inputs.producer, Scope::Producer), (&inputs.consumer, Scope::Consumer)] {
+    for (path, scope) in [(&inputs.producer, Scope::Producer), (&inputs.consumer, Scope::Consumer)]
+    {
         if let Some(path) = path {
             draft.read_file(path, Some(scope))?;
         }
@@ -77,9 +80,10 @@ pub fn read(inputs: &Inputs) -> Result<Inventory, Error> {
 /// # Errors
 /// The file cannot be read, or is no properties file.
 pub fn command_config(path: &Path) -> Result<Config, Error> {
-    let text =
-        std::fs::read_to_string(path).map_err(|error| Error(format!("cannot read {}: {error}", path.display())))?;
-    let entries = settings::parse(&text).map_err(|refusal| Error(format!("{}, {refusal}", path.display())))?;
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| Error(format!("cannot read {}: {error}", path.display())))?;
+    let entries = settings::parse(&text)
+        .map_err(|refusal| Error(format!("{}, {refusal}", path.display())))?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
@@ -90,9 +94,13 @@ pub fn command_config(path: &Path) -> Result<Config, Error> {
 pub fn parse_racks(text: &str) -> Result<BTreeMap<NodeId, String>, Error> {
     let mut racks = BTreeMap::new();
     for item in text.split(',') {
-        let pair = item.split_once('=').and_then(|(id, rack)| Some((id.trim().parse::<NodeId>().ok()?, rack.trim())));
+        let pair = item
+            .split_once('=')
+            .and_then(|(id, rack)| Some((id.trim().parse::<NodeId>().ok()?, rack.trim())));
         let Some((id, rack)) = pair.filter(|(_, rack)| !rack.is_empty()) else {
-            return Err(Error(format!("--racks: expected ID=RACK, as in 1=a,2=b, and found `{item}`")));
+            return Err(Error(format!(
+                "--racks: expected ID=RACK, as in 1=a,2=b, and found `{item}`"
+            )));
         };
         if racks.insert(id, rack.to_owned()).is_some() {
             return Err(Error(format!("--racks names node {id} twice")));

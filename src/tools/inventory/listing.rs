@@ -1,4 +1,5 @@
-//! Reads what tools print: `kafka-topics --describe`, `kcat -L -J`, a reassignment file and a snapshot.
+//! Reads what tools print: `kafka-topics --describe`, `kcat -L -J`, a reassignment file and a
+//! snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +49,8 @@ struct Id {
     id: NodeId,
 }
 
-/// The columns of `TopicCommand`, and the last three of Confluent's. `Adding` and `Removing` lack their second word.
+/// The columns of `TopicCommand`, and the last three of Confluent's. `Adding` and `Removing` lack
+/// their second word.
 const COLUMNS: [&str; 17] = [
     "Topic",
     "Partition",
@@ -74,56 +76,84 @@ const WHOLE: &str = "Give the whole output of `kafka-topics --describe`, without
     --under-replicated-partitions and without other text";
 
 impl Draft {
-    /// Reads the output of `kafka-topics --describe`. Tabs may be blanks, and the command may stand above it.
+    /// Reads the output of `kafka-topics --describe`. Tabs may be blanks, and the command may stand
+    /// above it.
     pub fn describe(&mut self, text: &str) -> Result<(), Refusal> {
-        // With --zookeeper, which was the usual way up to Kafka 2.3, the tool leaves out inherited settings.
+        // With --zookeeper, which was the usual way up to Kafka 2.3, the tool leaves out inherited
+        // settings.
         let origin = if text.contains("--zookeeper") || !text.contains("PartitionCount: ") {
             Origin::AtLeast
         } else {
             Origin::Read
         };
-        // Each topic has the line of its heading, and the number of partitions that the heading states.
+        // Each topic has the line of its heading, and the number of partitions that the heading
+        // states.
         let mut topics: Vec<(usize, usize, Topic)> = Vec::new();
-        for (line, text) in
-            (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty() && !text.contains(" --describe"))
+        for (line, text) in (1..)
+            .zip(text.lines())
+            .filter(|(_, text)| !text.trim().is_empty() && !text.contains(" --describe"))
         {
             let expected = |what: &str| Refusal::new(line, format!("expected {what}. {WHOLE}"));
-            let columns = columns(text).ok_or_else(|| expected("a line that begins with `Topic:`"))?;
+            let columns =
+                columns(text).ok_or_else(|| expected("a line that begins with `Topic:`"))?;
             let column = |name: &str| columns.get(name).map_or("", String::as_str);
             if let Ok(count) = column("PartitionCount").parse() {
                 let value = self.sorter.sort(Scope::Topic, configs(line, column("Configs")))?;
-                let config =
-                    Known { value, origin: if columns.contains_key("Configs") { origin } else { Origin::Assumed } };
-                topics.push((line, count, Topic { name: column("Topic").to_owned(), config, ..Topic::default() }));
+                let config = Known {
+                    value,
+                    origin: if columns.contains_key("Configs") { origin } else { Origin::Assumed },
+                };
+                topics.push((
+                    line,
+                    count,
+                    Topic { name: column("Topic").to_owned(), config, ..Topic::default() },
+                ));
                 continue;
             }
-            let topic = topics.last_mut().map(|(.., topic)| topic).filter(|topic| topic.name == column("Topic"));
-            let topic = topic.ok_or_else(|| expected("the topic's line with `PartitionCount:` first"))?;
+            let topic = topics
+                .last_mut()
+                .map(|(.., topic)| topic)
+                .filter(|topic| topic.name == column("Topic"));
+            let topic =
+                topic.ok_or_else(|| expected("the topic's line with `PartitionCount:` first"))?;
             if column("Partition").parse() != Ok(topic.partitions.len()) {
                 return Err(expected(&format!("`Partition: {}`", topic.partitions.len())));
             }
             let ids = |name: &str| {
-                let ids = column(name).split(',').filter(|id| !["", "none", "-1"].contains(id)).map(str::parse);
-                let ids = ids
-                    .collect::<Result<Vec<NodeId>, _>>()
-                    .ok()
-                    .filter(|_| columns.contains_key(name) || ["Adding", "Removing"].contains(&name));
+                let ids = column(name)
+                    .split(',')
+                    .filter(|id| !["", "none", "-1"].contains(id))
+                    .map(str::parse);
+                let ids = ids.collect::<Result<Vec<NodeId>, _>>().ok().filter(|_| {
+                    columns.contains_key(name) || ["Adding", "Removing"].contains(&name)
+                });
                 ids.ok_or_else(|| expected(&format!("`{name}:` with the ids of brokers")))
             };
-            let (replicas, leader, isr) = (ids("Replicas")?, ids("Leader")?.first().copied(), ids("Isr")?);
-            let partition = topic.partitions.push_mut(Partition { replicas, leader, isr, ..Partition::default() });
+            let (replicas, leader, isr) =
+                (ids("Replicas")?, ids("Leader")?.first().copied(), ids("Isr")?);
+            let partition = topic.partitions.push_mut(Partition {
+                replicas,
+                leader,
+                isr,
+                ..Partition::default()
+            });
             if !column("Adding").is_empty() || !column("Removing").is_empty() {
                 partition.begin_move(ids("Adding")?, &ids("Removing")?);
             }
-            // With eligible leader replicas, the last members of an ISR move to that column (KIP-966).
+            // With eligible leader replicas, the last members of an ISR move to that column
+            // (KIP-966).
             if partition.leader.is_none() && partition.isr.is_empty() {
                 let eligible = column("Elr").split(',').filter_map(|id| id.parse().ok());
                 partition.isr = eligible.filter(|id| partition.replicas.contains(id)).collect();
             }
             // Confluent's observers are outside the ISR by design.
-            let is_observer = |id: &NodeId| column("Observers").split(',').any(|observer| observer.parse() == Ok(*id));
+            let is_observer = |id: &NodeId| {
+                column("Observers").split(',').any(|observer| observer.parse() == Ok(*id))
+            };
             partition.replicas.retain(|id| partition.isr.contains(id) || !is_observer(id));
-            for name in ["Elr", "Observers"].into_iter().filter(|name| !["", "N/A"].contains(&column(name))) {
+            for name in
+                ["Elr", "Observers"].into_iter().filter(|name| !["", "N/A"].contains(&column(name)))
+            {
                 self.sorter.not_simulated.insert(format!("the column {name}"));
             }
         }
@@ -132,7 +162,9 @@ impl Draft {
             if *count != topic.partitions.len() || !names.insert(&topic.name) {
                 return Err(Refusal::new(
                     *line,
-                    format!("expected this topic once, with all of its {count} partitions. {WHOLE}"),
+                    format!(
+                        "expected this topic once, with all of its {count} partitions. {WHOLE}"
+                    ),
                 ));
             }
         }
@@ -140,8 +172,13 @@ impl Draft {
         Ok(())
     }
 
-    /// Reads a JSON file and returns what it is, or `None` if it is of no kind that this module knows.
-    pub fn json(&mut self, json: &serde_json::Value, text: &str) -> Result<Option<&'static str>, Refusal> {
+    /// Reads a JSON file and returns what it is, or `None` if it is of no kind that this module
+    /// knows.
+    pub fn json(
+        &mut self,
+        json: &serde_json::Value,
+        text: &str,
+    ) -> Result<Option<&'static str>, Refusal> {
         let has = |key: &str| json.get(key).is_some();
         let place = self.place.clone();
         if has("brokers") && has("kafka") {
@@ -152,11 +189,13 @@ impl Draft {
                 (Scope::Producer, &mut snapshot.producer),
                 (Scope::Consumer, &mut snapshot.consumer),
             ];
-            for (scope, config) in
-                own.into_iter().chain(snapshot.topics.iter_mut().map(|topic| (Scope::Topic, &mut topic.config)))
+            for (scope, config) in own
+                .into_iter()
+                .chain(snapshot.topics.iter_mut().map(|topic| (Scope::Topic, &mut topic.config)))
             {
-                let entries =
-                    std::mem::take(&mut config.value).into_iter().map(|(key, value)| Entry { line: 1, key, value });
+                let entries = std::mem::take(&mut config.value)
+                    .into_iter()
+                    .map(|(key, value)| Entry { line: 1, key, value });
                 config.value = self.sorter.sort(scope, entries.collect())?;
             }
             self.adopt(&place, snapshot);
@@ -166,17 +205,23 @@ impl Draft {
             let topics = Vec::from_iter(kcat.topics.into_iter().map(KcatTopic::into_topic));
             // A broker that is down appears only as a replica.
             let up = BTreeSet::from_iter(kcat.brokers.iter().map(|broker| broker.id));
-            let replicas = topics.iter().flat_map(|topic| topic.partitions.iter()).flat_map(|it| &it.replicas);
+            let replicas =
+                topics.iter().flat_map(|topic| topic.partitions.iter()).flat_map(|it| &it.replicas);
             let all = BTreeSet::from_iter(replicas.chain(&up).copied());
             for id in &all {
-                self.add_broker(&place, *id).state = Known::read(if up.contains(id) { State::Up } else { State::Down });
+                self.add_broker(&place, *id).state =
+                    Known::read(if up.contains(id) { State::Up } else { State::Down });
             }
             self.add_topics(&place, topics);
             self.close_roster(&place, all);
             Ok(Some("kcat -L -J"))
         } else if has("partitions") {
             for step in typed::<Plan>(text, "a file for kafka-reassign-partitions")?.partitions {
-                self.claim(&place, format!("the plan for {}-{}", step.topic, step.partition), listed(&step.replicas));
+                self.claim(
+                    &place,
+                    format!("the plan for {}-{}", step.topic, step.partition),
+                    listed(&step.replicas),
+                );
                 for id in &step.replicas {
                     self.add_broker(&place, *id);
                 }
@@ -211,12 +256,15 @@ impl KcatTopic {
 
 /// The library's message may quote a value, so only its line is used.
 fn typed<T: DeserializeOwned>(text: &str, what: &str) -> Result<T, Refusal> {
-    serde_json::from_str(text).map_err(|error| Refusal::new(error.line(), format!("expected {what}")))
+    serde_json::from_str(text)
+        .map_err(|error| Refusal::new(error.line(), format!("expected {what}")))
 }
 
-/// Returns the text of each column of a line, without blanks. Old releases print no blank after the colon.
+/// Returns the text of each column of a line, without blanks. Old releases print no blank after the
+/// colon.
 fn columns(line: &str) -> Option<BTreeMap<String, String>> {
-    let line = line.replace("Adding Replicas:", "Adding:").replace("Removing Replicas:", "Removing:");
+    let line =
+        line.replace("Adding Replicas:", "Adding:").replace("Removing Replicas:", "Removing:");
     let mut columns: Vec<(String, String)> = Vec::new();
     for word in line.split_whitespace() {
         match word.split_once(':').filter(|(name, _)| COLUMNS.contains(name)) {
@@ -227,7 +275,8 @@ fn columns(line: &str) -> Option<BTreeMap<String, String>> {
     (columns.first()?.0 == "Topic").then(|| columns.into_iter().collect())
 }
 
-/// Splits `a=1,cleanup.policy=compact,delete`, in which a comma also separates the items of a value.
+/// Splits `a=1,cleanup.policy=compact,delete`, in which a comma also separates the items of a
+/// value.
 fn configs(line: usize, text: &str) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     for item in text.split(',') {

@@ -7,21 +7,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Known, Node, NodeId, Origin, State};
 
-/// Properties of Kafka under Java's names. They have only keys that Faultline models, with valid values.
+/// Properties of Kafka under Java's names. They have only keys that Faultline models, with valid
+/// values.
 pub type Config = BTreeMap<String, String>;
 
 /// Each internal topic, with the prefix of the brokers' settings for it.
 pub const INTERNAL: [(&str, &str); 2] =
     [("__consumer_offsets", "offsets.topic"), ("__transaction_state", "transaction.state.log")];
 
-/// A user's cluster. A *complete* inventory has a release, a broker, one to five controllers and a topic of the user's.
-/// Either all of its nodes have a rack or none has, and every replica is on one of its brokers.
+/// A user's cluster. A *complete* inventory has a release, a broker, one to five controllers and a
+/// topic of the user's. Either all of its nodes have a rack or none has, and every replica is on
+/// one of its brokers.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Inventory {
     /// Each input and what it was taken for: `topics.txt (kafka-topics --describe)`.
     pub sources: Vec<String>,
-    /// The date of the oldest input that shows the cluster's state, or else of the newest file. In Unix seconds.
+    /// The date of the oldest input that shows the cluster's state, or else of the newest file. In
+    /// Unix seconds.
     pub dated: Option<u64>,
     /// A value for `kafka` in a scenario, such as `4.4`.
     pub kafka: Known<String>,
@@ -36,7 +39,8 @@ pub struct Inventory {
     pub is_quorum_silent: bool,
     /// The settings of the brokers. Their origin is also that of the defaults for all other keys.
     pub config: Known<Config>,
-    /// An input shows a broker without `broker.rack`. Kafka then does not know the zones that the user has given.
+    /// An input shows a broker without `broker.rack`. Kafka then does not know the zones that the
+    /// user has given.
     pub lacks_racks: bool,
     /// The controllers stand for the servers of ZooKeeper.
     #[serde(skip)]
@@ -56,20 +60,25 @@ pub struct Inventory {
     /// The settings of the producers under Java's names, with the origin of their `acks`.
     pub producer: Known<Config>,
     pub consumer: Known<Config>,
-    /// The place that decides the producer's `acks`, such as `app.yml (line 7, spring.kafka.producer.acks)`.
+    /// The place that decides the producer's `acks`, such as `app.yml (line 7,
+    /// spring.kafka.producer.acks)`.
     #[serde(skip)]
     pub acks_place: Option<String>,
     /// The producers that replace `producer` for some topics. No topic has two.
     #[serde(skip)]
     pub teams: Vec<Team>,
-    /// Sentences on unknown keys, on keys that matter and are not modelled, and on what an ACL has hidden.
+    /// Sentences on unknown keys, on keys that matter and are not modelled, and on what an ACL has
+    /// hidden.
     pub notes: Vec<String>,
 }
 
 impl Inventory {
     /// Returns the library of the clients.
     pub fn client(&self) -> &'static ClientProfile {
-        self.client.as_ref().and_then(|name| ClientProfile::named(name)).unwrap_or_else(ClientProfile::java)
+        self.client
+            .as_ref()
+            .and_then(|name| ClientProfile::named(name))
+            .unwrap_or_else(ClientProfile::java)
     }
 
     /// Every setting of the brokers, with the defaults of their release.
@@ -77,14 +86,16 @@ impl Inventory {
     /// # Panics
     /// If the inventory is not complete.
     pub fn broker_config(&self) -> BrokerConfig {
-        let mut config = BrokerConfig::of_release(self.kafka.parse().expect("an inventory has a known release"));
+        let mut config =
+            BrokerConfig::of_release(self.kafka.parse().expect("an inventory has a known release"));
         for (key, value) in self.config.iter() {
             config.set(key, value).expect("an inventory has only valid settings");
         }
         config
     }
 
-    /// The origin of the value that a topic has for a setting, whether that is its own or inherited.
+    /// The origin of the value that a topic has for a setting, whether that is its own or
+    /// inherited.
     pub fn origin_of(&self, topic: &Topic, key: &str) -> Origin {
         match topic.config.origin {
             Origin::AtLeast if topic.config.contains_key(key) => Origin::Read,
@@ -98,7 +109,8 @@ impl Inventory {
         self.teams.iter().position(|team| team.topics.contains(topic))
     }
 
-    /// The inventory that describes the producers of a topic. It is this one, unless a team writes to the topic.
+    /// The inventory that describes the producers of a topic. It is this one, unless a team writes
+    /// to the topic.
     pub fn producers_of(&self, topic: &str) -> &Inventory {
         self.team_of(topic).map_or(self, |nth| &self.teams[nth].producers)
     }
@@ -120,9 +132,11 @@ impl Inventory {
         self.broker(broker).is_some_and(|broker| *broker.state == State::Down)
     }
 
-    /// How many more controllers may fail while those that `is_lost` are away. It is negative without a majority.
+    /// How many more controllers may fail while those that `is_lost` are away. It is negative
+    /// without a majority.
     pub fn spare_votes(&self, is_lost: impl Fn(&Node) -> bool) -> isize {
-        let votes = self.controllers.iter().filter(|voter| voter.is_up() && !is_lost(voter)).count();
+        let votes =
+            self.controllers.iter().filter(|voter| voter.is_up() && !is_lost(voter)).count();
         votes as isize - (self.controllers.len() / 2 + 1) as isize
     }
 
@@ -171,7 +185,8 @@ pub struct Topic {
     pub name: String,
     /// An assumed topic stands for a new one with the brokers' defaults, or for an internal one.
     pub origin: Origin,
-    /// Its settings, under the names of topic settings. They are `AtLeast` if the input hides those that it inherits.
+    /// Its settings, under the names of topic settings. They are `AtLeast` if the input hides those
+    /// that it inherits.
     pub config: Known<Config>,
     /// In the order of their numbers. They are assumed if no input shows where the replicas are.
     pub partitions: Known<Vec<Partition>>,
@@ -211,7 +226,8 @@ pub struct Partition {
     pub replicas: Vec<NodeId>,
     /// `None` if the partition is offline.
     pub leader: Option<NodeId>,
-    /// For an offline partition, these are the replicas that were in sync last, as far as an input shows them.
+    /// For an offline partition, these are the replicas that were in sync last, as far as an input
+    /// shows them.
     pub isr: Vec<NodeId>,
     /// The reassignment that is in progress.
     pub moving: Option<Move>,
@@ -231,7 +247,12 @@ pub struct Move {
 impl Partition {
     /// A partition whose replicas are all in sync. The first one leads.
     pub fn on(replicas: Vec<NodeId>) -> Partition {
-        Partition { leader: replicas.first().copied(), isr: replicas.clone(), replicas, ..Partition::default() }
+        Partition {
+            leader: replicas.first().copied(),
+            isr: replicas.clone(),
+            replicas,
+            ..Partition::default()
+        }
     }
 
     /// The replicas that it has when its move has ended.
@@ -244,9 +265,11 @@ impl Partition {
         if self.leader.is_some() { &self.isr } else { &[] }
     }
 
-    /// The replicas that should serve it and do not. A replica that a move is adding is not missed yet.
+    /// The replicas that should serve it and do not. A replica that a move is adding is not missed
+    /// yet.
     pub fn missing(&self) -> impl Iterator<Item = NodeId> {
-        let is_new = |id: &NodeId| self.moving.as_ref().is_some_and(|moving| moving.adding.contains(id));
+        let is_new =
+            |id: &NodeId| self.moving.as_ref().is_some_and(|moving| moving.adding.contains(id));
         self.replicas.iter().copied().filter(move |id| !self.serving().contains(id) && !is_new(id))
     }
 

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Known, Origin};
 
-/// The default of `controller.quorum.fetch.timeout.ms`. A leader does not count a voter that was silent for longer.
+/// The default of `controller.quorum.fetch.timeout.ms`. A leader does not count a voter that was
+/// silent for longer.
 const FETCH_TIMEOUT_MS: i64 = 2_000;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -17,13 +18,16 @@ pub struct Node {
     #[serde(default)]
     pub origin: Origin,
     pub rack: Option<Known<String>>,
-    /// A node is assumed to be up if nothing shows its state, and to be down if it is in none of its ISRs.
+    /// A node is assumed to be up if nothing shows its state, and to be down if it is in none of
+    /// its ISRs.
     #[serde(default = "unseen")]
     pub state: Known<State>,
-    /// A running cluster lists it, and it took no connection. It counts as down, but may only be behind a firewall.
+    /// A running cluster lists it, and it took no connection. It counts as down, but may only be
+    /// behind a firewall.
     #[serde(default)]
     pub is_unreachable: bool,
-    /// One input shows it in an ISR, and another shows it as down. Nothing counts on it, but it may still serve.
+    /// One input shows it in an ISR, and another shows it as down. Nothing counts on it, but it may
+    /// still serve.
     #[serde(default)]
     pub is_disputed: bool,
     /// Its data is gone whenever it stops, as on tmpfs.
@@ -39,7 +43,15 @@ impl Node {
     /// A node of which only the id or the name is known.
     pub fn new(id: NodeId) -> Node {
         let origin = if matches!(id, NodeId::Number(_)) { Origin::Read } else { Origin::Assumed };
-        Node { id, origin, rack: None, state: unseen(), is_unreachable: false, is_disputed: false, is_ephemeral: false }
+        Node {
+            id,
+            origin,
+            rack: None,
+            state: unseen(),
+            is_unreachable: false,
+            is_disputed: false,
+            is_ephemeral: false,
+        }
     }
 
     pub fn zone(&self) -> Option<&str> {
@@ -66,8 +78,9 @@ pub enum State {
 }
 
 impl State {
-    /// The state of a voter, from the times at which it last fetched and last had the whole log (KIP-836). All times
-    /// are milliseconds on the clock of the quorum's leader, or -1 if they are not known.
+    /// The state of a voter, from the times at which it last fetched and last had the whole log
+    /// (KIP-836). All times are milliseconds on the clock of the quorum's leader, or -1 if they are
+    /// not known.
     pub(crate) fn of_voter(now: i64, fetched: i64, caught_up: i64) -> Known<State> {
         let is_recent = |at: i64| at >= 0 && now - at <= FETCH_TIMEOUT_MS;
         match (is_recent(fetched), is_recent(caught_up)) {
@@ -128,7 +141,8 @@ impl FromStr for NodeId {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<NodeId, Self::Err> {
-        let mut names = [Role::Broker, Role::Controller, Role::ZooKeeper].into_iter().flat_map(Role::names);
+        let mut names =
+            [Role::Broker, Role::Controller, Role::ZooKeeper].into_iter().flat_map(Role::names);
         let number = text.parse().ok().filter(|id| *id >= 0).map(NodeId::Number);
         let id = number.or_else(|| names.find(|name| name.to_string().eq_ignore_ascii_case(text)));
         id.ok_or("expected the id of a node, such as 3")

@@ -15,7 +15,8 @@ pub enum Origin {
     Assumed,
 }
 
-/// A value with its origin. In JSON, one that was read stands alone, and others are like `{"assumed": …}`.
+/// A value with its origin. In JSON, one that was read stands alone, and others are like
+/// `{"assumed": …}`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Marked<T>", into = "Marked<T>", bound(serialize = "T: Clone + Serialize"))]
 pub struct Known<T> {

@@ -1,4 +1,5 @@
-//! Reads Strimzi's `Kafka`, `KafkaNodePool` and `KafkaTopic`. They may be spread over several files.
+//! Reads Strimzi's `Kafka`, `KafkaNodePool` and `KafkaTopic`. They may be spread over several
+//! files.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -14,8 +15,8 @@ use crate::{Config, Known, NodeId, Origin, Platform, Topic};
 const SOURCE: &str = "Strimzi's resources";
 const APPLIED: &str = "The KafkaTopic's value is assessed.";
 const LISTED: &str = "The listed partitions are assessed.";
-const NOT_APPLIED: &str =
-    "The cluster's value is assessed, because the Topic Operator adds replicas only with `spec.cruiseControl`.";
+const NOT_APPLIED: &str = "The cluster's value is assessed, because the Topic Operator adds \
+     replicas only with `spec.cruiseControl`.";
 
 #[derive(Default)]
 pub(crate) struct Resources {
@@ -36,14 +37,16 @@ pub(crate) struct Declared {
     pub partitions: Option<usize>,
     pub replicas: Option<usize>,
     pub config: Config,
-    /// The name of the resource, unless an annotation tells the Topic Operator to leave the topic alone.
+    /// The name of the resource, unless an annotation tells the Topic Operator to leave the topic
+    /// alone.
     pub resource: Option<String>,
 }
 
 struct Pool {
     name: String,
     size: usize,
-    /// The operator writes them into the status, and takes them from the annotation `strimzi.io/next-node-ids`.
+    /// The operator writes them into the status, and takes them from the annotation
+    /// `strimzi.io/next-node-ids`.
     ids: Vec<i32>,
     /// The zones to which `nodeAffinity` confines the pods.
     zones: Vec<String>,
@@ -57,9 +60,14 @@ impl Draft {
     pub fn strimzi_resources(&mut self, documents: &[Yaml]) -> Result<bool, Refusal> {
         let (mut is_found, mut others) = (false, BTreeSet::new());
         // `kubectl get` wraps its resources in a list.
-        for resource in documents.iter().flat_map(|document| document.at("items").values().chain([document])) {
-            let (kind, name, spec) =
-                (&*resource.at("kind").text, &resource.at("metadata/name").text, resource.at("spec"));
+        for resource in
+            documents.iter().flat_map(|document| document.at("items").values().chain([document]))
+        {
+            let (kind, name, spec) = (
+                &*resource.at("kind").text,
+                &resource.at("metadata/name").text,
+                resource.at("spec"),
+            );
             if !resource.at("apiVersion").text.starts_with("kafka.strimzi.io/")
                 || !["Kafka", "KafkaNodePool", "KafkaTopic"].contains(&kind)
             {
@@ -70,9 +78,16 @@ impl Draft {
             if !self.strimzi.has_kafka {
                 self.inventory.platform = Platform::Strimzi { has_cruise_control: false };
             }
-            let label = resource.at("metadata/labels").items.iter().find(|(key, _)| key == "strimzi.io/cluster");
-            let cluster = if kind == "Kafka" { Some(name) } else { label.map(|(_, value)| &value.text) };
-            if cluster.is_some_and(|cluster| self.strimzi.cluster.get_or_insert_with(|| cluster.clone()) != cluster) {
+            let label = resource
+                .at("metadata/labels")
+                .items
+                .iter()
+                .find(|(key, _)| key == "strimzi.io/cluster");
+            let cluster =
+                if kind == "Kafka" { Some(name) } else { label.map(|(_, value)| &value.text) };
+            if cluster.is_some_and(|cluster| {
+                self.strimzi.cluster.get_or_insert_with(|| cluster.clone()) != cluster
+            }) {
                 return Err(Refusal::new(
                     resource.line,
                     "expected one cluster, and this resource belongs to a second one",
@@ -81,11 +96,14 @@ impl Draft {
             match kind {
                 "Kafka" => self.strimzi_kafka(spec)?,
                 "KafkaNodePool" => {
-                    let has_role = |role: &str| spec.at("roles").values().any(|node| node.text == role);
+                    let has_role =
+                        |role: &str| spec.at("roles").values().any(|node| node.text == role);
                     let ids = node_ids(resource, spec.count("replicas")?.unwrap_or(0));
-                    let pool = Pool::of(name, spec)?.filter(|_| has_role("broker") || has_role("controller"));
-                    let pool = pool
-                        .ok_or_else(|| Refusal::new(resource.line, "expected `replicas` and `roles` in this pool"))?;
+                    let pool = Pool::of(name, spec)?
+                        .filter(|_| has_role("broker") || has_role("controller"));
+                    let pool = pool.ok_or_else(|| {
+                        Refusal::new(resource.line, "expected `replicas` and `roles` in this pool")
+                    })?;
                     self.strimzi.pools.push(Pool {
                         ids,
                         is_broker: has_role("broker"),
@@ -94,7 +112,10 @@ impl Draft {
                     });
                 }
                 _ => self.strimzi.topics.push(Declared {
-                    name: Some(&spec.at("topicName").text).filter(|name| !name.is_empty()).unwrap_or(name).clone(),
+                    name: Some(&spec.at("topicName").text)
+                        .filter(|name| !name.is_empty())
+                        .unwrap_or(name)
+                        .clone(),
                     partitions: spec.count("partitions")?,
                     replicas: spec.count("replicas")?,
                     config: self.sorter.sort(Scope::Topic, spec.at("config").entries())?,
@@ -108,7 +129,8 @@ impl Draft {
         Ok(is_found)
     }
 
-    /// Adds the nodes of all pools. A pool without a status gets the lowest free ids, in the order of the pools' names.
+    /// Adds the nodes of all pools. A pool without a status gets the lowest free ids, in the order
+    /// of the pools' names.
     pub fn strimzi_nodes(&mut self) -> Result<(), String> {
         let mut pools = std::mem::take(&mut self.strimzi.pools);
         if pools.is_empty() {
@@ -117,7 +139,8 @@ impl Draft {
         if !pools.iter().any(|pool| pool.is_broker && pool.size > 0) {
             let is_missing = self.strimzi.has_kafka && self.brokers.is_empty();
             return if is_missing {
-                Err("Strimzi's Kafka has no brokers. Give its KafkaNodePool resources too".to_owned())
+                Err("Strimzi's Kafka has no brokers. Give its KafkaNodePool resources too"
+                    .to_owned())
             } else {
                 Ok(())
             };
@@ -129,10 +152,15 @@ impl Draft {
         let (mut free, mut brokers) = ((0..).filter(|id| !taken.contains(id)), BTreeSet::new());
         for pool in pools {
             // Only the `Kafka` says whether the brokers know their zones.
-            let mut zones = pool.zones.iter().take(if self.strimzi.has_kafka { usize::MAX } else { 0 }).cycle();
+            let mut zones =
+                pool.zones.iter().take(if self.strimzi.has_kafka { usize::MAX } else { 0 }).cycle();
             // Kubernetes chooses among the zones of a pool, and the operator among the free ids.
             let of_zone = if pool.zones.len() == 1 { Origin::Read } else { Origin::Assumed };
-            let of_id = if is_single || pool.ids.len() >= pool.size { Origin::Read } else { Origin::Assumed };
+            let of_id = if is_single || pool.ids.len() >= pool.size {
+                Origin::Read
+            } else {
+                Origin::Assumed
+            };
             for id in pool.ids.into_iter().chain(&mut free).take(pool.size).map(NodeId::from) {
                 let zone = zones.next().map(|zone| Known { value: zone.clone(), origin: of_zone });
                 brokers.extend(pool.is_broker.then_some(id));
@@ -156,25 +184,37 @@ impl Draft {
         let kafka = spec.at("kafka");
         self.server(self.place.clone(), kafka.at("config").entries())?;
         if kafka.at("version").exists() {
-            self.versions.insert((Sign::Resource, kafka.at("version").text.clone(), "Strimzi's `version`".to_owned()));
+            self.versions.insert((
+                Sign::Resource,
+                kafka.at("version").text.clone(),
+                "Strimzi's `version`".to_owned(),
+            ));
         }
         self.zookeepers = spec.count("zookeeper/replicas")?.unwrap_or(0);
         self.is_zookeeper_ephemeral = spec.at("zookeeper/storage/type").text == "ephemeral";
         self.strimzi.unpooled = Pool::of("kafka", kafka)?;
         self.strimzi.is_rack_aware = kafka.at("rack").exists();
         self.strimzi.has_kafka = true;
-        self.inventory.platform = Platform::Strimzi { has_cruise_control: spec.at("cruiseControl").exists() };
+        self.inventory.platform =
+            Platform::Strimzi { has_cruise_control: spec.at("cruiseControl").exists() };
         Ok(())
     }
 
-    /// Changes a listed topic as the Topic Operator will, and returns the differences. The operator also removes the
-    /// settings that the resource lacks (`BatchingTopicController.buildAlterConfigOps`).
-    pub fn reconcile(&self, topic: &mut Topic, declared: Declared, brokers: &Settings) -> Vec<String> {
+    /// Changes a listed topic as the Topic Operator will, and returns the differences. The operator
+    /// also removes the settings that the resource lacks
+    /// (`BatchingTopicController.buildAlterConfigOps`).
+    pub fn reconcile(
+        &self,
+        topic: &mut Topic,
+        declared: Declared,
+        brokers: &Settings,
+    ) -> Vec<String> {
         let mut differences = Vec::new();
         let mut differs = |key: &str, wanted: &dyn Display, listed: &dyn Display, result: &str| {
             let name = &topic.name;
-            differences
-                .push(format!("{name} has {key}={wanted} by its KafkaTopic, and {listed} in the cluster. {result}"));
+            differences.push(format!(
+                "{name} has {key}={wanted} by its KafkaTopic, and {listed} in the cluster. {result}"
+            ));
         };
         let mut config = declared.config;
         // A listing also shows the values that a topic inherits, and no other input may have those.
@@ -182,16 +222,20 @@ impl Draft {
             config = topic.config.value.clone().into_iter().chain(config).collect();
         }
         for key in BTreeSet::from_iter(config.keys().chain(topic.config.keys())) {
-            let [wanted, listed] = [&config, &topic.config.value].map(|of| of.get(key).or(brokers.get(key.as_str())));
+            let [wanted, listed] =
+                [&config, &topic.config.value].map(|of| of.get(key).or(brokers.get(key.as_str())));
             if wanted != listed && (wanted.and(listed).is_some() || key.starts_with("flush.")) {
-                let [wanted, listed] = [wanted, listed].map(|value| value.map_or("the brokers' value", String::as_str));
+                let [wanted, listed] = [wanted, listed]
+                    .map(|value| value.map_or("the brokers' value", String::as_str));
                 differs(key, &wanted, &listed, APPLIED);
             }
         }
         let (count, mut factor) = (topic.partitions.len(), topic.replication_factor());
         match declared.replicas.filter(|wanted| *wanted != factor) {
             Some(wanted)
-                if wanted > factor && self.inventory.platform != (Platform::Strimzi { has_cruise_control: true }) =>
+                if wanted > factor
+                    && self.inventory.platform
+                        != (Platform::Strimzi { has_cruise_control: true }) =>
             {
                 differs("replicas", &wanted, &factor, NOT_APPLIED);
             }
@@ -205,8 +249,9 @@ impl Draft {
                         .copied()
                         .filter(|id| old.isr.contains(id) || !old.replicas.contains(id))
                         .collect();
-                    old.leader =
-                        old.leader.and(old.leader.filter(|id| replicas.contains(id)).or(old.isr.first().copied()));
+                    old.leader = old.leader.and(
+                        old.leader.filter(|id| replicas.contains(id)).or(old.isr.first().copied()),
+                    );
                     (old.replicas, old.moving) = (replicas, None);
                 }
             }
@@ -224,33 +269,55 @@ impl Draft {
 
 fn is_managed(topic: &Yaml) -> bool {
     !topic.at("metadata/annotations").items.iter().any(|(key, value)| {
-        matches!((&**key, &*value.text), ("strimzi.io/managed", "false") | ("strimzi.io/pause-reconciliation", "true"))
+        matches!(
+            (&**key, &*value.text),
+            ("strimzi.io/managed", "false") | ("strimzi.io/pause-reconciliation", "true")
+        )
     })
 }
 
-/// The ids in a pool's status, or else the first `size` of those that it asks for, as in `[3, 10-19]`.
+/// The ids in a pool's status, or else the first `size` of those that it asks for, as in `[3,
+/// 10-19]`.
 fn node_ids(pool: &Yaml, size: usize) -> Vec<i32> {
-    let taken = Vec::from_iter(pool.at("status/nodeIds").values().filter_map(|id| id.text.parse().ok()));
-    let wanted = pool.at("metadata/annotations").items.iter().find(|(key, _)| key == "strimzi.io/next-node-ids");
+    let taken =
+        Vec::from_iter(pool.at("status/nodeIds").values().filter_map(|id| id.text.parse().ok()));
+    let wanted = pool
+        .at("metadata/annotations")
+        .items
+        .iter()
+        .find(|(key, _)| key == "strimzi.io/next-node-ids");
     let Some((_, wanted)) = wanted.filter(|_| taken.is_empty()) else { return taken };
     let range = |item: &str| {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
         Some(first.trim().parse::<i32>().ok()?..=last.trim().parse().ok()?)
     };
-    wanted.text.trim_matches(['[', ']', ' ']).split(',').filter_map(range).flatten().take(size).collect()
+    wanted
+        .text
+        .trim_matches(['[', ']', ' '])
+        .split(',')
+        .filter_map(range)
+        .flatten()
+        .take(size)
+        .collect()
 }
 
 impl Pool {
     /// Reads `replicas` and `storage` as those of brokers.
     fn of(name: &str, spec: &Yaml) -> Result<Option<Pool>, Refusal> {
         let storage = spec.at("storage");
-        let is_ephemeral =
-            storage.at("volumes").values().chain([storage]).any(|disk| disk.at("type").text == "ephemeral");
-        let terms = spec
-            .at("template/pod/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms");
+        let is_ephemeral = storage
+            .at("volumes")
+            .values()
+            .chain([storage])
+            .any(|disk| disk.at("type").text == "ephemeral");
+        let terms = spec.at("template/pod/affinity/nodeAffinity/\
+                 requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms");
         let conditions = terms.values().flat_map(|term| term.at("matchExpressions").values());
-        let of_zones = conditions.filter(|it| it.at("key").text.ends_with("zone") && it.at("operator").text == "In");
-        let zones = Vec::from_iter(of_zones.flat_map(|it| it.at("values").values()).map(|zone| zone.text.clone()));
+        let of_zones = conditions
+            .filter(|it| it.at("key").text.ends_with("zone") && it.at("operator").text == "In");
+        let zones = Vec::from_iter(
+            of_zones.flat_map(|it| it.at("values").values()).map(|zone| zone.text.clone()),
+        );
         let pool = |size| Pool {
             name: name.to_owned(),
             size,

@@ -1,4 +1,5 @@
-//! Reads the tables of `kafka-consumer-groups --describe` and `kafka-metadata-quorum describe --replication`.
+//! Reads the tables of `kafka-consumer-groups --describe` and `kafka-metadata-quorum describe
+//! --replication`.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,12 @@ struct Row<'a> {
 impl Row<'_> {
     /// Returns `None` for the dash that stands for no value.
     fn number(&self, column: &str) -> Result<Option<i64>, Refusal> {
-        let refusal = || Refusal::new(self.line, format!("expected a number under {column}. Give the plain output"));
+        let refusal = || {
+            Refusal::new(
+                self.line,
+                format!("expected a number under {column}. Give the plain output"),
+            )
+        };
         match self.cells.get(column) {
             Some(&("-" | "unknown")) => Ok(None),
             cell => cell.and_then(|cell| cell.parse().ok()).map(Some).ok_or_else(refusal),
@@ -24,7 +30,8 @@ impl Row<'_> {
     }
 }
 
-/// The lines that have a number in the column `key`. The tools print remarks and further headings between them.
+/// The lines that have a number in the column `key`. The tools print remarks and further headings
+/// between them.
 fn rows<'a>(text: &'a str, key: &str) -> Vec<Row<'a>> {
     let (mut headings, mut rows) = (Vec::new(), Vec::new());
     for (line, text) in (1..).zip(text.lines()) {
@@ -52,37 +59,62 @@ impl Draft {
             // The tool shows no owners during a rebalance.
             let is_rebalancing = text.contains(&format!("'{name}' is rebalancing"));
             let is_empty = text.contains(&format!("'{name}' has no active members"));
-            let is_owned = row.cells.get("CONSUMER-ID").map(|member| *member != "-" || is_rebalancing);
+            let is_owned =
+                row.cells.get("CONSUMER-ID").map(|member| *member != "-" || is_rebalancing);
             group.has_members = group.has_members.max(is_owned.or(is_empty.then_some(false)));
             let (Some(topic), Some(partition), Some(committed)) =
                 (row.cells.get("TOPIC"), row.number("PARTITION")?, row.number("CURRENT-OFFSET")?)
             else {
                 continue;
             };
-            let (topic, partition, log_end) = ((*topic).to_owned(), partition as i32, row.number("LOG-END-OFFSET")?);
-            if group.positions.iter().any(|known| (&known.topic, known.partition) == (&topic, partition)) {
-                let message =
-                    format!("{name} has a second offset for {topic}-{partition}. Give only the newest output");
+            let (topic, partition, log_end) =
+                ((*topic).to_owned(), partition as i32, row.number("LOG-END-OFFSET")?);
+            if group
+                .positions
+                .iter()
+                .any(|known| (&known.topic, known.partition) == (&topic, partition))
+            {
+                let message = format!(
+                    "{name} has a second offset for {topic}-{partition}. Give only the newest \
+                     output"
+                );
                 return Err(Refusal::new(row.line, message));
             }
-            group.positions.push(Position { topic, partition, committed, log_start: None, log_end });
+            group.positions.push(Position {
+                topic,
+                partition,
+                committed,
+                log_start: None,
+                log_end,
+            });
         }
         Ok(())
     }
 
     pub fn quorum(&mut self, text: &str) -> Result<(), Refusal> {
         let mut voters = rows(text, "NodeId");
-        let observers = Vec::from_iter(voters.extract_if(.., |row| row.cells.get("Status") == Some(&"Observer")));
+        let observers = Vec::from_iter(
+            voters.extract_if(.., |row| row.cells.get("Status") == Some(&"Observer")),
+        );
         // Every broker fetches the metadata log, so without observers the voters are the brokers.
         self.is_combined |= observers.is_empty();
-        let hint = "expected one voter with the status Leader. Give one whole output, without --human-readable";
-        let leaders = Vec::from_iter(voters.iter().filter(|row| row.cells.get("Status") == Some(&"Leader")));
+        let hint = "expected one voter with the status Leader. Give one whole output, without \
+             --human-readable";
+        let leaders =
+            Vec::from_iter(voters.iter().filter(|row| row.cells.get("Status") == Some(&"Leader")));
         let [leader] = leaders[..] else { return Err(Refusal::new(1, hint)) };
         let time = |row: &Row, column: &str| Ok::<_, Refusal>(row.number(column)?.unwrap_or(-1));
         let (now, mut ids) = (time(leader, "LastCaughtUpTimestamp")?, Vec::new());
-        for (row, is_voter) in voters.iter().map(|row| (row, true)).chain(observers.iter().map(|row| (row, false))) {
-            let id: NodeId = row.cells["NodeId"].parse().map_err(|error| Refusal::new(row.line, error))?;
-            let mut state = State::of_voter(now, time(row, "LastFetchTimestamp")?, time(row, "LastCaughtUpTimestamp")?);
+        for (row, is_voter) in
+            voters.iter().map(|row| (row, true)).chain(observers.iter().map(|row| (row, false)))
+        {
+            let id: NodeId =
+                row.cells["NodeId"].parse().map_err(|error| Refusal::new(row.line, error))?;
+            let mut state = State::of_voter(
+                now,
+                time(row, "LastFetchTimestamp")?,
+                time(row, "LastCaughtUpTimestamp")?,
+            );
             if !is_voter {
                 // The leader still lists an observer for minutes after it was removed.
                 self.observers.extend((*state != State::Down).then_some(id));

@@ -1,6 +1,7 @@
 use super::*;
 
-/// Reads texts as files. The names `producer` and `consumer` are given to those options, and so is `PATTERN=NAME`.
+/// Reads texts as files. The names `producer` and `consumer` are given to those options, and so is
+/// `PATTERN=NAME`.
 fn try_read(files: &[(&str, &str)], racks: &str) -> Result<Inventory, String> {
     let directory = tempfile::tempdir().unwrap();
     let mut inputs = Inputs::default();
@@ -31,7 +32,11 @@ fn one(name: &str, text: &str) -> Inventory {
 }
 
 fn nodes(nodes: &[Node]) -> String {
-    nodes.iter().map(|node| format!("{}{}", node.id.short(), node.zone().unwrap_or(""))).collect::<Vec<_>>().join(" ")
+    nodes
+        .iter()
+        .map(|node| format!("{}{}", node.id.short(), node.zone().unwrap_or("")))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn pairs(config: &Config) -> String {
@@ -47,7 +52,8 @@ root@a:~$ kafka-topics --describe
 Topic: orders\tTopicId: x\tPartitionCount: 2\tReplicationFactor: 2\tConfigs: \
 cleanup.policy=compact,delete,preallocate=true
 \tTopic: orders\tPartition: 0\tLeader: none\tReplicas: 1,2\tIsr: \tElr: 2\tLastKnownElr: N/A
-\tTopic: orders\tPartition: 1\tLeader: 2\tReplicas: 2,3,1\tIsr: 2,1\tAdding Replicas: 3\tRemoving Replicas: 1
+\tTopic: orders\tPartition: 1\tLeader: 2\tReplicas: 2,3,1\tIsr: 2,1\tAdding Replicas: 3\tRemoving \
+    Replicas: 1
 Topic:old   PartitionCount:1   ReplicationFactor:1   Configs:
     Topic: old   Partition: 0   Leader: 3   Replicas: 3   Isr: 3
 ";
@@ -56,11 +62,21 @@ Topic:old   PartitionCount:1   ReplicationFactor:1   Configs:
 fn without_input_everything_is_assumed() {
     let inventory = try_read(&[], "").unwrap();
     assert_eq!((nodes(&inventory.brokers).as_str(), inventory.controllers.len()), ("A B C", 3));
-    assert_eq!(inventory.topics[0].partitions[1].replicas, [1, 2, 0].map(|nth| NodeId::Named(Role::Broker, nth)));
+    assert_eq!(
+        inventory.topics[0].partitions[1].replicas,
+        [1, 2, 0].map(|nth| NodeId::Named(Role::Broker, nth))
+    );
     assert_eq!(pairs(&inventory.producer), "acks=all");
     let Inventory { kafka, brokers, controllers, config, topics, producer, .. } = inventory;
     assert_eq!(
-        [kafka.origin, brokers.origin, controllers.origin, config.origin, topics[0].origin, producer.origin],
+        [
+            kafka.origin,
+            brokers.origin,
+            controllers.origin,
+            config.origin,
+            topics[0].origin,
+            producer.origin
+        ],
         [Origin::Assumed; 6]
     );
 }
@@ -77,19 +93,25 @@ fn a_combined_node_is_one_broker_and_a_lone_broker_is_one_of_three() {
     assert_eq!(single.impossible_topics, ["__transaction_state"]);
 
     let lone = one("a", "broker.id=2\nzookeeper.connect=a:1,b:1/kafka\n");
-    assert_eq!((nodes(&lone.brokers).as_str(), lone.controllers.len(), lone.kafka.as_str()), ("2 A B", 2, "3.9"));
+    assert_eq!(
+        (nodes(&lone.brokers).as_str(), lone.controllers.len(), lone.kafka.as_str()),
+        ("2 A B", 2, "3.9")
+    );
     assert_eq!(lone.topics[0].partitions[0].replicas.len(), 1);
     assert_eq!(lone.topics[2].config["min.insync.replicas"], "2");
 }
 
 #[test]
 fn a_listing_keeps_the_state_of_each_partition_and_takes_a_plan() {
-    let plan =
-        r#"{"version":1,"partitions":[{"topic":"old","partition":0,"replicas":[3,4],"log_dirs":["any","any"]}]}"#;
+    let plan = r#"{"version":1,"partitions":[{"topic":"old","partition":0,"replicas":[3,4],"log_dirs":["any","any"]}]}"#;
     let server = "node.id=1\nbroker.rack=eu-1a\ncontroller.quorum.voters=7@a:1,8@b:1,9@c:1\n\
         inter.broker.protocol.version=3.7-IV4";
-    let inventory = try_read(&[("a", DESCRIBED), ("b", plan), ("c", server)], "1=a,2=b,3=c,4=a,8=a").unwrap();
-    assert_eq!((nodes(&inventory.brokers), nodes(&inventory.controllers)), ("1a 2b 3c 4a".into(), "7b 8a 9c".into()));
+    let inventory =
+        try_read(&[("a", DESCRIBED), ("b", plan), ("c", server)], "1=a,2=b,3=c,4=a,8=a").unwrap();
+    assert_eq!(
+        (nodes(&inventory.brokers), nodes(&inventory.controllers)),
+        ("1a 2b 3c 4a".into(), "7b 8a 9c".into())
+    );
     let [offline, moving] = &inventory.topics[0].partitions[..] else { panic!() };
     assert_eq!((offline.leader, offline.isr.len(), offline.moving.is_some()), (None, 1, false));
     assert!(moving.replicas == [2, 3, 1] && moving.settled() == [2, 3]);
@@ -100,8 +122,12 @@ fn a_listing_keeps_the_state_of_each_partition_and_takes_a_plan() {
     );
     assert!(has_note(&inventory, "a: not simulated: preallocate, the column Elr"));
 
-    let again = one("snapshot", &format!("# saved\n{}", serde_json::to_string(&inventory).unwrap()));
-    assert_eq!(Inventory { sources: inventory.sources.clone(), notes: inventory.notes.clone(), ..again }, inventory);
+    let again =
+        one("snapshot", &format!("# saved\n{}", serde_json::to_string(&inventory).unwrap()));
+    assert_eq!(
+        Inventory { sources: inventory.sources.clone(), notes: inventory.notes.clone(), ..again },
+        inventory
+    );
 }
 
 #[test]
@@ -111,7 +137,10 @@ fn kcat_names_a_broker_that_is_down_only_as_a_replica() {
         {"partition":0,"leader":1,"replicas":[{"id":1}],"isrs":[{"id":1}]}]}]}"#;
     let inventory = one("a", text);
     assert_eq!(nodes(&inventory.brokers), "1 2");
-    assert!(inventory.is_down(2.into()) && inventory.topics.len() == 1, "no internal topic is shrunk to fit");
+    assert!(
+        inventory.is_down(2.into()) && inventory.topics.len() == 1,
+        "no internal topic is shrunk to fit"
+    );
     assert_eq!(
         inventory.topics[0].partitions.iter().map(|partition| partition.leader).collect::<Vec<_>>(),
         [Some(1.into()), None]
@@ -144,20 +173,27 @@ services:
 ",
     );
     assert_eq!((nodes(&inventory.brokers).as_str(), inventory.controllers.len()), ("1 2", 1));
-    assert_eq!((pairs(&inventory.config).as_str(), inventory.kafka.as_str()), ("min.insync.replicas=2", "2.8"));
+    assert_eq!(
+        (pairs(&inventory.config).as_str(), inventory.kafka.as_str()),
+        ("min.insync.replicas=2", "2.8")
+    );
     assert!(inventory.may_have_old_acks && !inventory.brokers[1].is_ephemeral);
-    assert!(inventory.brokers[0].is_ephemeral && has_note(&inventory, "no volume holds the log.dirs of two."));
+    assert!(
+        inventory.brokers[0].is_ephemeral
+            && has_note(&inventory, "no volume holds the log.dirs of two.")
+    );
 }
 
 #[test]
 fn each_image_reads_only_its_own_prefix() {
     let file = |image: &str, prefix: &str| {
         let text = format!(
-            "services:\n  k:\n    image: {image}\n    environment:\n      - KAFKA_NODE_ID=0\n      - \
-             {prefix}MIN_INSYNC_REPLICAS=2\n"
+            "services:\n  k:\n    image: {image}\n    environment:\n      - KAFKA_NODE_ID=0\n      \
+             - {prefix}MIN_INSYNC_REPLICAS=2\n"
         );
-        try_read(&[("a", &text)], "")
-            .map(|inventory| (inventory.config["min.insync.replicas"].clone(), inventory.brokers[0].is_ephemeral))
+        try_read(&[("a", &text)], "").map(|inventory| {
+            (inventory.config["min.insync.replicas"].clone(), inventory.brokers[0].is_ephemeral)
+        })
     };
     assert_eq!(file("bitnami/kafka:3.6", "KAFKA_CFG_"), Ok(("2".into(), false)));
     assert_eq!(file("apache/kafka", "KAFKA_"), Ok(("2".into(), false)));
@@ -169,12 +205,16 @@ fn each_image_reads_only_its_own_prefix() {
 #[test]
 fn strimzi_spreads_pools_and_topics_over_assumed_zones() {
     let resource = |kind: &str, name: &str, spec: &str| {
-        format!("---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata:\n  name: {name}\nspec: {spec}\n")
+        format!(
+            "---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata:\n  name: {name}\n\
+             spec: {spec}\n"
+        )
     };
     let kafka = resource(
         "Kafka",
         "c",
-        "{kafka: {version: 4.1.0, rack: {topologyKey: zone}, config: {default.replication.factor: 3}}}",
+        "{kafka: {version: 4.1.0, rack: {topologyKey: zone}, config: \
+         {default.replication.factor: 3}}}",
     );
     let pools = resource("KafkaNodePool", "voters", "{replicas: 3, roles: [controller]}")
         + &resource(
@@ -182,16 +222,31 @@ fn strimzi_spreads_pools_and_topics_over_assumed_zones() {
             "data",
             "{replicas: 4, roles: [broker], storage: {type: jbod, volumes: [{type: ephemeral}]}}",
         );
-    let topic = resource("KafkaTopic", "t", "{topicName: T, partitions: 4, config: {min.insync.replicas: 2}}");
+    let topic = resource(
+        "KafkaTopic",
+        "t",
+        "{topicName: T, partitions: 4, config: {min.insync.replicas: 2}}",
+    );
     let inventory = try_read(&[("a", &topic), ("b", &kafka), ("c", &pools)], "").unwrap();
-    assert_eq!((nodes(&inventory.brokers), nodes(&inventory.controllers)), ("0a 1b 2c 3a".into(), "4a 5b 6c".into()));
+    assert_eq!(
+        (nodes(&inventory.brokers), nodes(&inventory.controllers)),
+        ("0a 1b 2c 3a".into(), "4a 5b 6c".into())
+    );
     assert_eq!(
         (inventory.topics[0].name.as_str(), &inventory.topics[0].partitions[2].replicas[..]),
         ("T", &[2, 3, 1].map(NodeId::from)[..])
     );
     assert!(inventory.brokers[0].is_ephemeral && *inventory.kafka == "4.1");
-    assert!(inventory.kafka.is_read() && inventory.brokers.is_read() && inventory.topics[0].partitions.is_assumed());
-    assert!(inventory.machines().all(|it| it.origin == Origin::Assumed && it.rack.as_ref().unwrap().is_assumed()));
+    assert!(
+        inventory.kafka.is_read()
+            && inventory.brokers.is_read()
+            && inventory.topics[0].partitions.is_assumed()
+    );
+    assert!(
+        inventory
+            .machines()
+            .all(|it| it.origin == Origin::Assumed && it.rack.as_ref().unwrap().is_assumed())
+    );
     assert!(try_read(&[("a", &kafka)], "").unwrap_err().contains("KafkaNodePool"));
 }
 
@@ -199,18 +254,26 @@ fn strimzi_spreads_pools_and_topics_over_assumed_zones() {
 fn pools_that_are_pinned_to_zones_keep_their_zones_and_ids() {
     let head = "---\napiVersion: kafka.strimzi.io/v1\nkind:";
     let pool = |zone: &str, size: u8, ids: &str| {
-        let terms =
-            format!("[{{matchExpressions: [{{key: topology.kubernetes.io/zone, operator: In, values: [{zone}]}}]}}]");
+        let terms = format!(
+            "[{{matchExpressions: [{{key: topology.kubernetes.io/zone, operator: In, values: \
+             [{zone}]}}]}}]"
+        );
         let affinity = format!(
-            "{{nodeAffinity: {{requiredDuringSchedulingIgnoredDuringExecution: {{nodeSelectorTerms: {terms}}}}}}}"
+            "{{nodeAffinity: {{requiredDuringSchedulingIgnoredDuringExecution: \
+             {{nodeSelectorTerms: {terms}}}}}}}"
         );
         format!(
-            "{head} KafkaNodePool\nmetadata: {{name: {zone}, annotations: {{strimzi.io/next-node-ids: \"{ids}\"}}}}\n\
-             spec: {{replicas: {size}, roles: [broker, controller], template: {{pod: {{affinity: {affinity}}}}}}}\n"
+            "{head} KafkaNodePool\nmetadata: {{name: {zone}, annotations: \
+             {{strimzi.io/next-node-ids: \"{ids}\"}}}}\n\
+             spec: {{replicas: {size}, roles: [broker, controller], template: {{pod: {{affinity: \
+             {affinity}}}}}}}\n"
         )
     };
-    let kafka = format!("{head} Kafka\nmetadata: {{name: c}}\nspec: {{kafka: {{rack: {{topologyKey: zone}}}}}}\n");
-    let inventory = one("all", &(kafka + &pool("x", 2, "[100-199]") + &pool("y", 1, "[7, 200-299]")));
+    let kafka = format!(
+        "{head} Kafka\nmetadata: {{name: c}}\nspec: {{kafka: {{rack: {{topologyKey: zone}}}}}}\n"
+    );
+    let inventory =
+        one("all", &(kafka + &pool("x", 2, "[100-199]") + &pool("y", 1, "[7, 200-299]")));
     assert_eq!([nodes(&inventory.brokers), nodes(&inventory.controllers)], ["7y 100x 101x"; 2]);
     assert!(inventory.machines().all(|it| it.rack.as_ref().unwrap().is_read()));
 }
@@ -218,7 +281,10 @@ fn pools_that_are_pinned_to_zones_keep_their_zones_and_ids() {
 #[test]
 fn the_racks_of_assumed_controllers_add_no_brokers() {
     let inventory = try_read(&[], "1=a,2=a,3=b,controller-A=a,controller-b=b,9003=c").unwrap();
-    assert_eq!([nodes(&inventory.brokers), nodes(&inventory.controllers)], ["1a 2a 3b", "Aa Bb Cc"]);
+    assert_eq!(
+        [nodes(&inventory.brokers), nodes(&inventory.controllers)],
+        ["1a 2a 3b", "Aa Bb Cc"]
+    );
 }
 
 #[test]
@@ -227,25 +293,38 @@ fn clients_are_read_in_every_spelling() {
   datasource.password: x
   kafka:
     properties: { retry.backoff.ms: 7, linger.ms: 1 }
-    producer: { acks: '${ACKS:-1}', batchSize: 32KB, enable-auto: 1, properties: { '[linger.ms]': 10 } }
+    producer: { acks: '${ACKS:-1}', batchSize: 32KB, enable-auto: 1, properties: { '[linger.ms]': \
+        10 } }
     consumer: { fetch-max-wait: 2s, isolation-level: READ-COMMITTED }
 ";
     let inventory = try_read(&[("producer", spring), ("consumer", spring)], "").unwrap();
-    assert_eq!(pairs(&inventory.producer), "acks=all batch.size=32768 linger.ms=10 retry.backoff.ms=7");
+    assert_eq!(
+        pairs(&inventory.producer),
+        "acks=all batch.size=32768 linger.ms=10 retry.backoff.ms=7"
+    );
     assert_eq!(
         pairs(&inventory.consumer),
-        "enable.auto.commit=false fetch.max.wait.ms=2000 isolation.level=read_committed retry.backoff.ms=7"
+        "enable.auto.commit=false fetch.max.wait.ms=2000 isolation.level=read_committed \
+         retry.backoff.ms=7"
     );
     assert!(has_note(&inventory, "unknown, and ignored: spring.kafka.producer.enable-auto"));
-    assert!(!inventory.producer.is_assumed() && !inventory.client.as_ref().is_some_and(Known::is_assumed));
+    assert!(
+        !inventory.producer.is_assumed()
+            && !inventory.client.as_ref().is_some_and(Known::is_assumed)
+    );
     assert_eq!(pairs(&one("producer", "spring.kafka.producer.acks=1").producer), "acks=1");
     assert_eq!(pairs(&one("producer", "acks=0").producer), "acks=0");
-    let profile = |name: &str, acks: u8| format!("---\nspring:\n  profiles: {name}\n  kafka.producer.acks: {acks}\n");
+    let profile = |name: &str, acks: u8| {
+        format!("---\nspring:\n  profiles: {name}\n  kafka.producer.acks: {acks}\n")
+    };
     let profiles = format!("spring.profiles.active: a\n{}{}", profile("a", 1), profile("b", 0));
     assert_eq!(pairs(&one("producer", &profiles).producer), "acks=1");
 
     let c = one("producer", "request.required.acks=1\nmessage.timeout.ms=10000");
-    assert_eq!((pairs(&c.producer).as_str(), c.client().name), ("acks=1 delivery.timeout.ms=10000", "librdkafka"));
+    assert_eq!(
+        (pairs(&c.producer).as_str(), c.client().name),
+        ("acks=1 delivery.timeout.ms=10000", "librdkafka")
+    );
     assert!(c.client.as_ref().is_some_and(Known::is_assumed));
     assert!(one("producer", "linger.ms=1").producer.is_assumed());
 }
@@ -253,14 +332,20 @@ fn clients_are_read_in_every_spelling() {
 #[test]
 fn what_is_not_understood_is_refused_with_its_place() {
     let cut = DESCRIBED.replace("PartitionCount: 2", "PartitionCount: 3");
-    let profile = "spring:\n  kafka.producer.acks: all\n---\nspring:\n  profiles: fast\n  kafka.producer.acks: 0\n";
+    let profile = "spring:\n  kafka.producer.acks: all\n---\nspring:\n  profiles: fast\n  \
+         kafka.producer.acks: 0\n";
     for (name, text, racks, expected) in [
         ("a", "# notes\nBuy milk", "", "a, line 2: expected `key=value`"),
         ("a", "", "", "a, line 1: expected a setting of a broker"),
         ("a", "colour=red", "", "a, line 1: expected a setting of a broker"),
         ("a", "{\"a\":\n", "", "a, line 1: expected JSON"),
         ("a", "jobs:\n  build: 1", "", "a, line 1: this is no kind of file"),
-        ("a", "services:\n  web:\n    image: nginx", "", "a, line 1: expected a service that is a Kafka broker"),
+        (
+            "a",
+            "services:\n  web:\n    image: nginx",
+            "",
+            "a, line 1: expected a service that is a Kafka broker",
+        ),
         ("a", "bootstrap.servers=a\nacks=1", "", "--producer or --consumer"),
         ("a", "spring.kafka.producer.acks=1", "", "--producer or --consumer"),
         (
@@ -279,12 +364,22 @@ fn what_is_not_understood_is_refused_with_its_place() {
         ("a", &cut, "", "a, line 3: expected this topic once, with all of its 3 partitions"),
         ("a", DESCRIBED, "1=a,2=b", "--racks must name every broker, and lacks 3"),
         ("a", DESCRIBED, "1=a,1=b", "names node 1 twice"),
-        ("a", r#"{"partitions":[{"topic":"t","partition":0,"replicas":[1]}]}"#, "", "moves t-0, which no input lists"),
+        (
+            "a",
+            r#"{"partitions":[{"topic":"t","partition":0,"replicas":[1]}]}"#,
+            "",
+            "moves t-0, which no input lists",
+        ),
         ("producer", "linger.ms=1\nack=1", "", "line 2: a producer has no `ack`"),
         ("producer", "spring.kafka.acks=1", "", "a producer has no `spring.kafka.acks`"),
         ("producer", "node.id=1\nnum.partitions=2", "", "expected the settings of a producer"),
         ("producer", "bootstrap.servers=a\nproducer.acks=1", "", "under Java's names"),
-        ("producer", "spring.kafka.client-id=a\nspring.cloud.stream.kafka.binder.required-acks=1", "", "Java's names"),
+        (
+            "producer",
+            "spring.kafka.client-id=a\nspring.cloud.stream.kafka.binder.required-acks=1",
+            "",
+            "Java's names",
+        ),
         ("producer", "mp.messaging.outgoing.orders.acks=1", "", "under Java's names"),
         ("a", "broker:\n  replicaCount: 6", "", "looks like Helm values"),
         ("producer", profile, "", "line 5: this profile changes the producer"),
@@ -299,13 +394,21 @@ fn what_is_not_understood_is_refused_with_its_place() {
 #[test]
 fn no_secret_reaches_an_inventory_or_an_error() {
     for (name, text) in [
-        ("a", "node.id=1\nssl.key.password=canary\nmy.token=canary\nnum.replica.fetchers=canary\ncanary=="),
+        (
+            "a",
+            "node.id=1\nssl.key.password=canary\nmy.token=canary\nnum.replica.fetchers=canary\n\
+             canary==",
+        ),
         ("a", "node.id=1\nsasl.jaas.config=x\n  canary"),
         ("a", "node.id=canary"),
         ("a", "min.insync.replicas=canary"),
         ("a", r#"{"kafka":"4.4","brokers":"canary"}"#),
         ("a", r#"{"kafka":"4.4","brokers":[{"id":1}],"config":{"ssl.key.password":"canary"}}"#),
-        ("a", "services:\n  k:\n    environment: [KAFKA_NODE_ID=1, KAFKA_X_Y=canary, 'KAFKA_Z: canary']"),
+        (
+            "a",
+            "services:\n  k:\n    environment: [KAFKA_NODE_ID=1, KAFKA_X_Y=canary, 'KAFKA_Z: \
+             canary']",
+        ),
         ("a", "services:\n  k: *canary"),
         ("producer", "spring.kafka.properties.sasl.jaas.config=${A:canary}\nspring.kafka.x=canary"),
     ] {
@@ -323,8 +426,12 @@ fn each_team_has_its_own_producer_and_no_topic_has_two() {
         )
     };
     let listing = ["pay.in", "pay.out", "clicks", "logs"].map(topic).concat();
-    let with = |teams: &[(&str, &str)]| try_read(&[&[("a", &*listing), ("producer", "acks=0")], teams].concat(), "");
-    let inventory = with(&[("pay.*=b", "linger.ms=1"), ("clicks=c", "request.required.acks=1\nretries=3")]).unwrap();
+    let with = |teams: &[(&str, &str)]| {
+        try_read(&[&[("a", &*listing), ("producer", "acks=0")], teams].concat(), "")
+    };
+    let inventory =
+        with(&[("pay.*=b", "linger.ms=1"), ("clicks=c", "request.required.acks=1\nretries=3")])
+            .unwrap();
     let of = |topic: &str| {
         let own = inventory.producers_of(topic);
         (pairs(&own.producer), own.client().name, own.producer.is_assumed())
@@ -335,8 +442,14 @@ fn each_team_has_its_own_producer_and_no_topic_has_two() {
     assert!(has_note(&inventory, "c: With "), "{:?}", inventory.notes);
     assert_eq!(with(&[("*=b", "acks=1")]).unwrap().team_of("__consumer_offsets"), None);
     for (teams, said) in [
-        (&[("pai.*=b", "acks=1")][..], "--producer pai.*=b: no topic matches `pai.*`. The first topics are pay.in, "),
-        (&[("pay.*=b", "acks=1"), ("*.out=c", "acks=1")], "--producer *.out=c: the topic pay.out also matches `pay.*`"),
+        (
+            &[("pai.*=b", "acks=1")][..],
+            "--producer pai.*=b: no topic matches `pai.*`. The first topics are pay.in, ",
+        ),
+        (
+            &[("pay.*=b", "acks=1"), ("*.out=c", "acks=1")],
+            "--producer *.out=c: the topic pay.out also matches `pay.*`",
+        ),
         (&[("[=b", "acks=1")], "--producer [=b: this is no pattern of topics"),
         (&[("logs=b", "acks=2")], "--producer logs=b: b, line 1: `acks` must be"),
     ] {
@@ -346,13 +459,22 @@ fn each_team_has_its_own_producer_and_no_topic_has_two() {
 }
 
 fn resource(kind: &str, metadata: &str, spec: &str) -> String {
-    format!("---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata: {{name: {metadata}}}\nspec: {spec}\n")
+    format!(
+        "---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata: {{name: {metadata}}}\n\
+         spec: {spec}\n"
+    )
 }
 
 #[test]
 fn brokers_without_a_rack_are_not_assumed_to_spread_replicas() {
     let strimzi = |rack: &str| {
-        resource("Kafka", "c", &format!("{{kafka: {{replicas: 4, {rack} config: {{default.replication.factor: 3}}}}}}"))
+        resource(
+            "Kafka",
+            "c",
+            &format!(
+                "{{kafka: {{replicas: 4, {rack} config: {{default.replication.factor: 3}}}}}}"
+            ),
+        )
     };
     let server = |rack: &str| format!("node.id=0\ndefault.replication.factor=3\n{rack}");
     let compose = |rack: &str| {
@@ -371,8 +493,10 @@ fn brokers_without_a_rack_are_not_assumed_to_spread_replicas() {
     ] {
         let found = pair.each_ref().map(|text| {
             let cluster = try_read(&[("a", text)], "0=a,1=b,2=c,3=c").unwrap();
-            let crowded =
-                cluster.topics[0].partitions.iter().filter(|it| cluster.in_zone_of(2.into(), &it.replicas) == 2);
+            let crowded = cluster.topics[0]
+                .partitions
+                .iter()
+                .filter(|it| cluster.in_zone_of(2.into(), &it.replicas) == 2);
             (cluster.ignores_zones(), crowded.count())
         });
         assert_eq!(found, [(true, 4), (false, 0)], "{}", pair[0]);
@@ -385,23 +509,39 @@ fn a_kafka_topic_wins_over_a_listing_as_far_as_the_operator_applies_it() {
         Topic: t Partition: 0 Leader: 1 Replicas: 1,2 Isr: 1,2";
     let read = |more: &str, metadata: &str, spec: &str| {
         let kafka = resource("Kafka", "c", &format!("{{kafka: {{replicas: 3}}, {more}}}"));
-        try_read(&[("a", listing), ("b", &(kafka + &resource("KafkaTopic", metadata, spec)))], "").unwrap()
+        try_read(&[("a", listing), ("b", &(kafka + &resource("KafkaTopic", metadata, spec)))], "")
+            .unwrap()
     };
     let shape = |cluster: &Inventory| {
         let topic = &cluster.topics[0];
-        (pairs(&topic.config), Vec::from_iter(topic.partitions.iter().map(|it| it.isr.len())), topic.resource.is_some())
+        (
+            pairs(&topic.config),
+            Vec::from_iter(topic.partitions.iter().map(|it| it.isr.len())),
+            topic.resource.is_some(),
+        )
     };
     let spec = "{replicas: 3, config: {min.insync.replicas: 3}}";
     let plain = read("", "t", spec);
     assert_eq!(shape(&plain), ("min.insync.replicas=3".to_owned(), vec![2], true));
-    assert!(has_note(&plain, "t has min.insync.replicas=3 by its KafkaTopic, and 2 in the cluster."));
-    assert!(has_note(&plain, "only with `spec.cruiseControl`") && !plain.topics[0].partitions.is_assumed());
+    assert!(has_note(
+        &plain,
+        "t has min.insync.replicas=3 by its KafkaTopic, and 2 in the cluster."
+    ));
+    assert!(
+        has_note(&plain, "only with `spec.cruiseControl`")
+            && !plain.topics[0].partitions.is_assumed()
+    );
     let grown = read("cruiseControl: {}", "t", "{replicas: 3, partitions: 2}");
     assert_eq!(shape(&grown), (String::new(), vec![3], true));
-    assert!(plain.topics[0].has_drifted && has_note(&grown, "t has partitions=2 by its KafkaTopic, and 1 in"));
+    assert!(
+        plain.topics[0].has_drifted
+            && has_note(&grown, "t has partitions=2 by its KafkaTopic, and 1 in")
+    );
     let same = read("", "t", "{partitions: 2, config: {min.insync.replicas: 2}}");
     assert!(!same.topics[0].has_drifted && !same.topics[0].partitions.is_assumed());
-    assert!(has_note(&grown, "min.insync.replicas=1 by") && grown.topics[0].partitions.is_assumed());
+    assert!(
+        has_note(&grown, "min.insync.replicas=1 by") && grown.topics[0].partitions.is_assumed()
+    );
     assert_eq!(shape(&read("", "t", "{replicas: 1}")).1, [1]);
     let unmanaged = read("", "t, annotations: {strimzi.io/managed: 'false'}", spec);
     assert_eq!(shape(&unmanaged), ("min.insync.replicas=2".to_owned(), vec![2], false));
@@ -414,18 +554,25 @@ fn the_entry_that_decides_acks_is_named() {
             "spring.kafka.producer:\n  properties:\n    acks: 1\n  acks: all",
             "(line 3, spring.kafka.producer.properties.acks)",
         ),
-        ("spring.kafka.producer.acks=1\nspring.kafka.properties.acks=all", "(line 1, spring.kafka.producer.acks)"),
+        (
+            "spring.kafka.producer.acks=1\nspring.kafka.properties.acks=all",
+            "(line 1, spring.kafka.producer.acks)",
+        ),
         ("acks=all\nrequest.required.acks=1", "(line 2, request.required.acks)"),
         ("acks=all\nacks=1", "(line 2)"),
     ] {
         let inventory = one("producer", text);
-        assert!(inventory.producer["acks"] == "1" && inventory.acks_place.unwrap().ends_with(place), "{text}");
+        assert!(
+            inventory.producer["acks"] == "1" && inventory.acks_place.unwrap().ends_with(place),
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn the_table_of_the_quorum_shows_each_voters_state() {
-    let table = "NodeId DirectoryId LogEndOffset Lag LastFetchTimestamp LastCaughtUpTimestamp Status\n\
+    let table = "NodeId DirectoryId LogEndOffset Lag LastFetchTimestamp LastCaughtUpTimestamp \
+        Status\n\
         8 a 90 0 50000 50000 Leader\n7 b 90 0 49600 49600 Follower\n6 c 40 50 49900 9000 Follower\n\
         9 d -1 91 -1 -1 Follower\n1 e 90 0 49900 49900 Observer";
     let cluster = one("a", table);
@@ -437,11 +584,15 @@ fn the_table_of_the_quorum_shows_each_voters_state() {
 
 #[test]
 fn a_contradiction_names_both_inputs_in_either_order() {
-    let changes = [("Isr: 2,1", "Isr: 2"), ("compact,delete", "compact"), ("preallocate=true", "flush.ms=1")];
+    let changes =
+        [("Isr: 2,1", "Isr: 2"), ("compact,delete", "compact"), ("preallocate=true", "flush.ms=1")];
     let listings = changes.map(|(old, new)| DESCRIBED.replace(old, new));
     let others = [
         ("node.id=1\nbroker.rack=a", "node.id=1\nbroker.rack=b"),
-        ("node.id=1\ncontroller.quorum.voters=7@a:1", "node.id=2\ncontroller.quorum.voters=7@a:1,8@b:1"),
+        (
+            "node.id=1\ncontroller.quorum.voters=7@a:1",
+            "node.id=2\ncontroller.quorum.voters=7@a:1,8@b:1",
+        ),
         ("services:\n  k:\n    image: apache/kafka", DESCRIBED),
     ];
     for (one, other) in listings.iter().map(|changed| (DESCRIBED, changed.as_str())).chain(others) {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use faultline_scenario::settings::{Entry, Refusal};
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 
-/// A scalar, a list or a map. A null has the line of its key and nothing else, and an absent node has line 0.
+/// A scalar, a list or a map. A null has the line of its key and nothing else, and an absent node
+/// has line 0.
 #[derive(Clone, Default)]
 pub(crate) struct Yaml {
     pub line: usize,
@@ -16,13 +17,15 @@ pub(crate) struct Yaml {
 
 static ABSENT: Yaml = Yaml { line: 0, text: String::new(), items: Vec::new() };
 
-/// Aliases can multiply the size of a document, and nesting uses the stack. Real files stay far below both limits.
+/// Aliases can multiply the size of a document, and nesting uses the stack. Real files stay far
+/// below both limits.
 const COPIES_MAX: usize = 1_000_000;
 const DEPTH_MAX: usize = 100;
 
 /// Returns the documents of a file that are not empty.
 pub(crate) fn parse(text: &str) -> Result<Vec<Yaml>, Refusal> {
-    let mut reader = Reader { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), copies: 0 };
+    let mut reader =
+        Reader { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), copies: 0 };
     let mut documents = Vec::new();
     while let Some(document) = reader.node(0)? {
         documents.extend((!document.items.is_empty()).then_some(document));
@@ -33,8 +36,9 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Yaml>, Refusal> {
 impl Yaml {
     /// Follows a path such as `spec/kafka`.
     pub fn at(&self, path: &str) -> &Yaml {
-        path.split('/')
-            .fold(self, |node, key| node.items.iter().find(|item| item.0 == key).map_or(&ABSENT, |item| &item.1))
+        path.split('/').fold(self, |node, key| {
+            node.items.iter().find(|item| item.0 == key).map_or(&ABSENT, |item| &item.1)
+        })
     }
 
     pub fn exists(&self) -> bool {
@@ -48,21 +52,31 @@ impl Yaml {
     /// Returns the count at `path`, if the node exists.
     pub fn count(&self, path: &str) -> Result<Option<usize>, Refusal> {
         let node = self.at(path);
-        let count = node.text.parse::<u16>().map_err(|_| Refusal::new(node.line, format!("`{path}` must be a count")));
+        let count = node
+            .text
+            .parse::<u16>()
+            .map_err(|_| Refusal::new(node.line, format!("`{path}` must be a count")));
         node.exists().then(|| count.map(usize::from)).transpose()
     }
 
-    /// Returns the scalars below this node, under their paths with dots. The items of a list are joined with commas.
+    /// Returns the scalars below this node, under their paths with dots. The items of a list are
+    /// joined with commas.
     pub fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
         for (key, node) in &self.items {
             if node.items.first().is_some_and(|(key, _)| !key.is_empty()) {
                 entries.extend(
-                    node.entries().into_iter().map(|entry| Entry { key: format!("{key}.{}", entry.key), ..entry }),
+                    node.entries()
+                        .into_iter()
+                        .map(|entry| Entry { key: format!("{key}.{}", entry.key), ..entry }),
                 );
             } else if !node.text.is_empty() || !node.items.is_empty() {
                 let list: Vec<&str> = node.values().map(|item| item.text.as_str()).collect();
-                entries.push(Entry { line: node.line, key: key.clone(), value: node.text.clone() + &list.join(",") });
+                entries.push(Entry {
+                    line: node.line,
+                    key: key.clone(),
+                    value: node.text.clone() + &list.join(","),
+                });
             }
         }
         entries
@@ -85,8 +99,10 @@ impl Reader<'_> {
         let (event, span) = loop {
             let Some(next) = self.parser.next_event() else { return Ok(None) };
             // The library's message may quote the file, so it is left out.
-            let next = next.map_err(|error| Refusal::new(error.marker().line(), "expected YAML"))?;
-            if !matches!(next.0, Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd) {
+            let next =
+                next.map_err(|error| Refusal::new(error.marker().line(), "expected YAML"))?;
+            if !matches!(next.0, Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd)
+            {
                 break next;
             }
         };
@@ -130,7 +146,10 @@ impl Reader<'_> {
             let value = Yaml { line: key.line, ..self.node(depth)?.unwrap_or_default() };
             if key.text == "<<" {
                 merged.extend(
-                    value.items.into_iter().flat_map(|item| if item.0.is_empty() { item.1.items } else { vec![item] }),
+                    value
+                        .items
+                        .into_iter()
+                        .flat_map(|item| if item.0.is_empty() { item.1.items } else { vec![item] }),
                 );
             } else {
                 items.retain(|item| item.0 != key.text);

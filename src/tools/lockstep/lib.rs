@@ -1,10 +1,13 @@
-//! Runs unmodified Linux programs on simulated time, one thread at a time, in the order that a seed decides.
+//! Runs unmodified Linux programs on simulated time, one thread at a time, in the order that a seed
+//! decides.
 //!
-//! A [`Machine`] is one life of a command with all its children. It has no time and no network of its own. Its owner
-//! says what time it is and what has arrived ([`Turn`]), and learns what the program did ([`Report`]).
+//! A [`Machine`] is one life of a command with all its children. It has no time and no network of
+//! its own. Its owner says what time it is and what has arrived ([`Turn`]), and learns what the
+//! program did ([`Report`]).
 //!
-//! The work happens in a child process, the tracer, because namespaces and `wait` do not go with several runs on the
-//! threads of one process. The tracer is the program `faultline` under another name ([`enter`]).
+//! The work happens in a child process, the tracer, because namespaces and `wait` do not go with
+//! several runs on the threads of one process. The tracer is the program `faultline` under another
+//! name ([`enter`]).
 //!
 //! This crate knows nothing of Kafka. It is no security sandbox.
 
@@ -26,9 +29,18 @@ use serde::{Deserialize, Serialize};
 /// The only argument of a tracer.
 const TRACER: &str = "--be-tracer";
 
-/// The variables that a program inherits. They say where code is, and all others would only change the run.
-const INHERITED: [&str; 8] =
-    ["PATH", "HOME", "VIRTUAL_ENV", "PYTHONPATH", "NODE_PATH", "CLASSPATH", "JAVA_HOME", "LD_LIBRARY_PATH"];
+/// The variables that a program inherits. They say where code is, and all others would only change
+/// the run.
+const INHERITED: [&str; 8] = [
+    "PATH",
+    "HOME",
+    "VIRTUAL_ENV",
+    "PYTHONPATH",
+    "NODE_PATH",
+    "CLASSPATH",
+    "JAVA_HOME",
+    "LD_LIBRARY_PATH",
+];
 
 /// Python's caches and the JVM's counters are files that would differ between two runs.
 const FIXED: [(&str, &str); 6] = [
@@ -53,7 +65,8 @@ pub struct Launch {
     pub directory: PathBuf,
     /// The copy of the files that it works on. With `None` the program changes the real files.
     pub files: Option<Mount>,
-    /// Files with other contents for this program. Each must exist already, or lie in [`PRIVATE_DIRECTORY`].
+    /// Files with other contents for this program. Each must exist already, or lie in
+    /// [`PRIVATE_DIRECTORY`].
     pub replaced_files: Vec<(PathBuf, Vec<u8>)>,
     /// Its stdout is no terminal, and comes as [`Output::Captured`] when it ends.
     pub captures_stdout: bool,
@@ -80,7 +93,8 @@ pub struct Mount {
 #[derive(Serialize, Deserialize)]
 enum Job {
     Trace(Launch),
-    /// Covers `directory` with a copy whose changes go to `changes`, and waits until its input closes.
+    /// Covers `directory` with a copy whose changes go to `changes`, and waits until its input
+    /// closes.
     Hold {
         directory: PathBuf,
         changes: PathBuf,
@@ -96,8 +110,8 @@ pub struct Turn {
     pub inputs: Vec<Input>,
 }
 
-/// The tracer numbers the connections that leave the machine, from 1 up. Its owner numbers those that come in,
-/// from the greatest number down.
+/// The tracer numbers the connections that leave the machine, from 1 up. Its owner numbers those
+/// that come in, from the greatest number down.
 pub type Connection = u32;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -116,7 +130,8 @@ pub enum Input {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Report {
     pub outputs: Vec<Output>,
-    /// The time of the next turn, unless an input comes earlier. With `None` only an input can wake the program.
+    /// The time of the next turn, unless an input comes earlier. With `None` only an input can wake
+    /// the program.
     pub wake_at: Option<u64>,
     /// The first process has ended with this code. As in a shell, signal N gives 128 + N.
     pub exit_code: Option<i32>,
@@ -152,18 +167,21 @@ impl Launch {
         let Some(program) = self.command.first() else { return false };
         let path = self.environment.get("PATH").cloned().or_else(|| std::env::var("PATH").ok());
         let path = path.filter(|_| !program.contains('/')).unwrap_or_default();
-        path.split(':').filter_map(|it| self.directory.join(it).join(program).metadata().ok()).any(|file| {
-            #[cfg(unix)]
-            if std::os::unix::fs::MetadataExt::mode(&file) & 0o111 == 0 {
-                return false;
-            }
-            file.is_file()
-        })
+        path.split(':').filter_map(|it| self.directory.join(it).join(program).metadata().ok()).any(
+            |file| {
+                #[cfg(unix)]
+                if std::os::unix::fs::MetadataExt::mode(&file) & 0o111 == 0 {
+                    return false;
+                }
+                file.is_file()
+            },
+        )
     }
 }
 
 impl Machine {
-    /// Starts the command, and stops it before its first instruction. An error is a sentence for the user.
+    /// Starts the command, and stops it before its first instruction. An error is a sentence for
+    /// the user.
     pub fn start(mut launch: Launch) -> Result<Machine, String> {
         let inherited = INHERITED.iter().filter_map(|key| Some((*key, std::env::var(key).ok()?)));
         for (key, value) in inherited.chain(FIXED.map(|(key, value)| (key, value.to_owned()))) {
@@ -178,7 +196,8 @@ impl Machine {
     }
 }
 
-/// A copy of a directory, which vanishes when it is dropped. Machines that share it also share its locks.
+/// A copy of a directory, which vanishes when it is dropped. Machines that share it also share its
+/// locks.
 pub struct Files {
     holder: Worker,
     changes: tempfile::TempDir,
@@ -191,14 +210,19 @@ impl Files {
         builder.prefix("faultline-");
         // The changes are in memory if possible, because they must not lie below `/tmp`.
         let changes = builder.tempdir_in("/dev/shm").or_else(|_| builder.tempdir());
-        let changes = changes.map_err(|error| format!("cannot create a directory for its files: {error}"))?;
-        let job = Job::Hold { directory: directory.to_owned(), changes: changes.path().join("shared") };
+        let changes =
+            changes.map_err(|error| format!("cannot create a directory for its files: {error}"))?;
+        let job =
+            Job::Hold { directory: directory.to_owned(), changes: changes.path().join("shared") };
         Ok(Files { holder: Worker::start(&job)?, changes })
     }
 
     /// Each name has a `/tmp` of its own, which only one [`Machine`] may use at a time.
     pub fn mount(&self, machine: &str) -> Mount {
-        Mount { holder: self.holder.child.id(), changes: self.changes.path().join(format!("tmp-{machine}")) }
+        Mount {
+            holder: self.holder.child.id(),
+            changes: self.changes.path().join(format!("tmp-{machine}")),
+        }
     }
 }
 
@@ -212,7 +236,9 @@ impl Worker {
     fn start(job: &Job) -> Result<Worker, String> {
         if !cfg!(all(target_os = "linux", target_arch = "x86_64")) {
             let (system, processor) = (std::env::consts::OS, std::env::consts::ARCH);
-            return Err(format!("simulated time needs Linux on x86_64, and this is {system} on {processor}"));
+            return Err(format!(
+                "simulated time needs Linux on x86_64, and this is {system} on {processor}"
+            ));
         }
         // A test that uses the library has no tracer of its own.
         let program = OWN_PROGRAM.get().map_or(Path::new("faultline-tools"), PathBuf::as_path);
@@ -221,7 +247,9 @@ impl Worker {
         // The first Ctrl-C lets runs finish, so it must not reach the tracer.
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let mut child = command.spawn().map_err(|error| format!("cannot start {}: {error}", program.display()))?;
+        let mut child = command
+            .spawn()
+            .map_err(|error| format!("cannot start {}: {error}", program.display()))?;
         let reports = BufReader::new(child.stdout.take().expect("it is piped"));
         let mut worker = Worker { child, reports };
         worker.ask(job)?;
@@ -230,7 +258,8 @@ impl Worker {
 
     fn ask(&mut self, message: &impl Serialize) -> Result<Report, String> {
         let sent = send(self.child.stdin.as_mut().expect("it is piped"), message);
-        sent.and_then(|()| receive(&mut self.reports)).map_err(|error| format!("its tracer has ended: {error}"))?
+        sent.and_then(|()| receive(&mut self.reports))
+            .map_err(|error| format!("its tracer has ended: {error}"))?
     }
 }
 
@@ -241,7 +270,8 @@ impl Drop for Worker {
     }
 }
 
-/// Becomes a tracer and never returns, if this process was started as one. A program calls this before it has threads.
+/// Becomes a tracer and never returns, if this process was started as one. A program calls this
+/// before it has threads.
 pub fn enter() {
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
     if std::env::args_os().nth(1).is_some_and(|argument| argument == TRACER) {
@@ -252,7 +282,8 @@ pub fn enter() {
 }
 
 fn send(to: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
-    let mut bytes = postcard::to_extend(message, vec![0; 4]).map_err(|error| io::Error::other(error.to_string()))?;
+    let mut bytes = postcard::to_extend(message, vec![0; 4])
+        .map_err(|error| io::Error::other(error.to_string()))?;
     let length = bytes.len() as u32 - 4;
     bytes[..4].copy_from_slice(&length.to_le_bytes());
     to.write_all(&bytes)

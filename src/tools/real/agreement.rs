@@ -1,10 +1,12 @@
 //! Compares what clients saw on real processes with what they saw under many simulated seeds.
 //!
-//! Both sides are measured from outside, with [`RunReport::on_real_processes`]. A figure that follows from a rule
-//! differs as soon as one real run contradicts it. A figure that comes from a race differs only if it is far from the
-//! simulated range in [`REAL_RUNS`] real runs. More seeds can only widen that range.
+//! Both sides are measured from outside, with [`RunReport::on_real_processes`]. A figure that
+//! follows from a rule differs as soon as one real run contradicts it. A figure that comes from a
+//! race differs only if it is far from the simulated range in [`REAL_RUNS`] real runs. More seeds
+//! can only widen that range.
 //!
-//! The tolerances were fixed before the first campaign. A wider one makes the figure in `docs/fidelity.md` worthless.
+//! The tolerances were fixed before the first campaign. A wider one makes the figure in
+//! `docs/fidelity.md` worthless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,18 +24,20 @@ use serde::{Deserialize, Serialize};
 /// The number of real runs in which a figure from a race must be far from the simulated range.
 pub const REAL_RUNS: usize = 3;
 
-/// A count is near if it is within this factor of the range, give or take [`RECORDS_SLACK`]. Zero is near only to zero.
+/// A count is near if it is within this factor of the range, give or take [`RECORDS_SLACK`]. Zero
+/// is near only to zero.
 const COUNT_FACTOR: u64 = 2;
 const RECORDS_SLACK: u64 = 5;
 
-/// A pause is near if it is within a quarter of the range, give or take this. Pauses below a second count as none, and
-/// the backoff of a client adds up to another second.
+/// A pause is near if it is within a quarter of the range, give or take this. Pauses below a second
+/// count as none, and the backoff of a client adds up to another second.
 const PAUSE_SLACK_MS: u64 = 2_000;
 
 /// A real median latency of this many times the simulated one gets a warning.
 const LATENCY_FACTOR: f64 = 5.0;
 
-/// The errors after which a transactional producer must be closed (`TransactionManager.fatalError`).
+/// The errors after which a transactional producer must be closed
+/// (`TransactionManager.fatalError`).
 const FATAL: [ErrorCode; 4] = [
     ErrorCode::ProducerFenced,
     ErrorCode::InvalidTxnState,
@@ -64,7 +68,10 @@ pub struct Seen {
 impl Seen {
     /// `report` comes from [`RunReport::on_real_processes`], also for a simulated run.
     pub fn of(report: &RunReport, outcome: &RunOutcome) -> Seen {
-        let mut seen = Seen { median_latency_ms: report.produce_latency_ms.map(|of| of.p50), ..Seen::default() };
+        let mut seen = Seen {
+            median_latency_ms: report.produce_latency_ms.map(|of| of.p50),
+            ..Seen::default()
+        };
         use faultline_timeline::Figure::{
             Aborted, Acked, Failed, Gone, Reprocessed, Skipped, Unknown, Unprocessed, Unread,
         };
@@ -168,7 +175,10 @@ impl Figure {
                 let low = (least / COUNT_FACTOR).saturating_sub(RECORDS_SLACK);
                 (low.max(least.min(1)), most * COUNT_FACTOR + RECORDS_SLACK)
             }
-            Kind::Millis => ((least - least / 4).saturating_sub(PAUSE_SLACK_MS), most + most / 4 + PAUSE_SLACK_MS),
+            Kind::Millis => (
+                (least - least / 4).saturating_sub(PAUSE_SLACK_MS),
+                most + most / 4 + PAUSE_SLACK_MS,
+            ),
             Kind::Count | Kind::Fatal | Kind::Error => (least, most),
         };
         !(low..=high).contains(&value)
@@ -177,7 +187,11 @@ impl Figure {
     /// Whether the real runs so far speak against the simulation.
     pub fn is_in_doubt(&self) -> bool {
         let mut real = self.real.iter();
-        if self.is_exact { real.any(|value| self.is_far(*value)) } else { real.all(|value| self.is_far(*value)) }
+        if self.is_exact {
+            real.any(|value| self.is_far(*value))
+        } else {
+            real.all(|value| self.is_far(*value))
+        }
     }
 
     /// Whether it is an error that a producer has retried.
@@ -193,7 +207,8 @@ impl Figure {
     pub fn is_kept_by(&self, simulated: &Seen) -> bool {
         let value = simulated.get(&(self.kind, self.name.clone()));
         let is_above = |simulated: u64| self.real.iter().any(|real| simulated > *real);
-        is_above(value) == is_above(self.least) && Figure { least: value, most: value, ..self.clone() }.is_in_doubt()
+        is_above(value) == is_above(self.least)
+            && Figure { least: value, most: value, ..self.clone() }.is_in_doubt()
     }
 
     /// The simulated range and the real values, in words.
@@ -213,16 +228,29 @@ impl Figure {
 }
 
 /// Returns every figure that is above zero on one side.
-pub fn figures(scenario: &Scenario, variant: usize, simulated: &[Seen], real: &[Seen]) -> Vec<Figure> {
+pub fn figures(
+    scenario: &Scenario,
+    variant: usize,
+    simulated: &[Seen],
+    real: &[Seen],
+) -> Vec<Figure> {
     let all = simulated.iter().chain(real).flat_map(|seen| &seen.figures);
-    let names: BTreeSet<&(Kind, String)> = all.filter(|(_, value)| **value > 0).map(|(name, _)| name).collect();
+    let names: BTreeSet<&(Kind, String)> =
+        all.filter(|(_, value)| **value > 0).map(|(name, _)| name).collect();
     let is_calm = is_calm(scenario, variant);
     let figure = |figure: &(Kind, String)| {
         let values = || simulated.iter().map(|seen| seen.get(figure));
         let (least, most) = (values().min().unwrap_or(0), values().max().unwrap_or(0));
         let (kind, name) = figure.clone();
         let is_exact = kind == Kind::Fatal || (kind == Kind::Count && is_calm && least == most);
-        Figure { name, kind, is_exact, least, most, real: real.iter().map(|seen| seen.get(figure)).collect() }
+        Figure {
+            name,
+            kind,
+            is_exact,
+            least,
+            most,
+            real: real.iter().map(|seen| seen.get(figure)).collect(),
+        }
     };
     names.into_iter().map(figure).collect()
 }
@@ -234,17 +262,20 @@ fn is_calm(scenario: &Scenario, variant: usize) -> bool {
         Workload::Produce { load, start, .. } => load.exits_after.is_some() || !start.is_zero(),
         Workload::Consume { .. } => !workload.last_scheduled_time().is_zero(),
     };
-    scenario.duration.is_none() && variant.faults.is_empty() && !variant.workloads.iter().any(is_timed)
+    scenario.duration.is_none()
+        && variant.faults.is_empty()
+        && !variant.workloads.iter().any(is_timed)
 }
 
-/// Warns if every real run was many times slower than every simulated one, because races then end differently.
+/// Warns if every real run was many times slower than every simulated one, because races then end
+/// differently.
 pub fn latency_warning(simulated: &[Seen], real: &[Seen]) -> Option<String> {
     let slowest = simulated.iter().filter_map(|seen| seen.median_latency_ms).reduce(f64::max)?;
     let fastest = real.iter().filter_map(|seen| seen.median_latency_ms).reduce(f64::min)?;
     (fastest > slowest * LATENCY_FACTOR).then(|| {
         format!(
-            "The median latency was {fastest:.0} ms, and {slowest:.1} ms in the simulation. Races depend on it: \
-             set `latency` in the scenario's [cluster] to match this machine."
+            "The median latency was {fastest:.0} ms, and {slowest:.1} ms in the simulation. Races \
+             depend on it: set `latency` in the scenario's [cluster] to match this machine."
         )
     })
 }
@@ -259,7 +290,8 @@ pub enum Agreement {
 }
 
 impl Agreement {
-    /// Returns `None` while more real runs are needed. The figures must be those of at least one real run.
+    /// Returns `None` while more real runs are needed. The figures must be those of at least one
+    /// real run.
     pub fn of(figures: &[Figure]) -> Option<Agreement> {
         let differing = figures.iter().filter(|figure| figure.differs());
         let differences: Vec<String> = differing.map(|figure| figure.name.clone()).collect();
@@ -278,7 +310,9 @@ impl fmt::Display for Agreement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Agreement::Agrees => f.write_str("agrees"),
-            Agreement::Differs { differences } => write!(f, "differs in `{}`", differences.join("`, `")),
+            Agreement::Differs { differences } => {
+                write!(f, "differs in `{}`", differences.join("`, `"))
+            }
             Agreement::Incomparable { reason } => write!(f, "cannot be compared, because {reason}"),
         }
     }
@@ -289,14 +323,21 @@ mod tests {
     use super::*;
 
     const CALM: &str = "# A claim.\n[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
-                        [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 1\nacks = 'all'\n";
+                        [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 1\n\
+                        acks = 'all'\n";
     const FAULT: &str = "[[fault]]\nat = '1s'\ndo = 'crash'\ntarget = 'broker(1)'\n";
 
     fn result(fault: &str, kind: Kind, simulated: &[u64], real: &[u64]) -> String {
-        let scenario = faultline_scenario::parse("mine", "", &(CALM.to_owned() + fault)).expect("it is valid");
-        let seen = |value: &u64| Seen { figures: [((kind, "it".to_owned()), *value)].into(), ..Seen::default() };
-        let [simulated, real] = [simulated, real].map(|values| values.iter().map(seen).collect::<Vec<_>>());
-        Agreement::of(&figures(&scenario, 0, &simulated, &real)).map_or("open".to_owned(), |it| it.to_string())
+        let scenario =
+            faultline_scenario::parse("mine", "", &(CALM.to_owned() + fault)).expect("it is valid");
+        let seen = |value: &u64| Seen {
+            figures: [((kind, "it".to_owned()), *value)].into(),
+            ..Seen::default()
+        };
+        let [simulated, real] =
+            [simulated, real].map(|values| values.iter().map(seen).collect::<Vec<_>>());
+        Agreement::of(&figures(&scenario, 0, &simulated, &real))
+            .map_or("open".to_owned(), |it| it.to_string())
     }
 
     #[test]
@@ -315,7 +356,10 @@ mod tests {
         for kind in [Kind::Count, Kind::Error] {
             assert_eq!(result(FAULT, kind, &[0, 0], &[1, 1, 1]), "differs in `it`");
             assert_eq!(result(FAULT, kind, &[1, 1], &[0, 0, 0]), "differs in `it`");
-            assert_eq!([result(FAULT, kind, &[0, 1], &[0]), result(FAULT, kind, &[0, 1], &[1])], ["agrees"; 2]);
+            assert_eq!(
+                [result(FAULT, kind, &[0, 1], &[0]), result(FAULT, kind, &[0, 1], &[1])],
+                ["agrees"; 2]
+            );
         }
     }
 
@@ -324,13 +368,20 @@ mod tests {
         assert_eq!(result(FAULT, Kind::Fatal, &[1, 1], &[0]), "differs in `it`");
         assert_eq!(result(FAULT, Kind::Fatal, &[0, 0], &[0, 1]), "differs in `it`");
         assert_eq!(result("", Kind::Count, &[100, 100], &[99]), "differs in `it`");
-        assert_eq!(result("", Kind::Count, &[100, 101], &[99]), "agrees", "the seeds show that it is a race");
+        assert_eq!(
+            result("", Kind::Count, &[100, 101], &[99]),
+            "agrees",
+            "the seeds show that it is a race"
+        );
     }
 
     #[test]
     fn a_slow_machine_gets_a_warning() {
         let seen = |median| [Seen { median_latency_ms: Some(median), ..Seen::default() }];
         assert_eq!(latency_warning(&seen(12.0), &seen(60.0)), None);
-        assert!(latency_warning(&seen(12.0), &seen(133.0)).is_some_and(|text| text.contains("133 ms, and 12.0 ms")));
+        assert!(
+            latency_warning(&seen(12.0), &seen(133.0))
+                .is_some_and(|text| text.contains("133 ms, and 12.0 ms"))
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! `faultline fuzz --on kafka`: compares generated scenarios, and shrinks those that differ. Each seed is one block.
+//! `faultline fuzz --on kafka`: compares generated scenarios, and shrinks those that differ. Each
+//! seed is one block.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -47,7 +48,10 @@ impl Plan for RealCampaign {
     fn command(&self) -> String {
         let RealCampaign { on: _, options, profile, first_seed, seeds, shrinks } = self;
         let (profile, shrinks) = (profile.name(), if *shrinks { "" } else { " --no-shrink" });
-        format!("faultline fuzz {options} --profile {profile} --seed {first_seed} --seeds {seeds}{shrinks}")
+        format!(
+            "faultline fuzz {options} --profile {profile} --seed {first_seed} --seeds \
+             {seeds}{shrinks}"
+        )
     }
 
     fn changed_input(&self, other: &RealCampaign) -> String {
@@ -71,7 +75,9 @@ impl RealCampaign {
     pub fn play(&self, bench: Bench<'_>, block: u64, directory: &Path) -> io::Result<Played> {
         let seed = self.first_seed + block;
         let profile = match self.profile {
-            Profile::All => Profile::OF_ONE_CLUSTER[(seed % Profile::OF_ONE_CLUSTER.len() as u64) as usize],
+            Profile::All => {
+                Profile::OF_ONE_CLUSTER[(seed % Profile::OF_ONE_CLUSTER.len() as u64) as usize]
+            }
             one => one,
         };
         let defects = bench.software.release().map_or(Defects::NONE, Defects::of);
@@ -84,13 +90,14 @@ impl RealCampaign {
             false => (scenario, comparison.agreement.clone()),
         };
         scenario.title = format!("Generated from seed {seed}, and played on {}.", self.on);
-        let text = (agreement != Agreement::Agrees).then(|| render(&scenario, &[format!("It {agreement}.")]));
+        let text = (agreement != Agreement::Agrees)
+            .then(|| render(&scenario, &[format!("It {agreement}.")]));
         Ok(Played { seed, profile, comparison, scenario: text })
     }
 }
 
-/// Shrinks a scenario as long as one of its figures still differs. Returns the smallest one that does, with its result.
-/// The files of its real runs are kept below `directory`.
+/// Shrinks a scenario as long as one of its figures still differs. Returns the smallest one that
+/// does, with its result. The files of its real runs are kept below `directory`.
 fn shrunk(
     bench: Bench<'_>,
     (scenario, first): (Scenario, &Comparison),
@@ -105,14 +112,18 @@ fn shrunk(
         is_worth_playing(bench.software, (scenario, outcome), &differing).then(failure)
     };
     (bench.say)(&format!("{}, so it is shrunk", first.agreement));
-    // The simulation can shrink by itself only what it has more of. Any scenario lacks what only the real side has.
-    let has_more = differing.iter().all(|figure| figure.real.iter().any(|real| figure.least > *real));
+    // The simulation can shrink by itself only what it has more of. Any scenario lacks what only
+    // the real side has.
+    let has_more =
+        differing.iter().all(|figure| figure.real.iter().any(|real| figure.least > *real));
     let mut candidates = smaller(&scenario);
     candidates.extend(has_more.then(|| shrink(&scenario, failure(), &oracle, SIMULATED).scenario));
     let (tried, kept) = (directory.join("shrinking"), directory.join("shrunk"));
     let (mut best, mut real_runs) = ((scenario, first.agreement.clone()), 0);
     while let Some(candidate) = candidates.pop().filter(|_| real_runs < REAL_RUNS_MAX) {
-        if candidate == best.0 || oracle(&candidate, &run_one(&candidate, 0, candidate.seed)).is_none() {
+        if candidate == best.0
+            || oracle(&candidate, &run_one(&candidate, 0, candidate.seed)).is_none()
+        {
             continue;
         }
         let (comparison, _) = bench.compare((&candidate, 0), candidate.seed, &tried)?;
@@ -124,7 +135,11 @@ fn shrunk(
             faults.len(),
             comparison.agreement
         ));
-        if comparison.figures.iter().any(|now| now.differs() && differing.iter().any(|of| of.name == now.name)) {
+        if comparison
+            .figures
+            .iter()
+            .any(|now| now.differs() && differing.iter().any(|of| of.name == now.name))
+        {
             let _ = fs::remove_dir_all(&kept);
             fs::rename(&tried, &kept)?;
             (candidates, best) = (smaller(&candidate), (candidate, comparison.agreement));
@@ -134,15 +149,21 @@ fn shrunk(
     Ok(best)
 }
 
-/// Real runs are slow, so a candidate gets them only if its simulated run is short and shows its side of a difference.
-fn is_worth_playing(software: &Software, (scenario, outcome): (&Scenario, &RunOutcome), differing: &[Figure]) -> bool {
+/// Real runs are slow, so a candidate gets them only if its simulated run is short and shows its
+/// side of a difference.
+fn is_worth_playing(
+    software: &Software,
+    (scenario, outcome): (&Scenario, &RunOutcome),
+    differing: &[Figure],
+) -> bool {
     let seen = seen(scenario, 0, outcome);
     generate::ends_soon(outcome)
         && differing.iter().any(|figure| figure.is_kept_by(&seen))
         && missing(software, scenario, 0).is_none()
 }
 
-/// The scenario without one client, without one fault, and without any fault. The most promising comes last.
+/// The scenario without one client, without one fault, and without any fault. The most promising
+/// comes last.
 fn smaller(scenario: &Scenario) -> Vec<Scenario> {
     let (faults, clients) = (&scenario.variants[0].faults, scenario.variants[0].workloads.len());
     let mut all = vec![scenario.clone(); clients + faults.len() + usize::from(faults.len() > 1)];
@@ -189,22 +210,40 @@ impl Summary {
     }
 
     pub fn text(self) -> String {
-        format!("{} agree, {} differ, {} cannot be compared", self.agree, self.differ, self.incomparable)
+        format!(
+            "{} agree, {} differ, {} cannot be compared",
+            self.agree, self.differ, self.incomparable
+        )
     }
 }
 
 impl<'a> RealReport<'a> {
     pub fn of(campaign: &'a RealCampaign, scenarios: &'a [Played]) -> RealReport<'a> {
         let summary = Summary::of(scenarios.iter().map(|played| &played.comparison));
-        RealReport { schema: SCHEMA, command: campaign.command(), on: &campaign.on, summary, scenarios }
+        RealReport {
+            schema: SCHEMA,
+            command: campaign.command(),
+            on: &campaign.on,
+            summary,
+            scenarios,
+        }
     }
 
     /// `file` names the scenario file of a seed.
     pub fn text(&self, file: impl Fn(u64) -> String) -> String {
-        let mut text = format!("{} scenarios on {}: {}\n", self.scenarios.len(), self.on, self.summary.text());
-        for Played { seed, profile, comparison, .. } in self.scenarios.iter().filter(|of| of.scenario.is_some()) {
-            let (result, details) = (&comparison.agreement, comparison.details(self.on, Figure::differs));
-            let _ = writeln!(text, "\nseed {seed} ({}) {result}\n{details}  scenario: {}", profile.name(), file(*seed));
+        let mut text =
+            format!("{} scenarios on {}: {}\n", self.scenarios.len(), self.on, self.summary.text());
+        for Played { seed, profile, comparison, .. } in
+            self.scenarios.iter().filter(|of| of.scenario.is_some())
+        {
+            let (result, details) =
+                (&comparison.agreement, comparison.details(self.on, Figure::differs));
+            let _ = writeln!(
+                text,
+                "\nseed {seed} ({}) {result}\n{details}  scenario: {}",
+                profile.name(),
+                file(*seed)
+            );
         }
         text
     }
@@ -215,12 +254,14 @@ mod tests {
     use super::*;
     use crate::agreement::Kind;
 
-    /// With one broker, `__consumer_offsets` cannot be created, and the run waits minutes for the group.
+    /// With one broker, `__consumer_offsets` cannot be created, and the run waits minutes for the
+    /// group.
     #[test]
     fn a_candidate_that_would_take_minutes_is_not_played() {
         let is_played = |brokers: u32| {
             let text = format!(
-                "# A claim.\n[cluster]\nbrokers = {brokers}\n[[topic]]\nname = 'orders'\nreplication-factor = 1\n\
+                "# A claim.\n[cluster]\nbrokers = {brokers}\n[[topic]]\nname = 'orders'\n\
+                 replication-factor = 1\n\
                  [[workload]]\nkind = 'produce'\ntopic = 'orders'\nacks = 'all'\nrecords = 5\n\
                  [[workload]]\nkind = 'consume'\ntopic = 'orders'\ngroup = 'billing'\n"
             );
@@ -233,7 +274,11 @@ mod tests {
                 most: 5,
                 real: vec![0],
             };
-            is_worth_playing(&Software::Faultline("faultline".into()), (&scenario, &run_one(&scenario, 0, 1)), &[acked])
+            is_worth_playing(
+                &Software::Faultline("faultline".into()),
+                (&scenario, &run_one(&scenario, 0, 1)),
+                &[acked],
+            )
         };
         assert_eq!([is_played(3), is_played(1)], [true, false]);
     }

@@ -1,5 +1,6 @@
-//! TLS and SASL in front of a broker, without I/O. A [`Channel`] turns a client's bytes into plain requests, and
-//! responds to its login itself. Like Kafka's `KafkaChannel`, it hides both from the code that handles requests.
+//! TLS and SASL in front of a broker, without I/O. A [`Channel`] turns a client's bytes into plain
+//! requests, and responds to its login itself. Like Kafka's `KafkaChannel`, it hides both from the
+//! code that handles requests.
 //!
 //! Simulated runs and `faultline serve` use it. It is made for tests, and protects nothing.
 
@@ -20,7 +21,8 @@ pub use self::tls::{Authority, TRUST_STORE_PASSWORD};
 
 /// The default of `socket.request.max.bytes`.
 const FRAME_BYTES_MAX: usize = 100 << 20;
-/// The first byte of a TLS handshake. As the start of a frame, it would mean a length beyond the limit.
+/// The first byte of a TLS handshake. As the start of a frame, it would mean a length beyond the
+/// limit.
 const TLS_HANDSHAKE: u8 = 0x16;
 
 /// What the brokers offer and demand.
@@ -41,7 +43,10 @@ pub enum Error {
     Required(&'static str),
     #[error("could not agree on TLS with a broker: {0}")]
     Tls(#[from] rustls::Error),
-    #[error("asked for the SASL mechanism {0}, and the brokers have PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512")]
+    #[error(
+        "asked for the SASL mechanism {0}, and the brokers have PLAIN, SCRAM-SHA-256 and \
+         SCRAM-SHA-512"
+    )]
     Mechanism(String),
     #[error("logged in as `{0}` with a password that the brokers do not know")]
     Password(String),
@@ -61,7 +66,8 @@ pub struct Channel {
 impl Channel {
     /// `nonce` makes the challenge of SCRAM unique.
     pub fn new(listener: &Listener, nonce: u64) -> Channel {
-        let session = listener.logins.clone().map(|logins| Session::new(logins, nonce, listener.is_strict));
+        let session =
+            listener.logins.clone().map(|logins| Session::new(logins, nonce, listener.is_strict));
         Channel {
             listener: listener.clone(),
             has_begun: false,
@@ -80,7 +86,8 @@ impl Channel {
         self.decrypt(bytes)?;
         let mut requests = Vec::new();
         while let Some(frame) = self.next_frame()? {
-            let Some(session) = self.session.as_mut().filter(|session| session.takes(&frame)) else {
+            let Some(session) = self.session.as_mut().filter(|session| session.takes(&frame))
+            else {
                 requests.push(frame);
                 continue;
             };
@@ -136,7 +143,9 @@ impl Channel {
     }
 
     fn next_frame(&mut self) -> Result<Option<Bytes>, Error> {
-        let Some(length) = self.received.first_chunk().map(|length| u32::from_be_bytes(*length) as usize) else {
+        let Some(length) =
+            self.received.first_chunk().map(|length| u32::from_be_bytes(*length) as usize)
+        else {
             return Ok(None);
         };
         if length > FRAME_BYTES_MAX {

@@ -1,4 +1,5 @@
-//! The server's side of a login with PLAIN (RFC 4616) or SCRAM (`SaslServerAuthenticator`, KIP-43 and KIP-152).
+//! The server's side of a login with PLAIN (RFC 4616) or SCRAM (`SaslServerAuthenticator`, KIP-43
+//! and KIP-152).
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -10,7 +11,8 @@ use bytes::Bytes;
 use faultline_protocol::ErrorCode;
 use faultline_protocol::wire::{RequestFrame, WireError, encode_response};
 use kafka_protocol::messages::{
-    ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
 };
 
 use crate::scram::Scram;
@@ -25,7 +27,8 @@ const SALT: &[u8] = b"faultline";
 pub enum Logins {
     /// The password of each user.
     Known(BTreeMap<String, String>),
-    /// Every login with PLAIN. In SCRAM the server must prove that it knows the password, so that must be among these.
+    /// Every login with PLAIN. In SCRAM the server must prove that it knows the password, so that
+    /// must be among these.
     Any { candidates: Vec<String> },
 }
 
@@ -78,14 +81,17 @@ impl Session {
             }
             Stage::Handshake => Err(Error::Required("SASL")),
             _ if self.has_bare_tokens => Ok((self.evaluate(&frame)?.into(), Ok(()))),
-            _ if is_request(&frame, ApiKey::SaslAuthenticate) => self.authenticate(&RequestFrame::decode(frame)?),
+            _ if is_request(&frame, ApiKey::SaslAuthenticate) => {
+                self.authenticate(&RequestFrame::decode(frame)?)
+            }
             _ => Err(Error::Required("SASL")),
         }
     }
 
     fn shake_hands(&mut self, request: &RequestFrame) -> Result<Reply, Error> {
         let mechanism = request.body::<SaslHandshakeRequest>()?.mechanism;
-        let mut response = SaslHandshakeResponse::default().with_mechanisms(MECHANISMS.map(Into::into).into());
+        let mut response =
+            SaslHandshakeResponse::default().with_mechanisms(MECHANISMS.map(Into::into).into());
         let mut result = Ok(());
         if MECHANISMS.contains(&mechanism.as_str()) {
             self.stage = Scram::named(&mechanism).map_or(Stage::Plain, Stage::ScramFirst);
@@ -94,7 +100,14 @@ impl Session {
             response.error_code = ErrorCode::UnsupportedSaslMechanism.code();
             result = Err(Error::Mechanism(mechanism.to_string()));
         }
-        Ok((encode_response::<SaslHandshakeRequest>(&response, request.api_version, request.correlation_id)?, result))
+        Ok((
+            encode_response::<SaslHandshakeRequest>(
+                &response,
+                request.api_version,
+                request.correlation_id,
+            )?,
+            result,
+        ))
     }
 
     fn authenticate(&mut self, request: &RequestFrame) -> Result<Reply, Error> {
@@ -103,9 +116,15 @@ impl Session {
             Ok(token) => SaslAuthenticateResponse::default().with_auth_bytes(token.clone().into()),
             Err(_) => SaslAuthenticateResponse::default()
                 .with_error_code(ErrorCode::SaslAuthenticationFailed.code())
-                .with_error_message(Some("Authentication failed: Invalid username or password".into())),
+                .with_error_message(Some(
+                    "Authentication failed: Invalid username or password".into(),
+                )),
         };
-        let frame = encode_response::<SaslAuthenticateRequest>(&response, request.api_version, request.correlation_id)?;
+        let frame = encode_response::<SaslAuthenticateRequest>(
+            &response,
+            request.api_version,
+            request.correlation_id,
+        )?;
         Ok((frame, result.map(drop)))
     }
 
@@ -117,17 +136,37 @@ impl Session {
                 let [_, user, password] = token.split('\0').collect::<Vec<_>>()[..] else {
                     return Err(Error::NotKafka);
                 };
-                if matches!(&*self.logins, Logins::Known(all) if all.get(user).is_none_or(|known| known != password)) {
+                if matches!(
+                    &*self.logins,
+                    Logins::Known(all) if all.get(user).is_none_or(|known| known != password)
+                ) {
                     return Err(Error::Password(user.to_owned()));
                 }
                 (Stage::Done, String::new())
             }
             Stage::ScramFirst(scram) => {
                 let first = token.splitn(3, ',').nth(2).ok_or(Error::NotKafka)?;
-                let field = |name| first.split(',').find_map(|field| field.strip_prefix(name)).ok_or(Error::NotKafka);
-                let challenge = format!("r={}{:x},s={},i={ITERATIONS}", field("r=")?, self.nonce, BASE64.encode(SALT));
+                let field = |name| {
+                    first
+                        .split(',')
+                        .find_map(|field| field.strip_prefix(name))
+                        .ok_or(Error::NotKafka)
+                };
+                let challenge = format!(
+                    "r={}{:x},s={},i={ITERATIONS}",
+                    field("r=")?,
+                    self.nonce,
+                    BASE64.encode(SALT)
+                );
                 let user = field("n=")?.replace("=2C", ",").replace("=3D", "=");
-                (Stage::ScramFinal { scram: *scram, user, transcript: format!("{first},{challenge}") }, challenge)
+                (
+                    Stage::ScramFinal {
+                        scram: *scram,
+                        user,
+                        transcript: format!("{first},{challenge}"),
+                    },
+                    challenge,
+                )
             }
             Stage::ScramFinal { scram, user, transcript } => {
                 let (last, proof) = token.rsplit_once(",p=").ok_or(Error::NotKafka)?;
@@ -136,9 +175,12 @@ impl Session {
                     Logins::Any { candidates } => Vec::from_iter(candidates),
                 };
                 let transcript = format!("{transcript},{last}");
-                let mut proofs = passwords.iter().map(|password| scram.proofs(password, SALT, ITERATIONS, &transcript));
-                let [_, signature] =
-                    proofs.find(|[own, _]| own == proof).ok_or_else(|| Error::Password(user.clone()))?;
+                let mut proofs = passwords
+                    .iter()
+                    .map(|password| scram.proofs(password, SALT, ITERATIONS, &transcript));
+                let [_, signature] = proofs
+                    .find(|[own, _]| own == proof)
+                    .ok_or_else(|| Error::Password(user.clone()))?;
                 (Stage::Done, format!("v={signature}"))
             }
             Stage::Handshake | Stage::Done => unreachable!("no token is expected"),

@@ -1,4 +1,5 @@
-//! The arithmetic of SCRAM (RFC 5802), for both sides. Like Kafka's `ScramFormatter`, it does not normalize passwords.
+//! The arithmetic of SCRAM (RFC 5802), for both sides. Like Kafka's `ScramFormatter`, it does not
+//! normalize passwords.
 
 use std::num::NonZeroU32;
 
@@ -19,15 +20,26 @@ impl Scram {
         }
     }
 
-    /// Returns the client's proof and the server's signature in Base64. `transcript` is the RFC's `AuthMessage`.
-    pub fn proofs(self, password: &str, salt: &[u8], iterations: NonZeroU32, transcript: &str) -> [String; 2] {
+    /// Returns the client's proof and the server's signature in Base64. `transcript` is the RFC's
+    /// `AuthMessage`.
+    pub fn proofs(
+        self,
+        password: &str,
+        salt: &[u8],
+        iterations: NonZeroU32,
+        transcript: &str,
+    ) -> [String; 2] {
         let Scram(mac, derivation) = self;
         let mut salted = vec![0; mac.digest_algorithm().output_len()];
         pbkdf2::derive(derivation, iterations, salt, password.as_bytes(), &mut salted);
-        let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(mac, key), text.as_bytes()).as_ref().to_vec();
+        let sign = |key: &[u8], text: &str| {
+            hmac::sign(&hmac::Key::new(mac, key), text.as_bytes()).as_ref().to_vec()
+        };
         let client_key = sign(&salted, "Client Key");
-        let signature = sign(digest::digest(mac.digest_algorithm(), &client_key).as_ref(), transcript);
-        let proof = client_key.iter().zip(signature).map(|(key, signature)| key ^ signature).collect();
+        let signature =
+            sign(digest::digest(mac.digest_algorithm(), &client_key).as_ref(), transcript);
+        let proof =
+            client_key.iter().zip(signature).map(|(key, signature)| key ^ signature).collect();
         [proof, sign(&sign(&salted, "Server Key"), transcript)].map(|bytes| BASE64.encode(bytes))
     }
 }

@@ -1,23 +1,28 @@
 //! A certificate authority that vouches for every name by which a client calls a broker.
 //!
-//! Its keys follow from a secret, and a simulation also fixes the randomness of the handshake. A JVM's arithmetic on
-//! other numbers would change when it compiles, and with that the run.
+//! Its keys follow from a secret, and a simulation also fixes the randomness of the handshake. A
+//! JVM's arithmetic on other numbers would change when it compiles, and with that the run.
 
-#![expect(deprecated, reason = "`FixedSliceRandom` is the only way to give ring our own random bytes")]
+#![expect(
+    deprecated,
+    reason = "`FixedSliceRandom` is the only way to give ring our own random bytes"
+)]
 
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyUsagePurpose,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyIdMethod, KeyUsagePurpose,
 };
 use ring::agreement::{self, EphemeralPrivateKey, UnparsedPublicKey};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING as ECDSA, EcdsaKeyPair, KeyPair as _};
 use ring::test::rand::FixedSliceRandom;
 use rustls::crypto::{
-    ActiveKeyExchange, CryptoProvider, GetRandomFailed, SecureRandom, SharedSecret, SupportedKxGroup,
+    ActiveKeyExchange, CryptoProvider, GetRandomFailed, SecureRandom, SharedSecret,
+    SupportedKxGroup,
 };
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, Signer, SigningKey};
@@ -31,7 +36,8 @@ pub struct Authority {
     issuer: Issuer<'static, Key>,
     certificate: Vec<u8>,
     broker_key: Key,
-    /// The names and addresses in every certificate. A client sends no name if it connects to an address.
+    /// The names and addresses in every certificate. A client sends no name if it connects to an
+    /// address.
     names: Vec<String>,
 }
 
@@ -42,41 +48,58 @@ impl Authority {
         let mut params = params("Faultline test authority", Vec::new()).expect("it has no names");
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let certificate = params.self_signed(&key).expect("the parameters are valid").der().to_vec();
+        let certificate =
+            params.self_signed(&key).expect("the parameters are valid").der().to_vec();
         names.extend(["localhost", "127.0.0.1"].map(str::to_owned));
         Authority { issuer: Issuer::new(params, key), certificate, broker_key, names }
     }
 
     /// Its certificate, for `ssl.ca.location` and `SSL_CERT_FILE`.
     pub fn pem(&self) -> String {
-        let lines: String = self.certificate.chunks(48).map(|line| BASE64.encode(line) + "\n").collect();
+        let lines: String =
+            self.certificate.chunks(48).map(|line| BASE64.encode(line) + "\n").collect();
         format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
     }
 
-    /// Its certificate as a JKS file with [`TRUST_STORE_PASSWORD`] (`sun.security.provider.JavaKeyStore`).
+    /// Its certificate as a JKS file with [`TRUST_STORE_PASSWORD`]
+    /// (`sun.security.provider.JavaKeyStore`).
     pub fn trust_store(&self) -> Vec<u8> {
         let text = |text: &str| [&(text.len() as u16).to_be_bytes(), text.as_bytes()].concat();
         // The magic number, the version, one entry, and its tag for a trusted certificate.
         let header = [0xfeed_feed_u32, 2, 1, 2].map(u32::to_be_bytes).concat();
         let (date, length) = ([0; 8], (self.certificate.len() as u32).to_be_bytes());
-        let store = [&header[..], &text("faultline"), &date, &text("X.509"), &length, &self.certificate].concat();
-        let password = Vec::from_iter(TRUST_STORE_PASSWORD.encode_utf16().flat_map(u16::to_be_bytes));
-        let check = digest(&SHA1_FOR_LEGACY_USE_ONLY, &[&password[..], b"Mighty Aphrodite", &store].concat());
+        let store =
+            [&header[..], &text("faultline"), &date, &text("X.509"), &length, &self.certificate]
+                .concat();
+        let password =
+            Vec::from_iter(TRUST_STORE_PASSWORD.encode_utf16().flat_map(u16::to_be_bytes));
+        let check = digest(
+            &SHA1_FOR_LEGACY_USE_ONLY,
+            &[&password[..], b"Mighty Aphrodite", &store].concat(),
+        );
         [&store, check.as_ref()].concat()
     }
 
-    /// The TLS settings of brokers. If they `repeat`, equal bytes from a client get equal bytes back, and no connection
-    /// is secret.
+    /// The TLS settings of brokers. If they `repeat`, equal bytes from a client get equal bytes
+    /// back, and no connection is secret.
     pub fn server(self, repeats: bool) -> Arc<ServerConfig> {
         let mut provider = rustls::crypto::ring::default_provider();
         if repeats {
-            provider = CryptoProvider { kx_groups: vec![&X25519, &P256], secure_random: &NoRandom, ..provider };
+            provider = CryptoProvider {
+                kx_groups: vec![&X25519, &P256],
+                secure_random: &NoRandom,
+                ..provider
+            };
         }
-        let builder = ServerConfig::builder_with_provider(provider.into()).with_safe_default_protocol_versions();
-        let mut config =
-            builder.expect("ring has both versions").with_no_client_auth().with_cert_resolver(Arc::new(self));
+        let builder = ServerConfig::builder_with_provider(provider.into())
+            .with_safe_default_protocol_versions();
+        let mut config = builder
+            .expect("ring has both versions")
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(self));
         // Resumption would depend on the host's clock.
-        (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+        (config.session_storage, config.send_tls13_tickets) =
+            (Arc::new(NoServerSessionStorage {}), 0);
         config.into()
     }
 }
@@ -97,7 +120,8 @@ fn params(subject: &str, names: Vec<String>) -> Option<CertificateParams> {
     let id = digest(&SHA256, format!("{subject} {names:?}").as_bytes()).as_ref()[..16].to_vec();
     let mut params = CertificateParams::new(names).ok()?;
     params.distinguished_name.push(DnType::CommonName, subject);
-    (params.serial_number, params.key_identifier_method) = (Some(id.clone().into()), KeyIdMethod::PreSpecified(id));
+    (params.serial_number, params.key_identifier_method) =
+        (Some(id.clone().into()), KeyIdMethod::PreSpecified(id));
     Some(params)
 }
 
@@ -110,11 +134,15 @@ impl Key {
     fn new(secret: &[u8], purpose: &str) -> Key {
         let seed = digest(&SHA256, &[secret, purpose.as_bytes()].concat());
         let random = FixedSliceRandom { bytes: seed.as_ref() };
-        let encoded = EcdsaKeyPair::generate_pkcs8(&ECDSA, &random).expect("nearly every hash is a key");
-        Key(EcdsaKeyPair::from_pkcs8(&ECDSA, encoded.as_ref(), &random).expect("it was just written").into())
+        let encoded =
+            EcdsaKeyPair::generate_pkcs8(&ECDSA, &random).expect("nearly every hash is a key");
+        Key(EcdsaKeyPair::from_pkcs8(&ECDSA, encoded.as_ref(), &random)
+            .expect("it was just written")
+            .into())
     }
 
-    /// ring also derives each nonce from the key and the message, so no nonce is used for two messages.
+    /// ring also derives each nonce from the key and the message, so no nonce is used for two
+    /// messages.
     fn signature(&self, message: &[u8]) -> Vec<u8> {
         self.0.sign(&FIXED, message).expect("nearly every hash is a nonce").as_ref().to_vec()
     }

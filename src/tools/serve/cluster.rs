@@ -1,4 +1,5 @@
-//! Starts, stops and breaks the nodes of one server. The controller of a combined node follows the state of its broker.
+//! Starts, stops and breaks the nodes of one server. The controller of a combined node follows the
+//! state of its broker.
 
 use std::future::poll_fn;
 use std::net::TcpListener;
@@ -65,8 +66,8 @@ struct Member {
     ledger: Ledger,
     role: Role,
     node: Option<Node>,
-    /// The node while its machine has no power. It is frozen, because such a machine does not close its connections.
-    /// The time is that of the power loss.
+    /// The node while its machine has no power. It is frozen, because such a machine does not close
+    /// its connections. The time is that of the power loss.
     unpowered: Option<(Node, Time)>,
     stop: Option<Shutdown>,
 }
@@ -95,18 +96,21 @@ struct Shutdown {
 }
 
 impl Cluster {
-    /// Starts all nodes. Clients wait for [`Cluster::admit_clients`]. The error names the port or directory that is
-    /// unavailable.
+    /// Starts all nodes. Clients wait for [`Cluster::admit_clients`]. The error names the port or
+    /// directory that is unavailable.
     pub async fn start(settings: &Settings, network: Arc<Network>) -> anyhow::Result<Cluster> {
         let layout = Layout::of(settings)?;
         let (config, root) = (broker_config(&settings.options, &layout), &settings.data_dir);
-        let version = layout.image.as_ref().map_or(config.metadata_version, MetadataImage::metadata_version);
+        let version =
+            layout.image.as_ref().map_or(config.metadata_version, MetadataImage::metadata_version);
         if settings.options.log_dirs > Some(1) && version < MetadataVersion::DIRECTORIES {
             bail!("several --log-dirs need metadata.version 3.7-IV2 or later");
         }
         let lock = |(_, name): (_, &String)| {
             let path = path_of(root, name);
-            RealWorld::new(path.clone()).and_then(RealWorld::lock).with_context(|| path.display().to_string())
+            RealWorld::new(path.clone())
+                .and_then(RealWorld::lock)
+                .with_context(|| path.display().to_string())
         };
         let locks = layout.directories().map(lock).collect::<anyhow::Result<_>>()?;
         let (of_brokers, of_controllers) = (limits::of_brokers(&config)?, limits::of_controllers());
@@ -119,8 +123,12 @@ impl Cluster {
             _locks: locks,
         };
         let first = settings.controller_listen.clone().unwrap_or(HostPort::new("127.0.0.1", 0));
-        let controllers: Vec<_> =
-            layout.controllers.keys().copied().zip(addresses(&first, layout.controllers.len())?).collect();
+        let controllers: Vec<_> = layout
+            .controllers
+            .keys()
+            .copied()
+            .zip(addresses(&first, layout.controllers.len())?)
+            .collect();
         let configure = |(id, log_dir): (&BrokerId, &String)| ControllerConfig {
             cluster_id: layout.cluster_id.clone(),
             is_address_temporary: first.port == 0,
@@ -133,15 +141,19 @@ impl Cluster {
             format_cluster(root, &configs)?;
         }
         for (number, config) in (1..).zip(configs) {
-            let (id, role) = (config.node_id, Role::Controller { config, limits: of_controllers.clone() });
+            let (id, role) =
+                (config.node_id, Role::Controller { config, limits: of_controllers.clone() });
             cluster.add(NodeName::Controller(number), id, &layout, role).await?;
         }
         let secured = security::listener(settings)?;
         let listens = addresses(&settings.listen, layout.brokers.len())?;
-        for (index, ((id, log_dirs), listen)) in layout.brokers.clone().into_iter().zip(listens).enumerate() {
+        for (index, ((id, log_dirs), listen)) in
+            layout.brokers.clone().into_iter().zip(listens).enumerate()
+        {
             let advertised = advertised(settings, index, &listen)?;
             let relay = secured.clone().map(|listener| Relay { address: listen.clone(), listener });
-            let listen = if relay.is_some() { free_addresses("127.0.0.1", 1)?.remove(0) } else { listen };
+            let listen =
+                if relay.is_some() { free_addresses("127.0.0.1", 1)?.remove(0) } else { listen };
             super::lock(&cluster.network.listeners).insert(advertised.clone(), listen.clone());
             let known_rack = || layout.image.as_ref()?.brokers.get(&id)?.rack.clone();
             let options = BrokerOptions {
@@ -154,38 +166,68 @@ impl Cluster {
                 rack: settings.options.racks.iter().cycle().nth(index).cloned().or_else(known_rack),
             };
             let (limits, readiness) = (of_brokers.clone(), cluster.readiness.clone());
-            let role = Role::Broker { options, listen, relay, limits, readiness, is_quiet: settings.is_temporary };
+            let role = Role::Broker {
+                options,
+                listen,
+                relay,
+                limits,
+                readiness,
+                is_quiet: settings.is_temporary,
+            };
             cluster.add(NodeName::Broker(id.0), id, &layout, role).await?;
         }
         Ok(cluster)
     }
 
-    /// Lets clients in when the cluster is complete. Earlier they would see too few brokers, and partitions without a
-    /// leader.
+    /// Lets clients in when the cluster is complete. Earlier they would see too few brokers, and
+    /// partitions without a leader.
     pub async fn admit_clients(&self) {
         if tokio::time::timeout(START_TIMEOUT, self.readiness.complete()).await.is_err() {
             let seconds = START_TIMEOUT.as_secs();
-            eprintln!("note: not all brokers are ready after {seconds} s; the others serve clients now");
+            eprintln!(
+                "note: not all brokers are ready after {seconds} s; the others serve clients now"
+            );
         }
         self.network.faults(|faults| faults.holds_clients = false);
     }
 
-    /// The member with this node id. For a combined node this returns the broker and its controller.
+    /// The member with this node id. For a combined node this returns the broker and its
+    /// controller.
     fn node(&mut self, id: BrokerId) -> (&mut Member, Option<&mut Member>) {
         let mut members = self.members.iter_mut().rev().filter(|member| member.id == id);
         (members.next().expect("the id of a member"), members.next())
     }
 
-    async fn add(&mut self, name: NodeName, id: BrokerId, layout: &Layout, role: Role) -> anyhow::Result<()> {
+    async fn add(
+        &mut self,
+        name: NodeName,
+        id: BrokerId,
+        layout: &Layout,
+        role: Role,
+    ) -> anyhow::Result<()> {
         let machine = if layout.brokers.contains_key(&id) { NodeName::Broker(id.0) } else { name };
-        let names = layout.brokers.get(&id).into_iter().flatten().chain(layout.controllers.get(&id));
+        let names =
+            layout.brokers.get(&id).into_iter().flatten().chain(layout.controllers.get(&id));
         let disk = match self.members.iter().find(|member| member.id == id) {
             Some(controller) => controller.disk.clone(),
-            None => FaultyDisk::new(layout.root.clone(), names.map(|name| path_of(&layout.root, name)).collect()),
+            None => FaultyDisk::new(
+                layout.root.clone(),
+                names.map(|name| path_of(&layout.root, name)).collect(),
+            ),
         };
         let (network, ledger) = (self.network.clone(), self.ledger.clone());
-        let mut member =
-            Member { name, id, machine, disk, network, ledger, role, node: None, unpowered: None, stop: None };
+        let mut member = Member {
+            name,
+            id,
+            machine,
+            disk,
+            network,
+            ledger,
+            role,
+            node: None,
+            unpowered: None,
+            stop: None,
+        };
         member.start().await?;
         self.members.push(member);
         Ok(())
@@ -211,7 +253,12 @@ impl Cluster {
         let (name, id) = (member.name, member.id);
         if member.stop.is_none() && member.disk.has_failed() {
             eprintln!("{name} stopped because its disk failed");
-            for node in self.members.iter_mut().filter(|other| other.id == id).filter_map(|other| other.node.take()) {
+            for node in self
+                .members
+                .iter_mut()
+                .filter(|other| other.id == id)
+                .filter_map(|other| other.node.take())
+            {
                 node.kill().await;
             }
             return None;
@@ -245,7 +292,10 @@ impl Cluster {
                     NodeName::Controller(_) => matches!(member.name, NodeName::Controller(_)),
                 };
                 let count = self.members.iter().filter(is_alike).count();
-                respond(reply, Err(anyhow!("there is no {node}: this server has {count}, from 1 on")));
+                respond(
+                    reply,
+                    Err(anyhow!("there is no {node}: this server has {count}, from 1 on")),
+                );
             }
         }
     }
@@ -256,19 +306,30 @@ impl Cluster {
         let elected = self.ledger.elected.load(Ordering::Relaxed);
         let is_elected = |member: &&Member| member.name == NodeName::Controller(elected);
         // A single controller needs no election.
-        let active = if controllers.len() == 1 { controllers.first() } else { controllers.iter().find(is_elected) };
+        let active = if controllers.len() == 1 {
+            controllers.first()
+        } else {
+            controllers.iter().find(is_elected)
+        };
         active.filter(|member| member.node.is_some()).map(|member| member.name)
     }
 
-    /// The leader of a partition, if clients can reach it. A dead broker leads until its session expires.
+    /// The leader of a partition, if clients can reach it. A dead broker leads until its session
+    /// expires.
     pub fn leader(&self, partition: &str) -> Option<BrokerId> {
         let known = self.ledger.partitions(|other| other.is_of(partition));
         let leader = known.iter().find(|other| other.name == partition)?.leader?;
-        self.members.iter().any(|member| member.id == leader && member.status().address.is_some()).then_some(leader)
+        self.members
+            .iter()
+            .any(|member| member.id == leader && member.status().address.is_some())
+            .then_some(leader)
     }
 
     pub fn disk(&self, node: &str) -> Option<Arc<FaultyDisk>> {
-        self.members.iter().find(|member| member.name.to_string() == node).map(|member| member.disk.clone())
+        self.members
+            .iter()
+            .find(|member| member.name.to_string() == node)
+            .map(|member| member.disk.clone())
     }
 
     /// The machines of these nodes and clients, each once.
@@ -295,7 +356,8 @@ impl Cluster {
     }
 
     fn controllers(&self) -> &[Member] {
-        let count = self.members.partition_point(|member| matches!(member.name, NodeName::Controller(_)));
+        let count =
+            self.members.partition_point(|member| matches!(member.name, NodeName::Controller(_)));
         &self.members[..count]
     }
 
@@ -310,22 +372,26 @@ impl Cluster {
 
     /// Summarises what the brokers saw of their clients.
     pub async fn verdict(&self) -> String {
-        let brokers: Vec<HostPort> = self.nodes().into_iter().filter_map(|node| node.address).collect();
+        let brokers: Vec<HostPort> =
+            self.nodes().into_iter().filter_map(|node| node.address).collect();
         let positions = tokio::task::spawn_blocking(move || verdict::positions(&brokers)).await;
         self.ledger.verdict(&positions.unwrap_or_default())
     }
 
     /// Ends everything at once.
     pub async fn kill(self) {
-        for node in
-            self.members.into_iter().rev().filter_map(|member| member.node.or(member.unpowered.map(|(node, _)| node)))
+        for node in self
+            .members
+            .into_iter()
+            .rev()
+            .filter_map(|member| member.node.or(member.unpowered.map(|(node, _)| node)))
         {
             node.kill().await;
         }
     }
 
-    /// Shuts down the brokers, and then the controllers. Brokers hand over their partitions through the active
-    /// controller, so stopped controllers are started for that.
+    /// Shuts down the brokers, and then the controllers. Brokers hand over their partitions through
+    /// the active controller, so stopped controllers are started for that.
     pub async fn stop(mut self) {
         for member in &mut self.members {
             if let Err(error) = member.restore_power().await {
@@ -340,16 +406,18 @@ impl Cluster {
                 None => controller.start_or_complain().await,
             }
         }
-        let mut brokers: Vec<&mut Node> = brokers.iter_mut().filter_map(|broker| broker.node.as_mut()).collect();
+        let mut brokers: Vec<&mut Node> =
+            brokers.iter_mut().filter_map(|broker| broker.node.as_mut()).collect();
         for node in &mut brokers {
             node.terminate();
         }
         for node in brokers {
             node.ended().await;
         }
-        let mut controllers: Vec<Node> = controllers.iter_mut().filter_map(|member| member.node.take()).collect();
-        // The last of several controllers would wait for a successor. It can be killed, because its state is on its
-        // disk.
+        let mut controllers: Vec<Node> =
+            controllers.iter_mut().filter_map(|member| member.node.take()).collect();
+        // The last of several controllers would wait for a successor. It can be killed, because its
+        // state is on its disk.
         let last = controllers.pop_if(|_| voters > 1);
         for mut node in controllers {
             node.terminate();
@@ -365,7 +433,11 @@ impl Member {
     /// A controller can be named by its number or by its node id.
     fn is_called(&self, name: NodeName) -> bool {
         match (&self.role, name) {
-            (Role::Controller { config, .. }, NodeName::Controller(id)) if config.node_id == BrokerId(id) => true,
+            (Role::Controller { config, .. }, NodeName::Controller(id))
+                if config.node_id == BrokerId(id) =>
+            {
+                true
+            }
             _ => self.name == name,
         }
     }
@@ -387,8 +459,13 @@ impl Member {
             None => "down",
         };
         let name = self.name.to_string();
-        let is_cut = self.network.faults(|faults| faults.is_cut(&(CLIENTS.to_owned(), name.clone())));
-        NodeStatus { name, process, address: self.address().filter(|_| process == "running" && !is_cut).cloned() }
+        let is_cut =
+            self.network.faults(|faults| faults.is_cut(&(CLIENTS.to_owned(), name.clone())));
+        NodeStatus {
+            name,
+            process,
+            address: self.address().filter(|_| process == "running" && !is_cut).cloned(),
+        }
     }
 
     async fn restore_power(&mut self) -> std::io::Result<()> {
@@ -399,13 +476,19 @@ impl Member {
 
     async fn start(&mut self) -> anyhow::Result<()> {
         self.restore_power().await?;
-        let (name, disk, ledger, network) = (self.name, self.disk.clone(), self.ledger.clone(), self.network.clone());
+        let (name, disk, ledger, network) =
+            (self.name, self.disk.clone(), self.ledger.clone(), self.network.clone());
         let machine = self.machine.to_string();
         self.node = Some(match self.role.clone() {
             Role::Controller { config, limits } => {
                 let open = async move || {
-                    let (process, net) =
-                        open_controller(&disk, config, limits, election_observer(name, ledger.clone())).await?;
+                    let (process, net) = open_controller(
+                        &disk,
+                        config,
+                        limits,
+                        election_observer(name, ledger.clone()),
+                    )
+                    .await?;
                     Ok((process, network.attach(machine, net, ledger)))
                 };
                 Node::start(&name.to_string(), open).await?
@@ -413,7 +496,8 @@ impl Member {
             Role::Broker { options, listen, relay, limits, readiness, .. } => {
                 let open = async move || {
                     let (process, net) =
-                        open_broker(&disk, options, &listen, limits, readiness, ledger.clone()).await?;
+                        open_broker(&disk, options, &listen, limits, readiness, ledger.clone())
+                            .await?;
                     if let Some(relay) = relay {
                         relay.start(listen).await?;
                     }
@@ -426,7 +510,8 @@ impl Member {
             // At its next start, the brokers are alive.
             Role::Controller { config, .. } => config.are_brokers_dead = false,
             Role::Broker { is_quiet: true, .. } => {}
-            Role::Broker { relay: Some(Relay { address: listen, .. }), .. } | Role::Broker { listen, .. } => {
+            Role::Broker { relay: Some(Relay { address: listen, .. }), .. }
+            | Role::Broker { listen, .. } => {
                 eprintln!("{name} listens on {listen}")
             }
         }
@@ -446,7 +531,9 @@ impl Member {
                 node.terminate();
                 self.stop = Some(Shutdown { reply, start: None });
             }
-            (NodeAction::Start, _, Some(Shutdown { start: start @ None, .. })) => *start = Some(reply),
+            (NodeAction::Start, _, Some(Shutdown { start: start @ None, .. })) => {
+                *start = Some(reply)
+            }
             _ => {
                 let outcome = self.apply(action).await;
                 respond(reply, outcome.map(|done| format!("{} {done}", self.name)));
@@ -468,10 +555,14 @@ impl Member {
         };
         let is_healed = action == NodeAction::Resume && self.network.faults(mend);
         match (action, &mut self.node) {
-            (NodeAction::Resume | NodeAction::Unpause, Some(node)) if node.is_paused() => node.resume(),
+            (NodeAction::Resume | NodeAction::Unpause, Some(node)) if node.is_paused() => {
+                node.resume()
+            }
             (NodeAction::Resume, _) if is_healed => {}
             (NodeAction::Start, None) => self.start().await?,
-            (NodeAction::PowerLoss, None) if self.unpowered.is_none() => self.disk.lose_power(real::now())?,
+            (NodeAction::PowerLoss, None) if self.unpowered.is_none() => {
+                self.disk.lose_power(real::now())?
+            }
             (_, None) => bail!("{name} is not running"),
             (NodeAction::Crash, node) => node.take().expect("it runs").kill().await,
             (NodeAction::PowerLoss, Some(node)) => {
@@ -480,16 +571,25 @@ impl Member {
             }
             _ if self.stop.is_some() => bail!("{name} is stopping"),
             (NodeAction::Start | NodeAction::Stop, _) => bail!("{name} is running"),
-            (NodeAction::Pause, Some(node)) if node.is_paused() => bail!("{name} is paused already"),
+            (NodeAction::Pause, Some(node)) if node.is_paused() => {
+                bail!("{name} is paused already")
+            }
             (NodeAction::Pause, Some(node)) => node.pause(),
-            (NodeAction::Isolate, _) => self.network.faults(|faults| faults.isolated.extend([name])),
+            (NodeAction::Isolate, _) => {
+                self.network.faults(|faults| faults.isolated.extend([name]))
+            }
             (NodeAction::Slow, _) => self.network.faults(|faults| faults.slow.extend([name])),
-            (NodeAction::Reject(Some(rejection)), _) if matches!(self.role, Role::Broker { .. }) => {
-                let rule = rejection.rule(Vec::from_iter(self.network.clients.clone()), Some(vec![name]));
+            (NodeAction::Reject(Some(rejection)), _)
+                if matches!(self.role, Role::Broker { .. }) =>
+            {
+                let rule =
+                    rejection.rule(Vec::from_iter(self.network.clients.clone()), Some(vec![name]));
                 self.network.faults(|faults| faults.rules.insert(manual_rule(self.id), rule));
             }
             (NodeAction::Reject(_), _) => bail!("a rejection needs a broker and an error"),
-            (NodeAction::Resume | NodeAction::Unpause, _) => bail!("{name} is neither paused nor isolated"),
+            (NodeAction::Resume | NodeAction::Unpause, _) => {
+                bail!("{name} is neither paused nor isolated")
+            }
         }
         Ok(match action {
             NodeAction::Crash => "crashed",
@@ -544,7 +644,12 @@ async fn open_controller(
     limits: RequestLimits,
     observer: Observer,
 ) -> anyhow::Result<(Controller, RealEndpoint)> {
-    let world = open_world(disk, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
+    let world = open_world(
+        disk,
+        &config.cluster_id,
+        config.node_id,
+        std::slice::from_ref(&config.log_dir),
+    )?;
     let dir = path_of(disk.root(), &config.log_dir);
     let net = RealEndpoint::bind(&config.listen, limits).await;
     let net = net.with_context(|| format!("a controller cannot listen on {}", config.listen))?;
@@ -563,7 +668,8 @@ async fn open_broker(
 ) -> anyhow::Result<(Broker, RealEndpoint)> {
     let dir = path_of(disk.root(), &options.log_dirs[0]);
     let mut entries = std::fs::read_dir(&dir).into_iter().flatten().flatten();
-    let has_run = entries.any(|entry| entry.path().is_dir() && entry.file_name() != faultline_log::METADATA_LOG);
+    let has_run = entries
+        .any(|entry| entry.path().is_dir() && entry.file_name() != faultline_log::METADATA_LOG);
     drop(entries);
     let world = open_world(disk, &options.cluster_id, options.id, &options.log_dirs)?;
     let net = RealEndpoint::bind(listen, limits).await;
@@ -572,9 +678,15 @@ async fn open_broker(
         eprintln!("broker-{} was not stopped in an orderly way, and recovers its logs", options.id);
     }
     let (id, clients) = (options.id, ledger.clone());
-    let mut broker = Broker::open(world, options, observer(move |observation| ledger.note(Some(id), observation)))
-        .with_context(|| format!("{}: the broker does not start", dir.display()))?;
-    broker.observe_clients(Box::new(move |client_id, activity| clients.note_client(client_id, activity)));
+    let mut broker = Broker::open(
+        world,
+        options,
+        observer(move |observation| ledger.note(Some(id), observation)),
+    )
+    .with_context(|| format!("{}: the broker does not start", dir.display()))?;
+    broker.observe_clients(Box::new(move |client_id, activity| {
+        clients.note_client(client_id, activity)
+    }));
     broker.image_observer = Some(Box::new(move |image| readiness.note(id, image)));
     Ok((broker, net))
 }
@@ -582,11 +694,16 @@ async fn open_broker(
 /// Gives the controllers of a new cluster its features and voters.
 fn format_cluster(root: &Path, configs: &[ControllerConfig]) -> anyhow::Result<()> {
     let (first, rng) = (&configs[0], RealWorld::new(root.to_owned())?.rng("initial-voters"));
-    let voters =
-        (first.broker.kraft_version > 0).then(|| faultline_controller::initial_voters(&first.controllers, rng));
+    let voters = (first.broker.kraft_version > 0)
+        .then(|| faultline_controller::initial_voters(&first.controllers, rng));
     let disk = FaultyDisk::new(root.to_owned(), Vec::new());
     for config in configs {
-        let world = open_world(&disk, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
+        let world = open_world(
+            &disk,
+            &config.cluster_id,
+            config.node_id,
+            std::slice::from_ref(&config.log_dir),
+        )?;
         config.format(&world, voters.clone()).with_context(|| root.display().to_string())?;
     }
     Ok(())
@@ -597,7 +714,9 @@ fn addresses(first: &HostPort, count: usize) -> anyhow::Result<Vec<HostPort>> {
     if first.port == 0 {
         return free_addresses(&first.host, count);
     }
-    let port = |index| u16::try_from(usize::from(first.port) + index).ok().context("the ports would exceed 65535");
+    let port = |index| {
+        u16::try_from(usize::from(first.port) + index).ok().context("the ports would exceed 65535")
+    };
     (0..count).map(|index| Ok(HostPort::new(first.host.clone(), port(index)?))).collect()
 }
 
@@ -610,7 +729,8 @@ fn advertised(settings: &Settings, index: usize, listen: &HostPort) -> anyhow::R
     })
 }
 
-/// Finds unused addresses. A node must know its address before it listens, because it advertises it.
+/// Finds unused addresses. A node must know its address before it listens, because it advertises
+/// it.
 fn free_addresses(host: &str, count: usize) -> anyhow::Result<Vec<HostPort>> {
     let bind = || TcpListener::bind((host, 0)).with_context(|| format!("no free port of {host}"));
     // All are held until each is known, so that none is given out twice.
@@ -619,12 +739,17 @@ fn free_addresses(host: &str, count: usize) -> anyhow::Result<Vec<HostPort>> {
 }
 
 /// Opens the data directory for a node, and formats those of its directories that are new.
-fn open_world(disk: &Arc<FaultyDisk>, cluster_id: &str, id: BrokerId, log_dirs: &[String]) -> anyhow::Result<World> {
+fn open_world(
+    disk: &Arc<FaultyDisk>,
+    cluster_id: &str,
+    id: BrokerId,
+    log_dirs: &[String],
+) -> anyhow::Result<World> {
     let (root, world) = (disk.root(), World::Real(RealWorld::on(disk.clone())?));
     for name in log_dirs {
         let path = path_of(root, name);
-        let formatted =
-            std::fs::create_dir_all(&path).and_then(|()| faultline_log::format(&world.disk(), name, cluster_id, id));
+        let formatted = std::fs::create_dir_all(&path)
+            .and_then(|()| faultline_log::format(&world.disk(), name, cluster_id, id));
         formatted.with_context(|| path.display().to_string())?;
     }
     Ok(world)
@@ -634,7 +759,9 @@ fn open_world(disk: &Arc<FaultyDisk>, cluster_id: &str, id: BrokerId, log_dirs: 
 fn election_observer(name: NodeName, ledger: Ledger) -> Observer {
     observer(move |observation| {
         ledger.note(None, observation);
-        if let (Observation::Quorum(QuorumEvent::Elected { .. }), NodeName::Controller(number)) = (observation, name) {
+        if let (Observation::Quorum(QuorumEvent::Elected { .. }), NodeName::Controller(number)) =
+            (observation, name)
+        {
             ledger.elected.store(number, Ordering::Relaxed);
         }
     })

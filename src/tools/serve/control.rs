@@ -1,5 +1,6 @@
-//! `faultline node` and the fixtures of tests reach a running server through a Unix socket in its data directory. A
-//! request is one line, such as `crash broker-2`. The response is one line too: `ok` or `error`, and a sentence.
+//! `faultline node` and the fixtures of tests reach a running server through a Unix socket in its
+//! data directory. A request is one line, such as `crash broker-2`. The response is one line too:
+//! `ok` or `error`, and a sentence.
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Write};
@@ -20,7 +21,8 @@ const SOCKET: &str = "control.sock";
 /// A request is a few words, or the keys of one fault.
 const REQUEST_BYTES_MAX: u64 = 4096;
 
-/// The longest wait for a leader or a condition. By default, a follower leaves the ISR after up to 45 s.
+/// The longest wait for a leader or a condition. By default, a follower leaves the ISR after up to
+/// 45 s.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The delay after a connection could not be accepted, for example for lack of file descriptors.
@@ -65,9 +67,17 @@ impl FromStr for NodeAction {
             let wrong = |(message, help): (String, Option<String>)| {
                 anyhow!(Vec::from_iter([message].into_iter().chain(help)).join(": "))
             };
-            let request = (request != "all").then(|| Rejection::request_named(request)).transpose().map_err(wrong)?;
+            let request = (request != "all")
+                .then(|| Rejection::request_named(request))
+                .transpose()
+                .map_err(wrong)?;
             let error = Rejection::error_named(error).map_err(wrong)?;
-            return Ok(NodeAction::Reject(Some(Rejection { request, topic: None, error, count: count.parse().ok() })));
+            return Ok(NodeAction::Reject(Some(Rejection {
+                request,
+                topic: None,
+                error,
+                count: count.parse().ok(),
+            })));
         }
         let known = ACTIONS.iter().find(|(_, name)| *name == text);
         known.map(|(action, _)| *action).with_context(|| format!("there is no action `{text}`"))
@@ -104,7 +114,8 @@ impl FromStr for NodeName {
     }
 }
 
-/// Sends a request to the server that uses the directory. Returns its sentence about the success or the failure.
+/// Sends a request to the server that uses the directory. Returns its sentence about the success or
+/// the failure.
 ///
 /// # Errors
 /// The outer error means that no server responds.
@@ -133,15 +144,21 @@ pub(crate) enum Request {
 
 impl Request {
     fn parse(line: &str, reply: Reply) -> anyhow::Result<Request> {
-        Ok(match line.trim().split_once(' ').context("expected a request such as `crash broker-2`")? {
-            ("leader", partition) => Request::Leader(partition.to_owned(), reply),
-            ("wait", condition) => Request::Wait(condition.to_owned(), reply),
-            ("fault", keys) => Request::Fault(keys.to_owned(), reply),
-            _ => {
-                let (action, node) = line.trim().rsplit_once(' ').expect("it has a space");
-                Request::Node(Command { action: action.parse()?, node: node.parse()?, reply })
-            }
-        })
+        Ok(
+            match line
+                .trim()
+                .split_once(' ')
+                .context("expected a request such as `crash broker-2`")?
+            {
+                ("leader", partition) => Request::Leader(partition.to_owned(), reply),
+                ("wait", condition) => Request::Wait(condition.to_owned(), reply),
+                ("fault", keys) => Request::Fault(keys.to_owned(), reply),
+                _ => {
+                    let (action, node) = line.trim().rsplit_once(' ').expect("it has a space");
+                    Request::Node(Command { action: action.parse()?, node: node.parse()?, reply })
+                }
+            },
+        )
     }
 }
 
@@ -171,16 +188,22 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// The data directory must be locked, so that any existing socket is a leftover of a killed server.
+    /// The data directory must be locked, so that any existing socket is a leftover of a killed
+    /// server.
     pub fn listen(data_dir: &Path) -> Control {
         let socket = data_dir.join(SOCKET);
         // Usually there is no old socket.
         let _ = std::fs::remove_file(&socket);
         let (sender, commands) = mpsc::unbounded_channel();
         let listener = UnixListener::bind(&socket).map_err(|error| {
-            tracing::warn!("`faultline node` cannot reach this server: {}: {error}", socket.display());
+            tracing::warn!(
+                "`faultline node` cannot reach this server: {}: {error}",
+                socket.display()
+            );
         });
-        let acceptor = listener.ok().map(|listener| tokio::spawn(accept(listener, sender.clone())).abort_handle());
+        let acceptor = listener
+            .ok()
+            .map(|listener| tokio::spawn(accept(listener, sender.clone())).abort_handle());
         Control { commands, sender, acceptor, socket }
     }
 
@@ -209,9 +232,15 @@ async fn accept(listener: UnixListener, commands: mpsc::UnboundedSender<Request>
 }
 
 /// Serves one request. Returns `None` if the connection fails.
-async fn serve_connection(mut stream: UnixStream, commands: mpsc::UnboundedSender<Request>) -> Option<()> {
+async fn serve_connection(
+    mut stream: UnixStream,
+    commands: mpsc::UnboundedSender<Request>,
+) -> Option<()> {
     let mut line = String::new();
-    tokio::io::BufReader::new((&mut stream).take(REQUEST_BYTES_MAX)).read_line(&mut line).await.ok()?;
+    tokio::io::BufReader::new((&mut stream).take(REQUEST_BYTES_MAX))
+        .read_line(&mut line)
+        .await
+        .ok()?;
     let response = match outcome(&line, &commands).await {
         Ok(done) => format!("ok {done}\n"),
         Err(error) => format!("error {error:#}\n"),

@@ -1,4 +1,5 @@
-//! Connects the nemesis to a server, for `faultline serve --faults FILE` and the faults that tests add.
+//! Connects the nemesis to a server, for `faultline serve --faults FILE` and the faults that tests
+//! add.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,8 +9,8 @@ use anyhow::{Context as _, anyhow, bail};
 use faultline_protocol::coordinators::{OFFSETS_TOPIC, partition_for};
 use faultline_runner::nemesis::{ClusterView, Entry, Injector, Roles, Schedule};
 use faultline_scenario::{
-    Action, AdminAction, CONTROLLERS, Condition, Counter, DiskAction, Fault, Link, Machines, ProcessAction, Resolve,
-    Strike, Target, When,
+    Action, AdminAction, CONTROLLERS, Condition, Counter, DiskAction, Fault, Link, Machines,
+    ProcessAction, Resolve, Strike, Target, When,
 };
 use faultline_world::real::{self, FaultyDisk};
 use faultline_world::sim::{DiskScope, FaultId, LinkConditions, Load, MessageRule, Survivors};
@@ -47,7 +48,9 @@ impl Faults {
         let layout = Layout::of(settings)?;
         let schedule = Schedule {
             brokers: layout.brokers.keys().map(|id| format!("broker-{id}")).collect(),
-            controllers: (1..=layout.controllers.len()).map(|number| format!("controller-{number}")).collect(),
+            controllers: (1..=layout.controllers.len())
+                .map(|number| format!("controller-{number}"))
+                .collect(),
             clients: vec![CLIENTS.to_owned()],
             awaits_topics: true,
             ..Schedule::default()
@@ -56,7 +59,8 @@ impl Faults {
         let nodes = (highest, layout.controllers.len() as u32);
         let mut faults = Faults { schedule, fired: BTreeSet::new(), nodes, origin: real::now() };
         let Some(path) = &settings.options.faults else { return Ok(faults) };
-        let text = std::fs::read_to_string(path).with_context(|| format!("{} cannot be read", path.display()))?;
+        let text = std::fs::read_to_string(path)
+            .with_context(|| format!("{} cannot be read", path.display()))?;
         let mut rng = Rng::seed_from_u64(std::process::id().into());
         for mut fault in faultline_scenario::parse_faults(path, &text, nodes, check)? {
             faults.schedule.clients.extend(qualify_clients(&mut fault));
@@ -73,14 +77,25 @@ impl Faults {
             keys.entry("at").or_insert(format!("{}ms", now.as_millis()).into());
         }
         // Strings, numbers and lists are written alike in JSON and TOML.
-        let lines: String = keys.iter().map(|(key, value)| format!("{key:?} = {value}\n")).collect();
-        let parsed = faultline_scenario::parse_faults(Path::new(""), &format!("[[fault]]\n{lines}"), self.nodes, check);
-        let mut fault = parsed.map_err(|error| anyhow!("{}", error.diagnostics[0].message))?.remove(0);
+        let lines: String =
+            keys.iter().map(|(key, value)| format!("{key:?} = {value}\n")).collect();
+        let parsed = faultline_scenario::parse_faults(
+            Path::new(""),
+            &format!("[[fault]]\n{lines}"),
+            self.nodes,
+            check,
+        );
+        let mut fault =
+            parsed.map_err(|error| anyhow!("{}", error.diagnostics[0].message))?.remove(0);
         // A connection gets its client's name with its first request, which may have passed.
-        if let Some(client) = qualify_clients(&mut fault).iter().find(|name| !self.schedule.clients.contains(name)) {
+        if let Some(client) =
+            qualify_clients(&mut fault).iter().find(|name| !self.schedule.clients.contains(name))
+        {
             bail!("only the file of --faults can introduce `{client}`");
         }
-        self.schedule.entries.push(Entry::new(&fault, &mut Rng::seed_from_u64(now.as_nanos() as u64)));
+        self.schedule
+            .entries
+            .push(Entry::new(&fault, &mut Rng::seed_from_u64(now.as_nanos() as u64)));
         Ok(())
     }
 
@@ -92,7 +107,8 @@ impl Faults {
         tokio::time::sleep(TICK).await;
     }
 
-    /// Begins and ends the faults that are due. Returns the commands for nodes, which the caller must execute.
+    /// Begins and ends the faults that are due. Returns the commands for nodes, which the caller
+    /// must execute.
     pub fn advance(&mut self, cluster: &Cluster) -> Vec<Command> {
         self.note_hits(cluster);
         let mut injector = self.injector(cluster);
@@ -102,8 +118,8 @@ impl Faults {
                 injector.finish(index, now);
             }
         }
-        // A tick comes late. Advancing to the deadline first keeps that delay from adding up over durations and
-        // periods.
+        // A tick comes late. Advancing to the deadline first keeps that delay from adding up over
+        // durations and periods.
         for at in injector.deadline().filter(|at| *at < now).into_iter().chain([now]) {
             injector.now = at;
             injector.advance(at);
@@ -116,10 +132,14 @@ impl Faults {
         let condition = faultline_scenario::parse_condition(text).map_err(anyhow::Error::msg)?;
         match &condition {
             Condition::Count { what: Counter::Sent, .. } => bail!(SENT_IS_UNKNOWN),
-            Condition::Fault { index, .. } if !(1..=self.schedule.entries.len()).contains(index) => {
+            Condition::Fault { index, .. }
+                if !(1..=self.schedule.entries.len()).contains(index) =>
+            {
                 bail!("there is no fault {index}")
             }
-            Condition::Leader { partition, broker, .. } if partition == CONTROLLERS && *broker > self.nodes.1 => {
+            Condition::Leader { partition, broker, .. }
+                if partition == CONTROLLERS && *broker > self.nodes.1 =>
+            {
                 bail!("there is no controller {broker}")
             }
             _ => Ok(self.injector(cluster).holds(&condition)),
@@ -129,7 +149,12 @@ impl Faults {
     /// Describes each fault that has had no effect.
     pub fn unfired(&mut self, cluster: &Cluster) -> Vec<String> {
         self.note_hits(cluster);
-        let unfired = self.schedule.entries.iter().enumerate().filter(|(index, _)| !self.fired.contains(index));
+        let unfired = self
+            .schedule
+            .entries
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| !self.fired.contains(index));
         let describe = |(index, entry): (usize, &Entry)| {
             let Fault { text: (action, target), action: what, .. } = &entry.fault;
             let reason = match (entry.is_waiting(), is_of_messages(what)) {
@@ -137,7 +162,11 @@ impl Faults {
                 (false, true) => "no message matched it",
                 (false, false) => "it affected nothing",
             };
-            format!("fault {} ({}) never fired, because {reason}", index + 1, format!("{action} {target}").trim_end())
+            format!(
+                "fault {} ({}) never fired, because {reason}",
+                index + 1,
+                format!("{action} {target}").trim_end()
+            )
         };
         unfired.map(describe).collect()
     }
@@ -145,16 +174,27 @@ impl Faults {
     /// As in a simulation, a fault of messages or disks fires with the first one that it affects.
     fn note_hits(&mut self, cluster: &Cluster) {
         self.fired.extend(cluster.network.faults(|faults| std::mem::take(&mut faults.hits)));
-        let has_struck =
-            |(machine, id): &(String, FaultId)| cluster.disk(machine).is_some_and(|it| it.has_struck(id.0));
+        let has_struck = |(machine, id): &(String, FaultId)| {
+            cluster.disk(machine).is_some_and(|it| it.has_struck(id.0))
+        };
         let entries = self.schedule.entries.iter().enumerate();
-        self.fired
-            .extend(entries.filter(|(_, entry)| entry.disk_faults.iter().any(has_struck)).map(|(index, _)| index));
+        self.fired.extend(
+            entries
+                .filter(|(_, entry)| entry.disk_faults.iter().any(has_struck))
+                .map(|(index, _)| index),
+        );
     }
 
     fn injector<'a>(&'a mut self, cluster: &'a Cluster) -> ServerInjector<'a> {
         let Faults { schedule, fired, origin, .. } = self;
-        ServerInjector { schedule, fired, cluster, origin: *origin, now: real::now(), commands: Vec::new() }
+        ServerInjector {
+            schedule,
+            fired,
+            cluster,
+            origin: *origin,
+            now: real::now(),
+            commands: Vec::new(),
+        }
     }
 }
 
@@ -162,7 +202,8 @@ fn is_of_messages(action: &Action) -> bool {
     matches!(action, Action::Network(action) if action.on_messages().is_some())
 }
 
-/// The network knows a client as `client(billing)`, so that no client id is mistaken for a node. Returns these names.
+/// The network knows a client as `client(billing)`, so that no client id is mistaken for a node.
+/// Returns these names.
 fn qualify_clients(fault: &mut Fault) -> Vec<String> {
     let mut names = Vec::new();
     let mut qualify = |target: &mut Target| {
@@ -184,10 +225,17 @@ fn check(fault: &Fault) -> Result<(), &'static str> {
         return Err(SENT_IS_UNKNOWN);
     }
     let is_possible = match &fault.action {
-        Action::Process(_) if matches!(fault.target, Some(Target::Client(_) | Target::Group(_) | Target::Machines)) => {
+        Action::Process(_)
+            if matches!(
+                fault.target,
+                Some(Target::Client(_) | Target::Group(_) | Target::Machines)
+            ) =>
+        {
             return Err("a server cannot stop its clients, but `isolate` cuts them off");
         }
-        Action::Admin(_) => return Err("use `faultline topics` or Kafka's tools to do this to a running server"),
+        Action::Admin(_) => {
+            return Err("use `faultline topics` or Kafka's tools to do this to a running server");
+        }
         Action::Process(ProcessAction::PowerLoss(survivors)) => *survivors == Survivors::NOTHING,
         Action::Process(ProcessAction::Restart { config }) => config.is_empty(),
         Action::Disk { what: DiskAction::Fault(fault), .. } => FaultyDisk::supports(fault),
@@ -203,7 +251,9 @@ fn check(fault: &Fault) -> Result<(), &'static str> {
         | Action::Clock(_) => false,
         Action::Process(_) | Action::Network(_) => true,
     };
-    is_possible.then_some(()).ok_or("only a simulation can do this: `faultline serve --help` lists what a server can")
+    is_possible
+        .then_some(())
+        .ok_or("only a simulation can do this: `faultline serve --help` lists what a server can")
 }
 
 /// Applies the faults of one tick to the cluster.
@@ -228,7 +278,8 @@ impl ServerInjector<'_> {
         tokio::spawn(async move {
             match outcome.await {
                 Ok(Ok(done)) => eprintln!("{done}, {at:.1} s after the start"),
-                // As in a simulation, it is no mistake to kill a process that is down, or to resume one that runs.
+                // As in a simulation, it is no mistake to kill a process that is down, or to resume
+                // one that runs.
                 Ok(Err(_)) if matches!(action, NodeAction::Crash | NodeAction::Unpause) => {}
                 Ok(Err(error)) => complain(&format!("fault at {at:.1} s: {error:#}")),
                 // The server has ended in the meantime.
@@ -263,10 +314,19 @@ impl Injector for ServerInjector<'_> {
         machines
     }
 
-    fn break_disks(&mut self, index: usize, what: &DiskAction, on: &DiskScope, machines: &[String]) -> Vec<String> {
+    fn break_disks(
+        &mut self,
+        index: usize,
+        what: &DiskAction,
+        on: &DiskScope,
+        machines: &[String],
+    ) -> Vec<String> {
         let DiskAction::Fault(fault) = what else { unreachable!("{REJECTED}") };
         for machine in machines {
-            let begun = self.cluster.disk(machine).map(|disk| FaultId(disk.begin(fault.clone(), on.clone())));
+            let begun = self
+                .cluster
+                .disk(machine)
+                .map(|disk| FaultId(disk.begin(fault.clone(), on.clone())));
             self.schedule.entries[index].disk_faults.extend(begun.map(|id| (machine.clone(), id)));
         }
         machines.to_vec()
@@ -307,7 +367,8 @@ impl ClusterView for ServerInjector<'_> {
     }
 
     fn coordinator_partition(&self, group: &str) -> String {
-        let partitions = self.cluster.ledger.partitions(|partition| partition.is_of(OFFSETS_TOPIC)).len().max(1);
+        let partitions =
+            self.cluster.ledger.partitions(|partition| partition.is_of(OFFSETS_TOPIC)).len().max(1);
         format!("{OFFSETS_TOPIC}-{}", partition_for(group, partitions as i32))
     }
 

@@ -1,5 +1,6 @@
-//! Finds the nodes of a data directory. Apache Kafka may have written it, so the names of directories mean nothing.
-//! `meta.properties` has the node id, and the metadata log says which nodes are brokers and which are voters.
+//! Finds the nodes of a data directory. Apache Kafka may have written it, so the names of
+//! directories mean nothing. `meta.properties` has the node id, and the metadata log says which
+//! nodes are brokers and which are voters.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,7 +17,8 @@ use uuid::Uuid;
 
 use super::Settings;
 
-/// Directory names are relative to `root`. A combined node is among both the controllers and the brokers.
+/// Directory names are relative to `root`. A combined node is among both the controllers and the
+/// brokers.
 #[derive(Default)]
 pub struct Layout {
     pub root: PathBuf,
@@ -37,15 +39,21 @@ struct Found {
 impl Layout {
     /// Finds the existing nodes, and adds those that the options ask for. It writes nothing.
     pub fn of(settings: &Settings) -> anyhow::Result<Layout> {
-        let mut layout =
-            Layout { root: settings.data_dir.clone(), cluster_id: CLUSTER_ID.to_owned(), ..Layout::default() };
+        let mut layout = Layout {
+            root: settings.data_dir.clone(),
+            cluster_id: CLUSTER_ID.to_owned(),
+            ..Layout::default()
+        };
         if !settings.is_temporary && settings.data_dir.is_dir() {
             layout.read(settings)?;
         }
         layout.add_controllers(settings)?;
         let wanted = settings.options.brokers.map_or(layout.brokers.len().max(1), usize::from);
         if settings.options.combined && wanted < layout.controllers.len() {
-            bail!("each combined controller needs a broker: add --brokers {}", layout.controllers.len());
+            bail!(
+                "each combined controller needs a broker: add --brokers {}",
+                layout.controllers.len()
+            );
         }
         while layout.brokers.len() < wanted {
             let id = layout.free_id(1);
@@ -53,7 +61,9 @@ impl Layout {
         }
         layout.brokers = layout.brokers.into_iter().take(wanted).collect();
         layout.add_log_dirs(settings.options.log_dirs.map_or(1, usize::from));
-        if layout.directories().any(|(_, name)| name == ".") && layout.directories().any(|(_, name)| name != ".") {
+        if layout.directories().any(|(_, name)| name == ".")
+            && layout.directories().any(|(_, name)| name != ".")
+        {
             bail!(
                 "{} belongs to a single node: put it into a directory of its own, and serve that",
                 settings.data_dir.display()
@@ -63,7 +73,8 @@ impl Layout {
     }
 
     pub fn directories(&self) -> impl Iterator<Item = (BrokerId, &String)> {
-        let of_brokers = self.brokers.iter().flat_map(|(id, names)| names.iter().map(move |name| (id, name)));
+        let of_brokers =
+            self.brokers.iter().flat_map(|(id, names)| names.iter().map(move |name| (id, name)));
         self.controllers.iter().chain(of_brokers).map(|(id, name)| (*id, name))
     }
 
@@ -78,15 +89,25 @@ impl Layout {
         let (mut nodes, mut voters) = (BTreeMap::<BrokerId, Vec<Found>>::new(), Vec::new());
         for name in candidates(root).with_context(|| root.display().to_string())? {
             let place = || path_of(root, &name).display().to_string();
-            let Some((cluster_id, key)) = faultline_log::owner(&disk, &name).with_context(place)? else { continue };
+            let Some((cluster_id, key)) = faultline_log::owner(&disk, &name).with_context(place)?
+            else {
+                continue;
+            };
             if !nodes.is_empty() && cluster_id != self.cluster_id {
-                bail!("{} belongs to cluster {cluster_id}, and the other directories to {}", place(), self.cluster_id);
+                bail!(
+                    "{} belongs to cluster {cluster_id}, and the other directories to {}",
+                    place(),
+                    self.cluster_id
+                );
             }
             self.cluster_id = cluster_id;
             let has_metadata = disk.exists(&format!("{name}/{METADATA_LOG}"));
             if has_metadata {
-                let (image, known) = faultline_controller::inspect(&disk, &name).with_context(place)?;
-                let end = |image: &MetadataImage| (image.last_epoch, image.next_offset, image.voters.is_some());
+                let (image, known) =
+                    faultline_controller::inspect(&disk, &name).with_context(place)?;
+                let end = |image: &MetadataImage| {
+                    (image.last_epoch, image.next_offset, image.voters.is_some())
+                };
                 if self.image.as_ref().is_none_or(|longest| end(longest) < end(&image)) {
                     (self.image, voters) = (Some(image), known);
                 }
@@ -96,13 +117,17 @@ impl Layout {
         if let Some(MetadataVersion(level)) =
             self.image.as_ref().map(MetadataImage::metadata_version).filter(|v| v.name().is_none())
         {
-            bail!("{} has metadata.version {level}, and only those of Kafka 3.3 to 4.4 are supported", root.display());
+            bail!(
+                "{} has metadata.version {level}, and only those of Kafka 3.3 to 4.4 are supported",
+                root.display()
+            );
         }
         for (id, found) in nodes {
             self.add_found(id, found, &voters, settings.options.combined);
         }
         // Without their disks, the others could elect a leader that lacks committed metadata.
-        let missing: Vec<BrokerId> = voters.iter().copied().filter(|id| !self.controllers.contains_key(id)).collect();
+        let missing: Vec<BrokerId> =
+            voters.iter().copied().filter(|id| !self.controllers.contains_key(id)).collect();
         if !missing.is_empty() && missing.len() * 2 >= voters.len() {
             bail!("{} lacks the directories of the controllers {missing:?}", root.display());
         }
@@ -120,19 +145,30 @@ impl Layout {
     }
 
     /// Kafka's brokers have a copy of the metadata log too.
-    fn add_found(&mut self, id: BrokerId, found: Vec<Found>, voters: &[BrokerId], is_combined: bool) {
+    fn add_found(
+        &mut self,
+        id: BrokerId,
+        found: Vec<Found>,
+        voters: &[BrokerId],
+        is_combined: bool,
+    ) {
         let registered = self.image.as_ref().and_then(|image| image.brokers.get(&id));
         let is_observer = registered.is_none() && (voters.is_empty() || self.is_dynamic());
-        let metadata = found.iter().find(|dir| dir.has_metadata && (voters.contains(&id) || is_observer));
+        let metadata =
+            found.iter().find(|dir| dir.has_metadata && (voters.contains(&id) || is_observer));
         self.controllers.extend(metadata.map(|dir| (id, dir.name.clone())));
-        if registered.is_some() || is_combined || metadata.map_or(!voters.contains(&id), |dir| dir.name == ".") {
+        if registered.is_some()
+            || is_combined
+            || metadata.map_or(!voters.contains(&id), |dir| dir.name == ".")
+        {
             // `metadata.log.dir` need not be one of `log.dirs`.
             let is_for_logs = |dir: &&Found| {
                 found.len() == 1
                     || !dir.has_metadata
                     || registered.is_none_or(|broker| broker.log_dirs.contains(&dir.id))
             };
-            self.brokers.insert(id, found.iter().filter(is_for_logs).map(|dir| dir.name.clone()).collect());
+            self.brokers
+                .insert(id, found.iter().filter(is_for_logs).map(|dir| dir.name.clone()).collect());
         }
     }
 
@@ -146,7 +182,9 @@ impl Layout {
                 settings.data_dir.display()
             );
         }
-        for (id, name) in faultline_protocol::controller_nodes(wanted as u32).into_iter().skip(known) {
+        for (id, name) in
+            faultline_protocol::controller_nodes(wanted as u32).into_iter().skip(known)
+        {
             let free = self.free_id(if settings.options.combined { 1 } else { id.0 });
             let name = if free == id { name } else { format!("node-{free}") };
             self.brokers.extend(settings.options.combined.then(|| (free, vec![name.clone()])));
@@ -155,18 +193,22 @@ impl Layout {
         Ok(())
     }
 
-    /// A new name begins with that of the broker's first directory, so the order is the same after a restart.
+    /// A new name begins with that of the broker's first directory, so the order is the same after
+    /// a restart.
     fn add_log_dirs(&mut self, wanted: usize) {
         let taken: Vec<String> = self.directories().map(|(_, name)| name.clone()).collect();
         for names in self.brokers.values_mut() {
             let Some(first) = names.first().cloned() else { continue };
-            let new = (2..).map(|number| format!("{first}-disk-{number}")).filter(|name| !taken.contains(name));
+            let new = (2..)
+                .map(|number| format!("{first}-disk-{number}"))
+                .filter(|name| !taken.contains(name));
             names.extend(new.take(wanted.saturating_sub(names.len())));
         }
     }
 
     fn free_id(&self, from: i32) -> BrokerId {
-        let is_free = |id: &BrokerId| !self.brokers.contains_key(id) && !self.controllers.contains_key(id);
+        let is_free =
+            |id: &BrokerId| !self.brokers.contains_key(id) && !self.controllers.contains_key(id);
         (from..).map(BrokerId).find(is_free).expect("there are few nodes")
     }
 }
@@ -181,8 +223,10 @@ fn candidates(root: &Path) -> io::Result<Vec<String>> {
         return Ok(vec![".".to_owned()]);
     }
     let entries = std::fs::read_dir(root)?.collect::<io::Result<Vec<_>>>()?;
-    let names =
-        entries.iter().filter(|entry| entry.path().is_dir()).filter_map(|entry| entry.file_name().into_string().ok());
+    let names = entries
+        .iter()
+        .filter(|entry| entry.path().is_dir())
+        .filter_map(|entry| entry.file_name().into_string().ok());
     let mut names: Vec<String> = names.collect();
     names.sort();
     Ok(names)

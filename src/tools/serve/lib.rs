@@ -1,9 +1,9 @@
 //! Runs the brokers and controllers of the simulation on real sockets and a real directory.
 //!
-//! [`Server`] is for tests in Rust, and [`serve`] is for `faultline serve`. A supervisor starts each node in a thread
-//! of its own, and executes the commands of operators, of the live page and of the fault schedule. It reports its
-//! progress on stderr. This crate parses no arguments and handles no signals, because users link it into their own
-//! programs.
+//! [`Server`] is for tests in Rust, and [`serve`] is for `faultline serve`. A supervisor starts
+//! each node in a thread of its own, and executes the commands of operators, of the live page and
+//! of the fault schedule. It reports its progress on stderr. This crate parses no arguments and
+//! handles no signals, because users link it into their own programs.
 
 mod cluster;
 pub mod control;
@@ -39,20 +39,22 @@ pub use self::standalone::serve_node;
 
 /// The way in which a server has ended after it had started.
 pub enum Ending {
-    /// It stopped as requested. The summary says what its brokers saw, and is empty for a temporary server.
-    /// `unfired` describes each fault that has had no effect.
+    /// It stopped as requested. The summary says what its brokers saw, and is empty for a temporary
+    /// server. `unfired` describes each fault that has had no effect.
     Stopped { summary: String, unfired: Vec<String> },
     /// A node failed, or the shutdown was interrupted.
     Aborted { reason: String },
 }
 
-/// Runs a server until `stop` resolves, and calls `started` with its `bootstrap.servers` as soon as it is ready.
+/// Runs a server until `stop` resolves, and calls `started` with its `bootstrap.servers` as soon as
+/// it is ready.
 ///
-/// `stop` is called a second time during the controlled shutdown, and interrupts the shutdown if it resolves again.
+/// `stop` is called a second time during the controlled shutdown, and interrupts the shutdown if it
+/// resolves again.
 ///
 /// # Errors
-/// An option is invalid, an address is in use, or the directory cannot be used. Mistakes in the file of faults are a
-/// [`ScenarioError`](faultline_scenario::ScenarioError).
+/// An option is invalid, an address is in use, or the directory cannot be used. Mistakes in the
+/// file of faults are a [`ScenarioError`](faultline_scenario::ScenarioError).
 pub fn serve(
     settings: &Settings,
     started: impl FnOnce(&str),
@@ -77,7 +79,8 @@ async fn run(
     let cluster = Cluster::start(settings, Network::new(&faults.schedule.clients)).await;
     let mut cluster = cluster.map_err(|error| match is_locked(&error) {
         true => anyhow!(
-            "a server is already running in {}; stop it, or choose another directory with --data-dir",
+            "a server is already running in {}; stop it, or choose another directory with \
+             --data-dir",
             settings.data_dir.display()
         ),
         false => error,
@@ -96,7 +99,9 @@ async fn run(
     match select(pin!(stop()), pin!(serve)).await {
         Either::Left((stopped, _)) => stopped.context("the signal to stop cannot be awaited")?,
         Either::Right((name, _)) => {
-            return Ok(Ending::Aborted { reason: format!("{name} cannot continue, so the server stops") });
+            return Ok(Ending::Aborted {
+                reason: format!("{name} cannot continue, so the server stops"),
+            });
         }
     }
     // Commands that arrive from now on fail, instead of waiting for a supervisor.
@@ -115,14 +120,20 @@ async fn run(
     };
     Ok(match select(pin!(shut_down), pin!(stop())).await {
         Either::Left((summary, _)) => Ending::Stopped { summary, unfired },
-        Either::Right(_) => {
-            Ending::Aborted { reason: "stopped at once; the logs are recovered at the next start".to_owned() }
-        }
+        Either::Right(_) => Ending::Aborted {
+            reason: "stopped at once; the logs are recovered at the next start".to_owned(),
+        },
     })
 }
 
-/// Executes commands and scheduled faults until a node ends unexpectedly. Returns the name of that node.
-async fn supervise(cluster: &mut Cluster, control: &mut Control, page: &Page, faults: &mut Faults) -> NodeName {
+/// Executes commands and scheduled faults until a node ends unexpectedly. Returns the name of that
+/// node.
+async fn supervise(
+    cluster: &mut Cluster,
+    control: &mut Control,
+    page: &Page,
+    faults: &mut Faults,
+) -> NodeName {
     enum Event {
         NodeEnded(usize),
         Request(Request),
@@ -131,7 +142,12 @@ async fn supervise(cluster: &mut Cluster, control: &mut Control, page: &Page, fa
     faults.origin = faultline_world::real::now();
     loop {
         page.show(cluster.nodes());
-        let event = match select(pin!(cluster.next_end()), select(pin!(control.next()), pin!(faults.tick()))).await {
+        let event = match select(
+            pin!(cluster.next_end()),
+            select(pin!(control.next()), pin!(faults.tick())),
+        )
+        .await
+        {
             Either::Left((index, _)) => Event::NodeEnded(index),
             Either::Right((Either::Left((request, _)), _)) => Event::Request(request),
             Either::Right((Either::Right(_), _)) => Event::Tick,
@@ -161,7 +177,12 @@ async fn execute(request: Request, cluster: &mut Cluster, faults: &mut Faults) {
         Request::Node(command) => return cluster.execute(command).await,
         Request::Leader(partition, reply) => {
             let leader = cluster.leader(&partition).map(|id| id.to_string());
-            (reply, leader.ok_or_else(|| NotYet(format!("{partition} does not exist, or has no leader")).into()))
+            (
+                reply,
+                leader.ok_or_else(|| {
+                    NotYet(format!("{partition} does not exist, or has no leader")).into()
+                }),
+            )
         }
         Request::Wait(condition, reply) => match faults.holds(&condition, cluster) {
             Ok(false) => (reply, Err(NotYet(format!("`{condition}` does not hold")).into())),
@@ -184,7 +205,10 @@ fn is_locked(error: &anyhow::Error) -> bool {
 }
 
 fn runtime() -> anyhow::Result<Runtime> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime does not start")
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("the runtime does not start")
 }
 
 /// Prints an error that does not end the server. A closed stderr is ignored.

@@ -1,8 +1,9 @@
 //! Applies network faults to the connections between the nodes of a server and their clients.
 //!
-//! Every connection ends at a node that accepted it, so a gate there sees both directions. A cut link holds frames
-//! back, as a firewall that drops packets does. Nodes register their outgoing connections, and clients are known by
-//! their `client.id`. The timing of links and the matching of message rules are those of the simulated network.
+//! Every connection ends at a node that accepted it, so a gate there sees both directions. A cut
+//! link holds frames back, as a firewall that drops packets does. Nodes register their outgoing
+//! connections, and clients are known by their `client.id`. The timing of links and the matching of
+//! message rules are those of the simulated network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,7 +17,8 @@ use faultline_runner::nemesis::{FRAME_READER, LinkFaults};
 use faultline_scenario::Link;
 use faultline_world::real::{self, Gate, Passing, RealEndpoint};
 use faultline_world::sim::{
-    Direction, LinkConditions, LinkModel, LinkTiming, MessageEffect, MessageRule, Rejected, TopicIds, apply_first_rule,
+    Direction, LinkConditions, LinkModel, LinkTiming, MessageEffect, MessageRule, Rejected,
+    TopicIds, apply_first_rule,
 };
 use faultline_world::{BytesList, ConnId, HostPort};
 use kafka_protocol::messages::ApiKey;
@@ -40,10 +42,11 @@ pub fn manual_rule(node: BrokerId) -> usize {
 #[derive(Default)]
 pub struct Network {
     faults: Mutex<NetworkFaults>,
-    /// The node that has opened a connection from this address to this port, until its first request arrives.
+    /// The node that has opened a connection from this address to this port, until its first
+    /// request arrives.
     dialers: Mutex<BTreeMap<(SocketAddr, u16), String>>,
-    /// The address on which a broker listens, by the address that it advertises. Only clients may be able to reach
-    /// that.
+    /// The address on which a broker listens, by the address that it advertises. Only clients may
+    /// be able to reach that.
     pub listeners: Mutex<BTreeMap<HostPort, HostPort>>,
     /// The clients that faults name, such as `client(billing)`, and [`CLIENTS`].
     pub clients: BTreeSet<String>,
@@ -80,10 +83,17 @@ impl Network {
         result
     }
 
-    /// Puts the endpoint of a node into this network. The ledger learns which acknowledgements are dropped.
-    pub fn attach(self: Arc<Self>, node: String, endpoint: RealEndpoint, ledger: Ledger) -> RealEndpoint {
+    /// Puts the endpoint of a node into this network. The ledger learns which acknowledgements are
+    /// dropped.
+    pub fn attach(
+        self: Arc<Self>,
+        node: String,
+        endpoint: RealEndpoint,
+        ledger: Ledger,
+    ) -> RealEndpoint {
         let port = endpoint.local_addr().expect("a node listens").port();
-        // The node may have ended before it served these connections, and clients may get their addresses.
+        // The node may have ended before it served these connections, and clients may get their
+        // addresses.
         lock(&self.dialers).retain(|(_, to), _| *to != port);
         let (network, dialer) = (self.clone(), node.clone());
         let endpoint = endpoint.dialing(Arc::new(move |to| {
@@ -126,7 +136,8 @@ impl NetworkFaults {
         let total = self.links.impair(link, fault, conditions);
         self.timings.remove(link);
         if self.links.conditions.contains_key(link) {
-            let mut timing = LinkTiming::new(real::now().as_nanos(), link.clone().into(), LinkModel::default());
+            let mut timing =
+                LinkTiming::new(real::now().as_nanos(), link.clone().into(), LinkModel::default());
             timing.set_conditions(total);
             self.timings.insert(link.clone(), timing);
         }
@@ -141,14 +152,19 @@ impl NetworkFaults {
         self.links.cuts.len() + self.timings.len() < before
     }
 
-    /// Removes the rules that have hit as many messages as they count. Returns the indexes of their faults.
+    /// Removes the rules that have hit as many messages as they count. Returns the indexes of their
+    /// faults.
     pub fn take_spent_rules(&mut self) -> Vec<usize> {
         self.rules.extract_if(.., |_, rule| rule.is_spent()).map(|(fault, _)| fault).collect()
     }
 
     /// Returns the delay of a frame on its link.
     fn delay(&mut self, link: &Link, bytes: usize) -> Duration {
-        let mut delay = if self.slow.contains(&link.0) || self.slow.contains(&link.1) { SLOW } else { Duration::ZERO };
+        let mut delay = if self.slow.contains(&link.0) || self.slow.contains(&link.1) {
+            SLOW
+        } else {
+            Duration::ZERO
+        };
         if let Some(timing) = self.timings.get_mut(link) {
             let now = real::now();
             delay += timing.arrival(now, bytes).since(now);
@@ -183,10 +199,18 @@ impl Accepted {
             let id = String::from_utf8_lossy(rest.get(..usize::from(u16::from_be_bytes(*length)))?);
             self.network.clients.get(&format!("client({id})")).cloned()
         };
-        lock(&self.network.dialers).remove(&self.ends).or_else(client).unwrap_or_else(|| CLIENTS.to_owned())
+        lock(&self.network.dialers)
+            .remove(&self.ends)
+            .or_else(client)
+            .unwrap_or_else(|| CLIENTS.to_owned())
     }
 
-    fn pass<'a>(&'a self, link: &'a Link, direction: Direction, frame: &mut BytesList) -> Option<Passing<'a>> {
+    fn pass<'a>(
+        &'a self,
+        link: &'a Link,
+        direction: Direction,
+        frame: &mut BytesList,
+    ) -> Option<Passing<'a>> {
         // No fault comes between the two halves of a combined node.
         if link.0 == link.1 {
             return None;
@@ -201,7 +225,9 @@ impl Accepted {
             Direction::Response => FRAME_READER.learn(topic_ids, lock(&self.lookup).take(), frame),
         }
         let position = |topic| FRAME_READER.position(frame, topic, topic_ids);
-        let hit = apply_first_rule(rules, api_key, direction, [&link.0, &link.1], |it| position(it).is_some());
+        let hit = apply_first_rule(rules, api_key, direction, [&link.0, &link.1], |it| {
+            position(it).is_some()
+        });
         let part = hit.and_then(|(_, rule)| position(rule.topic?));
         let (fault, effect) = hit.map(|(fault, rule)| (fault, rule.effect)).unzip();
         faults.hits.extend(fault);
@@ -222,7 +248,8 @@ impl Accepted {
             return None;
         }
         Some(Box::pin(async move {
-            tokio::time::sleep(delay.ok_or_else(|| io::Error::other("a fault dropped the frame"))?).await;
+            tokio::time::sleep(delay.ok_or_else(|| io::Error::other("a fault dropped the frame"))?)
+                .await;
             loop {
                 let changed = self.network.changed.notified();
                 if !lock(&self.network.faults).is_cut(link) {

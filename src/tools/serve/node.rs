@@ -1,5 +1,5 @@
-//! Runs a broker or a controller in its own thread. So it can be frozen and killed like an operating system process,
-//! and does not wait for other nodes.
+//! Runs a broker or a controller in its own thread. So it can be frozen and killed like an
+//! operating system process, and does not wait for other nodes.
 
 use std::pin::{Pin, pin};
 use std::sync::mpsc as blocking;
@@ -105,7 +105,11 @@ impl Node {
     }
 }
 
-async fn run_process(mut process: impl Process, net: RealEndpoint, mut signals: mpsc::UnboundedReceiver<Signal>) {
+async fn run_process(
+    mut process: impl Process,
+    net: RealEndpoint,
+    mut signals: mpsc::UnboundedReceiver<Signal>,
+) {
     let conversations = net.conversations();
     let mut net = Endpoint::Real(net);
     let killed = pin!(async {
@@ -115,7 +119,9 @@ async fn run_process(mut process: impl Process, net: RealEndpoint, mut signals: 
         }
     });
     // Signals are polled first, so a node that is killed while it is frozen does nothing more.
-    if let Either::Left(_) = select(killed, pin!(faultline_world::run(&mut process, &mut net))).await {
+    if let Either::Left(_) =
+        select(killed, pin!(faultline_world::run(&mut process, &mut net))).await
+    {
         return;
     }
     drop(net);

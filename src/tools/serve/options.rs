@@ -39,33 +39,46 @@ pub struct Options {
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub options: Options,
-    /// The address of the first broker. The others use the next ports, or any free ones if this port is 0.
+    /// The address of the first broker. The others use the next ports, or any free ones if this
+    /// port is 0.
     pub listen: HostPort,
-    /// The address that the first broker gives to clients, if it is not `listen`. The others have the next ports, or
-    /// those on which they listen if this port is 0.
+    /// The address that the first broker gives to clients, if it is not `listen`. The others have
+    /// the next ports, or those on which they listen if this port is 0.
     pub advertise: Option<HostPort>,
     /// The address of the first controller. `None` means free ports on 127.0.0.1.
     pub controller_listen: Option<HostPort>,
     pub data_dir: PathBuf,
     /// The port of the live page, or 0 for any free one. `None` means that there is no page.
     pub page: Option<u16>,
-    /// A temporary server starts empty, stops without a controlled shutdown, and then deletes `data_dir`.
+    /// A temporary server starts empty, stops without a controlled shutdown, and then deletes
+    /// `data_dir`.
     pub is_temporary: bool,
 }
 
 impl Options {
     pub(crate) fn validate(&self) -> anyhow::Result<()> {
         let Options { brokers, controllers, log_dirs, .. } = *self;
-        let limits = [("brokers", brokers, 64), ("controllers", controllers, 5), ("log directories", log_dirs, 16)];
+        let limits = [
+            ("brokers", brokers, 64),
+            ("controllers", controllers, 5),
+            ("log directories", log_dirs, 16),
+        ];
         for (what, count, max) in limits {
-            ensure!((1..=max).contains(&count.unwrap_or(1)), "the number of {what} must be from 1 to {max}");
+            ensure!(
+                (1..=max).contains(&count.unwrap_or(1)),
+                "the number of {what} must be from 1 to {max}"
+            );
         }
         ensure!(self.racks.iter().all(|rack| !rack.trim().is_empty()), "a rack needs a name");
         for (key, value) in &self.config {
             BrokerConfig::default().set(key, value)?;
-            // These become the `segment.bytes` of an internal topic, which the controller would refuse to create.
-            let is_of_topic = ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"].contains(&&**key);
-            let is_too_small = is_of_topic && value.parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN);
+            // These become the `segment.bytes` of an internal topic, which the controller would
+            // refuse to create.
+            let is_of_topic =
+                ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"]
+                    .contains(&&**key);
+            let is_too_small =
+                is_of_topic && value.parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN);
             ensure!(!is_too_small, "`{key}` must be at least {SEGMENT_BYTES_MIN}");
         }
         Ok(())
@@ -79,11 +92,20 @@ impl Settings {
         let (process, number) = (std::process::id(), SERVERS.fetch_add(1, Ordering::Relaxed));
         let data_dir = std::env::temp_dir().join(format!("faultline-{process}-{number}"));
         let listen = HostPort::new("127.0.0.1", 0);
-        Settings { options, listen, advertise: None, controller_listen: None, data_dir, page: None, is_temporary: true }
+        Settings {
+            options,
+            listen,
+            advertise: None,
+            controller_listen: None,
+            data_dir,
+            page: None,
+            is_temporary: true,
+        }
     }
 }
 
-/// Kafka's defaults, adapted to a small cluster on one machine, and then the properties of the options.
+/// Kafka's defaults, adapted to a small cluster on one machine, and then the properties of the
+/// options.
 pub(crate) fn broker_config(options: &Options, layout: &Layout) -> BrokerConfig {
     let mut config = BrokerConfig {
         metadata_version: MetadataVersion::NEWEST,
@@ -91,17 +113,22 @@ pub(crate) fn broker_config(options: &Options, layout: &Layout) -> BrokerConfig 
         ..BrokerConfig::default()
     };
     if let Some(image) = &layout.image {
-        // With other numbers, coordinators would look for groups and transactions in the wrong partitions.
-        let (offsets, transactions) =
-            (&mut config.groups.offsets_topic_num_partitions, &mut config.transactions.topic_num_partitions);
+        // With other numbers, coordinators would look for groups and transactions in the wrong
+        // partitions.
+        let (offsets, transactions) = (
+            &mut config.groups.offsets_topic_num_partitions,
+            &mut config.transactions.topic_num_partitions,
+        );
         for (topic, partitions) in [
             (faultline_protocol::coordinators::OFFSETS_TOPIC, offsets),
             (faultline_protocol::coordinators::TRANSACTION_TOPIC, transactions),
         ] {
-            *partitions = image.topic(topic).map_or(*partitions, |topic| topic.partitions.len() as i32);
+            *partitions =
+                image.topic(topic).map_or(*partitions, |topic| topic.partitions.len() as i32);
         }
     }
-    config.groups.offsets_topic_replication_factor = i16::try_from(layout.brokers.len()).unwrap_or(i16::MAX).min(3);
+    config.groups.offsets_topic_replication_factor =
+        i16::try_from(layout.brokers.len()).unwrap_or(i16::MAX).min(3);
     config.default_replication_factor = config.groups.offsets_topic_replication_factor;
     config.transactions.topic_replication_factor = config.groups.offsets_topic_replication_factor;
     config.transactions.topic_min_isr = if layout.brokers.len() >= 3 { 2 } else { 1 };
@@ -110,7 +137,8 @@ pub(crate) fn broker_config(options: &Options, layout: &Layout) -> BrokerConfig 
         config.set(key, value).expect("the options were validated");
     }
     if let Some(image) = &layout.image {
-        // A formatted cluster has its features in the metadata. Those that are not there have level 0.
+        // A formatted cluster has its features in the metadata. Those that are not there have
+        // level 0.
         let level = |feature| image.features.get(feature).copied().unwrap_or(0);
         config.group_version = level(GROUP_VERSION);
         config.transactions.transaction_version = level(TRANSACTION_VERSION);

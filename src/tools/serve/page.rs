@@ -1,4 +1,5 @@
-//! The live page of `faultline serve`: leaders, ISR, groups and lag, with the buttons of the playground.
+//! The live page of `faultline serve`: leaders, ISR, groups and lag, with the buttons of the
+//! playground.
 
 use std::sync::{Arc, Mutex};
 
@@ -40,7 +41,13 @@ struct Click {
 impl Page {
     pub fn new(cluster: &Cluster, commands: mpsc::UnboundedSender<Request>) -> Arc<Page> {
         let (ledger, network) = (cluster.ledger.clone(), cluster.network.clone());
-        Arc::new(Page { addresses: cluster.addresses(), nodes: Mutex::new(cluster.nodes()), ledger, network, commands })
+        Arc::new(Page {
+            addresses: cluster.addresses(),
+            nodes: Mutex::new(cluster.nodes()),
+            ledger,
+            network,
+            commands,
+        })
     }
 
     /// Serves the page until the process ends. Returns its URL.
@@ -58,9 +65,13 @@ impl Page {
         match request.route() {
             ("GET", "/") => ("200 OK", HTML, self.html()),
             ("GET", "/page.js") => ("200 OK", SCRIPT, include_str!("page.js").to_owned()),
-            ("GET", "/page-cluster.js") => ("200 OK", SCRIPT, include_str!("page-cluster.js").to_owned()),
+            ("GET", "/page-cluster.js") => {
+                ("200 OK", SCRIPT, include_str!("page-cluster.js").to_owned())
+            }
             ("GET", "/page-map.js") => ("200 OK", SCRIPT, include_str!("page-map.js").to_owned()),
-            ("GET", "/page-tables.js") => ("200 OK", SCRIPT, include_str!("page-tables.js").to_owned()),
+            ("GET", "/page-tables.js") => {
+                ("200 OK", SCRIPT, include_str!("page-tables.js").to_owned())
+            }
             ("GET", "/cluster") => ("200 OK", JSON, self.cluster().to_string()),
             ("GET", "/groups") => ("200 OK", JSON, self.groups().to_string()),
             ("POST", "/click") => match self.click(&request.body) {
@@ -72,18 +83,33 @@ impl Page {
     }
 
     fn html(&self) -> String {
-        let origin = Origin { input: format!("the running cluster at {}", self.addresses), ..Origin::default() };
-        let style = concat!(include_str!("../../lab/teach/playground/cluster.css"), include_str!("page.css"));
+        let origin = Origin {
+            input: format!("the running cluster at {}", self.addresses),
+            ..Origin::default()
+        };
+        let style = concat!(
+            include_str!("../../lab/teach/playground/cluster.css"),
+            include_str!("page.css")
+        );
         let values = minijinja::context! { style };
-        page::render(include_str!("page.html"), &origin, values).expect("the template has what it needs")
+        page::render(include_str!("page.html"), &origin, values)
+            .expect("the template has what it needs")
     }
 
     fn cluster(&self) -> Value {
-        let partitions = self.ledger.partitions(|partition| !partition.topic.0.starts_with(INTERNAL));
+        let partitions =
+            self.ledger.partitions(|partition| !partition.topic.0.starts_with(INTERNAL));
         let network = self.network.faults(|faults| {
-            let (cuts, impaired) =
-                (Vec::from_iter(faults.links.cuts.keys()), Vec::from_iter(faults.links.conditions.keys()));
-            json!({ "isolated": faults.isolated, "slow": faults.slow, "cuts": cuts, "impaired": impaired })
+            let (cuts, impaired) = (
+                Vec::from_iter(faults.links.cuts.keys()),
+                Vec::from_iter(faults.links.conditions.keys()),
+            );
+            json!({
+                "isolated": faults.isolated,
+                "slow": faults.slow,
+                "cuts": cuts,
+                "impaired": impaired,
+            })
         });
         json!({
             "addresses": self.addresses,
@@ -95,10 +121,13 @@ impl Page {
 
     /// This asks the coordinators, so it can take seconds.
     fn groups(&self) -> Value {
-        let brokers: Vec<_> = lock(&self.nodes).iter().filter_map(|node| node.address.clone()).collect();
+        let brokers: Vec<_> =
+            lock(&self.nodes).iter().filter_map(|node| node.address.clone()).collect();
         let positions = verdict::positions(&brokers);
         let rows = positions.iter().flat_map(|(group, offsets)| {
-            offsets.iter().map(move |(partition, offset)| json!([group, partition.to_string(), offset]))
+            offsets
+                .iter()
+                .map(move |(partition, offset)| json!([group, partition.to_string(), offset]))
         });
         rows.collect()
     }
@@ -117,10 +146,15 @@ impl Page {
     }
 
     fn change_link(&self, action: NodeAction, one: &str, other: &str) -> anyhow::Result<String> {
-        let ends: Vec<String> =
-            if one == CLIENTS { Vec::from_iter(self.network.clients.clone()) } else { vec![one.to_owned()] };
-        let links: Vec<_> =
-            ends.into_iter().flat_map(|end| [(end.clone(), other.to_owned()), (other.to_owned(), end)]).collect();
+        let ends: Vec<String> = if one == CLIENTS {
+            Vec::from_iter(self.network.clients.clone())
+        } else {
+            vec![one.to_owned()]
+        };
+        let links: Vec<_> = ends
+            .into_iter()
+            .flat_map(|end| [(end.clone(), other.to_owned()), (other.to_owned(), end)])
+            .collect();
         let done = self.network.faults(|faults| match action {
             NodeAction::Isolate => {
                 for link in &links {

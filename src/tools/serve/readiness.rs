@@ -27,7 +27,12 @@ impl Readiness {
 
     /// The broker has acted on this image.
     pub fn note(&self, broker: BrokerId, image: &MetadataImage) {
-        let view = image.brokers.values().filter(|other| !other.fenced).map(|other| (other.id, other.epoch)).collect();
+        let view = image
+            .brokers
+            .values()
+            .filter(|other| !other.fenced)
+            .map(|other| (other.id, other.epoch))
+            .collect();
         lock(&self.views).insert(broker, view);
         self.changed.notify_one();
     }
@@ -42,5 +47,7 @@ impl Readiness {
 
 /// Epochs must match, because a view may still have a registration from before the server's start.
 fn is_complete(views: &BTreeMap<BrokerId, View>) -> bool {
-    views.iter().all(|(id, own)| own.contains_key(id) && views.values().all(|view| view.get(id) == own.get(id)))
+    views.iter().all(|(id, own)| {
+        own.contains_key(id) && views.values().all(|view| view.get(id) == own.get(id))
+    })
 }

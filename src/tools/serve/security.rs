@@ -1,5 +1,6 @@
-//! TLS and SASL for the clients of a server. A relay listens at the broker's address, and the broker itself moves to a
-//! free port of 127.0.0.1. That is its listener for the other nodes, which use plain text.
+//! TLS and SASL for the clients of a server. A relay listens at the broker's address, and the
+//! broker itself moves to a free port of 127.0.0.1. That is its listener for the other nodes, which
+//! use plain text.
 
 use std::fs;
 use std::io::Write as _;
@@ -24,17 +25,19 @@ const READ_BYTES: usize = 64 << 10;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// Returns `None` for a server with plain text.
-pub fn listener(Settings { options, listen, advertise, data_dir, .. }: &Settings) -> anyhow::Result<Option<Listener>> {
+pub fn listener(
+    Settings { options, listen, advertise, data_dir, .. }: &Settings,
+) -> anyhow::Result<Option<Listener>> {
     let mut tls = None;
     if options.tls {
         let names = advertise.iter().chain([listen]).map(|address| address.host.clone()).collect();
-        let authority =
-            authority(data_dir, names).with_context(|| format!("cannot write to {}", data_dir.display()))?;
+        let authority = authority(data_dir, names)
+            .with_context(|| format!("cannot write to {}", data_dir.display()))?;
         eprintln!("clients must trust ca.pem or truststore.jks in {}", data_dir.display());
         tls = Some(authority.server(false));
     }
-    let logins =
-        (!options.logins.is_empty()).then(|| Arc::new(Logins::Known(options.logins.iter().cloned().collect())));
+    let logins = (!options.logins.is_empty())
+        .then(|| Arc::new(Logins::Known(options.logins.iter().cloned().collect())));
     Ok((tls.is_some() || logins.is_some()).then_some(Listener { tls, logins, is_strict: true }))
 }
 
@@ -42,7 +45,12 @@ pub fn listener(Settings { options, listen, advertise, data_dir, .. }: &Settings
 fn authority(directory: &Path, names: Vec<String>) -> anyhow::Result<Authority> {
     let secret = directory.join("ca.secret");
     if !secret.exists() {
-        fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&secret)?.write_all(&random::<32>()?)?;
+        fs::OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&secret)?
+            .write_all(&random::<32>()?)?;
     }
     let authority = Authority::new(&fs::read(secret)?, names);
     fs::write(directory.join("ca.pem"), authority.pem())?;
@@ -51,7 +59,9 @@ fn authority(directory: &Path, names: Vec<String>) -> anyhow::Result<Authority> 
 }
 
 fn random<const N: usize>() -> anyhow::Result<[u8; N]> {
-    Ok(ring::rand::generate(&SystemRandom::new()).map_err(|_| anyhow!("the system gives no random numbers"))?.expose())
+    Ok(ring::rand::generate(&SystemRandom::new())
+        .map_err(|_| anyhow!("the system gives no random numbers"))?
+        .expose())
 }
 
 #[derive(Clone)]
@@ -69,7 +79,9 @@ impl Relay {
         tokio::spawn(async move {
             loop {
                 match socket.accept().await {
-                    Ok((client, _)) => drop(tokio::spawn(relay(client, listener.clone(), broker.clone()))),
+                    Ok((client, _)) => {
+                        drop(tokio::spawn(relay(client, listener.clone(), broker.clone())))
+                    }
                     Err(_) => tokio::time::sleep(ACCEPT_RETRY).await,
                 }
             }
@@ -83,9 +95,11 @@ async fn relay(mut client: TcpStream, listener: Listener, broker: HostPort) -> a
     let mut broker = TcpStream::connect((broker.host.as_str(), broker.port)).await?;
     client.set_nodelay(true).and(broker.set_nodelay(true))?;
     let (mut responses, mut requests) = broker.split();
-    let (mut up, mut down, mut queued) = (vec![0; READ_BYTES], vec![0; READ_BYTES], std::collections::VecDeque::new());
+    let (mut up, mut down, mut queued) =
+        (vec![0; READ_BYTES], vec![0; READ_BYTES], std::collections::VecDeque::new());
     loop {
-        // A broker reads no request while its last response waits, so responses must pass while a request is stuck.
+        // A broker reads no request while its last response waits, so responses must pass while a
+        // request is stuck.
         let upstream = async {
             while !queued.is_empty() {
                 let written = requests.write(queued.as_slices().0).await?;
@@ -93,13 +107,16 @@ async fn relay(mut client: TcpStream, listener: Listener, broker: HostPort) -> a
             }
             client.read(&mut up).await
         };
-        let (is_request, count) = match select(pin!(responses.read(&mut down)), pin!(upstream)).await {
-            Either::Left((count, _)) => (false, count?),
-            Either::Right((count, _)) => (true, count?),
-        };
+        let (is_request, count) =
+            match select(pin!(responses.read(&mut down)), pin!(upstream)).await {
+                Either::Left((count, _)) => (false, count?),
+                Either::Right((count, _)) => (true, count?),
+            };
         let frames = match is_request {
             _ if count == 0 => return Ok(()),
-            true => channel.receive(&up[..count]).inspect_err(|error| tracing::warn!("a client {error}")),
+            true => channel
+                .receive(&up[..count])
+                .inspect_err(|error| tracing::warn!("a client {error}")),
             false => {
                 channel.send(&down[..count]);
                 Ok(Vec::new())

@@ -10,10 +10,11 @@ use tokio::sync::oneshot;
 
 use super::{Ending, Options, Settings, complain, serve};
 
-/// A Kafka cluster that runs in this process, on free ports of 127.0.0.1 and in a temporary directory.
+/// A Kafka cluster that runs in this process, on free ports of 127.0.0.1 and in a temporary
+/// directory.
 ///
-/// Dropping it stops the nodes and deletes the directory. It then panics if a fault has never fired, so that the test
-/// fails.
+/// Dropping it stops the nodes and deletes the directory. It then panics if a fault has never
+/// fired, so that the test fails.
 #[derive(Debug)]
 pub struct Server {
     addresses: String,
@@ -34,7 +35,8 @@ impl Server {
         let (ready, addresses) = mpsc::channel();
         let (stop, mut stopped) = oneshot::channel();
         let run = move || {
-            let started = |addresses: &str| ready.send(addresses.to_owned()).expect("`start` waits for them");
+            let started =
+                |addresses: &str| ready.send(addresses.to_owned()).expect("`start` waits for them");
             let stop = async || {
                 // Nothing is ever sent.
                 let _ = (&mut stopped).await;
@@ -53,15 +55,19 @@ impl Server {
             return Ok(Server { addresses, data_dir, stop: Some(stop), thread: Some(thread) });
         }
         let Ok(Err(error)) = thread.join() else { bail!("the brokers do not start") };
-        Err(error.downcast::<ScenarioError>().map_or_else(|other| other, |file| anyhow!(file.render(false, 100))))
+        Err(error
+            .downcast::<ScenarioError>()
+            .map_or_else(|other| other, |file| anyhow!(file.render(false, 100))))
     }
 
-    /// The value for `bootstrap.servers`, such as `127.0.0.1:40513`. Commas separate the addresses of several brokers.
+    /// The value for `bootstrap.servers`, such as `127.0.0.1:40513`. Commas separate the addresses
+    /// of several brokers.
     pub fn addresses(&self) -> &str {
         &self.addresses
     }
 
-    /// The directory with the logs. `faultline node crash broker-2 --data-dir DIR` reaches this server through it.
+    /// The directory with the logs. `faultline node crash broker-2 --data-dir DIR` reaches this
+    /// server through it.
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
     }
@@ -83,17 +89,30 @@ mod tests {
 
     #[test]
     fn invalid_options_are_errors() {
-        let config =
-            |key: &str, value: &str| Options { config: vec![(key.into(), value.into())], ..Options::default() };
+        let config = |key: &str, value: &str| Options {
+            config: vec![(key.into(), value.into())],
+            ..Options::default()
+        };
         for (options, expected) in [
             (Options { brokers: Some(0), ..Options::default() }, "brokers must be from 1 to 64"),
-            (Options { controllers: Some(6), ..Options::default() }, "controllers must be from 1 to 5"),
             (
-                Options { brokers: Some(1), controllers: Some(3), combined: true, ..Options::default() },
+                Options { controllers: Some(6), ..Options::default() },
+                "controllers must be from 1 to 5",
+            ),
+            (
+                Options {
+                    brokers: Some(1),
+                    controllers: Some(3),
+                    combined: true,
+                    ..Options::default()
+                },
                 "needs a broker",
             ),
             (Options { racks: vec![String::new()], ..Options::default() }, "a rack needs a name"),
-            (Options { faults: Some("missing.toml".into()), ..Options::default() }, "missing.toml cannot be read"),
+            (
+                Options { faults: Some("missing.toml".into()), ..Options::default() },
+                "missing.toml cannot be read",
+            ),
             (config("num.partitions", "many"), "num.partitions"),
             (config("queued.max.request.bytes", "1"), "must be at least socket.request.max.bytes"),
         ] {

@@ -1,5 +1,5 @@
-//! Runs one broker or controller as its own process. `faultline run --on serve` starts it as it starts Kafka: with a
-//! `server.properties`, and a file with the addresses of the run's machines.
+//! Runs one broker or controller as its own process. `faultline run --on serve` starts it as it
+//! starts Kafka: with a `server.properties`, and a file with the addresses of the run's machines.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,7 +40,8 @@ struct Setup {
 
 /// Runs one node until `stop` resolves, and calls `started` when the node has opened its logs.
 ///
-/// `properties` is a file like Kafka's `server.properties`, and `hosts` lists all nodes in the format of `/etc/hosts`.
+/// `properties` is a file like Kafka's `server.properties`, and `hosts` lists all nodes in the
+/// format of `/etc/hosts`.
 pub fn serve_node(
     properties: &Path,
     hosts: &Path,
@@ -48,7 +49,8 @@ pub fn serve_node(
     stop: impl Future<Output = std::io::Result<()>>,
 ) -> anyhow::Result<Ending> {
     let read = |path: &Path| fs::read_to_string(path).with_context(|| path.display().to_string());
-    let setup = Setup::read(&read(properties)?, &read(hosts)?).with_context(|| properties.display().to_string())?;
+    let setup = Setup::read(&read(properties)?, &read(hosts)?)
+        .with_context(|| properties.display().to_string())?;
     runtime()?.block_on(async {
         let name = setup.advertised.host.clone();
         let mut node = match setup.is_controller {
@@ -72,7 +74,8 @@ impl Setup {
     fn read(properties: &str, hosts: &str) -> anyhow::Result<Setup> {
         let pairs = properties.lines().filter_map(|line| line.split_once('='));
         let mut properties: BTreeMap<&str, &str> = pairs.collect();
-        let mut take = |key: &str| properties.remove(key).with_context(|| format!("`{key}` is missing"));
+        let mut take =
+            |key: &str| properties.remove(key).with_context(|| format!("`{key}` is missing"));
         let voter = |voter: &str| {
             let (id, address) = voter.split_once('@').context("a voter is written ID@HOST:PORT")?;
             anyhow::Ok((BrokerId(id.parse()?), address_of(address)?))
@@ -84,8 +87,14 @@ impl Setup {
             id: BrokerId(take("node.id")?.parse()?),
             listen: address_of(take("listeners")?)?,
             advertised: address_of(take("advertised.listeners")?)?,
-            voters: take("controller.quorum.voters")?.split(',').map(voter).collect::<anyhow::Result<_>>()?,
-            directory: log_dirs[0].parent().context("a log directory is in another one")?.to_owned(),
+            voters: take("controller.quorum.voters")?
+                .split(',')
+                .map(voter)
+                .collect::<anyhow::Result<_>>()?,
+            directory: log_dirs[0]
+                .parent()
+                .context("a log directory is in another one")?
+                .to_owned(),
             log_dirs: log_dirs.iter().filter_map(name).collect(),
             rack: take("broker.rack").ok().map(str::to_owned),
             config: BrokerConfig::default(),
@@ -99,11 +108,15 @@ impl Setup {
 
     async fn endpoint(&self) -> anyhow::Result<RealEndpoint> {
         let endpoint = RealEndpoint::bind(&self.listen, limits::configured(&self.config)?).await;
-        Ok(endpoint.with_context(|| format!("cannot listen on {}", self.listen))?.dialing(self.dial.clone()))
+        Ok(endpoint
+            .with_context(|| format!("cannot listen on {}", self.listen))?
+            .dialing(self.dial.clone()))
     }
 
     fn world(&self) -> anyhow::Result<World> {
-        let world = || Ok::<_, std::io::Error>(World::Real(RealWorld::new(self.directory.clone())?.lock()?));
+        let world = || {
+            Ok::<_, std::io::Error>(World::Real(RealWorld::new(self.directory.clone())?.lock()?))
+        };
         world().with_context(|| self.directory.display().to_string())
     }
 
@@ -128,7 +141,11 @@ impl Setup {
             log_dirs: self.log_dirs,
             rack: self.rack,
         };
-        Ok((Broker::open(world, options, super::cluster::observer(|_| {})).context("the broker does not start")?, net))
+        Ok((
+            Broker::open(world, options, super::cluster::observer(|_| {}))
+                .context("the broker does not start")?,
+            net,
+        ))
     }
 }
 
@@ -141,12 +158,14 @@ fn address_of(text: &str) -> anyhow::Result<HostPort> {
 /// Resolves host names through the hosts file.
 fn dial(hosts: &str) -> Dial {
     let lines = hosts.lines().filter_map(|line| line.split_once(' '));
-    let hosts: BTreeMap<String, IpAddr> =
-        lines.filter_map(|(address, name)| Some((name.to_owned(), address.parse().ok()?))).collect();
+    let hosts: BTreeMap<String, IpAddr> = lines
+        .filter_map(|(address, name)| Some((name.to_owned(), address.parse().ok()?)))
+        .collect();
     Arc::new(move |to| {
         let address = hosts.get(&to.host).copied();
         Box::pin(async move {
-            let address = address.ok_or_else(|| std::io::Error::other(format!("no address for {to}")))?;
+            let address =
+                address.ok_or_else(|| std::io::Error::other(format!("no address for {to}")))?;
             TcpStream::connect((address, to.port)).await
         })
     })

@@ -1,9 +1,11 @@
-//! Counts what the brokers saw of their clients, for the summary that `faultline serve` prints at its end.
+//! Counts what the brokers saw of their clients, for the summary that `faultline serve` prints at
+//! its end.
 //!
-//! A broker knows what it acknowledged and sent, and how far groups have committed. It does not know what consumers did
-//! with the records, and a fetch does not name its group. It also cannot recognise a record that a producer without
-//! idempotence retries, because the retry can be in another batch. But a producer retries only without an
-//! acknowledgement. A response that a fault drops does not count as one.
+//! A broker knows what it acknowledged and sent, and how far groups have committed. It does not
+//! know what consumers did with the records, and a fetch does not name its group. It also cannot
+//! recognise a record that a producer without idempotence retries, because the retry can be in
+//! another batch. But a producer retries only without an acknowledgement. A response that a fault
+//! drops does not count as one.
 //!
 //! Fetches count for a group when their client id also joined that group, or committed for it.
 
@@ -29,9 +31,11 @@ use super::lock;
 /// The time that a coordinator may take to respond to a request for committed offsets.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-const WRITTEN_TWICE: &str = "More records were written than acknowledged, so some may be there twice.\n";
+const WRITTEN_TWICE: &str =
+    "More records were written than acknowledged, so some may be there twice.\n";
 
-const PROCESSED: &str = "Only your consumers know what they processed: see `faultline check --help`.\n";
+const PROCESSED: &str =
+    "Only your consumers know what they processed: see `faultline check --help`.\n";
 
 /// The prefix of internal topics.
 pub const INTERNAL: &str = "__";
@@ -92,7 +96,10 @@ impl Ledger {
     pub fn note_client(&self, client_id: &str, activity: ClientActivity<'_>) {
         match activity {
             ClientActivity::InGroup(group) => {
-                lock(&self.groups).entry(client_id.to_owned()).or_default().insert(group.to_owned());
+                lock(&self.groups)
+                    .entry(client_id.to_owned())
+                    .or_default()
+                    .insert(group.to_owned());
             }
             ClientActivity::Fetched { partition, from, to } => {
                 if let Some(traffic) = lock(&self.partitions).get_mut(&partition) {
@@ -108,11 +115,16 @@ impl Ledger {
 
     /// The network has passed or dropped the Produce response on this connection.
     pub fn note_produce_response(&self, conn: ConnId, is_dropped: bool) {
-        let Some((broker, batches)) = lock(&self.unsent).remove(&conn).filter(|_| is_dropped) else { return };
+        let Some((broker, batches)) = lock(&self.unsent).remove(&conn).filter(|_| is_dropped)
+        else {
+            return;
+        };
         let mut all = lock(&self.partitions);
         for (partition, offsets) in batches {
             // A later leader has other records at the offsets of a deposed one.
-            if let Some(traffic) = all.get_mut(&partition).filter(|traffic| traffic.leads == Some(broker)) {
+            if let Some(traffic) =
+                all.get_mut(&partition).filter(|traffic| traffic.leads == Some(broker))
+            {
                 traffic.acknowledged.remove(offsets.start.0, offsets.end.0);
             }
         }
@@ -120,26 +132,29 @@ impl Ledger {
 
     pub fn partitions(&self, is_wanted: impl Fn(&TopicPartition) -> bool) -> Vec<PartitionStatus> {
         let all = lock(&self.partitions);
-        let wanted = all
-            .values()
-            .filter_map(|of| Some((of.decided.as_ref().filter(|(_, known)| is_wanted(&known.partition))?, of)));
+        let wanted = all.values().filter_map(|of| {
+            Some((of.decided.as_ref().filter(|(_, known)| is_wanted(&known.partition))?, of))
+        });
         let status =
-            |((partition_epoch, decided), traffic): (&(PartitionEpoch, Leadership), &Traffic)| PartitionStatus {
-                name: decided.partition.to_string(),
-                leader: decided.leader,
-                replicas: decided.replicas.clone(),
-                isr: decided.isr.clone(),
-                elr: decided.elr.clone(),
-                leader_epoch: decided.leader_epoch.0,
-                partition_epoch: partition_epoch.0,
-                high_watermark: traffic.high_watermark,
-                acknowledged: traffic.acked(),
-                lost: traffic.lost,
+            |((partition_epoch, decided), traffic): (&(PartitionEpoch, Leadership), &Traffic)| {
+                PartitionStatus {
+                    name: decided.partition.to_string(),
+                    leader: decided.leader,
+                    replicas: decided.replicas.clone(),
+                    isr: decided.isr.clone(),
+                    elr: decided.elr.clone(),
+                    leader_epoch: decided.leader_epoch.0,
+                    partition_epoch: partition_epoch.0,
+                    high_watermark: traffic.high_watermark,
+                    acknowledged: traffic.acked(),
+                    lost: traffic.lost,
+                }
             };
         wanted.map(status).collect()
     }
 
-    /// Writes the summary for the user who stops the server. `positions` has the committed offsets of each group.
+    /// Writes the summary for the user who stops the server. `positions` has the committed offsets
+    /// of each group.
     pub fn verdict(&self, positions: &Positions) -> String {
         let all = lock(&self.partitions);
         let mut traffic: BTreeMap<_, _> = all.iter().collect();
@@ -156,7 +171,10 @@ impl Ledger {
         }
         let mut text = String::new();
         for (topic, [acknowledged, unacknowledged, sent_again, lost]) in &topics {
-            let _ = write!(text, "{topic}: {acknowledged} records acknowledged, {unacknowledged} more written");
+            let _ = write!(
+                text,
+                "{topic}: {acknowledged} records acknowledged, {unacknowledged} more written"
+            );
             let _ = writeln!(text, ", {sent_again} sent to consumers again");
             if *lost > 0 {
                 let _ = writeln!(text, "{topic}: {lost} acknowledged records were lost");
@@ -209,11 +227,15 @@ impl Ledger {
             sums.has_unknown_reader |= traffic.written.without(&possible.sent, committed) < skipped;
         }
         let mut text = String::new();
-        for (topic, Consumption { skipped, again, uncommitted, shared_id, has_unknown_reader }) in topics {
-            let _ = write!(text, "group {group}, {topic}: {skipped} skipped, {again} fetched again");
+        for (topic, Consumption { skipped, again, uncommitted, shared_id, has_unknown_reader }) in
+            topics
+        {
+            let _ =
+                write!(text, "group {group}, {topic}: {skipped} skipped, {again} fetched again");
             let _ = writeln!(text, ", {uncommitted} not yet committed");
             if let Some(id) = shared_id {
-                let _ = writeln!(text, "  Uncertain: another group also uses the client.id `{id}`.");
+                let _ =
+                    writeln!(text, "  Uncertain: another group also uses the client.id `{id}`.");
             }
             if has_unknown_reader {
                 text += "  Uncertain: a client of no known group fetched skipped records.\n";
@@ -244,16 +266,24 @@ fn add_positions(broker: &HostPort, positions: &mut Positions) -> anyhow::Result
         let request = OffsetFetchRequest::default().with_group_id(group.group_id).with_topics(None);
         let offsets = positions.entry(name).or_default();
         for topic in call(&mut stream, &request, 5)?.topics {
-            let committed = topic.partitions.iter().filter(|partition| partition.committed_offset >= 0);
+            let committed =
+                topic.partitions.iter().filter(|partition| partition.committed_offset >= 0);
             offsets.extend(committed.map(|partition| {
-                (TopicPartition::new(&topic.name, partition.partition_index), partition.committed_offset)
+                (
+                    TopicPartition::new(&topic.name, partition.partition_index),
+                    partition.committed_offset,
+                )
             }));
         }
     }
     Ok(())
 }
 
-fn call<R: Request>(stream: &mut TcpStream, request: &R, version: i16) -> anyhow::Result<R::Response> {
+fn call<R: Request>(
+    stream: &mut TcpStream,
+    request: &R,
+    version: i16,
+) -> anyhow::Result<R::Response> {
     let frame = wire::encode_request(request, version, 0, &"faultline".into());
     stream.write_all(&[&(frame.len() as u32).to_be_bytes(), &frame[..]].concat())?;
     let mut length = [0; 4];
@@ -276,9 +306,17 @@ mod tests {
 
     fn appended(base: i64, last: i64) -> Observation {
         let leader_epoch = LeaderEpoch(0);
-        let batch = BatchInfo { base_offset: Offset(base), last_offset: Offset(last), leader_epoch, crc: 7 };
+        let batch = BatchInfo {
+            base_offset: Offset(base),
+            last_offset: Offset(last),
+            leader_epoch,
+            crc: 7,
+        };
         let batches = [batch].into_iter().collect();
-        Observation::Log(orders(), LogEvent::Appended { as_leader: true, leader_epoch, batches, sequences: None })
+        Observation::Log(
+            orders(),
+            LogEvent::Appended { as_leader: true, leader_epoch, batches, sequences: None },
+        )
     }
 
     fn acknowledged(base: i64, last: i64) -> Observation {
@@ -287,8 +325,11 @@ mod tests {
     }
 
     fn leads_from(log_end: i64) -> Observation {
-        let event =
-            ReplicaEvent::BecameLeader { leader_epoch: LeaderEpoch(1), log_end: Offset(log_end), isr: Vec::new() };
+        let event = ReplicaEvent::BecameLeader {
+            leader_epoch: LeaderEpoch(1),
+            log_end: Offset(log_end),
+            isr: Vec::new(),
+        };
         Observation::Replica(orders(), event)
     }
 
@@ -308,8 +349,8 @@ mod tests {
         ledger.verdict(positions)
     }
 
-    /// The leader crashes when its followers have records 10 to 14, but before it has acknowledged them. They also lack
-    /// the records 15 to 19. The producer sends all ten to the next leader.
+    /// The leader crashes when its followers have records 10 to 14, but before it has acknowledged
+    /// them. They also lack the records 15 to 19. The producer sends all ten to the next leader.
     #[test]
     fn records_that_a_producer_sends_again_to_the_next_leader_are_counted() {
         let events = [
@@ -323,18 +364,29 @@ mod tests {
             served(15, 25),
         ];
         let counts = "orders: 20 records acknowledged, 5 more written, 5 sent to consumers again\n";
-        assert_eq!(verdict(&events, &Positions::new()), [counts, WRITTEN_TWICE, PROCESSED].concat());
+        assert_eq!(
+            verdict(&events, &Positions::new()),
+            [counts, WRITTEN_TWICE, PROCESSED].concat()
+        );
     }
 
     #[test]
     fn the_marker_of_a_transaction_is_no_record() {
-        let ended = LogEvent::TransactionEnded { offset: Offset(10), producer_id: 7, is_commit: true };
-        let events = [appended(0, 9), acknowledged(0, 9), appended(10, 10), Observation::Log(orders(), ended)];
-        assert!(verdict(&events, &Positions::new()).contains("10 records acknowledged, 0 more written"));
+        let ended =
+            LogEvent::TransactionEnded { offset: Offset(10), producer_id: 7, is_commit: true };
+        let events = [
+            appended(0, 9),
+            acknowledged(0, 9),
+            appended(10, 10),
+            Observation::Log(orders(), ended),
+        ];
+        assert!(
+            verdict(&events, &Positions::new()).contains("10 records acknowledged, 0 more written")
+        );
     }
 
-    /// The lines about `billing`, which committed 60 of 100 records. Each fetch has a client id, its groups and
-    /// offsets.
+    /// The lines about `billing`, which committed 60 of 100 records. Each fetch has a client id,
+    /// its groups and offsets.
     fn billing(fetches: &[(&str, &[&str], i64, i64)]) -> Vec<String> {
         let ledger = Ledger::default();
         ledger.note(None, &appended(0, 99));
@@ -342,22 +394,39 @@ mod tests {
             for group in *groups {
                 ledger.note_client(id, ClientActivity::InGroup(group));
             }
-            ledger
-                .note_client(id, ClientActivity::Fetched { partition: orders(), from: Offset(*from), to: Offset(*to) });
+            ledger.note_client(
+                id,
+                ClientActivity::Fetched {
+                    partition: orders(),
+                    from: Offset(*from),
+                    to: Offset(*to),
+                },
+            );
         }
-        let verdict = ledger.verdict(&Positions::from([("billing".to_owned(), vec![(orders(), 60)])]));
+        let verdict =
+            ledger.verdict(&Positions::from([("billing".to_owned(), vec![(orders(), 60)])]));
         verdict.lines().filter(|line| line.starts_with(['g', ' '])).map(str::to_owned).collect()
     }
 
     #[test]
     fn only_the_fetches_of_its_members_count_for_a_group() {
-        let lines = billing(&[("a", &["billing"], 0, 20), ("b", &["billing"], 15, 30), ("c", &["audit"], 0, 100)]);
-        assert_eq!(lines, ["group billing, orders: 30 skipped, 5 fetched again, 40 not yet committed"]);
+        let lines = billing(&[
+            ("a", &["billing"], 0, 20),
+            ("b", &["billing"], 15, 30),
+            ("c", &["audit"], 0, 100),
+        ]);
+        assert_eq!(
+            lines,
+            ["group billing, orders: 30 skipped, 5 fetched again, 40 not yet committed"]
+        );
     }
 
     #[test]
     fn counts_are_uncertain_when_a_client_id_does_not_name_one_group() {
-        assert!(billing(&[("rdkafka", &["billing", "audit"], 0, 60)])[1].contains("client.id `rdkafka`"));
+        assert!(
+            billing(&[("rdkafka", &["billing", "audit"], 0, 60)])[1]
+                .contains("client.id `rdkafka`")
+        );
         assert!(billing(&[("a", &[], 0, 60)])[1].contains("no known group"));
         assert_eq!(billing(&[("a", &[], 0, 60), ("b", &["billing"], 0, 60)]).len(), 1);
     }

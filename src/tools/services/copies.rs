@@ -1,7 +1,9 @@
-//! Reads from the frames of a mirror's command which records it has copied, and whether it has more to do.
+//! Reads from the frames of a mirror's command which records it has copied, and whether it has more
+//! to do.
 //!
-//! A copy is a value that the command has fetched from the source, and that the target then acknowledges. Frames do not
-//! show why it reads from an offset, or how it translates one, so there are no such events.
+//! A copy is a value that the command has fetched from the source, and that the target then
+//! acknowledges. Frames do not show why it reads from an offset, or how it translates one, so there
+//! are no such events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +17,8 @@ use faultline_trace::{MirrorEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{ConnId, Time};
 use kafka_protocol::messages::{
-    ApiKey, EndTxnRequest, FetchRequest, FetchResponse, MetadataRequest, ProduceRequest, ProduceResponse, TopicName,
-    TransactionalId,
+    ApiKey, EndTxnRequest, FetchRequest, FetchResponse, MetadataRequest, ProduceRequest,
+    ProduceResponse, TopicName, TransactionalId,
 };
 use uuid::Uuid;
 
@@ -40,7 +42,8 @@ pub struct Copies<'a> {
 
 struct Flow {
     fetch_offset: Offset,
-    /// The places from which each value was fetched. There are several if the source has duplicates.
+    /// The places from which each value was fetched. There are several if the source has
+    /// duplicates.
     origins: BTreeMap<u64, BTreeSet<(Name, Offset)>>,
     last_fetched: Option<(Name, Offset)>,
     last_copied: Option<(Name, Offset)>,
@@ -53,7 +56,9 @@ impl<'a> Copies<'a> {
     }
 
     pub fn connected(&mut self, connection: ConnId, host: &str) {
-        self.to_source.extend(self.options.source.iter().any(|broker| broker.host == host).then_some(connection));
+        self.to_source.extend(
+            self.options.source.iter().any(|broker| broker.host == host).then_some(connection),
+        );
     }
 
     pub fn request(&mut self, connection: ConnId, frame: &Bytes) -> Option<()> {
@@ -68,23 +73,37 @@ impl<'a> Copies<'a> {
     }
 
     pub fn response(&mut self, at: Time, connection: ConnId, frame: &Bytes) -> Option<()> {
-        let request = self.requests.remove(&(connection, i32::from_be_bytes(*frame.first_chunk()?)))?;
+        let request =
+            self.requests.remove(&(connection, i32::from_be_bytes(*frame.first_chunk()?)))?;
         let version = request.api_version;
         match ApiKey::try_from(request.api_key).ok()? {
             ApiKey::Metadata => {
                 let topics = decode_response::<MetadataRequest>(frame, version).ok()?.topics;
-                self.topics.extend(topics.into_iter().filter_map(|topic| Some((topic.topic_id, topic.name?))));
+                self.topics.extend(
+                    topics.into_iter().filter_map(|topic| Some((topic.topic_id, topic.name?))),
+                );
             }
             ApiKey::Fetch => {
                 let reads_committed = request.body::<FetchRequest>().ok()?.isolation_level == 1;
-                self.note_records(decode_response::<FetchRequest>(frame, version).ok()?, reads_committed);
+                self.note_records(
+                    decode_response::<FetchRequest>(frame, version).ok()?,
+                    reads_committed,
+                );
             }
             ApiKey::Produce => {
                 let response = decode_response::<ProduceRequest>(frame, version).ok()?;
                 self.note_copies(at, &request.body::<ProduceRequest>().ok()?, &response);
             }
-            ApiKey::EndTxn if decode_response::<EndTxnRequest>(frame, version).ok()?.error_code == 0 => {
-                self.open.remove(&request.body::<EndTxnRequest>().ok().filter(|end| end.committed)?.transactional_id);
+            ApiKey::EndTxn
+                if decode_response::<EndTxnRequest>(frame, version).ok()?.error_code == 0 =>
+            {
+                self.open.remove(
+                    &request
+                        .body::<EndTxnRequest>()
+                        .ok()
+                        .filter(|end| end.committed)?
+                        .transactional_id,
+                );
             }
             _ => {}
         }
@@ -94,8 +113,14 @@ impl<'a> Copies<'a> {
 
     /// The next offset to read in each partition, or `None` while copies are on their way.
     fn resting_at(&self) -> Option<Positions> {
-        let is_resting = self.open.is_empty() && self.flows.values().all(|flow| flow.last_fetched == flow.last_copied);
-        is_resting.then(|| self.flows.iter().map(|(partition, flow)| (*partition, Some(flow.fetch_offset))).collect())
+        let is_resting = self.open.is_empty()
+            && self.flows.values().all(|flow| flow.last_fetched == flow.last_copied);
+        is_resting.then(|| {
+            self.flows
+                .iter()
+                .map(|(partition, flow)| (*partition, Some(flow.fetch_offset)))
+                .collect()
+        })
     }
 
     fn partition(&self, name: &TopicName, id: Uuid, index: i32) -> Option<TopicPartition> {
@@ -107,11 +132,18 @@ impl<'a> Copies<'a> {
         for topic in &request.topics {
             for asked in &topic.partitions {
                 let partition = self.partition(&topic.topic, topic.topic_id, asked.partition);
-                let Some(partition) = partition.filter(|it| self.options.config.copies_topic(&it.topic)) else {
+                let Some(partition) =
+                    partition.filter(|it| self.options.config.copies_topic(&it.topic))
+                else {
                     continue;
                 };
                 let fetch_offset = Offset(asked.fetch_offset);
-                let new = Flow { fetch_offset, origins: BTreeMap::new(), last_fetched: None, last_copied: None };
+                let new = Flow {
+                    fetch_offset,
+                    origins: BTreeMap::new(),
+                    last_fetched: None,
+                    last_copied: None,
+                };
                 self.flows.entry(partition).or_insert(new).fetch_offset = fetch_offset;
             }
         }
@@ -120,11 +152,15 @@ impl<'a> Copies<'a> {
     fn note_records(&mut self, response: FetchResponse, reads_committed: bool) {
         for topic in response.responses {
             for data in topic.partitions {
-                let Some(of) = self.partition(&topic.topic, topic.topic_id, data.partition_index) else { continue };
+                let Some(of) = self.partition(&topic.topic, topic.topic_id, data.partition_index)
+                else {
+                    continue;
+                };
                 let Some(flow) = self.flows.get_mut(&of) else { continue };
                 let mut records = records_in(data, flow.fetch_offset, reads_committed);
                 while let Ok(Some(record)) = records.next(false) {
-                    let partition = self.recorder.state().topics.of_record(of, topic.topic_id, record.offset);
+                    let partition =
+                        self.recorder.state().topics.of_record(of, topic.topic_id, record.offset);
                     flow.last_fetched = Some((partition.name, record.offset));
                     flow.origins
                         .entry(content_of(record.value.as_ref(), &record.headers))
@@ -139,18 +175,26 @@ impl<'a> Copies<'a> {
         let mut base_offsets = BTreeMap::new();
         for topic in &response.responses {
             for result in topic.partition_responses.iter().filter(|result| result.error_code == 0) {
-                base_offsets
-                    .extend(self.partition(&topic.name, topic.topic_id, result.index).zip(Some(result.base_offset)));
+                base_offsets.extend(
+                    self.partition(&topic.name, topic.topic_id, result.index)
+                        .zip(Some(result.base_offset)),
+                );
             }
         }
         for topic in &request.topic_data {
             for data in &topic.partition_data {
-                let Some(copy) = self.partition(&topic.name, topic.topic_id, data.index) else { continue };
+                let Some(copy) = self.partition(&topic.name, topic.topic_id, data.index) else {
+                    continue;
+                };
                 let flow = self.flows.iter_mut().find(|(of, _)| self.options.copy_of(**of) == copy);
                 let Some(((_, flow), base)) = flow.zip(base_offsets.get(&copy)) else { continue };
                 self.open.extend(request.transactional_id.clone());
                 // A producer numbers the records of its batch from zero.
-                let mut records = FetchedRecords::new(data.records.clone().unwrap_or_default(), Offset::ZERO, None);
+                let mut records = FetchedRecords::new(
+                    data.records.clone().unwrap_or_default(),
+                    Offset::ZERO,
+                    None,
+                );
                 while let Ok(Some(record)) = records.next(false) {
                     let (value, to, mut state) = (
                         content_of(record.value.as_ref(), &record.headers),
@@ -158,7 +202,8 @@ impl<'a> Copies<'a> {
                         self.recorder.state(),
                     );
                     let Some((partition, Offset(offset))) = flow.copied(value) else { continue };
-                    let event = MirrorEvent::Copied { partition, offset, value, copy: copy.name, to };
+                    let event =
+                        MirrorEvent::Copied { partition, offset, value, copy: copy.name, to };
                     state.mirroring.copies += 1;
                     state.push(at, MIRROR, TraceKind::Mirror(event));
                 }
@@ -168,10 +213,15 @@ impl<'a> Copies<'a> {
 }
 
 impl Flow {
-    /// Returns the origin of a copy. Among duplicates it is the next one, unless the mirror has gone back.
+    /// Returns the origin of a copy. Among duplicates it is the next one, unless the mirror has
+    /// gone back.
     fn copied(&mut self, value: u64) -> Option<(Name, Offset)> {
         let origins = self.origins.get(&value)?;
-        self.last_copied = origins.iter().find(|origin| Some(**origin) > self.last_copied).or(origins.first()).copied();
+        self.last_copied = origins
+            .iter()
+            .find(|origin| Some(**origin) > self.last_copied)
+            .or(origins.first())
+            .copied();
         self.last_copied
     }
 }

@@ -1,8 +1,9 @@
-//! Runs commands as machines. `faultline-lockstep` runs their processes, and this crate gives them the simulation's
-//! time and network.
+//! Runs commands as machines. `faultline-lockstep` runs their processes, and this crate gives them
+//! the simulation's time and network.
 //!
-//! A `Host` is a machine, and a `Life` one start of its command. `routes` says where an address leads, `surroundings`
-//! what a program finds on its machine, and `rest` when the services are done. `copies` follows a mirror.
+//! A `Host` is a machine, and a `Life` one start of its command. `routes` says where an address
+//! leads, `surroundings` what a program finds on its machine, and `rest` when the services are
+//! done. `copies` follows a mirror.
 
 mod copies;
 mod life;
@@ -33,17 +34,20 @@ use self::life::Life;
 use self::routes::Routes;
 pub use self::surroundings::QUICK_JVM;
 
-/// Each start is delayed by up to this time. Otherwise a fault would meet the same phase of the program in every seed.
+/// Each start is delayed by up to this time. Otherwise a fault would meet the same phase of the
+/// program in every seed.
 const START_SPREAD_US: u64 = 100_000;
 /// A program that fails starts again after this time, as under systemd or Kubernetes.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
-/// The time between two looks at a machine that others wait for. A database also needs it after it has opened its port.
+/// The time between two looks at a machine that others wait for. A database also needs it after it
+/// has opened its port.
 const LOOK: Duration = Duration::from_millis(250);
 /// The time from SIGTERM to SIGKILL, as in Kubernetes.
 const GRACE: Duration = Duration::from_secs(30);
 /// A companion must listen within this time, and a check must end.
 const WAIT_MAX: Duration = Duration::from_secs(120);
-const WAY_OUT: &str = "A program that cannot be simulated can be tested on the wall clock, against `faultline serve`";
+const WAY_OUT: &str =
+    "A program that cannot be simulated can be tested on the wall clock, against `faultline serve`";
 
 /// Lets all later runs of this process start commands.
 pub fn install() {
@@ -54,7 +58,8 @@ struct Lockstep;
 
 impl Launcher for Lockstep {
     fn start(&self, cluster: &Cluster, variant: &Variant) -> Result<Finish, String> {
-        let (commands, cluster, variant) = (Commands::start(cluster, variant)?, cluster.clone(), variant.clone());
+        let (commands, cluster, variant) =
+            (Commands::start(cluster, variant)?, cluster.clone(), variant.clone());
         Ok(Box::pin(async move { commands.finish(&cluster, &variant).await }))
     }
 
@@ -65,9 +70,11 @@ impl Launcher for Lockstep {
         command: &Command,
         options: &Options,
     ) -> Result<(), String> {
-        let routes = Routes::new([&options.source[..], &options.target[..]].concat(), &BTreeMap::new());
+        let routes =
+            Routes::new([&options.source[..], &options.target[..]].concat(), &BTreeMap::new());
         let host = Host::new(MIRROR, command, routes.into(), files_of(MIRROR, command)?, cluster);
-        Host { mirror: Some((mirror.clone(), options.clone())), ..host }.add_to(cluster, Duration::ZERO);
+        Host { mirror: Some((mirror.clone(), options.clone())), ..host }
+            .add_to(cluster, Duration::ZERO);
         Ok(())
     }
 }
@@ -104,7 +111,9 @@ impl Commands {
         let (mut hosts, routes) =
             (Vec::<Rc<Host>>::new(), Rc::new(Routes::new(cluster.bootstrap(), &variant.commands)));
         for workload in &variant.workloads {
-            let Some((name, command)) = variant.commands.get_key_value(workload.name()) else { continue };
+            let Some((name, command)) = variant.commands.get_key_value(workload.name()) else {
+                continue;
+            };
             let is_instance = |host: &&Rc<Host>| host.command == *command && !command.is_companion;
             let files = match hosts.iter().find(is_instance) {
                 Some(first) => first.files.clone(),
@@ -117,7 +126,8 @@ impl Commands {
         Ok(Commands { hosts })
     }
 
-    /// Lets the services finish their work after everything was healed, runs their checks, and ends all commands.
+    /// Lets the services finish their work after everything was healed, runs their checks, and ends
+    /// all commands.
     async fn finish(self, cluster: &Cluster, variant: &Variant) {
         self.await_rest(cluster, variant).await;
         for service in variant.services() {
@@ -133,7 +143,9 @@ impl Commands {
     }
 
     async fn check(&self, cluster: &Cluster, service: &Service<'_>) {
-        let Some(check) = service.command.check.as_ref().filter(|_| cluster.recorder.state().failure.is_none()) else {
+        let Some(check) =
+            service.command.check.as_ref().filter(|_| cluster.recorder.state().failure.is_none())
+        else {
             return;
         };
         let of = self.host(service.machines[0]);
@@ -142,7 +154,12 @@ impl Commands {
             processed: None,
             ..of.command.clone()
         };
-        let host = Host { name: format!("check-of-{}", of.name).into(), command, checks: Some(of.name), ..of.clone() };
+        let host = Host {
+            name: format!("check-of-{}", of.name).into(),
+            command,
+            checks: Some(of.name),
+            ..of.clone()
+        };
         let host = host.add_to(cluster, Duration::ZERO);
         if !await_end(cluster, &[&host.name], WAIT_MAX).await {
             host.give_up(&format!("has not ended within {} simulated seconds", WAIT_MAX.as_secs()));
@@ -155,7 +172,8 @@ fn files_of(name: &str, command: &Command) -> Result<Rc<Files>, String> {
     files.map(Rc::new).map_err(|why| format!("{name} cannot start: {why}. {WAY_OUT}"))
 }
 
-/// Ends a service. If a check follows, it may first write what it holds in memory, and release its locks.
+/// Ends a service. If a check follows, it may first write what it holds in memory, and release its
+/// locks.
 async fn stop(cluster: &Cluster, service: &Service<'_>) {
     let is_checked = service.command.check.is_some();
     for name in service.machines.iter().filter(|_| is_checked) {
@@ -166,7 +184,8 @@ async fn stop(cluster: &Cluster, service: &Service<'_>) {
 
 /// Returns whether the machines have ended in time. Otherwise it kills them.
 async fn await_end(Cluster { testbed, .. }: &Cluster, machines: &[&str], limit: Duration) -> bool {
-    let (deadline, is_running) = (testbed.now() + limit, || machines.iter().any(|name| testbed.is_running(name)));
+    let (deadline, is_running) =
+        (testbed.now() + limit, || machines.iter().any(|name| testbed.is_running(name)));
     while is_running() && testbed.now() < deadline {
         testbed.sleep_until(testbed.now() + LOOK).await;
     }
@@ -178,7 +197,13 @@ async fn await_end(Cluster { testbed, .. }: &Cluster, machines: &[&str], limit: 
 }
 
 impl Host {
-    fn new(name: &str, command: &Command, routes: Rc<Routes>, files: Rc<Files>, cluster: &Cluster) -> Host {
+    fn new(
+        name: &str,
+        command: &Command,
+        routes: Rc<Routes>,
+        files: Rc<Files>,
+        cluster: &Cluster,
+    ) -> Host {
         Host {
             name: Name::of(name),
             topic: String::new(),
@@ -199,7 +224,9 @@ impl Host {
         let (host, start) = (Rc::new(self), cluster.testbed.now() + delay);
         let own = host.clone();
         cluster.simulation().add_machine(&host.name, true, move |world, endpoint| {
-            let (Endpoint::Sim(net), host) = (endpoint, own.clone()) else { unreachable!("a simulated machine") };
+            let (Endpoint::Sim(net), host) = (endpoint, own.clone()) else {
+                unreachable!("a simulated machine")
+            };
             Box::pin(async move {
                 if let Err(why) = host.keep_running(start, &world, net).await {
                     host.give_up(&why);
@@ -214,19 +241,31 @@ impl Host {
         self.recorder.notify();
     }
 
-    /// Runs the command again whenever it fails. It stays down after it has succeeded, or has received SIGTERM.
-    async fn keep_running(&self, mut start: Time, world: &World, mut net: SimEndpoint) -> Result<(), String> {
+    /// Runs the command again whenever it fails. It stays down after it has succeeded, or has
+    /// received SIGTERM.
+    async fn keep_running(
+        &self,
+        mut start: Time,
+        world: &World,
+        mut net: SimEndpoint,
+    ) -> Result<(), String> {
         let (mut rng, deadline) = (world.rng("command"), world.now() + WAIT_MAX);
-        while let Some(companion) = self.routes.silent_companion().filter(|_| !self.command.is_companion) {
+        while let Some(companion) =
+            self.routes.silent_companion().filter(|_| !self.command.is_companion)
+        {
             if world.now() >= deadline {
-                return Err(format!("has waited {} s for {companion} to listen on a TCP port", WAIT_MAX.as_secs()));
+                return Err(format!(
+                    "has waited {} s for {companion} to listen on a TCP port",
+                    WAIT_MAX.as_secs()
+                ));
             } else if !idle_until(world.now() + LOOK, &mut net).await {
                 return Ok(());
             }
             start = start.max(world.now() + LOOK);
         }
         loop {
-            start = start.max(world.now()) + Duration::from_micros(rng.random_range(0..START_SPREAD_US));
+            start = start.max(world.now())
+                + Duration::from_micros(rng.random_range(0..START_SPREAD_US));
             if !idle_until(start, &mut net).await {
                 return Ok(());
             }
@@ -243,18 +282,27 @@ impl Host {
                 return Ok(());
             }
             let head = if life.last_lines.is_empty() { "printed nothing" } else { "printed:" };
-            let last = life.last_lines.iter().fold(head.to_owned(), |text, line| format!("{text}\n  {line}"));
+            let last = life
+                .last_lines
+                .iter()
+                .fold(head.to_owned(), |text, line| format!("{text}\n  {line}"));
             match (self.command.is_companion, self.has_come_up.get(), code) {
                 _ if life.is_terminated => return Ok(()),
                 (true, _, 0) => {
-                    return Err(format!("has ended, but a companion must stay in the foreground. It {last}"));
+                    return Err(format!(
+                        "has ended, but a companion must stay in the foreground. It {last}"
+                    ));
                 }
                 (true, false, _) => {
-                    return Err(format!("exited with code {code} before it got a connection. It {last}"));
+                    return Err(format!(
+                        "exited with code {code} before it got a connection. It {last}"
+                    ));
                 }
                 (false, _, 0) => return Ok(()),
                 (false, false, _) => {
-                    return Err(format!("exited with code {code} before it connected to a broker. It {last}"));
+                    return Err(format!(
+                        "exited with code {code} before it connected to a broker. It {last}"
+                    ));
                 }
                 (_, true, _) => start = world.now() + RESTART_DELAY,
             }

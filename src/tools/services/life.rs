@@ -1,7 +1,9 @@
-//! One start of a command. It carries bytes between the program's sockets and the simulated network.
+//! One start of a command. It carries bytes between the program's sockets and the simulated
+//! network.
 //!
-//! That network knows only frames. Those between two commands begin with a negative key, where Kafka's have their API
-//! key. The first one names a port, and the peer echoes it if the program listens there.
+//! That network knows only frames. Those between two commands begin with a negative key, where
+//! Kafka's have their API key. The first one names a port, and the peer echoes it if the program
+//! listens there.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddrV4;
@@ -81,9 +83,10 @@ impl<'a> Life<'a> {
             listener,
             frames: match &host.mirror {
                 Some((_, options)) => Frames::Mirror(Copies::new(options, &host.recorder)),
-                None => {
-                    Frames::Client(ProgramRecorder::of_command(world.now(), host.name, host.recorder.clone()).into())
-                }
+                None => Frames::Client(
+                    ProgramRecorder::of_command(world.now(), host.name, host.recorder.clone())
+                        .into(),
+                ),
             },
             lines: host.command.processed.as_deref().map(Lines::new),
             links: BTreeMap::new(),
@@ -111,9 +114,20 @@ impl<'a> Life<'a> {
                 frames.wall_clock_zero_ms = wall_clock_zero_ms;
             }
             let wall_clock_zero = wall_clock_zero_ms.saturating_mul(1_000_000);
-            let turn = Turn { now: now.as_nanos(), wall_clock_zero, inputs: std::mem::take(&mut self.inputs) };
-            let report = self.machine.run(&turn).map_err(|why| format!("cannot be simulated: {why}. {WAY_OUT}"))?;
-            report.outputs.into_iter().try_for_each(|output| self.perform(output, net)).map_err(with_help)?;
+            let turn = Turn {
+                now: now.as_nanos(),
+                wall_clock_zero,
+                inputs: std::mem::take(&mut self.inputs),
+            };
+            let report = self
+                .machine
+                .run(&turn)
+                .map_err(|why| format!("cannot be simulated: {why}. {WAY_OUT}"))?;
+            report
+                .outputs
+                .into_iter()
+                .try_for_each(|output| self.perform(output, net))
+                .map_err(with_help)?;
             if let Frames::Client(frames) = &self.frames {
                 self.host.is_joining.set(frames.joins().any(|id| self.links.contains_key(&id)));
             }
@@ -141,7 +155,11 @@ impl<'a> Life<'a> {
             });
             self.last_lines.drain(..self.last_lines.len().saturating_sub(LAST_LINES));
         }
-        self.host.recorder.state().push(self.world.now(), self.host.name, TraceKind::Command(event));
+        self.host.recorder.state().push(
+            self.world.now(),
+            self.host.name,
+            TraceKind::Command(event),
+        );
     }
 
     fn note_work(&mut self) {
@@ -158,21 +176,28 @@ impl<'a> Life<'a> {
                 self.next_incoming -= 1;
                 self.links.insert(
                     id,
-                    (self.next_incoming, Peer::Client { waits_since: self.world.now(), is_answered: true }),
+                    (
+                        self.next_incoming,
+                        Peer::Client { waits_since: self.world.now(), is_answered: true },
+                    ),
                 );
             }
-            Event::Connected(id) if let Some((connection, Peer::Broker(_))) = self.links.get(&id) => {
+            Event::Connected(id)
+                if let Some((connection, Peer::Broker(_))) = self.links.get(&id) =>
+            {
                 let host = net.peer_host(id);
                 match &mut self.frames {
-                    Frames::Client(frames) => frames.brokers.extend(broker_of(&host).map(|broker| (id, broker))),
+                    Frames::Client(frames) => {
+                        frames.brokers.extend(broker_of(&host).map(|broker| (id, broker)))
+                    }
                     Frames::Mirror(copies) => copies.connected(id, &host),
                 }
                 self.inputs.push(Input::Connected(*connection));
             }
             Event::Frame(id, frame) => self.receive_frame(id, &frame.into_bytes()),
-            Event::Closed(id) => {
-                self.inputs.extend(self.links.remove(&id).map(|(connection, _)| Input::Closed(connection)))
-            }
+            Event::Closed(id) => self
+                .inputs
+                .extend(self.links.remove(&id).map(|(connection, _)| Input::Closed(connection))),
             Event::Terminate => {
                 self.is_terminated = true;
                 self.note(CommandEvent::Terminated);
@@ -207,7 +232,9 @@ impl<'a> Life<'a> {
                 }
                 Input::Received(connection, bytes)
             }
-            (Peer::Client { .. }, Some(port)) => Input::Incoming(connection, u16::from_be_bytes([port[0], port[1]])),
+            (Peer::Client { .. }, Some(port)) => {
+                Input::Incoming(connection, u16::from_be_bytes([port[0], port[1]]))
+            }
             (Peer::Server, Some(_)) => Input::Connected(connection),
             (Peer::Client { .. } | Peer::Server, None) => {
                 Input::Received(connection, frame[size_of::<i16>()..].to_vec())
@@ -258,9 +285,10 @@ impl<'a> Life<'a> {
 
     fn connect(&mut self, connection: Connection, to: SocketAddrV4, net: &mut SimEndpoint) {
         let (id, peer) = match self.host.routes.route(&self.host.command, to) {
-            Route::Broker(broker) => {
-                (net.connect(&broker), Peer::Broker(Channel::new(&self.listener, connection.into()).into()))
-            }
+            Route::Broker(broker) => (
+                net.connect(&broker),
+                Peer::Broker(Channel::new(&self.listener, connection.into()).into()),
+            ),
             Route::Command(machine) => {
                 let id = net.connect(&HostPort::new(machine.as_str(), to.port()));
                 send_to_command(net, id, TCP_OPEN, &to.port().to_be_bytes());
@@ -279,8 +307,14 @@ impl<'a> Life<'a> {
         self.links.insert(id, (connection, peer));
     }
 
-    fn send(&mut self, connection: Connection, bytes: &[u8], net: &mut SimEndpoint) -> Result<(), Error> {
-        let Some((&id, (_, peer))) = self.links.iter_mut().find(|(_, link)| link.0 == connection) else {
+    fn send(
+        &mut self,
+        connection: Connection,
+        bytes: &[u8],
+        net: &mut SimEndpoint,
+    ) -> Result<(), Error> {
+        let Some((&id, (_, peer))) = self.links.iter_mut().find(|(_, link)| link.0 == connection)
+        else {
             return Ok(());
         };
         match peer {
@@ -302,11 +336,18 @@ impl<'a> Life<'a> {
                 self.note_work();
             }
             Peer::Client { waits_since, is_answered } => {
-                // An `fsync` takes time. So one in the background, as Redis has each second, does not count.
+                // An `fsync` takes time. So one in the background, as Redis has each second, does
+                // not count.
                 let now = self.world.now();
-                let is_after_fsync = self.flushed_at.is_some_and(|at| (*waits_since..now).contains(&at));
+                let is_after_fsync =
+                    self.flushed_at.is_some_and(|at| (*waits_since..now).contains(&at));
                 (*waits_since, *is_answered) = (now, true);
-                send_to_command(net, id, if is_after_fsync { Messages::TCP_AFTER_FSYNC } else { Messages::TCP }, bytes);
+                send_to_command(
+                    net,
+                    id,
+                    if is_after_fsync { Messages::TCP_AFTER_FSYNC } else { Messages::TCP },
+                    bytes,
+                );
                 self.note(CommandEvent::Responded { is_after_fsync });
             }
         }
@@ -321,9 +362,10 @@ impl<'a> Life<'a> {
             && let Some(query) = rest.get(..u16::from_be_bytes(*length).into())
         {
             self.inputs.push(match self.host.routes.resolve(query) {
-                Some(response) => {
-                    Input::Received(connection, [&(response.len() as u16).to_be_bytes(), &response[..]].concat())
-                }
+                Some(response) => Input::Received(
+                    connection,
+                    [&(response.len() as u16).to_be_bytes(), &response[..]].concat(),
+                ),
                 None => Input::Closed(connection),
             });
             written.drain(..length.len() + query.len());
@@ -353,9 +395,12 @@ fn send_to_command(net: &mut SimEndpoint, id: ConnId, key: i16, bytes: &[u8]) {
 
 fn with_help(error: Error) -> String {
     let help = match error {
-        Error::Password(_) => ". Name it with --login USER:PASSWORD, or with `logins` in a scenario",
+        Error::Password(_) => {
+            ". Name it with --login USER:PASSWORD, or with `logins` in a scenario"
+        }
         Error::Tls(_) => {
-            ". If it has its own file of authorities, name that with --ca-file, or `ca-file` in a scenario"
+            ". If it has its own file of authorities, name that with --ca-file, or `ca-file` in a \
+             scenario"
         }
         Error::NotKafka | Error::Required(_) | Error::Mechanism(_) => "",
     };

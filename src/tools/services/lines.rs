@@ -10,10 +10,12 @@ use faultline_runner::programs::Fetched;
 use faultline_runner::programs::value_of;
 
 pub struct Lines {
-    /// The pattern with the shortest `{value}` and with the longest, because a value may contain the text after it.
+    /// The pattern with the shortest `{value}` and with the longest, because a value may contain
+    /// the text after it.
     patterns: [Regex; 2],
     has_offset: bool,
-    /// The fetched records by their offset or else their content, and whether a line has reported each.
+    /// The fetched records by their offset or else their content, and whether a line has reported
+    /// each.
     fetched: BTreeMap<u64, Vec<(Fetched, bool)>>,
     /// The contents of the records in JSON, by their [`words`].
     parsed: BTreeMap<String, BTreeSet<u64>>,
@@ -23,14 +25,21 @@ impl Lines {
     pub fn new(text: &str) -> Lines {
         let shortest = if text.ends_with("{value}") { ".+" } else { ".+?" };
         let patterns = [shortest, ".+"].map(|value| pattern(text, value));
-        Lines { patterns, has_offset: text.contains("{offset}"), fetched: BTreeMap::new(), parsed: BTreeMap::new() }
+        Lines {
+            patterns,
+            has_offset: text.contains("{offset}"),
+            fetched: BTreeMap::new(),
+            parsed: BTreeMap::new(),
+        }
     }
 
     /// Remembers a fetched record, so that a line can name it.
     pub fn keep(&mut self, record: Fetched, payload: &[u8]) {
         let key = if self.has_offset { record.offset.0 as u64 } else { record.content };
         let alike = self.fetched.entry(key).or_default();
-        alike.retain(|(known, _)| (known.partition, known.offset) != (record.partition, record.offset));
+        alike.retain(|(known, _)| {
+            (known.partition, known.offset) != (record.partition, record.offset)
+        });
         alike.push((record, false));
         if !self.has_offset && serde_json::from_slice::<serde::de::IgnoredAny>(payload).is_ok() {
             self.parsed.entry(words(&String::from_utf8_lossy(payload))).or_default().insert(key);
@@ -39,7 +48,8 @@ impl Lines {
 
     /// Of several records that fit, this is the first that no line has reported yet.
     pub fn read(&mut self, line: &str) -> Option<Fetched> {
-        let (key, at) = self.patterns.iter().find_map(|pattern| self.find(&pattern.captures(line)?))?;
+        let (key, at) =
+            self.patterns.iter().find_map(|pattern| self.find(&pattern.captures(line)?))?;
         let (record, is_reported) = &mut self.fetched.get_mut(&key)?[at];
         *is_reported = true;
         Some(*record)
@@ -53,12 +63,21 @@ impl Lines {
                 _ => self.parsed.get(&words(value))?.clone(),
             },
         };
-        let index: Option<i32> = found.name("partition").and_then(|index| index.as_str().parse().ok());
-        let of_key =
-            |key| self.fetched.get(&key).into_iter().flatten().enumerate().map(move |(at, it)| ((key, at), it));
+        let index: Option<i32> =
+            found.name("partition").and_then(|index| index.as_str().parse().ok());
+        let of_key = |key| {
+            self.fetched
+                .get(&key)
+                .into_iter()
+                .flatten()
+                .enumerate()
+                .map(move |(at, it)| ((key, at), it))
+        };
         keys.into_iter()
             .flat_map(of_key)
-            .filter(|(_, (record, _))| index.is_none_or(|index| index == record.partition.partition))
+            .filter(|(_, (record, _))| {
+                index.is_none_or(|index| index == record.partition.partition)
+            })
             .min_by_key(|(_, (_, is_reported))| *is_reported)
             .map(|(place, _)| place)
     }
@@ -73,13 +92,18 @@ fn pattern(text: &str, value: &str) -> Regex {
     Regex::new(&named.replace(r"\{\}", ".*?")).expect("all other text is escaped")
 }
 
-/// The names and values of a structure in their order. Languages print these alike, with different punctuation.
+/// The names and values of a structure in their order. Languages print these alike, with different
+/// punctuation.
 fn words(text: &str) -> String {
-    static ESCAPE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(\\u[[:xdigit:]]{4})+|\\.").expect("it is valid"));
+    static ESCAPE: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(\\u[[:xdigit:]]{4})+|\\.").expect("it is valid"));
     let text = ESCAPE.replace_all(text, |escape: &Captures<'_>| {
-        serde_json::from_str(&format!("\"{}\"", &escape[0])).unwrap_or_else(|_| escape[0][1..].to_owned())
+        serde_json::from_str(&format!("\"{}\"", &escape[0]))
+            .unwrap_or_else(|_| escape[0][1..].to_owned())
     });
-    let words = text.split(|c: char| c.is_whitespace() || "{}[],:=>'\"".contains(c)).filter(|word| !word.is_empty());
+    let words = text
+        .split(|c: char| c.is_whitespace() || "{}[],:=>'\"".contains(c))
+        .filter(|word| !word.is_empty());
     let plain = words.map(|word| match word {
         "True" | "False" => word.to_lowercase(),
         "None" | "nil" => "null".to_owned(),

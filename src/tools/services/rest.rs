@@ -1,4 +1,5 @@
-//! Decides when the services have come to rest after everything was healed. A service never says that it is done.
+//! Decides when the services have come to rest after everything was healed. A service never says
+//! that it is done.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,9 +16,11 @@ use faultline_runner::recorder::RunState;
 
 /// A program that reads nothing gets this time to send its last records.
 const LAST_SENDS: Duration = Duration::from_secs(3);
-/// A service that has read everything must then be idle for this long. Relays and batchers often wait 5 or 10 s.
+/// A service that has read everything must then be idle for this long. Relays and batchers often
+/// wait 5 or 10 s.
 const IDLE: Duration = Duration::from_secs(11);
-/// The longest time without progress. A member that replaces a crashed one waits 45 s, and a send may wait for 60 s.
+/// The longest time without progress. A member that replaces a crashed one waits 45 s, and a send
+/// may wait for 60 s.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// How far a service has come in each partition.
@@ -28,7 +31,8 @@ struct Progress {
     processed: BTreeMap<Name, i64>,
     /// The offset after the last one that was fetched.
     fetched: BTreeMap<Name, i64>,
-    /// The topics that it has begun to read. A repartition topic holds work that the service has left for itself.
+    /// The topics that it has begun to read. A repartition topic holds work that the service has
+    /// left for itself.
     inputs: BTreeSet<&'static str>,
     /// The topics to which it has sent records.
     outputs: BTreeSet<&'static str>,
@@ -43,14 +47,17 @@ struct Progress {
     exited_at: Time,
     /// The number of times that it was run again since its last step forward.
     runs_in_vain: u32,
-    /// The number of its sends that have no result, and the time since which they have waited for any.
+    /// The number of its sends that have no result, and the time since which they have waited for
+    /// any.
     open_sends: (u64, Time),
 }
 
 impl Progress {
     fn apply(&mut self, at: Time, event: &TraceKind) {
         let (open, since) = self.open_sends;
-        if let TraceKind::Sent { .. } | TraceKind::Command(CommandEvent::Worked | CommandEvent::Began { .. }) = event {
+        if let TraceKind::Sent { .. }
+        | TraceKind::Command(CommandEvent::Worked | CommandEvent::Began { .. }) = event
+        {
             self.worked_at = at;
         }
         match event {
@@ -72,11 +79,19 @@ impl Progress {
 
     fn apply_command(&mut self, at: Time, event: &CommandEvent) {
         let (known, offset) = match event {
-            CommandEvent::Committed { partition, offset } => (self.committed.entry(*partition), *offset),
-            CommandEvent::Processed { partition, offset, .. } => (self.processed.entry(*partition), offset + 1),
-            CommandEvent::RunAgain => return (self.launched_at, self.runs_in_vain) = (at, self.runs_in_vain + 1),
+            CommandEvent::Committed { partition, offset } => {
+                (self.committed.entry(*partition), *offset)
+            }
+            CommandEvent::Processed { partition, offset, .. } => {
+                (self.processed.entry(*partition), offset + 1)
+            }
+            CommandEvent::RunAgain => {
+                return (self.launched_at, self.runs_in_vain) = (at, self.runs_in_vain + 1);
+            }
             CommandEvent::Exited { .. } => return self.exited_at = at,
-            CommandEvent::Fetched { partition, last, .. } => (self.fetched.entry(*partition), last + 1),
+            CommandEvent::Fetched { partition, last, .. } => {
+                (self.fetched.entry(*partition), last + 1)
+            }
             CommandEvent::Launched => return self.is_starting = true,
             CommandEvent::Began { partition, .. } => {
                 self.inputs.insert(topic_of(partition.as_str()));
@@ -92,12 +107,14 @@ impl Progress {
 
     /// Whether `offsets` have reached the end of each partition of a topic.
     fn is_at_end(offsets: &BTreeMap<Name, i64>, topic: &str, state: &RunState) -> bool {
-        let is_read = |of: &TopicPartition| *offsets.get(&of.name).unwrap_or(&0) >= state.cluster.readable_end(of).0;
+        let is_read = |of: &TopicPartition| {
+            *offsets.get(&of.name).unwrap_or(&0) >= state.cluster.readable_end(of).0
+        };
         state.cluster.partitions_of(topic).iter().all(is_read)
     }
 
-    /// The time at which a service that has ended runs again. There is none if it has processed or committed all
-    /// records, or if two more runs did not get any further.
+    /// The time at which a service that has ended runs again. There is none if it has processed or
+    /// committed all records, or if two more runs did not get any further.
     fn next_run(&self, service: &Service<'_>, state: &RunState) -> Option<Time> {
         // By this time the group has forgotten the members of all earlier runs.
         const QUIET: Duration = Duration::from_secs(120);
@@ -109,19 +126,25 @@ impl Progress {
     }
 
     fn only_writes(&self, service: &Service<'_>) -> bool {
-        self.inputs.is_empty() && service.command.processed.is_none() && service.command.check.is_none()
+        self.inputs.is_empty()
+            && service.command.processed.is_none()
+            && service.command.check.is_none()
     }
 
-    /// Whether it has nothing left to read, and has had the time for all that follows from its last record.
+    /// Whether it has nothing left to read, and has had the time for all that follows from its last
+    /// record.
     fn is_done(&self, service: &Service<'_>, state: &RunState, now: Time) -> bool {
         let moved_at = self.moved_at.max(self.launched_at);
         let is_stalled = self.open_sends.0 > 0 && now >= self.open_sends.1 + Duration::from_secs(1);
         // Its own changelog is only read to restore a store, and gets no commit.
-        let mut inputs =
-            self.inputs.iter().filter(|topic| !(self.outputs.contains(*topic) && is_changelog_topic(topic)));
+        let mut inputs = self
+            .inputs
+            .iter()
+            .filter(|topic| !(self.outputs.contains(*topic) && is_changelog_topic(topic)));
         let has_read = !self.is_starting
             && inputs.all(|topic| Progress::is_at_end(&self.committed, topic, state))
-            && (service.command.processed.is_none() || Progress::is_at_end(&self.processed, service.topic, state));
+            && (service.command.processed.is_none()
+                || Progress::is_at_end(&self.processed, service.topic, state));
         let is_idle = match self.only_writes(service) {
             true => now >= moved_at + LAST_SENDS,
             false => has_read && now >= moved_at.max(self.worked_at) + IDLE,
@@ -136,13 +159,15 @@ impl Commands {
         self.host(name).is_joining.get() || self.host(name).routes.silent_companion().is_some()
     }
 
-    /// Stops each service when it is done. Those that read nothing end first, so that the others can reach the end of
-    /// their topics. A service that has ended with work left runs again, as a periodic job would.
+    /// Stops each service when it is done. Those that read nothing end first, so that the others
+    /// can reach the end of their topics. A service that has ended with work left runs again, as a
+    /// periodic job would.
     pub(super) async fn await_rest(&self, cluster: &Cluster, variant: &Variant) {
         const SETTLING_MAX: Duration = Duration::from_secs(600);
         let (testbed, began, mut seen) = (&cluster.testbed, cluster.testbed.now(), 0);
         let begin = |service| (service, Progress { moved_at: began, ..Progress::default() });
-        let mut services: Vec<(Service<'_>, Progress)> = variant.services().into_iter().map(begin).collect();
+        let mut services: Vec<(Service<'_>, Progress)> =
+            variant.services().into_iter().map(begin).collect();
         while !services.is_empty() {
             testbed.sleep_until(testbed.now() + Duration::from_secs(1)).await;
             let (again, ended) = {
@@ -156,21 +181,32 @@ impl Commands {
                     }
                 }
                 seen = state.trace.kept().len();
-                let has_ended = |service: &Service<'_>| !service.machines.iter().any(|name| testbed.is_running(name));
-                let is_done = |(service, progress): &(Service<'_>, Progress)| match has_ended(service) {
-                    true => progress.next_run(service, &state).is_none(),
-                    false => {
-                        progress.is_done(service, &state, now)
-                            && !service.machines.iter().any(|name| self.is_waiting(name))
-                    }
+                let has_ended = |service: &Service<'_>| {
+                    !service.machines.iter().any(|name| testbed.is_running(name))
                 };
-                let is_over = services.iter().all(is_done) || state.failure.is_some() || now >= began + SETTLING_MAX;
-                let ended: Vec<_> =
-                    services.extract_if(.., |of| is_over || (of.1.only_writes(&of.0) && is_done(of))).collect();
+                let is_done =
+                    |(service, progress): &(Service<'_>, Progress)| match has_ended(service) {
+                        true => progress.next_run(service, &state).is_none(),
+                        false => {
+                            progress.is_done(service, &state, now)
+                                && !service.machines.iter().any(|name| self.is_waiting(name))
+                        }
+                    };
+                let is_over = services.iter().all(is_done)
+                    || state.failure.is_some()
+                    || now >= began + SETTLING_MAX;
+                let ended: Vec<_> = services
+                    .extract_if(.., |of| is_over || (of.1.only_writes(&of.0) && is_done(of)))
+                    .collect();
                 let is_due = |(service, progress): &&(Service<'_>, Progress)| {
-                    has_ended(service) && progress.next_run(service, &state).is_some_and(|at| at <= now)
+                    has_ended(service)
+                        && progress.next_run(service, &state).is_some_and(|at| at <= now)
                 };
-                let again: Vec<&str> = services.iter().filter(is_due).map(|(service, _)| service.machines[0]).collect();
+                let again: Vec<&str> = services
+                    .iter()
+                    .filter(is_due)
+                    .map(|(service, _)| service.machines[0])
+                    .collect();
                 for name in &again {
                     state.push(now, *name, TraceKind::Command(CommandEvent::RunAgain));
                 }

@@ -1,4 +1,5 @@
-//! The names and addresses that commands see. Every name resolves, so that production settings can stay as they are.
+//! The names and addresses that commands see. Every name resolves, so that production settings can
+//! stay as they are.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -32,13 +33,17 @@ pub enum Route {
 impl Routes {
     pub fn new(brokers: Vec<HostPort>, commands: &BTreeMap<String, Command>) -> Routes {
         let names = brokers.iter().map(|it| &it.host).chain(commands.keys()).cloned().collect();
-        let commands = commands.iter().map(|(name, command)| (Name::of(name), command.clone(), RefCell::default()));
+        let commands = commands
+            .iter()
+            .map(|(name, command)| (Name::of(name), command.clone(), RefCell::default()));
         Routes { brokers, commands: commands.collect(), names: RefCell::new(names) }
     }
 
-    /// The lines of `/etc/hosts` on a machine. They have `kafka`, because not every resolver can ask our name server.
+    /// The lines of `/etc/hosts` on a machine. They have `kafka`, because not every resolver can
+    /// ask our name server.
     pub fn hosts(&self, own: Name) -> Vec<(Ipv4Addr, String)> {
-        let others = self.commands.iter().filter(|(name, ..)| *name != own).map(|(name, ..)| name.as_str());
+        let others =
+            self.commands.iter().filter(|(name, ..)| *name != own).map(|(name, ..)| name.as_str());
         let names = self.brokers.iter().map(|it| it.host.as_str()).chain(others).chain(["kafka"]);
         names.map(|name| (self.address_of(name), name.to_owned())).collect()
     }
@@ -66,13 +71,17 @@ impl Routes {
             .map(|it| it.0)
     }
 
-    /// The name of a machine leads there. On `localhost` and under any other name, the port decides.
+    /// The name of a machine leads there. On `localhost` and under any other name, the port
+    /// decides.
     pub fn route(&self, from: &Command, to: SocketAddrV4) -> Route {
         let (names, port) = (self.names.borrow(), to.port());
         let name = names.get(to.ip().to_bits().wrapping_sub(NAME_SERVER.to_bits() + 1) as usize);
         let named = self.commands.iter().find(|(own, ..)| name.is_some_and(|name| **own == **name));
-        let listening =
-            || self.commands.iter().find(|(_, command, ports)| command != from && ports.borrow().contains(&port));
+        let listening = || {
+            self.commands
+                .iter()
+                .find(|(_, command, ports)| command != from && ports.borrow().contains(&port))
+        };
         if to == SocketAddrV4::new(NAME_SERVER, DNS_PORT) {
             Route::NameServer
         } else if let Some(broker) = self.brokers.iter().find(|it| Some(&it.host) == name) {
@@ -90,19 +99,26 @@ impl Routes {
     fn broker_at(&self, name: Option<&String>, to: SocketAddrV4) -> Option<HostPort> {
         const PORTS: usize = 8;
         let first = self.brokers[0].port;
-        let nth =
-            (to.port() % 10_000).checked_sub(first).map(usize::from).filter(|nth| *nth < PORTS.max(self.brokers.len()));
+        let nth = (to.port() % 10_000)
+            .checked_sub(first)
+            .map(usize::from)
+            .filter(|nth| *nth < PORTS.max(self.brokers.len()));
         match name {
             // Brokers advertise addresses if a fault changes them.
-            None if to.ip().octets()[0] == 10 && to.port() == first => Some(HostPort::new(to.ip().to_string(), first)),
+            None if to.ip().octets()[0] == 10 && to.port() == first => {
+                Some(HostPort::new(to.ip().to_string(), first))
+            }
             _ => {
-                let nth = nth.or(name.filter(|name| name.contains("kafka") && to.port() > first).map(|_| 0))?;
+                let nth = nth.or(name
+                    .filter(|name| name.contains("kafka") && to.port() > first)
+                    .map(|_| 0))?;
                 Some(self.brokers[nth % self.brokers.len()].clone())
             }
         }
     }
 
-    /// The response to a DNS query (RFC 1035). Every name has one IPv4 address, and no other record.
+    /// The response to a DNS query (RFC 1035). Every name has one IPv4 address, and no other
+    /// record.
     pub fn resolve(&self, query: &[u8]) -> Option<Vec<u8>> {
         const HEADER_BYTES: usize = 12;
         let (mut labels, mut at) = (Vec::new(), HEADER_BYTES);
@@ -112,10 +128,14 @@ impl Routes {
         }
         let question = query.get(HEADER_BYTES..at + 5)?;
         let wants_address = question.ends_with(&[0, 1, 0, 1]);
-        // The flags say "an authoritative response without an error". The numbers of records follow.
-        let mut response = [&query[..2], &[0x85, 0x80, 0, 1, 0, wants_address.into(), 0, 0, 0, 0], question].concat();
+        // The flags say "an authoritative response without an error". The numbers of records
+        // follow.
+        let mut response =
+            [&query[..2], &[0x85, 0x80, 0, 1, 0, wants_address.into(), 0, 0, 0, 0], question]
+                .concat();
         if wants_address {
-            // A pointer to the question's name, its type and class, a minute to live, and four bytes.
+            // A pointer to the question's name, its type and class, a minute to live, and four
+            // bytes.
             response.extend([0xc0, HEADER_BYTES as u8, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4]);
             response.extend(self.address_of(&labels.join(".")).octets());
         }

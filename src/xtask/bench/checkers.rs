@@ -1,7 +1,9 @@
 //! Measures how fast the checkers judge a history of a million operations.
 
 use faultline_judge::check::{self, Options, analyze_with};
-use faultline_trace::history::{self, EventType, Function, HistoryConfig, HistoryEvent, MicroOp, Records, Value};
+use faultline_trace::history::{
+    self, EventType, Function, HistoryConfig, HistoryEvent, MicroOp, Records, Value,
+};
 use faultline_world::name::Name;
 
 use super::{Ledger, Row};
@@ -10,8 +12,8 @@ use crate::stopwatch;
 const OPERATIONS: u64 = 1_000_000;
 const PRODUCERS: u64 = 8;
 const KEYS: u64 = 16;
-/// The operations of one round. In each round every consumer polls once, and one send is acknowledged after it was
-/// read.
+/// The operations of one round. In each round every consumer polls once, and one send is
+/// acknowledged after it was read.
 const ROUND: u64 = 40;
 const CONSUMERS: u64 = 4;
 
@@ -27,7 +29,9 @@ pub fn measure(ledger: &mut Ledger) {
 fn rows() -> Vec<Row> {
     let history = healthy_history();
     let operations = history.iter().filter(|event| event.kind != EventType::Invoke).count();
-    let detail = format!("{operations} operations on {KEYS} keys by {PRODUCERS} producers, {CONSUMERS} consumers");
+    let detail = format!(
+        "{operations} operations on {KEYS} keys by {PRODUCERS} producers, {CONSUMERS} consumers"
+    );
     let row = |name: &'static str, work: &mut dyn FnMut()| {
         let clock = stopwatch();
         work();
@@ -35,13 +39,21 @@ fn rows() -> Vec<Row> {
         Row { name, value, unit: "operations / s", detail: detail.clone() }
     };
     let mut lines = Vec::new();
-    history::write(&mut lines, &HistoryConfig::default(), &history).expect("memory takes everything");
+    history::write(&mut lines, &HistoryConfig::default(), &history)
+        .expect("memory takes everything");
     vec![
-        row(PLAIN, &mut || assert!(analyze_with(&history, Options::default()).is_empty(), "it is healthy")),
-        row(WRITE_WRITE, &mut || {
-            assert!(analyze_with(&history, Options { ww_deps: true }).is_empty(), "single sends do not interleave");
+        row(PLAIN, &mut || {
+            assert!(analyze_with(&history, Options::default()).is_empty(), "it is healthy")
         }),
-        row(MEASUREMENTS, &mut || assert!(check::measure(&history).realtime_lag_ms.is_some(), "polls lag")),
+        row(WRITE_WRITE, &mut || {
+            assert!(
+                analyze_with(&history, Options { ww_deps: true }).is_empty(),
+                "single sends do not interleave"
+            );
+        }),
+        row(MEASUREMENTS, &mut || {
+            assert!(check::measure(&history).realtime_lag_ms.is_some(), "polls lag")
+        }),
         row(READ, &mut || {
             let (_, events) = history::read(lines.as_slice()).expect("our own history");
             assert_eq!(events.len(), history.len());
@@ -49,8 +61,8 @@ fn rows() -> Vec<Row> {
     ]
 }
 
-/// Builds a history without anomalies. Producers send one value after another, and consumers see each value at once,
-/// sometimes before its acknowledgement. Every consumer reads its own keys.
+/// Builds a history without anomalies. Producers send one value after another, and consumers see
+/// each value at once, sometimes before its acknowledgement. Every consumer reads its own keys.
 fn healthy_history() -> Vec<HistoryEvent> {
     let mut history = Vec::new();
     let mut add = |process: u64, kind, f, ops: Vec<MicroOp>| {
@@ -80,7 +92,8 @@ fn healthy_history() -> Vec<HistoryEvent> {
         for consumer in 0..CONSUMERS {
             let mut records = Records::new();
             for key in (0..KEYS as usize).filter(|key| *key as u64 % CONSUMERS == consumer) {
-                let new = (read[key]..ends[key]).map(|offset| (Some(offset), value_at(key, offset)));
+                let new =
+                    (read[key]..ends[key]).map(|offset| (Some(offset), value_at(key, offset)));
                 records.insert(keys[key], new.collect());
                 read[key] = ends[key];
             }

@@ -12,10 +12,13 @@ const TENTH: &str = "load, 200,000 records";
 const FULL: &str = "load, 2,000,000 records";
 const MEMORY: &str = "load, memory";
 
-/// The two times are equal if the cost is linear. The peak of memory is that of the process, so these rows come first.
+/// The two times are equal if the cost is linear. The peak of memory is that of the process, so
+/// these rows come first.
 pub fn measure(ledger: &mut Ledger) {
     ledger.measure(&[TENTH], || vec![timed(TENTH, 5_000)]);
-    ledger.measure(&[FULL, MEMORY], || [timed(FULL, 50_000)].into_iter().chain(memory(50_000)).collect());
+    ledger.measure(&[FULL, MEMORY], || {
+        [timed(FULL, 50_000)].into_iter().chain(memory(50_000)).collect()
+    });
 }
 
 const SECONDS: u64 = 40;
@@ -33,7 +36,10 @@ fn timed(name: &'static str, rate: u64) -> Row {
     Kept::of(&report, &outcome, Keep::default()).expect("nothing is written");
     let all = clock.elapsed().as_secs_f64();
     assert_eq!(report.counts.acked, records, "the benchmark's records must be acknowledged");
-    let detail = format!("{records} records: {simulated:.1} s to simulate, {:.1} s to report", all - simulated);
+    let detail = format!(
+        "{records} records: {simulated:.1} s to simulate, {:.1} s to report",
+        all - simulated
+    );
     Row { name, value: all * 1e6 / records as f64, unit: "us / record", detail }
 }
 
@@ -42,6 +48,12 @@ fn memory(rate: u64) -> Option<Row> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     let bytes = peak.split_whitespace().next()?.parse::<f64>().ok()? * 1024.0;
-    let detail = format!("{:.2} GB at the peak, with three simulated copies of each record", bytes / 1e9);
-    Some(Row { name: MEMORY, value: bytes / (rate * SECONDS) as f64, unit: "bytes / record", detail })
+    let detail =
+        format!("{:.2} GB at the peak, with three simulated copies of each record", bytes / 1e9);
+    Some(Row {
+        name: MEMORY,
+        value: bytes / (rate * SECONDS) as f64,
+        unit: "bytes / record",
+        detail,
+    })
 }

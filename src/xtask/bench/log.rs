@@ -1,5 +1,5 @@
-//! Measures appends, recovery and reads on the simulated disk. For comparison, it also copies and checks the same bytes
-//! in plain memory.
+//! Measures appends, recovery and reads on the simulated disk. For comparison, it also copies and
+//! checks the same bytes in plain memory.
 
 use std::cell::OnceCell;
 use std::hint::black_box;
@@ -42,13 +42,21 @@ pub fn rows(batches: usize) -> Vec<Row> {
     drop(memory);
     let OnDisk { file, append, read, recovery } = with_disk(|disk| on_disk(&disk, &batch, batches));
     let total = (BATCH_BYTES * batches) as f64;
-    let row =
-        |name, took: Duration, detail| Row { name, value: total / took.as_secs_f64() / 1e9, unit: "GB / s", detail };
+    let row = |name, took: Duration, detail| Row {
+        name,
+        value: total / took.as_secs_f64() / 1e9,
+        unit: "GB / s",
+        detail,
+    };
     let share = |bare: Duration, took: Duration| {
-        format!("1 KiB batches; {:.0} % of the bare loop", 100.0 * bare.as_secs_f64() / took.as_secs_f64())
+        format!(
+            "1 KiB batches; {:.0} % of the bare loop",
+            100.0 * bare.as_secs_f64() / took.as_secs_f64()
+        )
     };
     let read_share = 100.0 * bare_scan.as_secs_f64() / read.as_secs_f64();
-    let read_detail = format!("1 MiB each, with a CRC-32C over it; {read_share:.0} % of the bare scan");
+    let read_detail =
+        format!("1 MiB each, with a CRC-32C over it; {read_share:.0} % of the bare scan");
     let rows = [
         (bare_append, "1 KiB each, preallocated; the best of 5, as below".to_owned()),
         (file, "1 KiB each, the same bytes".to_owned()),
@@ -60,7 +68,8 @@ pub fn rows(batches: usize) -> Vec<Row> {
     NAMES.into_iter().zip(rows).map(|(name, (took, detail))| row(name, took, detail)).collect()
 }
 
-/// The times on the simulated disk. Each is measured with memory that was used before, as in the bare loops.
+/// The times on the simulated disk. Each is measured with memory that was used before, as in the
+/// bare loops.
 struct OnDisk {
     file: Duration,
     append: Duration,
@@ -90,7 +99,8 @@ fn measured(work: impl FnOnce()) -> Duration {
     clock.elapsed()
 }
 
-/// Returns the shortest of several rounds, because other load on the machine can only slow a round down.
+/// Returns the shortest of several rounds, because other load on the machine can only slow a round
+/// down.
 fn best(mut work: impl FnMut()) -> Duration {
     (0..ROUNDS).map(|_| measured(&mut work)).min().expect("there are rounds")
 }
@@ -127,7 +137,8 @@ fn bare_scan(memory: &[u8]) {
     }
 }
 
-/// Runs `work` on the disk of a simulated machine. The simulation has ended by then, so `work` sees the real clock.
+/// Runs `work` on the disk of a simulated machine. The simulation has ended by then, so `work` sees
+/// the real clock.
 fn with_disk<T: Send>(work: impl FnOnce(Disk) -> T + Send) -> T {
     let on_its_own_thread = || {
         let disk = Simulation::block_on(1, SimConfig::default(), |simulation| async move {
@@ -141,7 +152,9 @@ fn with_disk<T: Send>(work: impl FnOnce(Disk) -> T + Send) -> T {
         });
         work(disk)
     };
-    std::thread::scope(|scope| scope.spawn(on_its_own_thread).join().expect("the disk has no faults"))
+    std::thread::scope(|scope| {
+        scope.spawn(on_its_own_thread).join().expect("the disk has no faults")
+    })
 }
 
 fn append_to_file(disk: &Disk, batch: &Bytes, batches: usize) {
@@ -152,7 +165,13 @@ fn append_to_file(disk: &Disk, batch: &Bytes, batches: usize) {
 }
 
 fn open(disk: &Disk) -> (LogDirectory, Option<Log>) {
-    let opened = LogDirectory::open(disk.clone(), "data", |_| LogConfig::default(), uuid::Uuid::nil, Defects::NONE);
+    let opened = LogDirectory::open(
+        disk.clone(),
+        "data",
+        |_| LogConfig::default(),
+        uuid::Uuid::nil,
+        Defects::NONE,
+    );
     let (directory, logs) = opened.expect("the disk has no faults");
     (directory, logs.into_iter().next().map(|loaded| loaded.log))
 }
@@ -160,7 +179,9 @@ fn open(disk: &Disk) -> (LogDirectory, Option<Log>) {
 fn create_log(disk: &Disk) -> Log {
     let partition = TopicPartition::new("bench", 0);
     let (mut directory, _) = open(disk);
-    directory.create_log(&partition, uuid::Uuid::nil(), LogConfig::default()).expect("the disk has no faults")
+    directory
+        .create_log(&partition, uuid::Uuid::nil(), LogConfig::default())
+        .expect("the disk has no faults")
 }
 
 fn append_to_log(log: &mut Log, batch: &Bytes, batches: usize) {

@@ -26,7 +26,8 @@ use crate::measured;
 /// This takes a few minutes. The figures are wall time on one core, so nothing else should run.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// Only rows whose names contain one of these: `load`, `records/s`, `Python`, `log:`, `checkers`, `fuzz`, `assess`.
+    /// Only rows whose names contain one of these: `load`, `records/s`, `Python`, `log:`,
+    /// `checkers`, `fuzz`, `assess`.
     #[arg(value_name = "NAME")]
     only: Vec<String>,
     /// What to print on stdout.
@@ -62,8 +63,9 @@ struct Measurement {
     bare_loop: f64,
 }
 
-/// Measures an event loop without Kafka, in millions of events a second. Each event allocates a message, hashes it and
-/// schedules the next one. It must never change, because it is the yardstick for figures from different days.
+/// Measures an event loop without Kafka, in millions of events a second. Each event allocates a
+/// message, hashes it and schedules the next one. It must never change, because it is the yardstick
+/// for figures from different days.
 fn bare_loop() -> f64 {
     const EVENTS: u32 = 2_000_000;
     let mut queue: BinaryHeap<Reverse<u64>> = (0..1_000).map(Reverse).collect();
@@ -86,7 +88,9 @@ struct Ledger {
 impl Ledger {
     /// Calls `work`, which measures the rows with these names, if one of them is wanted.
     fn measure(&mut self, names: &[&'static str], work: impl FnOnce() -> Vec<Row>) {
-        let is_wanted = |name: &str| self.only.is_empty() || self.only.iter().any(|part| name.contains(part.as_str()));
+        let is_wanted = |name: &str| {
+            self.only.is_empty() || self.only.iter().any(|part| name.contains(part.as_str()))
+        };
         if names.iter().any(|name| is_wanted(name)) {
             eprintln!("measuring {}", names[0]);
             let (before, rows, after) = (bare_loop(), work(), bare_loop());
@@ -117,23 +121,38 @@ pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     for Measurement { row, bare_loop } in rows {
-        println!("{:<42} {:>10} {:<16} bare loop {bare_loop:>4.1}  {}", row.name, row.rounded(), row.unit, row.detail);
+        println!(
+            "{:<42} {:>10} {:<16} bare loop {bare_loop:>4.1}  {}",
+            row.name,
+            row.rounded(),
+            row.unit,
+            row.detail
+        );
     }
     Ok(())
 }
 
 fn markdown(rows: &[Measurement], commit: &str) -> String {
-    let mut text = format!("\n\nMeasured at commit {commit}.\n\n| What | Figure | Bare loop | Measured with |\n");
+    let mut text = format!(
+        "\n\nMeasured at commit {commit}.\n\n| What | Figure | Bare loop | Measured with |\n"
+    );
     text += "|---|---|---|---|\n";
     for Measurement { row, bare_loop } in rows {
-        text += &format!("| {} | {} {} | {bare_loop:.1} | {} |\n", row.name, row.rounded(), row.unit, row.detail);
+        text += &format!(
+            "| {} | {} {} | {bare_loop:.1} | {} |\n",
+            row.name,
+            row.rounded(),
+            row.unit,
+            row.detail
+        );
     }
     text + "\n"
 }
 
 const PYTHON: &str = "a Python service";
 
-/// The cluster, the tracer and the service take turns, so wall time on an idle machine is their processor time.
+/// The cluster, the tracer and the service take turns, so wall time on an idle machine is their
+/// processor time.
 fn python_row() -> Vec<Row> {
     const SEEDS: u64 = 10;
     let text = include_str!("../../../examples/services/billing.toml");
@@ -144,7 +163,8 @@ fn python_row() -> Vec<Row> {
         "/../../examples/services'"
     );
     let scenario =
-        faultline_scenario::parse("bench", "", &text.replace(r#""billing.py"]"#, command)).expect("it is valid");
+        faultline_scenario::parse("bench", "", &text.replace(r#""billing.py"]"#, command))
+            .expect("it is valid");
     let (clock, mut simulated_ms) = (crate::stopwatch(), 0);
     for outcome in (1..=SEEDS).map(|seed| faultline_runner::run::run_one(&scenario, 0, seed)) {
         if let End::Unfinished(why) | End::Panicked(why) = outcome.end {
@@ -154,16 +174,22 @@ fn python_row() -> Vec<Row> {
         simulated_ms += outcome.ended_at.as_millis();
     }
     let value = simulated_ms as f64 / 1e3 / clock.elapsed().as_secs_f64();
-    let detail = format!("{SEEDS} seeds of the fixed billing.toml, with its cluster; the goal is 30");
+    let detail =
+        format!("{SEEDS} seeds of the fixed billing.toml, with its cluster; the goal is 30");
     vec![Row { name: PYTHON, value, unit: "simulated s / s", detail }]
 }
 
-/// Measures an assessment of nine brokers in three zones. Its cost should follow the classes, and not the topics.
+/// Measures an assessment of nine brokers in three zones. Its cost should follow the classes, and
+/// not the topics.
 fn measure_assess(ledger: &mut Ledger) {
     let topic = |nth: i32| {
-        let replicas =
-            |index: i32| Vec::from_iter((0..1 + nth % 3).map(|at| (nth / 6 + index + at * (1 + nth % 7 / 3)) % 9 + 1));
-        let partition = |replicas: Vec<i32>| Partition::on(replicas.into_iter().map(NodeId::from).collect());
+        let replicas = |index: i32| {
+            Vec::from_iter(
+                (0..1 + nth % 3).map(|at| (nth / 6 + index + at * (1 + nth % 7 / 3)) % 9 + 1),
+            )
+        };
+        let partition =
+            |replicas: Vec<i32>| Partition::on(replicas.into_iter().map(NodeId::from).collect());
         let config = [("min.insync.replicas".to_owned(), (1 + nth % 2).to_string())].into();
         Topic {
             name: format!("topic-{nth}"),
@@ -172,10 +198,12 @@ fn measure_assess(ledger: &mut Ledger) {
             ..Default::default()
         }
     };
-    let node = |id: i32| Node { rack: Some(Known::read((id % 3).to_string())), ..Node::new(id.into()) };
+    let node =
+        |id: i32| Node { rack: Some(Known::read((id % 3).to_string())), ..Node::new(id.into()) };
     for (name, topics) in [("assess, 400 topics", 400), ("assess, 4,000 topics", 4_000)] {
         ledger.measure(&[name], || {
-            let [brokers, controllers] = [1..=9, 10..=12].map(|ids| Known::read(ids.map(node).collect()));
+            let [brokers, controllers] =
+                [1..=9, 10..=12].map(|ids| Known::read(ids.map(node).collect()));
             let cluster = Inventory {
                 kafka: Known::read("4.4".to_owned()),
                 brokers,
@@ -184,15 +212,17 @@ fn measure_assess(ledger: &mut Ledger) {
                 ..Inventory::default()
             };
             let clock = crate::stopwatch();
-            let assessment =
-                Assessment::of(&cluster, 3, faultline_runner::table::IN_TURN).expect("it can be simulated");
-            let detail = format!("9 brokers in 3 zones, {} classes, on one core", assessment.simulated);
+            let assessment = Assessment::of(&cluster, 3, faultline_runner::table::IN_TURN)
+                .expect("it can be simulated");
+            let detail =
+                format!("9 brokers in 3 zones, {} classes, on one core", assessment.simulated);
             vec![Row { name, value: clock.elapsed().as_secs_f64(), unit: "s", detail }]
         });
     }
 }
 
-/// Measures the cost of a seed of each fuzz profile, from generating the scenario to judging the run.
+/// Measures the cost of a seed of each fuzz profile, from generating the scenario to judging the
+/// run.
 fn measure_fuzz(ledger: &mut Ledger) {
     const RUNS: u64 = 300;
     for profile in Profile::ALL {
@@ -200,7 +230,8 @@ fn measure_fuzz(ledger: &mut Ledger) {
         ledger.measure(&[name], || {
             let (campaign, stop) = (Campaign::plain(profile, RUNS), AtomicBool::new(false));
             let tally = campaign::run(&campaign, &Part::whole(1), &stop, |_| (), |_| ());
-            let detail = format!("{RUNS} seeds on one core, from generating the scenario to the verdict");
+            let detail =
+                format!("{RUNS} seeds on one core, from generating the scenario to the verdict");
             vec![Row { name, value: tally.runs_per_second(), unit: "runs / s", detail }]
         });
     }

@@ -17,7 +17,10 @@ pub fn measure(ledger: &mut Ledger) {
     });
     ledger.measure(&[QUIET], || {
         let text = include_str!("../../../benches/week.toml").replace("192h", "1h");
-        vec![speed(QUIET, &timed(&parse("bench", "", &text).expect("the benchmark's scenario is valid")))]
+        vec![speed(
+            QUIET,
+            &timed(&parse("bench", "", &text).expect("the benchmark's scenario is valid")),
+        )]
     });
     ledger.measure(&[LIGHT], || vec![speed(LIGHT, &timed(&cluster_scenario(30_000, 100, 300)))]);
     ledger.measure(&[HEAVY, FRAME_HEAVY], || {
@@ -25,9 +28,13 @@ pub fn measure(ledger: &mut Ledger) {
         vec![speed(HEAVY, &heavy), per_frame(FRAME_HEAVY, &heavy)]
     });
     ledger.measure(&[GROUP], || vec![speed(GROUP, &timed(&group_scenario()))]);
-    ledger.measure(&[LARGE], || vec![speed(LARGE, &timed(&large_scenario(&["orders", "payments"])))]);
+    ledger
+        .measure(&[LARGE], || vec![speed(LARGE, &timed(&large_scenario(&["orders", "payments"])))]);
     ledger.measure(&[TWICE_AS_LARGE], || {
-        vec![speed(TWICE_AS_LARGE, &timed(&large_scenario(&["orders", "payments", "invoices", "refunds"])))]
+        vec![speed(
+            TWICE_AS_LARGE,
+            &timed(&large_scenario(&["orders", "payments", "invoices", "refunds"])),
+        )]
     });
     ledger.measure(&[SMALLEST], || vec![smallest_scenario()]);
 }
@@ -50,8 +57,8 @@ struct Measured {
     events: u64,
 }
 
-/// Returns the fastest of three runs, because other load on the machine can only slow a run down. Each run is dropped
-/// before the next, which then reuses its memory, as in a campaign.
+/// Returns the fastest of three runs, because other load on the machine can only slow a run down.
+/// Each run is dropped before the next, which then reuses its memory, as in a campaign.
 fn timed(scenario: &Scenario) -> Measured {
     let run = || {
         let clock = stopwatch();
@@ -64,7 +71,8 @@ fn timed(scenario: &Scenario) -> Measured {
     (0..3).map(|_| run()).min_by_key(|measured| measured.wall).expect("there are runs")
 }
 
-/// Builds a cluster of three brokers, one partition on all of them, and one producer that does not batch.
+/// Builds a cluster of three brokers, one partition on all of them, and one producer that does not
+/// batch.
 fn cluster_scenario(records: u64, rate: u64, seconds: u64) -> Scenario {
     let text = format!(
         r#"# Benchmark: {records} records at {rate}/s in {seconds} s.
@@ -89,11 +97,14 @@ config = {{ "batch.size" = 0, "linger.ms" = 0 }}
     parse("bench", "", &text).expect("the benchmark's scenario is valid")
 }
 
-/// Builds a group of a hundred members that read one topic of 300 partitions, with Kafka's defaults.
+/// Builds a group of a hundred members that read one topic of 300 partitions, with Kafka's
+/// defaults.
 fn group_scenario() -> Scenario {
-    let mut text = "# Benchmark: 100 members over 300 partitions.\nduration = \"60s\"\n[cluster]\nbrokers = 3\n\
+    let mut text = "# Benchmark: 100 members over 300 partitions.\nduration = \"60s\"\n[cluster]\n\
+        brokers = 3\n\
         [[topic]]\n\
-        name = \"orders\"\npartitions = 300\nreplication-factor = 3\n[[workload]]\nkind = \"produce\"\n\
+        name = \"orders\"\npartitions = 300\nreplication-factor = 3\n[[workload]]\n\
+        kind = \"produce\"\n\
         topic = \"orders\"\n\
         records = 6000\nrate = 100\nacks = \"all\"\n"
         .to_owned();
@@ -108,13 +119,16 @@ fn group_scenario() -> Scenario {
 fn large_scenario(topics: &[&str]) -> Scenario {
     let brokers = 25 * topics.len();
     let mut text = format!(
-        "# Benchmark: {brokers} brokers, 3 controllers.\nduration = \"60s\"\n[cluster]\nbrokers = {brokers}\n\
+        "# Benchmark: {brokers} brokers, 3 controllers.\nduration = \"60s\"\n[cluster]\n\
+        brokers = {brokers}\n\
         controllers = 3\n"
     );
     for topic in topics {
-        text += &format!("[[topic]]\nname = \"{topic}\"\npartitions = 1000\nreplication-factor = 3\n");
+        text +=
+            &format!("[[topic]]\nname = \"{topic}\"\npartitions = 1000\nreplication-factor = 3\n");
         text += &format!(
-            "[[workload]]\nkind = \"produce\"\ntopic = \"{topic}\"\nrecords = 6000\nrate = 100\nacks = \"all\"\n"
+            "[[workload]]\nkind = \"produce\"\ntopic = \"{topic}\"\nrecords = 6000\nrate = 100\n\
+             acks = \"all\"\n"
         );
     }
     parse("bench", "", &text).expect("the benchmark's scenario is valid")
@@ -123,26 +137,43 @@ fn large_scenario(topics: &[&str]) -> Scenario {
 fn speed(name: &'static str, measured: &Measured) -> Row {
     let Measured { simulated_s, frames, events, .. } = measured;
     let wall = measured.wall.as_secs_f64();
-    let detail = format!("{simulated_s:.0} simulated s, {frames} frames, {events} events in {wall:.3} s");
+    let detail =
+        format!("{simulated_s:.0} simulated s, {frames} frames, {events} events in {wall:.3} s");
     Row { name, value: simulated_s / wall, unit: "simulated s / s", detail }
 }
 
 fn per_frame(name: &'static str, measured: &Measured) -> Row {
     let micros = measured.wall.as_secs_f64() * 1e6 / measured.frames as f64;
-    Row { name, value: micros, unit: "us", detail: "wall time of the run / frames delivered".to_owned() }
+    Row {
+        name,
+        value: micros,
+        unit: "us",
+        detail: "wall time of the run / frames delivered".to_owned(),
+    }
 }
 
 /// Measures the lowest cost of a run, with one broker and ten records.
 fn smallest_scenario() -> Row {
     const RUNS: u32 = 200;
-    let text = "# Benchmark: the smallest run.\n[cluster]\nbrokers = 1\n[[topic]]\nname = \"t\"\npartitions = 1\n\
-        replication-factor = 1\n[[workload]]\nkind = \"produce\"\ntopic = \"t\"\nrecords = 10\nrate = 100\n\
+    let text = "# Benchmark: the smallest run.\n[cluster]\nbrokers = 1\n[[topic]]\nname = \"t\"\n\
+        partitions = 1\n\
+        replication-factor = 1\n[[workload]]\nkind = \"produce\"\ntopic = \"t\"\nrecords = 10\n\
+        rate = 100\n\
         acks = \"1\"\n";
     let scenario = parse("bench", "", text).expect("the benchmark's scenario is valid");
     let clock = stopwatch();
     for seed in 0..RUNS {
-        assert_eq!(run_one(&scenario, 0, u64::from(seed)).end, End::Complete, "a benchmark run must complete");
+        assert_eq!(
+            run_one(&scenario, 0, u64::from(seed)).end,
+            End::Complete,
+            "a benchmark run must complete"
+        );
     }
     let value = f64::from(RUNS) / clock.elapsed().as_secs_f64();
-    Row { name: SMALLEST, value, unit: "runs / s", detail: format!("{RUNS} runs, one after another") }
+    Row {
+        name: SMALLEST,
+        value,
+        unit: "runs / s",
+        detail: format!("{RUNS} runs, one after another"),
+    }
 }

@@ -18,8 +18,9 @@ use self::table::{Kept, Search};
 
 /// Measure how long the fuzzer takes to find each known defect. This takes hours.
 ///
-/// Each defect is searched for in several campaigns. The table and the progress (a .jsonl file beside the table) are
-/// saved all the time, so the same command continues a search that was stopped. Delete the .jsonl file to start again.
+/// Each defect is searched for in several campaigns. The table and the progress (a .jsonl file
+/// beside the table) are saved all the time, so the same command continues a search that was
+/// stopped. Delete the .jsonl file to start again.
 #[derive(Args, Debug)]
 pub struct DefectsArgs {
     /// Search only for this defect; may be given several times.
@@ -27,7 +28,10 @@ pub struct DefectsArgs {
     #[arg(value_parser = |name: &str| Defect::named(name).ok_or("`faultline defects` lists them"))]
     defects: Vec<Defect>,
     /// The profile of the fuzzer [default: the one that each defect belongs to]
-    #[arg(long, value_parser = |name: &str| Profile::named(name).ok_or("`faultline fuzz --help` lists them"))]
+    #[arg(
+        long,
+        value_parser = |name: &str| Profile::named(name).ok_or("`faultline fuzz --help` lists them")
+    )]
     profile: Option<Profile>,
     /// The first seed.
     #[arg(long, value_name = "N", default_value_t = 1)]
@@ -37,7 +41,12 @@ pub struct DefectsArgs {
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
     /// The campaigns for each defect.
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 5,
+        value_parser = clap::value_parser!(u64).range(1..)
+    )]
     campaigns: u64,
     /// Runs at the same time.
     #[arg(long, value_name = "N", default_value_t = cores())]
@@ -50,7 +59,8 @@ pub struct DefectsArgs {
 /// Returns whether every campaign found its defect.
 pub fn defects(args: &DefectsArgs) -> anyhow::Result<bool> {
     let &DefectsArgs { profile, seed: first_seed, seeds, campaigns, jobs, .. } = args;
-    let search = Search { profile, first_seed, seeds, campaigns, jobs, shrinking: table::SHRINKING };
+    let search =
+        Search { profile, first_seed, seeds, campaigns, jobs, shrinking: table::SHRINKING };
     let defects = if args.defects.is_empty() { Defect::ALL.to_vec() } else { args.defects.clone() };
     let out = args.out.clone().unwrap_or_else(|| crate::root().join("reports/defects.md"));
     let progress = out.with_extension("jsonl");
@@ -58,8 +68,9 @@ pub fn defects(args: &DefectsArgs) -> anyhow::Result<bool> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         text => text.with_context(|| progress.display().to_string())?,
     };
-    let kept = Kept::parse(&text, &search)
-        .map_err(|(line, error)| anyhow!("{}, line {line}: {error}; delete it to start again", progress.display()))?;
+    let kept = Kept::parse(&text, &search).map_err(|(line, error)| {
+        anyhow!("{}, line {line}: {error}; delete it to start again", progress.display())
+    })?;
     let save = |kept: &Kept| {
         replace(&progress, &kept.to_text())?;
         replace(&out, &table::markdown(&defects, kept, &search, cores()))
@@ -67,7 +78,12 @@ pub fn defects(args: &DefectsArgs) -> anyhow::Result<bool> {
     save(&kept)?;
     let kept = table::search(&defects, &search, kept, &AtomicBool::new(false), |kept, ended| {
         for campaign in ended {
-            eprintln!("{} ({} campaigns are over, after {} seeds)", campaign.line(), kept.ended(), kept.tried());
+            eprintln!(
+                "{} ({} campaigns are over, after {} seeds)",
+                campaign.line(),
+                kept.ended(),
+                kept.tried()
+            );
         }
         save(kept).unwrap_or_else(|error| eprintln!("{error:#}"));
     });
@@ -78,7 +94,8 @@ pub fn defects(args: &DefectsArgs) -> anyhow::Result<bool> {
 
 /// Replaces a file in one step, so that Ctrl-C never leaves half of it.
 fn replace(path: &Path, text: &str) -> anyhow::Result<()> {
-    let (next, place) = (path.with_added_extension("new"), || format!("cannot write {}", path.display()));
+    let (next, place) =
+        (path.with_added_extension("new"), || format!("cannot write {}", path.display()));
     path.parent().map_or(Ok(()), fs::create_dir_all).with_context(place)?;
     fs::write(&next, text).and_then(|()| fs::rename(&next, path)).with_context(place)
 }

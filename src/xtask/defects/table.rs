@@ -1,13 +1,17 @@
-//! Measures how long the fuzzer takes to find each known defect, without knowing a schedule that shows it.
+//! Measures how long the fuzzer takes to find each known defect, without knowing a schedule that
+//! shows it.
 //!
-//! Within a profile, the campaigns with the same number try the same seeds, so they form one [`Sweep`]. Each seed first
-//! runs without defects, which shows the defects that it reaches ([`Trial::asked`]). It then runs again only with
-//! those. Any other defect would give the same run, byte for byte, so it is charged the time of the first run.
+//! Within a profile, the campaigns with the same number try the same seeds, so they form one
+//! [`Sweep`]. Each seed first runs without defects, which shows the defects that it reaches
+//! ([`Trial::asked`]). It then runs again only with those. Any other defect would give the same
+//! run, byte for byte, so it is charged the time of the first run.
 //!
-//! For a defect that is hard to find, variations of the seeds that reach it are tried too ([`hunt`]).
+//! For a defect that is hard to find, variations of the seeds that reach it are tried too
+//! ([`hunt`]).
 //!
-//! Sweeps take turns, one block of seeds at a time and one sweep per core, so easy defects appear in the table early.
-//! Their progress is saved beside the table ([`Kept`]), so a stopped search can continue.
+//! Sweeps take turns, one block of seeds at a time and one sweep per core, so easy defects appear
+//! in the table early. Their progress is saved beside the table ([`Kept`]), so a stopped search can
+//! continue.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
@@ -156,7 +160,8 @@ pub struct Hit {
 impl CampaignResult {
     /// Returns whether this result belongs to a search with these options.
     fn is_of(&self, search: &Search) -> bool {
-        Defect::named(&self.defect).is_some_and(|defect| search.profile_of(defect).name() == self.profile)
+        Defect::named(&self.defect)
+            .is_some_and(|defect| search.profile_of(defect).name() == self.profile)
             && self.first_seed == search.first_seed
             && self.seeds == search.seeds
     }
@@ -166,7 +171,8 @@ impl CampaignResult {
         let CampaignResult { defect, campaign, hit, seeds, .. } = self;
         match hit {
             Some(Hit { seeds, cpu_ms, signature, faults, shrinking_ms, .. }) => format!(
-                "{defect}, campaign {campaign}: {seeds} seeds, {:.1} CPU s, {faults} faults after {:.1} s: {signature}",
+                "{defect}, campaign {campaign}: {seeds} seeds, {:.1} CPU s, {faults} faults after \
+                 {:.1} s: {signature}",
                 seconds(*cpu_ms),
                 seconds(*shrinking_ms)
             ),
@@ -240,14 +246,17 @@ impl Line {
 }
 
 impl Kept {
-    /// Parses a progress file, and drops the lines of an older generator. An error comes with its line number.
+    /// Parses a progress file, and drops the lines of an older generator. An error comes with its
+    /// line number.
     pub fn parse(text: &str, search: &Search) -> Result<Kept, (usize, serde_json::Error)> {
         let mut kept = Kept::default();
         for (number, line) in text.lines().enumerate() {
             match serde_json::from_str(line).map_err(|error| (number + 1, error))? {
                 line if !Line::is_current(&line) => {}
                 Line::Campaign(record) if record.is_of(search) => kept.records.push(record),
-                Line::Sweep(sweep) if sweep.first_seed == search.first_seed => kept.sweeps.push(sweep),
+                Line::Sweep(sweep) if sweep.first_seed == search.first_seed => {
+                    kept.sweeps.push(sweep)
+                }
                 line => kept.others.push(line),
             }
         }
@@ -256,7 +265,9 @@ impl Kept {
 
     pub fn to_text(&self) -> String {
         let records = self.records.iter().cloned().map(Line::Campaign);
-        let lines = records.chain(self.sweeps.iter().cloned().map(Line::Sweep)).chain(self.others.iter().cloned());
+        let lines = records
+            .chain(self.sweeps.iter().cloned().map(Line::Sweep))
+            .chain(self.others.iter().cloned());
         lines.map(|line| serde_json::to_string(&line).expect("plain data") + "\n").collect()
     }
 
@@ -271,21 +282,24 @@ impl Kept {
     }
 
     fn is_known(&self, defect: Defect, campaign: u64) -> bool {
-        self.records.iter().any(|record| record.defect == defect.name() && record.campaign == campaign)
+        self.records
+            .iter()
+            .any(|record| record.defect == defect.name() && record.campaign == campaign)
     }
 
     fn note(&mut self, sweep: &Sweep, records: &[CampaignResult]) {
         self.records.extend_from_slice(records);
         self.records.sort_by(|a, b| (&a.defect, a.campaign).cmp(&(&b.defect, b.campaign)));
-        self.sweeps.retain(|known| (&known.profile, known.campaign) != (&sweep.profile, sweep.campaign));
+        self.sweeps
+            .retain(|known| (&known.profile, known.campaign) != (&sweep.profile, sweep.campaign));
         self.sweeps.push(sweep.clone());
         self.sweeps.sort_by(|a, b| (&a.profile, a.campaign).cmp(&(&b.profile, b.campaign)));
     }
 }
 
-/// Runs the campaigns for `defects` that are not in `kept` yet. It first repeats the seeds that failed without a
-/// defect. `done` receives the progress after that and after each turn, with the campaigns that ended in the turn.
-/// `stop` ends the search early.
+/// Runs the campaigns for `defects` that are not in `kept` yet. It first repeats the seeds that
+/// failed without a defect. `done` receives the progress after that and after each turn, with the
+/// campaigns that ended in the turn. `stop` ends the search early.
 pub fn search(
     defects: &[Defect],
     search: &Search,
@@ -300,7 +314,9 @@ pub fn search(
     let mut sweeps = VecDeque::new();
     for campaign in 0..search.campaigns {
         for profile in Profile::ALL {
-            let is_ours = |defect: &Defect| search.profile_of(*defect) == profile && !kept.is_known(*defect, campaign);
+            let is_ours = |defect: &Defect| {
+                search.profile_of(*defect) == profile && !kept.is_known(*defect, campaign)
+            };
             let open: Vec<Defect> = defects.iter().copied().filter(is_ours).collect();
             if !open.is_empty() {
                 sweeps.push_back(Sweep::new(search, profile, campaign, &open, &kept.sweeps));
@@ -327,10 +343,19 @@ pub fn search(
 }
 
 impl Sweep {
-    /// Continues a sweep of `known` if it covers all `open` defects, and starts a new one otherwise.
-    fn new(search: &Search, profile: Profile, campaign: u64, open: &[Defect], known: &[Sweep]) -> Sweep {
-        let has_all = |sweep: &&Sweep| open.iter().all(|defect| sweep.open.contains_key(defect.name()));
-        let is_same = |sweep: &&Sweep| sweep.profile == profile.name() && sweep.campaign == campaign;
+    /// Continues a sweep of `known` if it covers all `open` defects, and starts a new one
+    /// otherwise.
+    fn new(
+        search: &Search,
+        profile: Profile,
+        campaign: u64,
+        open: &[Defect],
+        known: &[Sweep],
+    ) -> Sweep {
+        let has_all =
+            |sweep: &&Sweep| open.iter().all(|defect| sweep.open.contains_key(defect.name()));
+        let is_same =
+            |sweep: &&Sweep| sweep.profile == profile.name() && sweep.campaign == campaign;
         if let Some(known) = known.iter().filter(is_same).find(has_all) {
             let mut sweep = known.clone();
             sweep.open.retain(|name, _| open.iter().any(|defect| defect.name() == name));
@@ -351,7 +376,9 @@ impl Sweep {
 
     fn try_failing_again(&mut self) {
         let profile = Profile::named(&self.profile).expect("it was made for a profile");
-        let passes = |(seed, _): &mut (u64, String)| Trial::of(profile, Defects::NONE, *seed).failure.is_none();
+        let passes = |(seed, _): &mut (u64, String)| {
+            Trial::of(profile, Defects::NONE, *seed).failure.is_none()
+        };
         self.fixed.extend(self.failing.extract_if(.., passes));
     }
 
@@ -374,10 +401,17 @@ impl Sweep {
     }
 
     fn has_variations(&self) -> bool {
-        self.tried.is_multiple_of(hunt::BLOCK) && self.open.values().any(|tried| !tried.came.is_empty())
+        self.tried.is_multiple_of(hunt::BLOCK)
+            && self.open.values().any(|tried| !tried.came.is_empty())
     }
 
-    fn record(&self, search: &Search, defect: String, asked: u64, hit: Option<Hit>) -> CampaignResult {
+    fn record(
+        &self,
+        search: &Search,
+        defect: String,
+        asked: u64,
+        hit: Option<Hit>,
+    ) -> CampaignResult {
         CampaignResult {
             defect,
             campaign: self.campaign,
@@ -416,7 +450,12 @@ impl Sweep {
     }
 
     /// Runs the variations of a block, for each defect that is still open.
-    fn try_variations(&mut self, search: &Search, profile: Profile, stop: &AtomicBool) -> Vec<CampaignResult> {
+    fn try_variations(
+        &mut self,
+        search: &Search,
+        profile: Profile,
+        stop: &AtomicBool,
+    ) -> Vec<CampaignResult> {
         let mut records = Vec::new();
         for name in self.open.keys().cloned().collect::<Vec<_>>() {
             let mut tried = self.open[&name].clone();
@@ -447,7 +486,8 @@ impl Sweep {
         records
     }
 
-    /// Ends the campaign of a defect if it was found or no seed is left, and keeps it open otherwise.
+    /// Ends the campaign of a defect if it was found or no seed is left, and keeps it open
+    /// otherwise.
     fn settle(
         &mut self,
         search: &Search,
@@ -478,7 +518,8 @@ impl Sweep {
     }
 
     fn note_failing(&mut self, seed: u64, without: &Trial) {
-        self.failing.extend(without.failure.iter().map(|failure| (seed, failure.signature.to_string())));
+        self.failing
+            .extend(without.failure.iter().map(|failure| (seed, failure.signature.to_string())));
     }
 }
 
@@ -500,8 +541,11 @@ pub fn all_found(defects: &[Defect], kept: &Kept, search: &Search) -> bool {
 pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) -> String {
     let Kept { records, sweeps, others: _ } = kept;
     let mut text = String::from("# How long the fuzzer takes to find each known defect\n\n");
-    let profile = search.profile.map_or_else(String::new, |profile| format!(" --profile {}", profile.name()));
-    let ours = || records.iter().filter(|record| defects.iter().any(|defect| defect.name() == record.defect));
+    let profile =
+        search.profile.map_or_else(String::new, |profile| format!(" --profile {}", profile.name()));
+    let ours = || {
+        records.iter().filter(|record| defects.iter().any(|defect| defect.name() == record.defect))
+    };
     let campaigns = search.campaigns;
     let basis = match campaigns {
         1 => "Each figure comes from one campaign".to_owned(),
@@ -510,17 +554,19 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
     let wall_ms: u64 = sweeps.iter().map(|sweep| sweep.wall_ms).sum();
     let _ = writeln!(
         text,
-        "`cargo xtask defects{profile} --campaigns {campaigns} --seed {} --jobs {}`, on {cores} cores; one core alone \
-         would have taken {:.0} minutes. {basis} of at most {} seeds each. A campaign that \
-         found nothing counts as the longest.\n\n\
+        "`cargo xtask defects{profile} --campaigns {campaigns} --seed {} --jobs {}`, on {cores} \
+         cores; one core alone would have taken {:.0} minutes. {basis} of at most {} seeds each. A \
+         campaign that found nothing counts as the longest.\n\n\
          - Each defect is searched for in the profile of its subject.\n\
-         - After {} seeds, variations of the seeds that reached the defect are tried too. They count as seeds.\n\
-         - \"Reached\" counts the seeds in which the code made the defective decision. The others were run once for \
-         all defects.\n\
+         - After {} seeds, variations of the seeds that reached the defect are tried too. They \
+         count as seeds.\n\
+         - \"Reached\" counts the seeds in which the code made the defective decision. The others \
+         were run once for all defects.\n\
          - CPU time is that of the search. Shrinking is wall time.\n\
-         - \"Faults\" are those left after shrinking. A certificate is complete if the run passes without any one of \
-         them.\n\
-         - A run that also fails without the defect does not count. The broken rule is that of the first campaign.\n",
+         - \"Faults\" are those left after shrinking. A certificate is complete if the run passes \
+         without any one of them.\n\
+         - A run that also fails without the defect does not count. The broken rule is that of the \
+         first campaign.\n",
         search.first_seed,
         search.jobs,
         seconds(wall_ms) / 60.0,
@@ -528,7 +574,8 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
         hunt::EASY
     );
     text.push_str(
-        "| Defect | Profile | Found | Seeds | Reached | CPU s | Broken rule | Faults | Shrinking s | Certificates |\n",
+        "| Defect | Profile | Found | Seeds | Reached | CPU s | Broken rule | Faults | Shrinking s \
+         | Certificates |\n",
     );
     text.push_str("|---|---|---|---|---|---|---|---|---|---|\n");
     for defect in defects {
@@ -542,14 +589,16 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
 /// Writes the table of the runs without defects.
 fn runs_without_defects(sweeps: &[Sweep]) -> String {
     let mut text = String::from(
-        "\nWithout any defect, the same seeds:\n\n| Profile | Runs | Failing | Fixed since |\n|---|---|---|---|\n",
+        "\nWithout any defect, the same seeds:\n\n| Profile | Runs | Failing | Fixed since |\n\
+         |---|---|---|---|\n",
     );
     for profile in Profile::ALL {
         let of_profile = || sweeps.iter().filter(move |sweep| sweep.profile == profile.name());
         let runs: u64 = of_profile().map(|sweep| sweep.tried).sum();
         let list = |of: fn(&Sweep) -> &Vec<(u64, String)>| {
             let seeds = of_profile().flat_map(of);
-            let seeds: Vec<String> = seeds.map(|(seed, signature)| format!("{signature} (seed {seed})")).collect();
+            let seeds: Vec<String> =
+                seeds.map(|(seed, signature)| format!("{signature} (seed {seed})")).collect();
             if seeds.is_empty() { "0".to_owned() } else { seeds.join(", ") }
         };
         let (failing, fixed) = (list(|sweep| &sweep.failing), list(|sweep| &sweep.fixed));
@@ -561,7 +610,10 @@ fn runs_without_defects(sweeps: &[Sweep]) -> String {
 /// Lists the goals for shrinking, and says whether each is met.
 fn summary(records: &[&CampaignResult], campaigns: u64) -> String {
     let hits: Vec<&Hit> = records.iter().filter_map(|record| record.hit.as_ref()).collect();
-    let medians = (median(hits.iter().map(|hit| hit.faults)), median(hits.iter().map(|hit| hit.shrinking_ms)));
+    let medians = (
+        median(hits.iter().map(|hit| hit.faults)),
+        median(hits.iter().map(|hit| hit.shrinking_ms)),
+    );
     let (Some(faults), Some(shrinking_ms)) = medians else { return String::new() };
     let holds = |does: bool| if does { "holds" } else { "does not hold" };
     let certified = hits.iter().filter(|hit| hit.is_certified).count();
@@ -574,7 +626,11 @@ fn summary(records: &[&CampaignResult], campaigns: u64) -> String {
         campaigns,
         hits.len()
     );
-    let _ = writeln!(text, "- five faults or fewer after shrinking, in the median: {}, {faults}.", holds(faults <= 5));
+    let _ = writeln!(
+        text,
+        "- five faults or fewer after shrinking, in the median: {}, {faults}.",
+        holds(faults <= 5)
+    );
     let _ = writeln!(
         text,
         "- shrunk in less than 60 s, in the median: {}, {:.1} s (the slowest: {:.1} s).",
@@ -582,23 +638,35 @@ fn summary(records: &[&CampaignResult], campaigns: u64) -> String {
         seconds(shrinking_ms),
         seconds(slowest)
     );
-    let _ =
-        writeln!(text, "- certificates complete: {}, {certified} of {}.", holds(certified == hits.len()), hits.len());
+    let _ = writeln!(
+        text,
+        "- certificates complete: {}, {certified} of {}.",
+        holds(certified == hits.len()),
+        hits.len()
+    );
     text
 }
 
 fn line(defect: Defect, records: &[CampaignResult], search: &Search) -> String {
-    let (name, profile, seeds_max) = (defect.name(), search.profile_of(defect).name(), search.seeds);
+    let (name, profile, seeds_max) =
+        (defect.name(), search.profile_of(defect).name(), search.seeds);
     let hits = hits(defect, records);
     let found: Vec<&Hit> = hits.values().filter_map(|hit| *hit).collect();
     let all = hits.len();
     let own = records.iter().filter(|record| record.defect == defect.name());
-    let asked = median(own.map(|record| record.asked)).map_or_else(String::new, |asked| asked.to_string());
+    let asked =
+        median(own.map(|record| record.asked)).map_or_else(String::new, |asked| asked.to_string());
     let Some(first) = found.first() else {
-        let seeds = if all == 0 { "no campaign is over".to_owned() } else { format!("not within {seeds_max}") };
+        let seeds = if all == 0 {
+            "no campaign is over".to_owned()
+        } else {
+            format!("not within {seeds_max}")
+        };
         return format!("| `{name}` | {profile} | 0 of {all} | {seeds} | {asked} | | | | | |\n");
     };
-    let cost = |of: fn(&Hit) -> u64| median(hits.values().map(|hit| hit.map_or(u64::MAX, of))).unwrap_or(u64::MAX);
+    let cost = |of: fn(&Hit) -> u64| {
+        median(hits.values().map(|hit| hit.map_or(u64::MAX, of))).unwrap_or(u64::MAX)
+    };
     let (seeds, cpu_ms) = (cost(|hit| hit.seeds), cost(|hit| hit.cpu_ms));
     let (seeds, cpu) = match seeds {
         u64::MAX => (format!("not within {seeds_max}"), String::new()),
@@ -608,8 +676,8 @@ fn line(defect: Defect, records: &[CampaignResult], search: &Search) -> String {
     let shrinking = seconds(median(found.iter().map(|hit| hit.shrinking_ms)).unwrap_or(0));
     let certified = found.iter().filter(|hit| hit.is_certified).count();
     format!(
-        "| `{name}` | {profile} | {} of {all} | {seeds} | {asked} | {cpu} | {} | {faults} | {shrinking:.1} | \
-         {certified} of {} |\n",
+        "| `{name}` | {profile} | {} of {all} | {seeds} | {asked} | {cpu} | {} | {faults} | \
+         {shrinking:.1} | {certified} of {} |\n",
         found.len(),
         first.signature,
         found.len()

@@ -12,8 +12,14 @@ use super::table::{self, CampaignResult, Kept, Search};
 fn a_search_for_defects_continues_where_it_stopped() {
     let defects = [Defect::HwFromLeaderLogEnd, Defect::OwnedPartitionsNoGeneration];
     let shrinking = Budget { runs: 1, time: Duration::from_secs(1) };
-    let search =
-        Search { profile: Some(Profile::Replication), first_seed: 1, seeds: 1, campaigns: 5, jobs: 2, shrinking };
+    let search = Search {
+        profile: Some(Profile::Replication),
+        first_seed: 1,
+        seeds: 1,
+        campaigns: 5,
+        jobs: 2,
+        shrinking,
+    };
     let find = |kept: Kept, stop_after: usize| {
         let (stop, turns) = (AtomicBool::new(false), AtomicUsize::new(0));
         let count = |_: &Kept, _: &[CampaignResult]| {
@@ -27,13 +33,17 @@ fn a_search_for_defects_continues_where_it_stopped() {
     let rows = |kept: &Kept| {
         let text = table::markdown(&defects, kept, &search, 2);
         // Rows with measured times differ from run to run.
-        let rows = text.lines().filter(|line| line.starts_with('|') && !line.contains("hw-from-leader"));
+        let rows =
+            text.lines().filter(|line| line.starts_with('|') && !line.contains("hw-from-leader"));
         rows.map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(rows(&resumed), rows(&whole));
     let text = table::markdown(&defects, &whole, &search, 2);
     assert!(!text.contains("| `hw-from-leader-log-end` | replication | 0 of 5 |"), "{text}");
-    assert!(text.contains("| `owned-partitions-no-generation` | replication | 0 of 5 | not within 1 |"), "{text}");
+    assert!(
+        text.contains("| `owned-partitions-no-generation` | replication | 0 of 5 | not within 1 |"),
+        "{text}"
+    );
     assert!(text.contains("| replication | 5 | 0 |"), "{text}");
     let later = Search { first_seed: 2, ..search };
     // What another search has found is not this one's, and not lost.
@@ -41,7 +51,9 @@ fn a_search_for_defects_continues_where_it_stopped() {
     assert_eq!((other.tried(), other.ended()), (0, 0));
     assert_eq!(other.to_text(), whole.to_text());
     assert_eq!(
-        Kept::parse(&whole.to_text().replace("\"generator\":\"", "\"generator\":\"0"), &search).expect("").to_text(),
+        Kept::parse(&whole.to_text().replace("\"generator\":\"", "\"generator\":\"0"), &search)
+            .expect("")
+            .to_text(),
         ""
     );
     assert_eq!(Kept::parse("{}\n{", &search).expect_err("no such line").0, 1);

@@ -1,7 +1,8 @@
-//! `mutated MUTANT SEED...` runs seeds as `faultline fuzz` does. Only the mutated copy compiles this file.
+//! `mutated MUTANT SEED...` runs seeds as `faultline fuzz` does. Only the mutated copy compiles
+//! this file.
 //!
-//! Each run prints a line of JSON: its seed, the mutants that it reached, and its alarm. `MUTANT` is a number or
-//! `none`. With a number, the first alarm ends the program.
+//! Each run prints a line of JSON: its seed, the mutants that it reached, and its alarm. `MUTANT`
+//! is a number or `none`. With a number, the first alarm ends the program.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -16,10 +17,15 @@ fn main() {
     ON.store(mutant.unwrap_or(usize::MAX), Relaxed);
     for first_seed in args.map(|seed| seed.parse().expect("a seed is a number")) {
         let campaign = Campaign { first_seed, ..Campaign::plain(Profile::All, 1) };
-        let tally = campaign::run(&campaign, &Part::whole(1), &AtomicBool::new(false), |_| {}, |_| {});
-        let reached: Vec<usize> = (0..REACHED.len()).filter(|at| REACHED[*at].swap(false, Relaxed)).collect();
+        let tally =
+            campaign::run(&campaign, &Part::whole(1), &AtomicBool::new(false), |_| {}, |_| {});
+        let reached: Vec<usize> =
+            (0..REACHED.len()).filter(|at| REACHED[*at].swap(false, Relaxed)).collect();
         let alarm = tally.found.first().map(|found| found.failure.signature.to_string());
-        println!("{}", serde_json::json!({ "seed": first_seed, "reached": reached, "alarm": alarm }));
+        println!(
+            "{}",
+            serde_json::json!({ "seed": first_seed, "reached": reached, "alarm": alarm })
+        );
         if mutant.is_some() && alarm.is_some() {
             return;
         }

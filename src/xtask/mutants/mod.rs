@@ -1,7 +1,8 @@
 //! `cargo xtask mutants` measures how many wrong decisions the fuzzer notices.
 //!
-//! All mutants of `mutants.toml` go into one copy of the source, behind one switch. A pass without any mutant shows in
-//! which seeds each would change a decision. Each mutant then runs only those seeds, until one raises an alarm.
+//! All mutants of `mutants.toml` go into one copy of the source, behind one switch. A pass without
+//! any mutant shows in which seeds each would change a decision. Each mutant then runs only those
+//! seeds, until one raises an alarm.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -65,14 +66,18 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
     let (clean, alarmed): (Vec<_>, Vec<_>) =
         run(&copy, "none", 1..=*seeds)?.into_iter().partition(|run| run.alarm.is_none());
     for Run { seed, alarm, .. } in alarmed {
-        println!("Seed {seed} is left out, because it fails without a mutant: {}", alarm.unwrap_or_default());
+        println!(
+            "Seed {seed} is left out, because it fails without a mutant: {}",
+            alarm.unwrap_or_default()
+        );
     }
     let (mut rows, mut found, mut has_passed) = (String::new(), 0, true);
     for (number, Mutant { name, missed, .. }) in mutants.iter().enumerate() {
         if !names.is_empty() && !names.contains(name) {
             continue;
         }
-        let reaching = || clean.iter().filter(|run| run.reached.contains(&number)).map(|run| run.seed);
+        let reaching =
+            || clean.iter().filter(|run| run.reached.contains(&number)).map(|run| run.seed);
         let (runs, reached) = (run(&copy, &number.to_string(), reaching())?, reaching().count());
         let result = if let Some(Run { seed, alarm: Some(alarm), .. }) = runs.last() {
             found += 1;
@@ -88,8 +93,9 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
     }
     if names.is_empty() {
         let report = format!(
-            "# Mutants\n\n`cargo xtask mutants` writes this file. The fuzzer finds {found} of {} mutants within \
-             {seeds} seeds.\n\n| Mutant | Seeds that reach it | Of those, tried | Found by seed | Alarm |\n\
+            "# Mutants\n\n`cargo xtask mutants` writes this file. The fuzzer finds {found} of {} \
+             mutants within {seeds} seeds.\n\n| Mutant | Seeds that reach it | Of those, tried | \
+             Found by seed | Alarm |\n\
              |---|---|---|---|---|\n{rows}",
             mutants.len()
         );
@@ -99,13 +105,24 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
 }
 
 fn catalogue() -> Result<Vec<Mutant>> {
-    let document: DocumentMut = fs::read_to_string(root().join("src/xtask/mutants/mutants.toml"))?.parse()?;
+    let document: DocumentMut =
+        fs::read_to_string(root().join("src/xtask/mutants/mutants.toml"))?.parse()?;
     let text = |table: &Table, key| Some(table.get(key)?.as_str()?.to_owned());
-    let edit = |of| Some(Edit { file: text(of, "file")?, text: text(of, "text")?, becomes: text(of, "becomes")? });
+    let edit = |of| {
+        Some(Edit {
+            file: text(of, "file")?,
+            text: text(of, "text")?,
+            becomes: text(of, "becomes")?,
+        })
+    };
     let mut mutants = Vec::new();
     for (name, item) in document.iter() {
-        let edits = item.get("edit").and_then(Item::as_array_of_tables).and_then(|all| all.iter().map(edit).collect());
-        let edits = edits.with_context(|| format!("`{name}` needs edits with `file`, `text` and `becomes`"))?;
+        let edits = item
+            .get("edit")
+            .and_then(Item::as_array_of_tables)
+            .and_then(|all| all.iter().map(edit).collect());
+        let edits = edits
+            .with_context(|| format!("`{name}` needs edits with `file`, `text` and `becomes`"))?;
         mutants.push(Mutant {
             name: name.to_owned(),
             missed: item.as_table().and_then(|of| text(of, "missed")),
@@ -121,7 +138,8 @@ fn mutated_files(mutants: &[Mutant]) -> Result<BTreeMap<&str, String>> {
     let mut files = BTreeMap::from([
         (
             "src/kafka/log/lib.rs",
-            read("src/kafka/log/lib.rs")? + "pub mod switch;\nextern crate self as faultline_log;\n",
+            read("src/kafka/log/lib.rs")?
+                + "pub mod switch;\nextern crate self as faultline_log;\n",
         ),
         ("src/kafka/log/switch.rs", read("src/xtask/mutants/switch.rs")?),
         ("src/lab/mutated/src/main.rs", read("src/xtask/mutants/driver.rs")?),
@@ -130,7 +148,10 @@ fn mutated_files(mutants: &[Mutant]) -> Result<BTreeMap<&str, String>> {
     for (number, Mutant { name, edits, .. }) in mutants.iter().enumerate() {
         for Edit { file, text, becomes } in edits {
             let source = files.entry(file).or_insert(read(file)?);
-            ensure!(source.matches(text).count() == 1, "the text of `{name}` must occur once in {file}: {text}");
+            ensure!(
+                source.matches(text).count() == 1,
+                "the text of `{name}` must occur once in {file}: {text}"
+            );
             ensure!(becomes.contains("MUTANT"), "`{name}` would always be on");
             let switch = format!("faultline_log::switch::is_on({number})");
             *source = source.replace(text, &becomes.replace("MUTANT", &switch).replace('@', text));
@@ -142,9 +163,14 @@ fn mutated_files(mutants: &[Mutant]) -> Result<BTreeMap<&str, String>> {
 fn build(copy: &Path, mutants: &[Mutant]) -> Result<()> {
     let mutated = mutated_files(mutants)?;
     let list = ["ls-files", "--cached", "--others", "--exclude-standard"];
-    let listed = String::from_utf8(Command::new("git").args(list).current_dir(root()).output()?.stdout)?;
-    for file in listed.lines().filter(|file| root().join(file).is_file()).chain(mutated.keys().copied()) {
-        let content = mutated.get(file).map_or_else(|| fs::read(root().join(file)), |text| Ok(text.clone().into()))?;
+    let listed =
+        String::from_utf8(Command::new("git").args(list).current_dir(root()).output()?.stdout)?;
+    for file in
+        listed.lines().filter(|file| root().join(file).is_file()).chain(mutated.keys().copied())
+    {
+        let content = mutated
+            .get(file)
+            .map_or_else(|| fs::read(root().join(file)), |text| Ok(text.clone().into()))?;
         // A file that keeps its time is not compiled again.
         let path = copy.join(file);
         if fs::read(&path).ok().as_ref() != Some(&content) {
@@ -153,15 +179,24 @@ fn build(copy: &Path, mutants: &[Mutant]) -> Result<()> {
         }
     }
     let build = ["build", "--release", "--quiet", "--target-dir", "target", "--bin", "mutated"];
-    ensure!(Command::new("cargo").args(build).current_dir(copy).status()?.success(), "the mutants do not compile");
+    ensure!(
+        Command::new("cargo").args(build).current_dir(copy).status()?.success(),
+        "the mutants do not compile"
+    );
     Ok(())
 }
 
 fn run(copy: &Path, mutant: &str, seeds: impl Iterator<Item = u64>) -> Result<Vec<Run>> {
     let mut driver = Command::new(copy.join("target/release/mutated"));
-    let output = driver.arg(mutant).args(seeds.map(|seed| seed.to_string())).stderr(Stdio::null()).output()?;
+    let output = driver
+        .arg(mutant)
+        .args(seeds.map(|seed| seed.to_string()))
+        .stderr(Stdio::null())
+        .output()?;
     ensure!(output.status.success(), "the runs of mutant {mutant} ended with {}", output.status);
-    Ok(serde_json::Deserializer::from_slice(&output.stdout).into_iter().collect::<Result<_, _>>()?)
+    Ok(serde_json::Deserializer::from_slice(&output.stdout)
+        .into_iter()
+        .collect::<Result<_, _>>()?)
 }
 
 #[cfg(test)]

@@ -16,13 +16,15 @@ pub const MODULE: &str = "target/wasm32-unknown-unknown/web/faultline_teach.wasm
 /// The commands that build the simulator as a WebAssembly module.
 pub const BUILD_MODULE: &str = "\
 rustup target add wasm32-unknown-unknown
-  cargo rustc -p faultline-teach --lib --crate-type cdylib --profile web --target wasm32-unknown-unknown";
+  cargo rustc -p faultline-teach --lib --crate-type cdylib --profile web --target \
+    wasm32-unknown-unknown";
 
 /// Write a web site: the playground, the lessons, and the documents with navigation and search.
 ///
-/// The site consists of files only, so any web server can host it, under any path. Its pages load nothing from
-/// elsewhere. The playground runs the simulator in the visitor's browser. For that it needs a WebAssembly module, which
-/// is built separately. The first run installs mdBook into target/mdbook, unless the right version is on the path.
+/// The site consists of files only, so any web server can host it, under any path. Its pages load
+/// nothing from elsewhere. The playground runs the simulator in the visitor's browser. For that it
+/// needs a WebAssembly module, which is built separately. The first run installs mdBook into
+/// target/mdbook, unless the right version is on the path.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:
@@ -54,8 +56,12 @@ pub fn site(args: &SiteArgs) -> anyhow::Result<()> {
         fs::create_dir_all(path.parent().unwrap_or(book.path())).with_context(place)?;
         fs::write(&path, content).with_context(place)?;
     }
-    let build = Command::new(root().join("src/xtask/site/build")).arg(book.path()).arg(&args.out).status();
-    ensure!(build.context("cannot start src/xtask/site/build")?.success(), "mdBook could not build the site");
+    let build =
+        Command::new(root().join("src/xtask/site/build")).arg(book.path()).arg(&args.out).status();
+    ensure!(
+        build.context("cannot start src/xtask/site/build")?.success(),
+        "mdBook could not build the site"
+    );
     eprintln!("site: {}", args.out.join("index.html").display());
     Ok(())
 }

@@ -28,26 +28,32 @@ impl Site<'_> {
         let (_, contents) = contents.split_once('\n').context("the navigation is empty")?;
         let mut findings = format!("]({FINDINGS})");
         for page in finding_pages()? {
-            let title = read(&page)?.lines().find_map(|line| line.strip_prefix("# ").map(str::to_owned));
+            let title =
+                read(&page)?.lines().find_map(|line| line.strip_prefix("# ").map(str::to_owned));
             let title = title.with_context(|| format!("{page} has no title"))?;
             findings += &format!("\n  - [{title}]({page})");
             pages.insert(page, title);
         }
-        let summary =
-            format!("# Faultline\n\n[Home](index.md){}", contents.replace(&format!("]({FINDINGS})"), &findings));
+        let summary = format!(
+            "# Faultline\n\n[Home](index.md){}",
+            contents.replace(&format!("]({FINDINGS})"), &findings)
+        );
         let sections = &contents[contents.find("\n# ").unwrap_or_default()..];
         let start = self.start(&sections.replace("\n# ", "\n### "))?;
         let mut files = BTreeMap::from([("SUMMARY.md".to_owned(), summary.into_bytes()), start]);
         // The committed reports that documents link to load this script.
         files.insert(PLAYER.to_owned(), read(PLAYER)?.into_bytes());
         for page in pages.keys() {
-            let text = map_links(&read(page)?, |text, target| self.link(page, text, target, &pages, &mut files))?;
+            let text = map_links(&read(page)?, |text, target| {
+                self.link(page, text, target, &pages, &mut files)
+            })?;
             files.insert(page.clone(), text.into_bytes());
         }
         Ok(files.into_iter().collect())
     }
 
-    /// Returns a link of the page `from` as the site has it. A target that is no page is copied into `files`.
+    /// Returns a link of the page `from` as the site has it. A target that is no page is copied
+    /// into `files`.
     fn link(
         &self,
         from: &str,
@@ -68,13 +74,15 @@ impl Site<'_> {
             return Ok(format!("[{title}]({target})"));
         } else if pages.contains_key(&path) || !root().join(&path).is_file() {
             target.to_owned()
-        } else if self.module.is_some() && path.starts_with("scenarios/") && path.ends_with(".toml") {
+        } else if self.module.is_some() && path.starts_with("scenarios/") && path.ends_with(".toml")
+        {
             format!("{top}playground.html{}", playground::address(&read(&path)?))
         } else {
-            // A browser shows a text file, but downloads one whose ending it does not know. mdBook would also turn
-            // every `.md` in a link into `.html`.
+            // A browser shows a text file, but downloads one whose ending it does not know. mdBook
+            // would also turn every `.md` in a link into `.html`.
             let is_shown = [".svg", ".png", ".html"].iter().any(|ending| path.ends_with(ending));
-            let copy = if is_shown { path.clone() } else { format!("{}.txt", path.replace(".md", "")) };
+            let copy =
+                if is_shown { path.clone() } else { format!("{}.txt", path.replace(".md", "")) };
             files.insert(copy.clone(), fs::read(root().join(&path))?);
             // A report loads the picture beside it, to learn whether it was sent on alone.
             if let Some(directory) = path.strip_suffix("/report.html") {
@@ -103,7 +111,10 @@ fn read(path: &str) -> anyhow::Result<String> {
 }
 
 /// Replaces each `[text](target)`. Of a picture inside a link, the picture comes first.
-fn map_links(markdown: &str, mut link: impl FnMut(&str, &str) -> anyhow::Result<String>) -> anyhow::Result<String> {
+fn map_links(
+    markdown: &str,
+    mut link: impl FnMut(&str, &str) -> anyhow::Result<String>,
+) -> anyhow::Result<String> {
     let mut parts = markdown.split("](");
     let mut done = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -144,15 +155,21 @@ mod tests {
         let rewritten = |module, markdown: &str| {
             let site = Site { shipped: Shipped { scenarios: &[] }, module };
             let mut files = BTreeMap::new();
-            let text = map_links(markdown, |text, target| site.link("docs/a.md", text, target, &pages, &mut files));
+            let text = map_links(markdown, |text, target| {
+                site.link("docs/a.md", text, target, &pages, &mut files)
+            });
             (text.unwrap(), files.into_keys().collect::<Vec<_>>())
         };
-        let same = "[a](failures.md#data-loss), [b](#here), [c](https://kafka.apache.org), calls[0](1), a](b";
+        let same = "[a](failures.md#data-loss), [b](#here), [c](https://kafka.apache.org), \
+             calls[0](1), a](b";
         assert_eq!(rewritten(None, same), (same.to_owned(), vec![]));
         assert_eq!(rewritten(None, "[failures.md](failures.md)").0, "[Failures](failures.md)");
 
         let picture = "[![a](../reports/clients/clients.svg)](failures.md)";
-        assert_eq!(rewritten(None, picture), (picture.to_owned(), vec!["reports/clients/clients.svg".to_owned()]));
+        assert_eq!(
+            rewritten(None, picture),
+            (picture.to_owned(), vec!["reports/clients/clients.svg".to_owned()])
+        );
 
         let scenario = "[a](../scenarios/acks/leader-crash.toml)";
         assert!(rewritten(Some(&[]), scenario).0.starts_with("[a](../playground.html#"));

@@ -1,7 +1,7 @@
 //! The sources of `cargo xtask site`: a start page, the documents, the playground and the lessons.
 //!
-//! mdBook turns the Markdown into pages with navigation and search, and copies the other files as they are.
-//! Every address is relative, so that the site works below any path.
+//! mdBook turns the Markdown into pages with navigation and search, and copies the other files as
+//! they are. Every address is relative, so that the site works below any path.
 
 mod command;
 mod documents;
@@ -29,8 +29,8 @@ pub struct Site<'a> {
 /// The path and the content of a file.
 pub type File = (String, Vec<u8>);
 
-/// The name does not end in .gz, because some servers would then make the browser unpack the file, and others would
-/// not.
+/// The name does not end in .gz, because some servers would then make the browser unpack the file,
+/// and others would not.
 const PACKED_MODULE: &str = "simulator.bin";
 
 impl Site<'_> {
@@ -45,7 +45,8 @@ impl Site<'_> {
             }
             files.push((PACKED_MODULE.to_owned(), packed(module)?));
         }
-        let lessons = lesson::shipped(self.shipped).map(|of| Ok((of, Lesson::parse(of.name, of.text)?)));
+        let lessons =
+            lesson::shipped(self.shipped).map(|of| Ok((of, Lesson::parse(of.name, of.text)?)));
         let lessons: Vec<(&ShippedScenario, Lesson)> = lessons.collect::<anyhow::Result<_>>()?;
         for (index, (of, lesson)) in lessons.iter().enumerate() {
             let next = lessons.get(index + 1);
@@ -55,7 +56,9 @@ impl Site<'_> {
                     .last()
                     .map(|(of, lesson)| (format!("{}.html", of.name), lesson.title.clone())),
                 next: next.map(|(of, lesson)| (format!("{}.html", of.name), lesson.title.clone())),
-                playground: self.module.map(|_| format!("../playground.html{}", playground::address(of.text))),
+                playground: self
+                    .module
+                    .map(|_| format!("../playground.html{}", playground::address(of.text))),
                 homework: self.module.and(lesson.homework).map(|of| format!("../{}.html", of.name)),
             };
             let page = lesson.page(&lesson.play()?, Some((index, lessons.len() - 1)), Some(&place));
@@ -78,15 +81,21 @@ impl Site<'_> {
 
     fn playground(&self, name: &str, text: &str) -> anyhow::Result<File> {
         let request = PlayRequest { text: text.to_owned(), edit: None, at: None };
-        let site = playground::Site { module: PACKED_MODULE, navigation: self.navigation("", "playground")? };
+        let site = playground::Site {
+            module: PACKED_MODULE,
+            navigation: self.navigation("", "playground")?,
+        };
         let page = playground::page(name, playground::respond(name, "", &request), Some(&site))?;
         Ok((format!("{name}.html"), page.into_bytes()))
     }
 
-    /// Renders the links to all parts of the site. `root` leads from the page to the top, and `here` is the page's
-    /// part.
+    /// Renders the links to all parts of the site. `root` leads from the page to the top, and
+    /// `here` is the page's part.
     fn navigation(&self, root: &str, here: &str) -> anyhow::Result<String> {
-        render(include_str!("navigation.html"), context! { root, here, has_playground => self.module.is_some() })
+        render(
+            include_str!("navigation.html"),
+            context! { root, here, has_playground => self.module.is_some() },
+        )
     }
 }
 

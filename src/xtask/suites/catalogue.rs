@@ -5,10 +5,11 @@ use super::Suite;
 use crate::site::BUILD_MODULE;
 
 /// The code of the two programs, as pathspecs of git.
-const PROGRAM: &str = "Cargo.toml Cargo.lock .cargo src/kafka src/lab src/tools src/cli src/support/allocator";
+const PROGRAM: &str =
+    "Cargo.toml Cargo.lock .cargo src/kafka src/lab src/tools src/cli src/support/allocator";
 /// The part of that code which decides how `faultline serve` treats a client.
-const SERVER: &str = "Cargo.lock src/kafka src/lab/scenario/faults src/lab/runner/nemesis src/tools/serve \
-    src/tools/cli/serve src/cli/tools src/support/allocator";
+const SERVER: &str = "Cargo.lock src/kafka src/lab/scenario/faults src/lab/runner/nemesis \
+    src/tools/serve src/tools/cli/serve src/cli/tools src/support/allocator";
 
 const CLIENTS: &str = "tests/suites/clients/install";
 const KAFKA: &str = "tests/suites/kafka/kafka install";
@@ -30,7 +31,8 @@ pub const SUITES: &[Suite] = &[
         needs: &["clang"],
         steps: &[
             "rustup target add wasm32-unknown-unknown",
-            "CARGO_INCREMENTAL=0 cargo check --quiet -p faultline-teach --lib --target wasm32-unknown-unknown",
+            "CARGO_INCREMENTAL=0 cargo check --quiet -p faultline-teach --lib --target \
+             wasm32-unknown-unknown",
         ],
     },
     Suite {
@@ -43,7 +45,10 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "pages",
         about: "pages in a real browser",
-        schedule: Rotation(&[PROGRAM, "scenarios reports/durability src/xtask/site tests/suites/pages"]),
+        schedule: Rotation(&[
+            PROGRAM,
+            "scenarios reports/durability src/xtask/site tests/suites/pages",
+        ]),
         needs: &["chromium"],
         steps: &["tests/suites/pages/run $FAULTLINE"],
     },
@@ -68,9 +73,11 @@ pub const SUITES: &[Suite] = &[
         needs: &["node", "npm", "mvn"],
         steps: &[
             CLIENTS,
-            // The sources of the packages have no program, so they run $FAULTLINE. The suite `packages` installs them.
+            // The sources of the packages have no program, so they run $FAULTLINE. The suite
+            // `packages` installs them.
             "PYTHONPATH=$PWD/packages/python \
-             $PYTHON -m pytest -q -p no:cacheprovider -p faultline_sim.pytest_plugin examples/python",
+             $PYTHON -m pytest -q -p no:cacheprovider -p faultline_sim.pytest_plugin \
+             examples/python",
             "npm install --prefix examples/node --silent --no-fund --no-audit --no-package-lock",
             "cd examples/node && node --test",
             "mvn -q install --file packages/java",
@@ -99,7 +106,8 @@ pub const SUITES: &[Suite] = &[
         steps: &[
             CLIENTS,
             "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 \
-             unchanged equal billing shipping transactions old forbidden session hasty timers secure purge avro",
+             unchanged equal billing shipping transactions old forbidden session hasty timers \
+             secure purge avro",
         ],
     },
     Suite {
@@ -110,21 +118,26 @@ pub const SUITES: &[Suite] = &[
         steps: &[
             CLIENTS,
             "examples/streams/build",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 steps postgres streams ledgers",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 calls parsed unstarted blame slow",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 composed handlers",
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 steps \
+             postgres streams ledgers",
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 calls \
+             parsed unstarted blame slow",
+            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 \
+             composed handlers",
         ],
     },
     Suite {
         name: "all-programs",
-        about: "services in four languages and published programs inside the simulation, with 50 seeds",
+        about: "services in four languages and published programs inside the simulation, with 50 \
+             seeds",
         schedule: Rotation(&[PROGRAM, "tests/suites/programs examples/services"]),
         needs: &["go", "node", "npm", "mvn"],
         steps: &[
             CLIENTS,
             KAFKA,
             "examples/services/build",
-            "GOBIN=$PWD/target/published go install github.com/IBM/sarama/tools/kafka-producer-performance@v1.62.0",
+            "GOBIN=$PWD/target/published go install \
+             github.com/IBM/sarama/tools/kafka-producer-performance@v1.62.0",
             "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 50 \
              billing shipping mail receipts payments unchanged equal impatient fuzz published \
              transactions old forbidden session hasty careless",
@@ -196,10 +209,15 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "kafka-assess",
-        about: "faultline assess predicts which topics of Apache Kafka stop with a rack, and its fixes work",
+        about: "faultline assess predicts which topics of Apache Kafka stop with a rack, and its \
+             fixes work",
         schedule: Rotation(&[PROGRAM, "tests/suites/kafka"]),
         needs: &["mvn", "openssl", "python3"],
-        steps: &[KAFKA, "tests/suites/kafka/restart $FAULTLINE", "tests/suites/kafka/assess $FAULTLINE"],
+        steps: &[
+            KAFKA,
+            "tests/suites/kafka/restart $FAULTLINE",
+            "tests/suites/kafka/assess $FAULTLINE",
+        ],
     },
     Suite {
         name: "kafka-scenario",
@@ -208,7 +226,8 @@ pub const SUITES: &[Suite] = &[
         needs: &["mvn"],
         steps: &[
             "$FAULTLINE run leader-power-loss --on kafka --out target/on-kafka",
-            "$FAULTLINE run tests/suites/kafka/java-client.toml --on kafka --java-client --out target/on-kafka",
+            "$FAULTLINE run tests/suites/kafka/java-client.toml --on kafka --java-client --out \
+             target/on-kafka",
         ],
     },
     Suite {
@@ -226,7 +245,8 @@ pub const SUITES: &[Suite] = &[
         steps: &[
             "tests/suites/kafka/mirror/mirror-maker install",
             "$FAULTLINE run tests/suites/kafka/mirror/crash.toml --out target/kafka-mirror/reports",
-            "$FAULTLINE run tests/suites/kafka/mirror/large-records.toml --out target/kafka-mirror/reports",
+            "$FAULTLINE run tests/suites/kafka/mirror/large-records.toml --out \
+             target/kafka-mirror/reports",
             "$XTASK mirror",
         ],
     },
@@ -254,9 +274,10 @@ pub const SUITES: &[Suite] = &[
         schedule: Rotation(&[PROGRAM, "tests/fixtures/old-transactions.toml"]),
         needs: &[],
         steps: &[
-            // The late batch takes about 250 seeds on average, so 600 missed it when the runs changed.
-            "$FAULTLINE fuzz --scenario tests/fixtures/old-transactions.toml --profile replication --seeds 2000 \
-             --no-shrink >target/old-transactions || [ $? = 1 ]",
+            // The late batch takes about 250 seeds on average, so 600 missed it when the runs
+            // changed.
+            "$FAULTLINE fuzz --scenario tests/fixtures/old-transactions.toml --profile replication \
+             --seeds 2000 --no-shrink >target/old-transactions || [ $? = 1 ]",
             "grep -q '^aborted-read' target/old-transactions",
             "grep -q '^unreadable' target/old-transactions",
         ],
@@ -281,7 +302,8 @@ pub const SUITES: &[Suite] = &[
         schedule: EveryChange,
         needs: &[],
         steps: &[
-            "FAULTLINE_SWEEP=1 cargo test --release --quiet --test lab --test cli -- --include-ignored",
+            "FAULTLINE_SWEEP=1 cargo test --release --quiet --test lab --test cli -- \
+             --include-ignored",
             "FAULTLINE_SWEEP=1 cargo test --release --quiet --lib -- every_letter_can_be_written",
         ],
     },
@@ -291,9 +313,11 @@ pub const SUITES: &[Suite] = &[
         schedule: EveryChange,
         needs: &[],
         steps: &[
-            // With these two among the packages, cargo chooses the features of the release build and reuses it.
+            // With these two among the packages, cargo chooses the features of the release build
+            // and reuses it.
             "cargo test --release --quiet --lib -p faultline-tools -p invoices \
-             -p faultline-assess -p faultline-inventory -p faultline-real -p faultline-serve -- --include-ignored",
+             -p faultline-assess -p faultline-inventory -p faultline-real -p faultline-serve -- \
+             --include-ignored",
             "cargo test --release --quiet --bin faultline-tools --bin xtask",
             "FAULTLINE_SWEEP=1 cargo test --release --quiet --test tools",
         ],
@@ -303,14 +327,17 @@ pub const SUITES: &[Suite] = &[
         about: "the sweeps among the tests of single crates",
         schedule: Rotation(&[PROGRAM, "src/support/testkit src/xtask/defects"]),
         needs: &[],
-        steps: &["FAULTLINE_SWEEP=1 cargo test --release --quiet --lib --bin xtask -- --include-ignored"],
+        steps: &[
+            "FAULTLINE_SWEEP=1 cargo test --release --quiet --lib --bin xtask -- --include-ignored",
+        ],
     },
     Suite {
         name: "determinism",
         about: "all scenarios with two seeds, alone and among eight parallel runs",
         schedule: Rotation(&[PROGRAM, "scenarios tests/cli/determinism.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test cli -- --include-ignored determinism::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test cli -- --include-ignored \
+             determinism::"],
     },
     Suite {
         name: "rustdoc",
@@ -321,24 +348,33 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "explanations",
-        about: "the sweeps over explanations, with all scenarios, more seeds and 5,000 planted causes",
-        schedule: Rotation(&[PROGRAM, "scenarios tests/lab/explanations.rs tests/lab/explanations"]),
+        about: "the sweeps over explanations, with all scenarios, more seeds and 5,000 planted \
+            causes",
+        schedule: Rotation(&[
+            PROGRAM,
+            "scenarios tests/lab/explanations.rs tests/lab/explanations",
+        ]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored explanations::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
+             explanations::"],
     },
     Suite {
         name: "experiments",
-        about: "the remedies and causes of all scenarios, checked on other seeds and with irrelevant faults",
+        about: "the remedies and causes of all scenarios, checked on other seeds and with \
+             irrelevant faults",
         schedule: Rotation(&[PROGRAM, "scenarios tests/lab/experiments.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored experiments::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
+             experiments::"],
     },
     Suite {
         name: "explore",
-        about: "the search finds the known losses with its whole alphabet, and its reductions hide none",
+        about: "the search finds the known losses with its whole alphabet, and its reductions hide \
+             none",
         schedule: Rotation(&[PROGRAM, "tests/lab/explore.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored explore::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
+             explore::"],
     },
     Suite {
         name: "durability",
@@ -347,7 +383,8 @@ pub const SUITES: &[Suite] = &[
         needs: &[],
         steps: &[
             "$FAULTLINE durability --deep",
-            "FAULTLINE_BLESS=1 cargo test --release --quiet --test cli -- --include-ignored durability::",
+            "FAULTLINE_BLESS=1 cargo test --release --quiet --test cli -- --include-ignored \
+             durability::",
         ],
     },
     Suite {
@@ -355,24 +392,31 @@ pub const SUITES: &[Suite] = &[
         about: "thousands of runs in which added faults must not excuse a planted defect",
         schedule: Rotation(&[PROGRAM, "scenarios tests/lab/harmless_faults.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored harmless_faults::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
+             harmless_faults::"],
     },
     Suite {
         name: "rejections",
         about: "every error of every request, injected into a run",
         schedule: Rotation(&[PROGRAM, "tests/lab/faults/rejections.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored rejections::"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
+             rejections::"],
     },
     Suite {
         name: "rdkafka",
         about: "the example of such a program on the real rdkafka crate",
-        schedule: Rotation(&[SERVER, "src/library src/library/rdkafka src/library/tokio examples/invoices"]),
-        // It brings Debian's librdkafka. Linking that saves the minutes that the crate's own copy takes to build.
+        schedule: Rotation(&[
+            SERVER,
+            "src/library src/library/rdkafka src/library/tokio examples/invoices",
+        ]),
+        // It brings Debian's librdkafka. Linking that saves the minutes that the crate's own copy
+        // takes to build.
         needs: &["kcat"],
         steps: &["host=$(rustc --print host-tuple); \
-                  RUSTFLAGS= cargo test --quiet --target-dir target/without-madsim -p invoices --test real \
-                  --config \"target.$host.rdkafka.rustc-link-lib=['dylib:+verbatim=librdkafka.so.1']\""],
+                  RUSTFLAGS= cargo test --quiet --target-dir target/without-madsim -p invoices \
+                  --test real --config \
+                  \"target.$host.rdkafka.rustc-link-lib=['dylib:+verbatim=librdkafka.so.1']\""],
     },
     Suite {
         name: "defects",
@@ -397,14 +441,16 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "fresh-clone",
-        about: ".ci/run passes in a fresh clone; measures the costs in the READMEs and docs/internals.md",
+        about: ".ci/run passes in a fresh clone; measures the costs in the READMEs and \
+             docs/internals.md",
         schedule: Rotation(&[PROGRAM, ".ci scenarios tests/lab tests/cli src/xtask"]),
         needs: &[],
         steps: &["$XTASK fresh-clone"],
     },
 ];
 
-/// `cargo xtask dist` is a script, so that the release workflow can call it without building this program first.
+/// `cargo xtask dist` is a script, so that the release workflow can call it without building this
+/// program first.
 pub const DIST: Suite = Suite {
     name: "dist",
     about: "the archive, the wheel, the jar and the npm package",
@@ -420,12 +466,14 @@ pub const COST: Suite = Suite {
     schedule: OnRequest,
     needs: &["valgrind"],
     steps: &[
-        "CARGO_PROFILE_RELEASE_DEBUG=line-tables-only cargo build --release --quiet --bin faultline",
+        "CARGO_PROFILE_RELEASE_DEBUG=line-tables-only cargo build --release --quiet --bin \
+         faultline",
         "benches/cost $FAULTLINE",
     ],
 };
 
-/// `cargo xtask coverage` is a measurement too. Its script says which version of LLVM's tools it needs.
+/// `cargo xtask coverage` is a measurement too. Its script says which version of LLVM's tools it
+/// needs.
 pub const COVERAGE: Suite = Suite {
     name: "coverage",
     about: "the lines that a campaign reaches",

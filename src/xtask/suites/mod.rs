@@ -1,7 +1,7 @@
 //! `cargo xtask test`: the tests that need other programs or the release build.
 //!
-//! `.ci/run` runs the short suites for every change. The long ones take turns: [`passes`] records when each of them
-//! last passed, and `--stale` selects those whose code has changed since.
+//! `.ci/run` runs the short suites for every change. The long ones take turns: [`passes`] records
+//! when each of them last passed, and `--stale` selects those whose code has changed since.
 
 mod catalogue;
 mod passes;
@@ -20,9 +20,9 @@ use crate::{root, stopwatch};
 
 /// Run tests that need other programs or the release build. Without SUITE, list them.
 ///
-/// Missing programs are installed with apt-get, which needs Debian and root. On other systems, install them first.
-/// A suite that fails does not stop the others. A long suite that passes on committed code gets its line in
-/// tests/suites/passes.tsv.
+/// Missing programs are installed with apt-get, which needs Debian and root. On other systems,
+/// install them first. A suite that fails does not stop the others. A long suite that passes on
+/// committed code gets its line in tests/suites/passes.tsv.
 #[derive(Args, Debug)]
 pub struct TestArgs {
     /// The suites to run, in this order.
@@ -31,8 +31,8 @@ pub struct TestArgs {
     /// List the long suites whose code has changed since they last passed, the oldest first.
     #[arg(long)]
     stale: bool,
-    /// Run the oldest stale suites that fit into this time, according to their last pass. One without a pass counts as
-    /// ten minutes, and the build does not count.
+    /// Run the oldest stale suites that fit into this time, according to their last pass. One
+    /// without a pass counts as ten minutes, and the build does not count.
     #[arg(long, value_name = "N", requires = "stale")]
     minutes: Option<u32>,
 }
@@ -53,7 +53,8 @@ pub struct Suite {
 enum Schedule {
     /// `.ci/run` calls it.
     EveryChange,
-    /// It is due when one of these files has changed. Each text has pathspecs of git, separated by spaces.
+    /// It is due when one of these files has changed. Each text has pathspecs of git, separated by
+    /// spaces.
     Rotation(&'static [&'static str]),
     /// It has a command of its own.
     OnRequest,
@@ -77,7 +78,10 @@ pub fn test(args: &TestArgs) -> anyhow::Result<bool> {
     }
     if args.suites.is_empty() {
         for Suite { name, about, schedule, .. } in SUITES {
-            println!("{name:<19}{:<7}{about}", if *schedule == Schedule::EveryChange { "short" } else { "long" });
+            println!(
+                "{name:<19}{:<7}{about}",
+                if *schedule == Schedule::EveryChange { "short" } else { "long" }
+            );
         }
         return Ok(true);
     }
@@ -108,7 +112,8 @@ fn rotate(repository: Repository<'_>, stale: &[Stale<'_>], minutes: u32) -> anyh
 
 fn run_all(repository: Repository<'_>, suites: &[&Suite]) -> anyhow::Result<bool> {
     // A pass counts for the code that the build has read, so that is noted first.
-    let commits: Vec<Option<String>> = suites.iter().map(|suite| passes::tested_commit(repository, suite)).collect();
+    let commits: Vec<Option<String>> =
+        suites.iter().map(|suite| passes::tested_commit(repository, suite)).collect();
     ensure!(shell("cargo build --release --quiet")?, "the release build failed");
     let (mut summary, mut have_all_passed) = (String::new(), true);
     for (suite, commit) in suites.iter().zip(commits) {
@@ -117,10 +122,16 @@ fn run_all(repository: Repository<'_>, suites: &[&Suite]) -> anyhow::Result<bool
         let seconds = clock.elapsed().as_secs();
         let is_due = has_passed && suite.paths().is_some();
         let note = match is_due && !passes::record(repository, suite, commit, seconds)? {
-            true => "  not recorded, because its code is not committed or has changed during the run",
+            true => {
+                "  not recorded, because its code is not committed or has changed during the run"
+            }
             false => "",
         };
-        summary += &format!("\n{:<19}{:<7}{seconds:>5} s{note}", suite.name, if has_passed { "ok" } else { "FAILED" });
+        summary += &format!(
+            "\n{:<19}{:<7}{seconds:>5} s{note}",
+            suite.name,
+            if has_passed { "ok" } else { "FAILED" }
+        );
         have_all_passed &= has_passed;
     }
     println!("{summary}");
@@ -134,14 +145,19 @@ impl Suite {
         Some(paths.iter().flat_map(|paths| paths.split_whitespace()).collect())
     }
 
-    /// Installs missing programs, and runs the steps until one fails. Returns whether all of them have passed.
+    /// Installs missing programs, and runs the steps until one fails. Returns whether all of them
+    /// have passed.
     pub fn run(&self) -> anyhow::Result<bool> {
         println!("\n== {}: {}", self.name, self.about);
         let installations = self.needs.iter().map(|program| {
-            let package = PACKAGES.iter().find(|(name, _)| name == program).map_or(program, |(_, package)| package);
+            let package = PACKAGES
+                .iter()
+                .find(|(name, _)| name == program)
+                .map_or(program, |(_, package)| package);
             format!(
                 "command -v {program} >/dev/null || \
-                 {{ apt-get update -qq; apt-get install -y -qq --no-install-recommends {package} >/dev/null; }}"
+                 {{ apt-get update -qq; apt-get install -y -qq --no-install-recommends {package} \
+                 >/dev/null; }}"
             )
         });
         for step in installations.chain(self.steps.iter().map(|step| (*step).to_owned())) {
@@ -162,10 +178,13 @@ pub fn shell(script: &str) -> anyhow::Result<bool> {
     bash.env("FAULTLINE", root().join("target/release/faultline"));
     bash.env("XTASK", root().join("target/release/xtask"));
     bash.env("PYTHON", "target/clients-venv/bin/python").env("MODULE", MODULE);
-    // `cargo run` describes this crate in variables. A build script that watches them would run again in a nested
-    // build.
+    // `cargo run` describes this crate in variables. A build script that watches them would run
+    // again in a nested build.
     for (name, _) in std::env::vars_os() {
-        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"]
+            .iter()
+            .any(|prefix| name.to_string_lossy().starts_with(prefix))
+        {
             bash.env_remove(name);
         }
     }
@@ -180,7 +199,8 @@ mod tests {
     fn continuous_integration_runs_every_suite_that_is_not_in_the_rotation() {
         let script = std::fs::read_to_string(root().join(".ci/run")).unwrap();
         let steps = script.lines().filter(|line| !line.starts_with('#'));
-        let mut called: Vec<&str> = steps.filter_map(|line| Some(line.split_once("cargo xtask test ")?.1)).collect();
+        let mut called: Vec<&str> =
+            steps.filter_map(|line| Some(line.split_once("cargo xtask test ")?.1)).collect();
         let mut short: Vec<&str> =
             SUITES.iter().filter(|suite| suite.paths().is_none()).map(|suite| suite.name).collect();
         called.sort_unstable();
@@ -199,7 +219,15 @@ mod tests {
     #[test]
     fn a_suite_stops_at_its_first_failing_step() {
         let run = |steps| {
-            Suite { name: "test", about: "", schedule: Schedule::OnRequest, needs: &["bash"], steps }.run().unwrap()
+            Suite {
+                name: "test",
+                about: "",
+                schedule: Schedule::OnRequest,
+                needs: &["bash"],
+                steps,
+            }
+            .run()
+            .unwrap()
         };
         assert!(run(&["test -f Cargo.lock", "[[ $FAULTLINE = /* ]]"]));
         assert!(!run(&["false | true", "true"]));

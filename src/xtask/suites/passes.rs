@@ -11,7 +11,8 @@ use super::Suite;
 use crate::git::Repository;
 
 const FILE: &str = "tests/suites/passes.tsv";
-const HEADER: &str = "# The last pass of each long suite. Only a passing `cargo xtask test SUITE` writes its line.\n\
+const HEADER: &str = "# The last pass of each long suite. Only a passing `cargo xtask test SUITE` \
+    writes its line.\n\
     # suite\tcommit\tseconds\thash of its commands\n";
 
 /// The time that is planned for a suite that has never passed. Most suites take less.
@@ -49,7 +50,9 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Reason::NeverPassed => write!(f, "no pass is recorded"),
-            Reason::UnknownCommit(commit) => write!(f, "passed on {commit}, which this clone does not have"),
+            Reason::UnknownCommit(commit) => {
+                write!(f, "passed on {commit}, which this clone does not have")
+            }
             Reason::CommandsChanged => write!(f, "its commands have changed"),
             Reason::FilesChanged { since, files } => match files.len() - 1 {
                 0 => write!(f, "changed since {since}: {}", files[0]),
@@ -60,7 +63,10 @@ impl fmt::Display for Reason {
 }
 
 /// The stale ones among `suites`, the oldest first. Uncommitted changes count.
-pub fn stale<'a>(repository: Repository<'_>, suites: &'a [Suite]) -> anyhow::Result<Vec<Stale<'a>>> {
+pub fn stale<'a>(
+    repository: Repository<'_>,
+    suites: &'a [Suite],
+) -> anyhow::Result<Vec<Stale<'a>>> {
     let passes = read(repository)?;
     let mut stale = Vec::new();
     for suite in suites {
@@ -94,19 +100,29 @@ pub fn fitting<'a>(stale: &[Stale<'a>], mut seconds_left: u64) -> Vec<&'a Suite>
     chosen
 }
 
-/// The commit that a long suite would test now. `None` if no commit has the present state of its files.
+/// The commit that a long suite would test now. `None` if no commit has the present state of its
+/// files.
 pub fn tested_commit(repository: Repository<'_>, suite: &Suite) -> Option<String> {
     repository.head().ok().filter(|head| is_unchanged(repository, suite, head))
 }
 
-/// Records that a suite has passed on its [`tested_commit`], unless its files have changed. Returns whether it did.
-pub fn record(repository: Repository<'_>, suite: &Suite, commit: Option<String>, seconds: u64) -> anyhow::Result<bool> {
-    let Some(commit) = commit.filter(|commit| is_unchanged(repository, suite, commit)) else { return Ok(false) };
+/// Records that a suite has passed on its [`tested_commit`], unless its files have changed. Returns
+/// whether it did.
+pub fn record(
+    repository: Repository<'_>,
+    suite: &Suite,
+    commit: Option<String>,
+    seconds: u64,
+) -> anyhow::Result<bool> {
+    let Some(commit) = commit.filter(|commit| is_unchanged(repository, suite, commit)) else {
+        return Ok(false);
+    };
     // Suites may run in several terminals at once.
     let lock = fs::File::open(repository.0.join(FILE)).context(FILE)?;
     lock.lock()?;
     let mut passes = read(repository)?;
-    passes.insert(suite.name.to_owned(), Pass { commit, seconds, commands: hash_of_commands(suite) });
+    passes
+        .insert(suite.name.to_owned(), Pass { commit, seconds, commands: hash_of_commands(suite) });
     let mut text = HEADER.to_owned();
     for (name, Pass { commit, seconds, commands }) in passes {
         text += &format!("{name}\t{commit}\t{seconds}\t{commands}\n");
@@ -116,10 +132,13 @@ pub fn record(repository: Repository<'_>, suite: &Suite, commit: Option<String>,
 }
 
 fn is_unchanged(repository: Repository<'_>, suite: &Suite, commit: &str) -> bool {
-    suite.paths().is_some_and(|paths| repository.changed_since(commit, &paths).is_ok_and(|files| files.is_empty()))
+    suite.paths().is_some_and(|paths| {
+        repository.changed_since(commit, &paths).is_ok_and(|files| files.is_empty())
+    })
 }
 
-/// All suites are defined in one file, so a change of that file does not say which of them it affects.
+/// All suites are defined in one file, so a change of that file does not say which of them it
+/// affects.
 fn hash_of_commands(suite: &Suite) -> String {
     format!("{:08x}", xxh3_64(suite.steps.join("\n").as_bytes()) >> 32)
 }
@@ -127,12 +146,22 @@ fn hash_of_commands(suite: &Suite) -> String {
 fn read(repository: Repository<'_>) -> anyhow::Result<BTreeMap<String, Pass>> {
     let text = fs::read_to_string(repository.0.join(FILE)).context(FILE)?;
     let mut passes = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
+    for (number, line) in
+        (1..).zip(text.lines()).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
+    {
         let [name, commit, seconds, commands] = line.split('\t').collect::<Vec<_>>()[..] else {
-            bail!("{FILE}, line {number}: expected a suite, a commit, seconds and a hash, separated by tabs");
+            bail!(
+                "{FILE}, line {number}: expected a suite, a commit, seconds and a hash, separated \
+                 by tabs"
+            );
         };
-        let seconds = seconds.parse().with_context(|| format!("{FILE}, line {number}: `{seconds}` is not a number"))?;
-        passes.insert(name.to_owned(), Pass { commit: commit.to_owned(), seconds, commands: commands.to_owned() });
+        let seconds = seconds
+            .parse()
+            .with_context(|| format!("{FILE}, line {number}: `{seconds}` is not a number"))?;
+        passes.insert(
+            name.to_owned(),
+            Pass { commit: commit.to_owned(), seconds, commands: commands.to_owned() },
+        );
     }
     Ok(passes)
 }
@@ -142,8 +171,13 @@ mod tests {
     use super::super::Schedule;
     use super::*;
 
-    const LOG: Suite =
-        Suite { name: "log", about: "", schedule: Schedule::Rotation(&["src/log-*"]), needs: &[], steps: &["true"] };
+    const LOG: Suite = Suite {
+        name: "log",
+        about: "",
+        schedule: Schedule::Rotation(&["src/log-*"]),
+        needs: &[],
+        steps: &["true"],
+    };
     const ALL: Suite = Suite { name: "all", schedule: Schedule::Rotation(&["src"]), ..LOG };
 
     fn write(repository: Repository<'_>, file: &str, text: &str) {
@@ -155,7 +189,18 @@ mod tests {
     fn commit(repository: Repository<'_>, file: &str, text: &str) {
         write(repository, file, text);
         repository.git(&["add", "."]).unwrap();
-        repository.git(&["-c", "user.name=a", "-c", "user.email=a@b", "commit", "--no-gpg-sign", "-m", file]).unwrap();
+        repository
+            .git(&[
+                "-c",
+                "user.name=a",
+                "-c",
+                "user.email=a@b",
+                "commit",
+                "--no-gpg-sign",
+                "-m",
+                file,
+            ])
+            .unwrap();
     }
 
     fn new(directory: &tempfile::TempDir) -> Repository<'_> {
@@ -170,7 +215,10 @@ mod tests {
     }
 
     fn due(repository: Repository<'_>, seconds: u64) -> Vec<&'static str> {
-        fitting(&stale(repository, &[ALL, LOG]).unwrap(), seconds).iter().map(|suite| suite.name).collect()
+        fitting(&stale(repository, &[ALL, LOG]).unwrap(), seconds)
+            .iter()
+            .map(|suite| suite.name)
+            .collect()
     }
 
     #[test]
@@ -184,7 +232,10 @@ mod tests {
         assert_eq!(due(repository, u64::MAX), ["all"]);
         assert!(pass(repository, &ALL, 10));
         write(repository, "src/log-1/new.rs", "");
-        assert_eq!([110, 109, 99].map(|seconds| due(repository, seconds)), [&["log", "all"][..], &["log"], &["all"]]);
+        assert_eq!(
+            [110, 109, 99].map(|seconds| due(repository, seconds)),
+            [&["log", "all"][..], &["log"], &["all"]]
+        );
     }
 
     #[test]
@@ -209,6 +260,9 @@ mod tests {
             Reason::CommandsChanged
         );
         write(repository, FILE, "all\t0123456789\t1\t0\n");
-        assert_eq!(stale(repository, &[ALL]).unwrap()[0].reason, Reason::UnknownCommit("0123456789".to_owned()));
+        assert_eq!(
+            stale(repository, &[ALL]).unwrap()[0].reason,
+            Reason::UnknownCommit("0123456789".to_owned())
+        );
     }
 }

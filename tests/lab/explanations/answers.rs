@@ -22,10 +22,16 @@ fn the_answer_names_the_true_cause() {
         ("written-late", &[1], "was written late"),
     ];
     super::in_parallel(cases.into_iter(), |(name, root, words)| {
-        let scenario =
-            faultline_scenario::load(Path::new(&format!("tests/lab/explanations/answers/{name}.toml"))).unwrap();
-        let answer = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed)).answer(Language::English);
+        let scenario = faultline_scenario::load(Path::new(&format!(
+            "tests/lab/explanations/answers/{name}.toml"
+        )))
+        .unwrap();
+        let answer = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed))
+            .answer(Language::English);
         assert_eq!(answer.root, root, "{name}");
-        assert!(answer.harm.iter().chain(&answer.cause).any(|text| text.contains(words)), "{name}: {answer:?}");
+        assert!(
+            answer.harm.iter().chain(&answer.cause).any(|text| text.contains(words)),
+            "{name}: {answer:?}"
+        );
     });
 }

@@ -1,4 +1,5 @@
-//! Generates scenarios with one harmful cause among harmless faults and settings, from the parts in `planted.toml`.
+//! Generates scenarios with one harmful cause among harmless faults and settings, from the parts in
+//! `planted.toml`.
 
 use std::sync::LazyLock;
 
@@ -35,33 +36,46 @@ impl Case {
     pub fn of(seed: u64) -> Case {
         let rng = &mut Rng::seed_from_u64(seed);
         let causes = tables(&PARTS, "cause");
-        let all = Vec::from_iter(causes.flat_map(|cause| tables(cause, "faults").map(move |fault| (cause, fault))));
+        let all = Vec::from_iter(
+            causes.flat_map(|cause| tables(cause, "faults").map(move |fault| (cause, fault))),
+        );
         let (cause, fault) = all[seed as usize % all.len()];
         let setup = one_of(cause["setups"].as_array().unwrap(), rng).as_str().unwrap();
         let mut planted = drawn(fault, rng);
         let kind = planted.get("do").and_then(Value::as_str).unwrap_or("no fault").to_owned();
-        let mut faults = Vec::from_iter(tables(cause, "with").map(|fault| (Part::Needed, drawn(fault, rng))));
+        let mut faults =
+            Vec::from_iter(tables(cause, "with").map(|fault| (Part::Needed, drawn(fault, rng))));
         if !planted.is_empty() {
             planted.get_or_insert("at", "4s..5s");
-            let lasts = layers(setup).find_map(|layer| layer.get("lasts")).filter(|_| planted.contains_key("for"));
+            let lasts = layers(setup)
+                .find_map(|layer| layer.get("lasts"))
+                .filter(|_| planted.contains_key("for"));
             planted.extend(lasts.map(|time| ("for", time)));
             faults.push((Part::Planted, planted));
         }
         let has_coordinator = setup.contains("group") || setup.contains("transactions");
         for _ in 0..rng.random_range(1..=3) {
-            let harmless = tables(&PARTS, "harmless").chain(tables(&PARTS, "bystanders").filter(|_| !has_coordinator));
+            let harmless = tables(&PARTS, "harmless")
+                .chain(tables(&PARTS, "bystanders").filter(|_| !has_coordinator));
             // Settings cannot change beside a mirror.
-            let harmless = harmless.filter(|fault| !(setup.contains("mirror") && fault.contains_key("config")));
+            let harmless = harmless
+                .filter(|fault| !(setup.contains("mirror") && fault.contains_key("config")));
             let fault = drawn(one_of(harmless, rng), rng);
             faults.insert(rng.random_range(0..=faults.len()), (Part::Harmless, fault));
         }
-        let faults = faults.into_iter().map(|(part, fault)| (part, section("[[fault]]", &pinned(fault, rng))));
+        let faults = faults
+            .into_iter()
+            .map(|(part, fault)| (part, section("[[fault]]", &pinned(fault, rng))));
         Case { seed, cause: kind, setup, faults: faults.collect(), settings: settings(setup, rng) }
     }
 
     /// The numbers of the faults with this part, from 1.
     pub fn numbers(&self, part: Part) -> Vec<usize> {
-        (1..).zip(&self.faults).filter(|(_, fault)| fault.0 == part).map(|(number, _)| number).collect()
+        (1..)
+            .zip(&self.faults)
+            .filter(|(_, fault)| fault.0 == part)
+            .map(|(number, _)| number)
+            .collect()
     }
 
     /// The setting that is the cause, in a case without a planted fault.
@@ -73,21 +87,29 @@ impl Case {
 
     pub fn text(&self, without: Option<Part>) -> String {
         let Case { seed, cause, setup, settings, faults } = self;
-        let faults: String = faults.iter().filter(|it| Some(it.0) != without).map(|it| it.1.as_str()).collect();
+        let faults: String =
+            faults.iter().filter(|it| Some(it.0) != without).map(|it| it.1.as_str()).collect();
         let planted = self.numbers(Part::Planted);
-        format!("# The cause is {cause} {planted:?}, in the setup `{setup}`.\nseed = {seed}\n{settings}{faults}")
+        format!(
+            "# The cause is {cause} {planted:?}, in the setup `{setup}`.\nseed = {seed}\n\
+             {settings}{faults}"
+        )
     }
 
     pub fn scenario(&self, without: Option<Part>) -> Scenario {
         let text = self.text(without);
-        parse("planted", "", &text).unwrap_or_else(|error| panic!("{}\n{text}", error.render(false, 120)))
+        parse("planted", "", &text)
+            .unwrap_or_else(|error| panic!("{}\n{text}", error.render(false, 120)))
     }
 }
 
 /// The base, and then each setup that is named.
 fn layers(setup: &str) -> impl Iterator<Item = &'static InlineTable> {
     let setups = PARTS["setups"].as_inline_table().unwrap();
-    [&PARTS["base"]].into_iter().chain(setup.split(' ').map(|name| &setups[name])).filter_map(Value::as_inline_table)
+    [&PARTS["base"]]
+        .into_iter()
+        .chain(setup.split(' ').map(|name| &setups[name]))
+        .filter_map(Value::as_inline_table)
 }
 
 fn settings(setup: &str, rng: &mut Rng) -> String {
@@ -105,13 +127,18 @@ fn settings(setup: &str, rng: &mut Rng) -> String {
         ("[[workload]]", "member", "reads"),
     ] {
         text += &section(header, &merged(keys));
-        text += &section(&format!("[{}.config]", header.trim_matches(['[', ']'])), &merged(properties));
+        text +=
+            &section(&format!("[{}.config]", header.trim_matches(['[', ']'])), &merged(properties));
     }
     text + "\n[[topic]]\nname = \"other\"\nreplicas = [[4]]\n"
 }
 
 fn section(header: &str, table: &InlineTable) -> String {
-    if table.is_empty() { String::new() } else { format!("\n{header}\n{}", table.clone().into_table()) }
+    if table.is_empty() {
+        String::new()
+    } else {
+        format!("\n{header}\n{}", table.clone().into_table())
+    }
 }
 
 fn tables<'a>(of: &'a InlineTable, key: &str) -> impl Iterator<Item = &'a InlineTable> + use<'a> {
@@ -131,7 +158,9 @@ fn drawn(table: &InlineTable, rng: &mut Rng) -> InlineTable {
                 let text = one_of(text.value().split('|'), rng);
                 text.parse::<i64>().map_or_else(|_| text.into(), Value::from)
             }
-            Value::Array(values) => values.iter().map(|value| draw(value, rng)).collect::<Array>().into(),
+            Value::Array(values) => {
+                values.iter().map(|value| draw(value, rng)).collect::<Array>().into()
+            }
             _ => value.clone(),
         }
     }

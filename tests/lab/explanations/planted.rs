@@ -1,7 +1,8 @@
 //! The story of a harm must end at the cause that was planted.
 //!
-//! Two more runs establish the truth of each case. The harm must disappear without the planted fault, and must stay
-//! without the harmless ones. `FAULTLINE_CASES` sets the number of cases, and `FAULTLINE_FIRST_CASE` the first seed.
+//! Two more runs establish the truth of each case. The harm must disappear without the planted
+//! fault, and must stay without the harmless ones. `FAULTLINE_CASES` sets the number of cases, and
+//! `FAULTLINE_FIRST_CASE` the first seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -54,14 +55,21 @@ struct Answer {
 
 fn harms() -> impl Iterator<Item = Harm> {
     // An application aborts on purpose, so that has no story.
-    Harm::ALL.into_iter().filter(|harm| *harm != Harm::Aborted).chain([Harm::Deleted]).chain(ACROSS.map(Harm::Across))
+    Harm::ALL
+        .into_iter()
+        .filter(|harm| *harm != Harm::Aborted)
+        .chain([Harm::Deleted])
+        .chain(ACROSS.map(Harm::Across))
 }
 
 fn grade(case: &Case, story: Option<&Explanation>) -> Grade {
     let Some(story) = story else { return Grade::NotKnown };
-    let blames_another = case.numbers(Part::Harmless).iter().any(|fault| story.root.contains(fault));
+    let blames_another =
+        case.numbers(Part::Harmless).iter().any(|fault| story.root.contains(fault));
     let has_planted = case.numbers(Part::Planted).iter().all(|fault| story.root.contains(fault));
-    let names = |setting| story.statements.iter().any(|it| Language::English.sentence(it).contains(setting));
+    let names = |setting| {
+        story.statements.iter().any(|it| Language::English.sentence(it).contains(setting))
+    };
     match story.is_known {
         _ if blames_another || !story.rejected.is_empty() => Grade::Wrong,
         true if has_planted && case.setting().is_none_or(names) => Grade::Right,
@@ -75,13 +83,15 @@ fn contradicts_experiment(report: &RunReport, harm: Harm, story: &Explanation) -
     report.experiments.iter().filter(|experiment| experiment.damage == harm).any(|experiment| {
         let Causes::Sets(sets) = &experiment.causes else { return false };
         let fits = |set: &Vec<Factor>| {
-            set.is_empty() == story.root.is_empty() && story.root.iter().all(|it| set.contains(&Factor::Fault(*it)))
+            set.is_empty() == story.root.is_empty()
+                && story.root.iter().all(|it| set.contains(&Factor::Fault(*it)))
         };
         story.is_known && !sets.iter().any(fits)
     })
 }
 
-/// Grades the story of each harm that the planted cause has done, and saves the case unless that story is right.
+/// Grades the story of each harm that the planted cause has done, and saves the case unless that
+/// story is right.
 fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
     let case = Case::of(seed);
     let scenario = case.scenario(None);
@@ -104,22 +114,33 @@ fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
             && control.as_ref().is_none_or(|control| harm.amount(control) == 0)
     };
     let answer = |harm: Harm| {
-        let story = report.accounts.iter().map(|account| &account.told).find(|story| harm.is_told_by(story.kind));
-        // A report need not tell what it does not list as harm, such as the deletions that retention is there for.
+        let story = report
+            .accounts
+            .iter()
+            .map(|account| &account.told)
+            .find(|story| harm.is_told_by(story.kind));
+        // A report need not tell what it does not list as harm, such as the deletions that
+        // retention is there for.
         if story.is_none() && report.harms.iter().all(|listed| listed.kind != harm) {
             return None;
         }
-        let is_contradicted = story.is_some_and(|story| contradicts_experiment(&report, harm, story));
+        let is_contradicted =
+            story.is_some_and(|story| contradicts_experiment(&report, harm, story));
         let grade = if is_contradicted { Grade::Wrong } else { grade(&case, story) };
         if grade != Grade::Right {
             let told = match story {
                 None => "is missing".to_owned(),
-                Some(story) if !story.rejected.is_empty() => format!("wrongly has {:?}", story.rejected),
-                Some(story) if is_contradicted => format!("ends at {:?}, unlike the experiment", story.root),
+                Some(story) if !story.rejected.is_empty() => {
+                    format!("wrongly has {:?}", story.rejected)
+                }
+                Some(story) if is_contradicted => {
+                    format!("ends at {:?}, unlike the experiment", story.root)
+                }
                 Some(story) => format!("ends at {:?}", story.root),
             };
             let text = case.text(None).replacen('\n', &format!(" The story {told}.\n"), 1);
-            fs::write(folder.join(format!("{grade:?}-{harm}-{seed}.toml").to_lowercase()), text).unwrap();
+            fs::write(folder.join(format!("{grade:?}-{harm}-{seed}.toml").to_lowercase()), text)
+                .unwrap();
         }
         Some(Answer { harm, cause: case.cause.clone(), grade })
     };
@@ -127,7 +148,11 @@ fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
 }
 
 /// Prints the numbers of the three grades for each name, and returns them.
-fn table<'a>(title: &str, all: &'a [Answer], name: fn(&Answer) -> &str) -> BTreeMap<&'a str, [usize; 3]> {
+fn table<'a>(
+    title: &str,
+    all: &'a [Answer],
+    name: fn(&Answer) -> &str,
+) -> BTreeMap<&'a str, [usize; 3]> {
     let mut rows: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
     for answer in all {
         rows.entry(name(answer)).or_default()[answer.grade as usize] += 1;
@@ -141,8 +166,10 @@ fn table<'a>(title: &str, all: &'a [Answer], name: fn(&Answer) -> &str) -> BTree
 
 fn kinds_to_plant() -> BTreeSet<String> {
     let schema = faultline_scenario::schema();
-    let all = schema.pointer("/properties/fault/items/properties/do/enum").unwrap().as_array().unwrap();
-    let kinds = all.iter().filter_map(|kind| kind.as_str()).filter(|kind| !NEVER_PLANTED.contains(kind));
+    let all =
+        schema.pointer("/properties/fault/items/properties/do/enum").unwrap().as_array().unwrap();
+    let kinds =
+        all.iter().filter_map(|kind| kind.as_str()).filter(|kind| !NEVER_PLANTED.contains(kind));
     kinds.chain(["no fault"]).map(str::to_owned).collect()
 }
 
@@ -162,14 +189,26 @@ fn a_story_ends_at_the_planted_cause() {
     fs::create_dir_all(&folder).unwrap();
     let (mut seeds, mut all) = (number("FAULTLINE_FIRST_CASE").unwrap_or(1) as u64.., Vec::new());
     while all.len() < wanted {
-        all.extend(in_parallel(seeds.by_ref().take(50), |seed| answers(seed, &folder)).into_iter().flatten());
+        all.extend(
+            in_parallel(seeds.by_ref().take(50), |seed| answers(seed, &folder))
+                .into_iter()
+                .flatten(),
+        );
     }
-    let (by_cause, by_harm) = (table("cause", &all, |it| &it.cause), table("harm", &all, |it| it.harm.name()));
+    let (by_cause, by_harm) =
+        (table("cause", &all, |it| &it.cause), table("harm", &all, |it| it.harm.name()));
     let [right, _, wrong] = table(&format!("seeds below {}", seeds.start), &all, |_| "all")["all"];
-    assert!(wrong == 0 && right * 100 >= all.len() * 95, "the cases that are not right are in {}", folder.display());
+    assert!(
+        wrong == 0 && right * 100 >= all.len() * 95,
+        "the cases that are not right are in {}",
+        folder.display()
+    );
     if wanted >= 5_000 {
         assert_eq!(by_harm.len(), harms().count(), "a kind of harm was never done");
-        let idle = kinds_to_plant().into_iter().filter(|kind| !by_cause.contains_key(kind.as_str())).join(", ");
+        let idle = kinds_to_plant()
+            .into_iter()
+            .filter(|kind| !by_cause.contains_key(kind.as_str()))
+            .join(", ");
         assert_eq!(idle, "", "these faults never did harm");
     }
 }

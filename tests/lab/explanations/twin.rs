@@ -1,8 +1,9 @@
 //! The verifier objects when a field of a statement is changed.
 //!
-//! A value that the run does not have must always be rejected. A near value can make another true statement: the next
-//! record may be in the same batch, and a shorter silence is a silence too. [`MAY_STAY_TRUE`] lists those fields, and
-//! all others must reject every change. The role is no claim about the run, so it is not changed.
+//! A value that the run does not have must always be rejected. A near value can make another true
+//! statement: the next record may be in the same batch, and a shorter silence is a silence too.
+//! [`MAY_STAY_TRUE`] lists those fields, and all others must reject every change. The role is no
+//! claim about the run, so it is not changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +28,8 @@ const UNCHECKED: [&str; 2] = ["rule", "unknown"];
 /// Experiments are about other runs, so no story has these kinds.
 const UNCOVERED: [&str; 4] = ["recurs", "needed", "remedy", "no-remedy"];
 
-/// The fields of each kind in which a near value can be true as well. Each must still reject some near values.
+/// The fields of each kind in which a near value can be true as well. Each must still reject some
+/// near values.
 const MAY_STAY_TRUE: &[(&str, &str)] = &[
     // A batch has several records, and neighbours share their fate.
     ("attempted", "record"),
@@ -44,7 +46,8 @@ const MAY_STAY_TRUE: &[(&str, &str)] = &[
     // These hold for a while, so they hold at other events too.
     ("held", "event offset epoch"),
     ("not-committed", "event offset"),
-    // A period can move where nothing happens, and one outage can hit several partitions and clients alike.
+    // A period can move where nothing happens, and one outage can hit several partitions and
+    // clients alike.
     ("no-acks", "from_ms until_ms partition"),
     ("pace", "from_ms until_ms group"),
     ("waited", "client partition from_ms until_ms"),
@@ -79,7 +82,9 @@ fn far(value: &Value) -> Vec<Value> {
     match value {
         Value::Number(number) => vec![json!(number.as_i64().unwrap() + 1_000_000_007)],
         Value::String(text) => vec![json!(format!("{text}x"))],
-        Value::Array(items) => [json!(99), json!("x")].map(|more| json!([&items[..], &[more]].concat())).into(),
+        Value::Array(items) => {
+            [json!(99), json!("x")].map(|more| json!([&items[..], &[more]].concat())).into()
+        }
         _ => vec![json!(1_000_000_007), json!("x")],
     }
 }
@@ -87,22 +92,33 @@ fn far(value: &Value) -> Vec<Value> {
 /// The neighbours of a value, and the values that this field has in other statements.
 fn near(value: &Value, others: &[Value]) -> Vec<Value> {
     let mut near = match value {
-        Value::Number(number) => [-1, 1, 1_000].map(|step| json!(number.as_i64().unwrap() + step)).into(),
+        Value::Number(number) => {
+            [-1, 1, 1_000].map(|step| json!(number.as_i64().unwrap() + step)).into()
+        }
         Value::Bool(is) => vec![json!(!is)],
         Value::Array(items) if !items.is_empty() => vec![json!(items[1..])],
         _ => Vec::new(),
     };
     // Lists are sets, so another order is no change.
-    let items = |list: &Value| list.as_array().map(|items| BTreeSet::from_iter(items.iter().map(Value::to_string)));
-    near.extend(others.iter().filter(|other| !value.is_array() || items(other) != items(value)).cloned());
+    let items = |list: &Value| {
+        list.as_array().map(|items| BTreeSet::from_iter(items.iter().map(Value::to_string)))
+    };
+    near.extend(
+        others.iter().filter(|other| !value.is_array() || items(other) != items(value)).cloned(),
+    );
     near.push(Value::Null);
     near
 }
 
 fn fields(statement: &Statement) -> Vec<(Field, Value)> {
-    let (kind, Value::Object(all)) = (<&str>::from(&statement.fact), json!(statement)) else { unreachable!() };
+    let (kind, Value::Object(all)) = (<&str>::from(&statement.fact), json!(statement)) else {
+        unreachable!()
+    };
     let is_claim = |name: &str| !UNCHECKED.contains(&kind) && name != "role" && name != "kind";
-    all.into_iter().filter(|(name, _)| is_claim(name)).map(|(name, value)| ((kind.to_owned(), name), value)).collect()
+    all.into_iter()
+        .filter(|(name, _)| is_claim(name))
+        .map(|(name, value)| ((kind.to_owned(), name), value))
+        .collect()
 }
 
 /// Returns `None` if the field's type has no such value, or if nothing changes.
@@ -113,20 +129,30 @@ fn changed(statement: &Statement, field: &str, value: Value) -> Option<Statement
 }
 
 fn scenarios() -> Vec<Scenario> {
-    let shipped = shipped().into_iter().filter(|scenario| SHIPPED.contains(&scenario.name.as_str()));
+    let shipped =
+        shipped().into_iter().filter(|scenario| SHIPPED.contains(&scenario.name.as_str()));
     // Only these setups have a topic that cannot be created, a saturated link, and a late poll.
     let with = |setup| (1..).map(Case::of).filter(move |it| it.setup.contains(setup)).take(8);
     let rare = ["few-brokers", "narrow", "overdue"].into_iter().flat_map(with);
     shipped.chain(rare.chain((1..=200).map(Case::of)).map(|case| case.scenario(None))).collect()
 }
 
-/// A user's program needs a process of its own, so this adds one of its events to a run. Returns the statement of it.
+/// A user's program needs a process of its own, so this adds one of its events to a run. Returns
+/// the statement of it.
 fn add_program(outcome: &mut RunOutcome) -> Statement {
     let (at, machine, partition) = (outcome.ended_at, "app".into(), "orders-0".into());
     let what = TraceKind::Command(CommandEvent::Fetched { partition, first: 7, last: 8 });
-    let events =
-        Vec::from_iter(outcome.all_events().iter().cloned().chain([TraceEvent { at, machine, what, because: None }]));
-    let anchor = Some(Anchor { event: events.len(), ns: at.since(outcome.started_at).as_nanos() as u64, machine });
+    let events = Vec::from_iter(outcome.all_events().iter().cloned().chain([TraceEvent {
+        at,
+        machine,
+        what,
+        because: None,
+    }]));
+    let anchor = Some(Anchor {
+        event: events.len(),
+        ns: at.since(outcome.started_at).as_nanos() as u64,
+        machine,
+    });
     outcome.trace = Arc::new(events.into());
     Statement {
         fact: Fact::Program { act: Act::Fetched, partition: Some(partition), number: Some(7) },
@@ -139,7 +165,9 @@ fn add_program(outcome: &mut RunOutcome) -> Statement {
 #[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
 fn the_verifier_objects_to_a_change_of_any_field() {
     let scenarios = scenarios();
-    let variants = scenarios.iter().flat_map(|scenario| (0..scenario.variants.len()).map(move |at| (scenario, at)));
+    let variants = scenarios
+        .iter()
+        .flat_map(|scenario| (0..scenario.variants.len()).map(move |at| (scenario, at)));
     let mut runs = in_parallel(variants, |(scenario, at)| {
         let (variant, outcome) = (&scenario.variants[at], run_one(scenario, at, scenario.seed));
         let stories = explain(variant, &outcome, &Wanted::First).unwrap();
@@ -153,7 +181,10 @@ fn the_verifier_objects_to_a_change_of_any_field() {
         let known = values.entry(field).or_default();
         known.extend((known.len() < 6 && !known.contains(&value)).then_some(value));
     }
-    values.insert(("program".into(), "act".into()), Act::VARIANTS.iter().map(|act| json!(act)).collect());
+    values.insert(
+        ("program".into(), "act".into()),
+        Act::VARIANTS.iter().map(|act| json!(act)).collect(),
+    );
     let (mut missed, mut objected) = (BTreeMap::new(), BTreeSet::new());
     for (variant, outcome, statements) in &runs {
         let trace = outcome.all_events();
@@ -161,11 +192,16 @@ fn the_verifier_objects_to_a_change_of_any_field() {
         let mut kinds = BTreeSet::new();
         for statement in statements.iter().filter(|it| kinds.insert(<&str>::from(&it.fact))) {
             assert!(verifier.holds(statement), "{statement:?}");
-            let anchor = statements.iter().find_map(|other| other.anchor).filter(|_| statement.anchor.is_none());
+            let anchor = statements
+                .iter()
+                .find_map(|other| other.anchor)
+                .filter(|_| statement.anchor.is_none());
             let moved = Statement { anchor, ..statement.clone() };
             assert!(moved == *statement || !verifier.holds(&moved), "{moved:?}");
             for (field, value) in fields(statement) {
-                let mutants = |all: Vec<Value>| all.into_iter().filter_map(|value| changed(statement, &field.1, value));
+                let mutants = |all: Vec<Value>| {
+                    all.into_iter().filter_map(|value| changed(statement, &field.1, value))
+                };
                 for mutant in mutants(far(&value)) {
                     assert!(!verifier.holds(&mutant), "{statement:?} became {mutant:?}");
                 }
@@ -173,20 +209,26 @@ fn the_verifier_objects_to_a_change_of_any_field() {
                     if !verifier.holds(&mutant) {
                         objected.insert(field.clone());
                     } else if !may_stay_true(&field, (statement, &mutant), &trace) {
-                        missed
-                            .insert(field.clone(), format!("{} became {}", json!(statement), json!(mutant)[&field.1]));
+                        missed.insert(
+                            field.clone(),
+                            format!("{} became {}", json!(statement), json!(mutant)[&field.1]),
+                        );
                     }
                 }
             }
         }
     }
     let covered = BTreeSet::from_iter(statements().map(|it| <&str>::from(&it.fact)));
-    let uncovered = Vec::from_iter(Fact::VARIANTS.iter().copied().filter(|kind| !covered.contains(kind)));
-    let idle = Vec::from_iter(values.keys().filter(|field| is_listed(field) && !objected.contains(field)));
-    let missed = missed.iter().map(|((_, field), change)| format!("{field} of {change}")).join("\n");
+    let uncovered =
+        Vec::from_iter(Fact::VARIANTS.iter().copied().filter(|kind| !covered.contains(kind)));
+    let idle =
+        Vec::from_iter(values.keys().filter(|field| is_listed(field) && !objected.contains(field)));
+    let missed =
+        missed.iter().map(|((_, field), change)| format!("{field} of {change}")).join("\n");
     assert!(
         missed.is_empty() && idle.is_empty() && uncovered == UNCOVERED,
-        "accepted:\n{missed}\nfields that accept every near value: {idle:?}\nkinds without a statement: {uncovered:?}"
+        "accepted:\n{missed}\nfields that accept every near value: {idle:?}\n\
+         kinds without a statement: {uncovered:?}"
     );
 }
 
@@ -194,8 +236,13 @@ fn is_listed((kind, name): &Field) -> bool {
     MAY_STAY_TRUE.iter().any(|(of, names)| of == kind && names.split(' ').contains(name.as_str()))
 }
 
-/// An anchor may also move to an equal event. A rejection does not name its request, so that may differ.
-fn may_stay_true(field: &Field, (old, new): (&Statement, &Statement), trace: &faultline_trace::Trace) -> bool {
+/// An anchor may also move to an equal event. A rejection does not name its request, so that may
+/// differ.
+fn may_stay_true(
+    field: &Field,
+    (old, new): (&Statement, &Statement),
+    trace: &faultline_trace::Trace,
+) -> bool {
     let event = |statement: &Statement| {
         let mut event = trace.get(statement.anchor?.event - 1)?.clone();
         if let TraceKind::FaultHit { detail, .. } = &mut event.what {

@@ -1,5 +1,5 @@
-//! Each fault does to a running cluster what the reference says: here those of links, messages and processes, in
-//! the modules the others.
+//! Each fault does to a running cluster what the reference says: here those of links, messages and
+//! processes, in the modules the others.
 
 mod clocks;
 mod disks;
@@ -13,8 +13,8 @@ use faultline_trace::TraceKind;
 use faultline_trace::outcome::End;
 use faultline_world::Time;
 
-/// Three brokers, a topic on all of them, 200 records at 100 per second with acks=all, and these faults. Without
-/// idempotence, so that no record waits for a producer id and every retry shows.
+/// Three brokers, a topic on all of them, 200 records at 100 per second with acks=all, and these
+/// faults. Without idempotence, so that no record waits for a producer id and every retry shows.
 fn run(faults: &str) -> (RunOutcome, RunReport) {
     run_with("", faults)
 }
@@ -49,7 +49,8 @@ config = {{ "request.timeout.ms" = 2000, "delivery.timeout.ms" = 20000, "linger.
 }
 
 fn run_text(text: &str) -> (RunOutcome, RunReport) {
-    let scenario = parse("test", "test.toml", text).unwrap_or_else(|e| panic!("{}", e.render(false, 120)));
+    let scenario =
+        parse("test", "test.toml", text).unwrap_or_else(|e| panic!("{}", e.render(false, 120)));
     let outcome = run_one(&scenario, 0, 1);
     assert_eq!(outcome.end, End::Complete);
     let report = RunReport::of(&scenario, 0, &outcome);
@@ -71,14 +72,18 @@ fn slowest_ms(outcome: &RunOutcome) -> u64 {
     slowest
 }
 
-/// When the machine's process stopped, and when it started again, in milliseconds since the workloads began.
+/// When the machine's process stopped, and when it started again, in milliseconds since the
+/// workloads began.
 fn stops_and_starts(outcome: &RunOutcome, machine: &str) -> (Vec<u64>, Vec<u64>) {
     let since = |at: Time| at.since(outcome.started_at).as_millis() as u64;
     let of = |is_meant: fn(&TraceKind) -> bool| {
         let events = outcome.trace.iter().filter(|e| *e.machine == *machine && is_meant(&e.what));
         events.map(|e| since(e.at)).collect()
     };
-    (of(|what| matches!(what, TraceKind::Stopped { .. })), of(|what| matches!(what, TraceKind::Started)))
+    (
+        of(|what| matches!(what, TraceKind::Stopped { .. })),
+        of(|what| matches!(what, TraceKind::Started)),
+    )
 }
 
 fn hits(outcome: &RunOutcome) -> Vec<&str> {
@@ -101,7 +106,8 @@ fn without_faults_an_acknowledgement_takes_milliseconds() {
 fn a_delay_loop_slows_only_a_part_of_each_period() {
     let link = "from = 'client(producer-1)'\nto = 'brokers'";
     let (outcome, _) = run(&format!(
-        "[[fault]]\nat = '0.3s'\ndo = 'delay-loop'\n{link}\nby = '50ms'\nperiod = '0.5s'\nduty = '20%'\nfor = '2s'"
+        "[[fault]]\nat = '0.3s'\ndo = 'delay-loop'\n{link}\nby = '50ms'\nperiod = '0.5s'\n\
+         duty = '20%'\nfor = '2s'"
     ));
     let latency = faultline_report::produce_latency(&outcome).expect("records were acknowledged");
     assert!(latency.p50 < 20.0 && latency.p99 >= 50.0, "{} {}", latency.p50, latency.p99);
@@ -118,7 +124,8 @@ fn each_fault_of_a_link_makes_acknowledgements_late_while_it_lasts() {
         ("do = \"packet-loss\"\nloss = \"20%\"\n", 200, 15_000),
         ("do = \"flap\"\nperiod = \"800ms\"\nduty = \"50%\"\n", 400, 1_000),
     ] {
-        let (outcome, report) = run(&format!("[[fault]]\nat = \"500ms\"\n{fault}{link}for = \"1s\"\n"));
+        let (outcome, report) =
+            run(&format!("[[fault]]\nat = \"500ms\"\n{fault}{link}for = \"1s\"\n"));
         let slowest = slowest_ms(&outcome);
         assert!((at_least..at_most).contains(&slowest), "{fault}{slowest}");
         assert_eq!((report.counts.acked, report.counts.lost), (200, 0), "{fault}");
@@ -130,13 +137,15 @@ fn each_fault_of_a_link_makes_acknowledgements_late_while_it_lasts() {
 fn a_link_of_the_scenario_is_as_it_says_from_the_start() {
     let link = "[[link]]\nfrom = \"machines\"\nto = \"rack(b)\"\nlatency = \"60ms\"\n";
     let (outcome, _) = run(link);
-    // The leader's responses to followers in rack b, for the first record with connections and a fetch before them.
+    // The leader's responses to followers in rack b, for the first record with connections and a
+    // fetch before them.
     assert!((60..600).contains(&slowest_ms(&outcome)), "{}", slowest_ms(&outcome));
 }
 
 #[test]
 fn a_response_is_delayed_by_its_kind_and_so_often_as_asked() {
-    let fault = "[[fault]]\nat = \"500ms\"\ndo = \"delay-message\"\nrequest = \"Produce\"\ndirection = \"response\"\n\
+    let fault = "[[fault]]\nat = \"500ms\"\ndo = \"delay-message\"\nrequest = \"Produce\"\n\
+                 direction = \"response\"\n\
                  to = \"client(producer-1)\"\nby = \"700ms\"\ncount = 2\n";
     let (outcome, _) = run(fault);
     let what = "held the Produce response from broker-1 to producer-1 back for 700ms";
@@ -147,10 +156,14 @@ fn a_response_is_delayed_by_its_kind_and_so_often_as_asked() {
 
 #[test]
 fn a_dropped_response_makes_the_producer_send_again() {
-    let fault = "[[fault]]\nat = \"500ms\"\ndo = \"drop-message\"\nrequest = \"Produce\"\ndirection = \"response\"\n\
+    let fault = "[[fault]]\nat = \"500ms\"\ndo = \"drop-message\"\nrequest = \"Produce\"\n\
+                 direction = \"response\"\n\
                  count = 1\n";
     let (outcome, report) = run(fault);
-    assert_eq!(hits(&outcome), ["dropped the Produce response from broker-1 to producer-1, and their connection"]);
+    assert_eq!(
+        hits(&outcome),
+        ["dropped the Produce response from broker-1 to producer-1, and their connection"]
+    );
     let duplicates = report.anomalies.get(&faultline_judge::check::Anomaly::Duplicate).copied();
     assert!(duplicates > Some(0), "without idempotence what was appended is appended again");
     assert_eq!((report.counts.acked, report.counts.lost), (200, 0));
@@ -158,10 +171,15 @@ fn a_dropped_response_makes_the_producer_send_again() {
 
 #[test]
 fn a_message_that_never_comes_is_a_fault_that_never_fired() {
-    let fault = "[[fault]]\nat = \"500ms\"\ndo = \"drop-message\"\nrequest = \"EndTxn\"\ndirection = \"request\"\n";
+    let fault = "[[fault]]\nat = \"500ms\"\ndo = \"drop-message\"\nrequest = \"EndTxn\"\n\
+         direction = \"request\"\n";
     let (outcome, report) = run(fault);
     assert!(outcome.faults.is_empty());
-    assert!(report.problems.iter().any(|problem| problem.contains("never took effect")), "{:?}", report.problems);
+    assert!(
+        report.problems.iter().any(|problem| problem.contains("never took effect")),
+        "{:?}",
+        report.problems
+    );
 }
 
 #[test]
@@ -178,16 +196,21 @@ fn slow_processes_slow_their_clients_down() {
 
 #[test]
 fn a_crash_loop_stops_and_starts_so_often_as_asked() {
-    let fault = "[[fault]]\nat = \"1s\"\ndo = \"crash-loop\"\ntarget = \"broker(3)\"\nperiod = \"2s\"\nduty = \"25%\"\n\
+    let fault = "[[fault]]\nat = \"1s\"\ndo = \"crash-loop\"\ntarget = \"broker(3)\"\n\
+                 period = \"2s\"\nduty = \"25%\"\n\
                  count = 3\n";
     let (outcome, _) = run(fault);
-    assert_eq!(stops_and_starts(&outcome, "broker-3"), (vec![1_000, 3_000, 5_000], vec![1_500, 3_500, 5_500]));
+    assert_eq!(
+        stops_and_starts(&outcome, "broker-3"),
+        (vec![1_000, 3_000, 5_000], vec![1_500, 3_500, 5_500])
+    );
     assert_eq!(outcome.faults[0].ended_at.map(Time::as_millis), Some(5_500));
 }
 
 #[test]
 fn a_rack_loses_power_as_one() {
-    let (outcome, _) = run("[[fault]]\nat = \"1s\"\ndo = \"power-loss\"\ntarget = \"rack(b)\"\nfor = \"1s\"\n");
+    let (outcome, _) =
+        run("[[fault]]\nat = \"1s\"\ndo = \"power-loss\"\ntarget = \"rack(b)\"\nfor = \"1s\"\n");
     assert_eq!(stops_and_starts(&outcome, "broker-1").0, Vec::<u64>::new());
     assert_eq!(stops_and_starts(&outcome, "broker-2"), (vec![1_000], vec![2_000]));
     assert_eq!(stops_and_starts(&outcome, "broker-3"), (vec![1_000], vec![2_000]));
@@ -215,24 +238,34 @@ fn a_pause_lasts_until_it_is_resumed() {
 
 #[test]
 fn a_fault_of_nobody_never_fires() {
-    let cut_off = "[[fault]]\nat = \"500ms\"\ndo = \"crash\"\ntarget = \"brokers\"\nfor = \"10s\"\n";
+    let cut_off =
+        "[[fault]]\nat = \"500ms\"\ndo = \"crash\"\ntarget = \"brokers\"\nfor = \"10s\"\n";
     let leaderless = "[[fault]]\nwhen = \"leader(orders-0) == none\"\n";
-    for action in ["do = \"crash\"\nfor = \"1s\"\n", "do = \"isolate\"\n", "do = \"clock-freeze\"\n"] {
-        let (outcome, report) = run(&format!("{cut_off}{leaderless}{action}target = \"leader(orders-0)\"\n"));
+    for action in
+        ["do = \"crash\"\nfor = \"1s\"\n", "do = \"isolate\"\n", "do = \"clock-freeze\"\n"]
+    {
+        let (outcome, report) =
+            run(&format!("{cut_off}{leaderless}{action}target = \"leader(orders-0)\"\n"));
         assert_eq!(outcome.faults.len(), 1, "{action}");
-        assert!(report.problems.iter().any(|problem| problem.contains("never took effect")), "{:?}", report.problems);
+        assert!(
+            report.problems.iter().any(|problem| problem.contains("never took effect")),
+            "{:?}",
+            report.problems
+        );
     }
 }
 
 #[test]
 fn what_the_cluster_refuses_an_administrator_is_a_problem() {
     let problem = |fault: &str| {
-        let (outcome, report) = run(&format!("[[fault]]\nat = \"500ms\"\n{fault}target = \"orders-0\"\n"));
+        let (outcome, report) =
+            run(&format!("[[fault]]\nat = \"500ms\"\n{fault}target = \"orders-0\"\n"));
         (outcome.faults[0].refused.clone(), report.problems)
     };
     let (refused, problems) = problem("do = \"delete-records\"\nbefore-offset = 1000000\n");
     assert_eq!(refused.as_deref(), Some("orders-0: OFFSET_OUT_OF_RANGE"));
-    let line = "fault 1 (delete-records orders-0 before 1000000, line 19) was refused: orders-0: OFFSET_OUT_OF_RANGE";
+    let line = "fault 1 (delete-records orders-0 before 1000000, line 19) was refused: orders-0: \
+         OFFSET_OUT_OF_RANGE";
     assert_eq!(problems, [line]);
     let (refused, _) = problem("do = \"elect-preferred\"\n");
     assert_eq!(refused.as_deref(), Some("orders-0: ELECTION_NOT_NEEDED"));
@@ -243,35 +276,49 @@ fn what_the_cluster_refuses_an_administrator_is_a_problem() {
 #[test]
 fn an_administrator_is_answered_although_the_active_controller_has_just_died() {
     let crash = "[[fault]]\nat = \"1s\"\ndo = \"crash\"\ntarget = \"controller\"\n";
-    let create = "[[fault]]\nat = \"1001ms\"\ndo = \"create-partitions\"\ntarget = \"orders\"\ncount = 3\n";
-    let (outcome, report) =
-        run_text(&text("", &format!("{crash}{create}")).replace("[cluster]", "[cluster]\ncontrollers = 3"));
+    let create =
+        "[[fault]]\nat = \"1001ms\"\ndo = \"create-partitions\"\ntarget = \"orders\"\ncount = 3\n";
+    let (outcome, report) = run_text(
+        &text("", &format!("{crash}{create}")).replace("[cluster]", "[cluster]\ncontrollers = 3"),
+    );
     assert_eq!((outcome.faults.len(), &outcome.faults[1].refused), (2, &None));
     assert_eq!(report.problems, Vec::<String>::new());
 }
 
 #[test]
 fn what_is_still_to_come_at_the_end_of_a_run_is_not_waited_for() {
-    let crash =
-        "[[fault]]\nwhen = \"isr(orders-0).size == 3\"\nafter = \"5s\"\ndo = \"crash\"\ntarget = \"broker(2)\"\n";
-    let (outcome, _) = run_text(&text("", crash).replace("[cluster]", "duration = \"1s\"\n[cluster]"));
+    let crash = "[[fault]]\nwhen = \"isr(orders-0).size == 3\"\nafter = \"5s\"\ndo = \"crash\"\n\
+         target = \"broker(2)\"\n";
+    let (outcome, _) =
+        run_text(&text("", crash).replace("[cluster]", "duration = \"1s\"\n[cluster]"));
     assert!(outcome.faults.is_empty());
-    assert!(outcome.ended_at.since(outcome.started_at).as_secs() < 5, "it took until {}", outcome.ended_at);
+    assert!(
+        outcome.ended_at.since(outcome.started_at).as_secs() < 5,
+        "it took until {}",
+        outcome.ended_at
+    );
 }
 
 /// The producer is done long before the consumer's fetch from the dead leader times out.
 #[test]
 fn a_plain_consumer_reads_to_the_end_after_its_leader_lost_power() {
     let consumer = "[[workload]]\nkind = 'consume'\ntopic = 'orders'";
-    let (outcome, _) =
-        run(&format!("{consumer}\n[[fault]]\nat = '1s'\ndo = 'power-loss'\ntarget = 'leader(orders-0)'"));
+    let (outcome, _) = run(&format!(
+        "{consumer}\n[[fault]]\nat = '1s'\ndo = 'power-loss'\ntarget = 'leader(orders-0)'"
+    ));
     let last_offset = |event: &faultline_trace::history::HistoryEvent| match event.ops() {
-        [faultline_trace::history::MicroOp::Poll { records }] => Some((event.process, records.first()?.1.last()?.0)),
+        [faultline_trace::history::MicroOp::Poll { records }] => {
+            Some((event.process, records.first()?.1.last()?.0))
+        }
         _ => None,
     };
-    let ends: std::collections::BTreeMap<_, _> = outcome.history.to_events().iter().filter_map(last_offset).collect();
+    let ends: std::collections::BTreeMap<_, _> =
+        outcome.history.to_events().iter().filter_map(last_offset).collect();
     assert!(
-        matches!(Vec::from_iter(ends.values())[..], [consumer, final_reader] if consumer == final_reader),
+        matches!(
+            Vec::from_iter(ends.values())[..],
+            [consumer, final_reader] if consumer == final_reader
+        ),
         "{ends:?}"
     );
 }

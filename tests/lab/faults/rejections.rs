@@ -1,4 +1,5 @@
-//! Clients survive every error code in every response, and the judge blames none of the consequences on Kafka.
+//! Clients survive every error code in every response, and the judge blames none of the
+//! consequences on Kafka.
 
 use faultline_protocol::ErrorName;
 use faultline_scenario::Rejection;
@@ -40,22 +41,31 @@ for = "100ms"
 
 #[test]
 fn no_error_of_any_request_causes_a_bug_or_a_loss() {
-    let errors = ErrorName::all().map(|error| error.to_string()).filter(|name| Rejection::error_named(name).is_ok());
+    let errors = ErrorName::all()
+        .map(|error| error.to_string())
+        .filter(|name| Rejection::error_named(name).is_ok());
     let all = errors.flat_map(|error| Rejection::REQUESTS.map(|request| (request, error.clone())));
     // The steps have no factor in common with the number of requests, so each kind has its turn.
     for (request, error) in all.step_by(if faultline_testkit::is_long() { 1 } else { 127 }) {
-        let fault = format!("do = 'reject-client'\ntarget = 'brokers'\nrequest = '{request:?}'\nerror = '{error}'");
-        let (outcome, report) = run_text(&format!("{CLIENTS}[[fault]]\nat = '0s'\ncount = 3\n{fault}"));
+        let fault = format!(
+            "do = 'reject-client'\ntarget = 'brokers'\nrequest = '{request:?}'\nerror = '{error}'"
+        );
+        let (outcome, report) =
+            run_text(&format!("{CLIENTS}[[fault]]\nat = '0s'\ncount = 3\n{fault}"));
         assert!(!hits(&outcome).is_empty(), "{fault}");
-        assert!(!report.findings.iter().any(|finding| finding.ruling.is_bug()), "{fault}\n{:?}", report.findings);
+        assert!(
+            !report.findings.iter().any(|finding| finding.ruling.is_bug()),
+            "{fault}\n{:?}",
+            report.findings
+        );
         assert_eq!(report.destroyed(), 0, "{fault}");
     }
 }
 
 #[test]
 fn a_rejected_record_is_not_written() {
-    let fault =
-        "at = '500ms'\ndo = 'reject-client'\ntarget = 'client(producer-1)'\nerror = 'INVALID_RECORD'\ncount = 3";
+    let fault = "at = '500ms'\ndo = 'reject-client'\ntarget = 'client(producer-1)'\n\
+         error = 'INVALID_RECORD'\ncount = 3";
     let (outcome, report) = run(&format!("[[fault]]\n{fault}"));
     assert_eq!(hits(&outcome).len(), 3);
     let offsets = outcome.trace.iter().filter_map(|event| match event.what {
@@ -67,8 +77,8 @@ fn a_rejected_record_is_not_written() {
 
 #[test]
 fn followers_are_not_rejected() {
-    let fault =
-        "at = '0s'\ndo = 'reject-client'\ntarget = 'brokers'\nrequest = 'Fetch'\nerror = 'NOT_LEADER_OR_FOLLOWER'";
+    let fault = "at = '0s'\ndo = 'reject-client'\ntarget = 'brokers'\nrequest = 'Fetch'\n\
+         error = 'NOT_LEADER_OR_FOLLOWER'";
     let (outcome, report) = run(&format!("[[fault]]\n{fault}"));
     assert_eq!((hits(&outcome).len(), report.counts.acked), (0, 200));
 }

@@ -20,11 +20,25 @@ impl Answer {
     fn of(directory: &Path, line: &str) -> Answer {
         let out = tempfile::tempdir().unwrap();
         let mut command = Command::new(crate::FAULTLINE);
-        command.current_dir(directory).env("LC_ALL", "C").args(["assess", "--seeds", "1", "--out"]).arg(out.path());
-        let output = command.args(line.split_whitespace().map(|word| word.replace('+', " "))).output().unwrap();
+        command
+            .current_dir(directory)
+            .env("LC_ALL", "C")
+            .args(["assess", "--seeds", "1", "--out"])
+            .arg(out.path());
+        let output = command
+            .args(line.split_whitespace().map(|word| word.replace('+', " ")))
+            .output()
+            .unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(!text.contains("{$") && !text.contains("{assess"), "a message lacks its words: {text}");
-        Answer { code: output.status.code().unwrap(), text: Vec::from_iter(text.split_whitespace()).join(" "), out }
+        assert!(
+            !text.contains("{$") && !text.contains("{assess"),
+            "a message lacks its words: {text}"
+        );
+        Answer {
+            code: output.status.code().unwrap(),
+            text: Vec::from_iter(text.split_whitespace()).join(" "),
+            out,
+        }
     }
 
     fn file(&self, name: &str) -> Option<String> {
@@ -38,7 +52,12 @@ impl Answer {
     #[track_caller]
     fn says(self, code: i32, parts: &[&str]) -> Answer {
         let missing = Vec::from_iter(parts.iter().filter(|part| !self.text.contains(**part)));
-        assert!(self.code == code && missing.is_empty(), "exit {}, without {missing:?}: {}", self.code, self.text);
+        assert!(
+            self.code == code && missing.is_empty(),
+            "exit {}, without {missing:?}: {}",
+            self.code,
+            self.text
+        );
         self
     }
 }
@@ -54,7 +73,8 @@ fn a_dead_node_is_dead_in_every_incident_and_plan() {
         .says(1, &["audit stops in broker-1", "no vote to spare (2 of 3)"]);
     assess("broker-3-down.txt combined.properties --require __*+survives+any+broker")
         .says(1, &["__consumer_offsets (assumed) stops in broker-1"]);
-    assess("plan-dead-broker.txt plan-dead-broker.json").says(1, &["The plan cannot finish for audit-0"]);
+    assess("plan-dead-broker.txt plan-dead-broker.json")
+        .says(1, &["The plan cannot finish for audit-0"]);
     assess("below-min-isr.txt --lang zh").says(0, &["正在故障", "写入 orders 也会失败"]);
 }
 
@@ -63,47 +83,66 @@ fn a_dead_node_is_dead_in_every_incident_and_plan() {
 fn nothing_invented_is_shown_as_a_fact() {
     let partial = assess("one-topic-of-many.txt").says(0, &["at least 1 broker", "Not measured"]);
     assert!(partial.json()["internal_topics"] == json!([]) && partial.file("fixes.sh").is_none());
-    let old = assess("zookeeper-single.yml").says(0, &["Add 2 brokers", "KAFKA_CFG_DEFAULT_REPLICATION_FACTOR=3"]);
+    let old = assess("zookeeper-single.yml")
+        .says(0, &["Add 2 brokers", "KAFKA_CFG_DEFAULT_REPLICATION_FACTOR=3"]);
     assert!(!old.text.contains("9002"));
     let zones = "ephemeral.yaml --require *+survives+any+zone --racks 0=a,1=b,2=c";
     assess(zones).says(1, &["Add zookeeper-A=ZONE,zookeeper-B=ZONE,zookeeper-C=ZONE to --racks"]);
     assess(&format!("{zones},zookeeper-A=a,zookeeper-B=b,zookeeper-C=c")).says(0, &["Holds"]);
-    let healthy = assess("healthy.txt").says(0, &["__consumer_offsets (assumed)", "quorum was not checked"]).json();
-    assert!(healthy["classes"][0]["topics"] == json!(["orders"]) && healthy["actions"] == json!([]));
+    let healthy = assess("healthy.txt")
+        .says(0, &["__consumer_offsets (assumed)", "quorum was not checked"])
+        .json();
+    assert!(
+        healthy["classes"][0]["topics"] == json!(["orders"]) && healthy["actions"] == json!([])
+    );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn an_all_clear_covers_only_what_was_simulated_as_given() {
-    let tmpfs = assess("tmpfs.yml --require *+loses+nothing+in+last-replica").says(1, &["Replace tmpfs"]).json();
+    let tmpfs = assess("tmpfs.yml --require *+loses+nothing+in+last-replica")
+        .says(1, &["Replace tmpfs"])
+        .json();
     assert_eq!(tmpfs["classes"][0]["lost_ms"], json!({ "last-replica": null, "all-power": null }));
     let short = assess("short-retention.properties --racks 1=a,2=b,3=c,9001=a,9002=b,9003=c");
     let short = short.says(0, &["as short as 7 s", "Skipped records: not measured"]).json();
-    assert_eq!((&short["verdict"], &short["cluster"]["brokers"]), (&json!("partly-checked"), &json!(3)));
-    assess("offsets-one-replica.txt").says(0, &["neither commit nor rebalance", "last commits can be lost"]);
+    assert_eq!(
+        (&short["verdict"], &short["cluster"]["brokers"]),
+        (&json!("partly-checked"), &json!(3))
+    );
+    assess("offsets-one-replica.txt")
+        .says(0, &["neither commit nor rebalance", "last commits can be lost"]);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_fix_is_for_what_will_be_there() {
-    let moving = assess("moving-two-replicas.txt").says(0, &["2 replicas", "Wait until", "replication factor to 3"]);
+    let moving = assess("moving-two-replicas.txt")
+        .says(0, &["2 replicas", "Wait until", "replication factor to 3"]);
     assert_eq!(moving.file("fixes.sh"), None);
-    assess("old-offline.txt").says(0, &["copy of a-0 is on node 5", "because its settings are assumed"]);
+    assess("old-offline.txt")
+        .says(0, &["copy of a-0 is on node 5", "because its settings are assumed"]);
     assert!(assess("old-offline.txt combined.properties").file("fixes.sh").is_some());
-    assess("strict-transactions.properties").says(0, &["--entity-default", "first set min.insync.replicas=2 on it"]);
-    assess("strimzi-one-replica.yaml").says(0, &["with kafka-reassign-partitions", "only with Cruise Control"]);
+    assess("strict-transactions.properties")
+        .says(0, &["--entity-default", "first set min.insync.replicas=2 on it"]);
+    assess("strimzi-one-replica.yaml")
+        .says(0, &["with kafka-reassign-partitions", "only with Cruise Control"]);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_baseline_fails_only_what_became_less_safe() {
     let [good, lenient] = ["healthy.txt", "min-isr-1.txt"].map(assess);
-    let after = |old: &Answer, new| assess(&format!("{new} --baseline {}/report.json", old.out.path().display()));
+    let after = |old: &Answer, new| {
+        assess(&format!("{new} --baseline {}/report.json", old.out.path().display()))
+    };
     after(&good, "healthy.txt").says(0, &["Nothing became"]);
-    after(&good, "min-isr-1.txt").says(1, &["### Less safe - orders: Last replica (stops → loses)"]);
+    after(&good, "min-isr-1.txt")
+        .says(1, &["### Less safe - orders: Last replica (stops → loses)"]);
     after(&lenient, "healthy.txt").says(0, &["### Safer"]);
     after(&good, "broker-3-down.txt").says(1, &["no longer safe: 1 and 2"]);
-    assess("healthy.txt groups.txt").says(0, &["billing has a lag of 899990", "within 7 days", "it is not known"]);
+    assess("healthy.txt groups.txt")
+        .says(0, &["billing has a lag of 899990", "within 7 days", "it is not known"]);
 }
 
 #[test]
@@ -119,7 +158,8 @@ fn a_refusal_has_its_next_step() {
 #[test]
 fn a_restart_is_answered_by_the_exit_code() {
     assess("one-broker-down.txt --restart 4").says(0, &["quorum was not checked"]);
-    assess("one-broker-down.txt --restart 2").says(1, &["clicks-0 would have no leader", "payments-0 would be below"]);
+    assess("one-broker-down.txt --restart 2")
+        .says(1, &["clicks-0 would have no leader", "payments-0 would be below"]);
     assess("dead-voter.txt combined.properties --restart 1").says(1, &["no majority"]);
     assess("tmpfs.yml --restart 1").says(2, &["kafka-topics --describe"]);
     assess("healthy.txt --restart 9").says(2, &["No input shows node 9"]);
@@ -131,25 +171,45 @@ fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
     let dir = dir.path();
     let run = |line: &str| {
         let mut command = Command::new(crate::FAULTLINE);
-        command.args(line.split(' ')).current_dir(dir).env("LC_ALL", "C").output().expect("the program runs")
+        command
+            .args(line.split(' '))
+            .current_dir(dir)
+            .env("LC_ALL", "C")
+            .output()
+            .expect("the program runs")
     };
-    let write = |name: &str, content: &str| fs::write(dir.join(name), content).expect("it is writable");
+    let write =
+        |name: &str, content: &str| fs::write(dir.join(name), content).expect("it is writable");
     let code = |output: &Output| output.status.code().expect("not killed");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let node = "node.id=7\nprocess.roles=broker,controller\ncontroller.quorum.voters=7@localhost:9093\n";
+    let node =
+        "node.id=7\nprocess.roles=broker,controller\ncontroller.quorum.voters=7@localhost:9093\n";
     write("server.properties", &format!("{node}ssl.key.password=canary\n"));
     write("application.properties", "spring.kafka.producer.acks=1\n");
     write("policy.txt", "* survives any disk\n");
-    let output =
-        run("assess server.properties --producer application.properties --policy policy.txt --seeds 1 --format json");
+    let output = run(
+        "assess server.properties --producer application.properties --policy policy.txt --seeds 1 \
+         --format json",
+    );
     assert_eq!(code(&output), 1, "{}", text(&output.stderr));
     let json: Value = serde_json::from_slice(&output.stdout).expect("JSON alone is on stdout");
     let topic = &json["topics"][0];
     assert_eq!((&json["cluster"]["brokers"], &json["producer"]["acks"]), (&1.into(), &"1".into()));
-    assert_eq!((&topic["replication_factor"], &topic["incidents"]["disk-7"]), (&1.into(), &"loses".into()));
-    assert!(json["not_applicable"].as_array().is_some_and(|all| all.iter().any(|it| it["kind"] == "zone")));
+    assert_eq!(
+        (&topic["replication_factor"], &topic["incidents"]["disk-7"]),
+        (&1.into(), &"loses".into())
+    );
+    assert!(
+        json["not_applicable"]
+            .as_array()
+            .is_some_and(|all| all.iter().any(|it| it["kind"] == "zone"))
+    );
     for file in ["report.html", "report.md", "report.json", "cluster.toml"] {
-        assert!(!fs::read_to_string(dir.join("reports/assess").join(file)).expect("it is written").contains("canary"));
+        assert!(
+            !fs::read_to_string(dir.join("reports/assess").join(file))
+                .expect("it is written")
+                .contains("canary")
+        );
     }
     let watch = json["classes"][0]["watch"].as_str().expect("it has a scenario");
     let again = run(&format!("run reports/assess/{watch} --no-experiments --format json"));
@@ -160,8 +220,16 @@ fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
     assert_eq!(code(&run("assess poem.txt")), 2);
     let missing = run("assess --properties missing.properties");
     assert!(code(&missing) == 2 && text(&missing.stderr).contains("missing.properties"));
-    for (producer, said) in [("poem.txt", "are both for all topics"), ("pay.*=poem.txt", "no topic matches `pay.*`")] {
-        let output = run(&format!("assess server.properties --producer application.properties --producer {producer}"));
-        assert!(code(&output) == 2 && text(&output.stderr).contains(said), "{}", text(&output.stderr));
+    for (producer, said) in
+        [("poem.txt", "are both for all topics"), ("pay.*=poem.txt", "no topic matches `pay.*`")]
+    {
+        let output = run(&format!(
+            "assess server.properties --producer application.properties --producer {producer}"
+        ));
+        assert!(
+            code(&output) == 2 && text(&output.stderr).contains(said),
+            "{}",
+            text(&output.stderr)
+        );
     }
 }

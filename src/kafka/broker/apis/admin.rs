@@ -1,5 +1,5 @@
-//! Serves Metadata, DescribeCluster, DescribeTopicPartitions and FindCoordinator (`KafkaApis`). These requests may
-//! create missing topics (`AutoTopicCreationManager`).
+//! Serves Metadata, DescribeCluster, DescribeTopicPartitions and FindCoordinator (`KafkaApis`).
+//! These requests may create missing topics (`AutoTopicCreationManager`).
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,8 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeTopicPartitionsRequest, FindCoordinatorRequest, FindCoordinatorResponse,
-    MetadataRequest, TopicName,
+    DescribeClusterRequest, DescribeTopicPartitionsRequest, FindCoordinatorRequest,
+    FindCoordinatorResponse, MetadataRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
@@ -36,7 +36,8 @@ const DESCRIBED_PARTITIONS_MAX: i32 = 2_000;
 
 /// From this version on, Metadata may ask for topics by id.
 const METADATA_KNOWS_IDS: i16 = 12;
-/// In these versions, Metadata lists a client's operations on the cluster. Later, only DescribeCluster does.
+/// In these versions, Metadata lists a client's operations on the cluster. Later, only
+/// DescribeCluster does.
 const METADATA_HAS_CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 
 /// Describes the cluster to clients.
@@ -50,10 +51,17 @@ impl Admin {
         Admin { rng: world.rng("metadata-response") }
     }
 
-    pub(crate) fn handle_metadata(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &MetadataRequest) {
-        let failed =
-            |error: ErrorCode, name| MetadataResponseTopic::default().with_error_code(error.code()).with_name(name);
-        let asks_by_id = |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
+    pub(crate) fn handle_metadata(
+        &mut self,
+        host: &mut Host<'_>,
+        to: ReplyTo,
+        request: &MetadataRequest,
+    ) {
+        let failed = |error: ErrorCode, name| {
+            MetadataResponseTopic::default().with_error_code(error.code()).with_name(name)
+        };
+        let asks_by_id =
+            |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
         if to.api_version < METADATA_KNOWS_IDS && request.topics.iter().flatten().any(asks_by_id) {
             let rejected = request.topics.iter().flatten().map(|topic| {
                 failed(ErrorCode::InvalidRequest, Some(topic.name.clone().unwrap_or_default()))
@@ -70,8 +78,13 @@ impl Admin {
         let mut topics = Vec::new();
         let mut missing = Vec::new();
         if is_all {
-            topics
-                .extend(image.topic_ids.keys().filter_map(|n| image.topic(n)).map(|t| known(image, t, to.api_version)));
+            topics.extend(
+                image
+                    .topic_ids
+                    .keys()
+                    .filter_map(|n| image.topic(n))
+                    .map(|t| known(image, t, to.api_version)),
+            );
         }
         // As in Kafka, a topic that is named twice is described once.
         let mut seen = BTreeSet::new();
@@ -87,20 +100,26 @@ impl Admin {
                 }
                 (Some(topic), _) => topics.push(known(image, topic, to.api_version)),
                 (None, Some(name)) => missing.push(name.clone()),
-                (None, None) => topics.push(failed(ErrorCode::UnknownTopicId, None).with_topic_id(asked.topic_id)),
+                (None, None) => topics
+                    .push(failed(ErrorCode::UnknownTopicId, None).with_topic_id(asked.topic_id)),
             }
         }
-        let may_create = host.cx.options.config.auto_create_topics_enable && request.allow_auto_topic_creation;
+        let may_create =
+            host.cx.options.config.auto_create_topics_enable && request.allow_auto_topic_creation;
         topics.extend(missing_topics(host, missing, may_create));
         if request.include_topic_authorized_operations {
             for topic in &mut topics {
                 topic.topic_authorized_operations = TOPIC_OPERATIONS;
             }
         }
-        let has_operations =
-            request.include_cluster_authorized_operations && METADATA_HAS_CLUSTER_OPERATIONS.contains(&to.api_version);
+        let has_operations = request.include_cluster_authorized_operations
+            && METADATA_HAS_CLUSTER_OPERATIONS.contains(&to.api_version);
         let response = MetadataResponse::default()
-            .with_cluster_authorized_operations(if has_operations { CLUSTER_OPERATIONS } else { NOT_ASKED })
+            .with_cluster_authorized_operations(if has_operations {
+                CLUSTER_OPERATIONS
+            } else {
+                NOT_ASKED
+            })
             .with_brokers(alive_brokers(&host.cx.env.image).map(metadata_broker).collect())
             .with_cluster_id(Some(StrBytes::from_string(host.cx.options.cluster_id.clone())))
             .with_controller_id(self.some_alive_broker(host).0.into())
@@ -122,13 +141,25 @@ impl Admin {
                 .with_rack(b.rack.clone().map(StrBytes::from_string))
                 .with_is_fenced(b.fenced && to.api_version >= 2)
         };
-        let brokers = host.cx.env.image.brokers.values().filter(|b| !b.fenced || request.include_fenced_brokers);
+        let brokers = host
+            .cx
+            .env
+            .image
+            .brokers
+            .values()
+            .filter(|b| !b.fenced || request.include_fenced_brokers);
         let (brokers, controller) = (brokers.map(broker).collect(), self.some_alive_broker(host));
-        let response = super::node(host.cx).describe_cluster(request, EndpointType::Broker, brokers, controller);
+        let response = super::node(host.cx).describe_cluster(
+            request,
+            EndpointType::Broker,
+            brokers,
+            controller,
+        );
         host.respond::<DescribeClusterRequest>(to, &response);
     }
 
-    /// A KRaft broker names any live broker as the controller, because all forward (`getRandomAliveBrokerId`).
+    /// A KRaft broker names any live broker as the controller, because all forward
+    /// (`getRandomAliveBrokerId`).
     fn some_alive_broker(&mut self, host: &Host<'_>) -> BrokerId {
         let alive: Vec<BrokerId> = alive_brokers(&host.cx.env.image).map(|b| b.id).collect();
         if alive.is_empty() {
@@ -138,18 +169,28 @@ impl Admin {
     }
 }
 
-/// Describes topics that do not exist, and may start to create them. Clients retry until they exist.
-fn missing_topics(host: &mut Host<'_>, names: Vec<TopicName>, may_create: bool) -> Vec<MetadataResponseTopic> {
+/// Describes topics that do not exist, and may start to create them. Clients retry until they
+/// exist.
+fn missing_topics(
+    host: &mut Host<'_>,
+    names: Vec<TopicName>,
+    may_create: bool,
+) -> Vec<MetadataResponseTopic> {
     let mut responses = Vec::with_capacity(names.len());
     let mut create = Vec::new();
     for name in names {
         let is_valid = is_valid_topic_name(name.as_str());
-        let error = if is_valid { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::InvalidTopicException };
+        let error = if is_valid {
+            ErrorCode::UnknownTopicOrPartition
+        } else {
+            ErrorCode::InvalidTopicException
+        };
         if may_create && is_valid {
             create.push(name.clone());
         }
         let is_internal = is_internal(name.as_str());
-        let response = MetadataResponseTopic::default().with_error_code(error.code()).with_name(Some(name));
+        let response =
+            MetadataResponseTopic::default().with_error_code(error.code()).with_name(Some(name));
         responses.push(response.with_is_internal(is_internal));
     }
     host.controller.forwarding.auto_create(host.cx, create, host.net);
@@ -198,13 +239,18 @@ pub(crate) fn handle_describe_topic_partitions(
             .with_topic_authorized_operations(TOPIC_OPERATIONS);
         let Some(topic) = image.topic(name) else {
             let is_valid = is_valid_topic_name(name);
-            let error = if is_valid { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::InvalidTopicException };
+            let error = if is_valid {
+                ErrorCode::UnknownTopicOrPartition
+            } else {
+                ErrorCode::InvalidTopicException
+            };
             response.topics.push(described.with_error_code(error.code()));
             continue;
         };
         let start = if *name == from { from_partition } else { 0 };
         let page = topic.partitions.range(start..).take(left as usize);
-        let page: Vec<_> = page.map(|(index, state)| described_partition(image, *index, state)).collect();
+        let page: Vec<_> =
+            page.map(|(index, state)| described_partition(image, *index, state)).collect();
         left -= page.len() as i32;
         let next = start + page.len() as i32;
         response.topics.push(described.with_topic_id(topic.id).with_partitions(page));
@@ -216,17 +262,26 @@ pub(crate) fn handle_describe_topic_partitions(
     host.respond::<DescribeTopicPartitionsRequest>(to, &response);
 }
 
-pub(crate) fn handle_find_coordinator(host: &mut Host<'_>, to: ReplyTo, request: &FindCoordinatorRequest) {
+pub(crate) fn handle_find_coordinator(
+    host: &mut Host<'_>,
+    to: ReplyTo,
+    request: &FindCoordinatorRequest,
+) {
     /// From this version on, a request may ask for several coordinators (KIP-699).
     const SEVERAL: i16 = 4;
     let response = FindCoordinatorResponse::default();
     let response = if to.api_version < SEVERAL {
         let found = describe_coordinator(host, request.key_type, &request.key);
-        let message = ErrorCode::try_from_code(found.error_code).map_or_else(|| "NONE".to_owned(), message_of);
-        let response = response.with_error_code(found.error_code).with_error_message(Some(message.into()));
+        let message = ErrorCode::try_from_code(found.error_code)
+            .map_or_else(|| "NONE".to_owned(), message_of);
+        let response =
+            response.with_error_code(found.error_code).with_error_message(Some(message.into()));
         response.with_node_id(found.node_id).with_host(found.host).with_port(found.port)
     } else {
-        let found = request.coordinator_keys.iter().map(|key| describe_coordinator(host, request.key_type, key));
+        let found = request
+            .coordinator_keys
+            .iter()
+            .map(|key| describe_coordinator(host, request.key_type, key));
         response.with_coordinators(found.collect())
     };
     host.respond::<FindCoordinatorRequest>(to, &response);
@@ -235,19 +290,27 @@ pub(crate) fn handle_find_coordinator(host: &mut Host<'_>, to: ReplyTo, request:
 fn describe_coordinator(host: &mut Host<'_>, key_type: i8, key: &StrBytes) -> Coordinator {
     let found = Coordinator::default().with_key(key.clone());
     match find_coordinator(host, key_type, key) {
-        Ok(BrokerRegistration { id, endpoint, .. }) => {
-            found.with_node_id(id.0.into()).with_host(endpoint.host.into()).with_port(endpoint.port.into())
-        }
+        Ok(BrokerRegistration { id, endpoint, .. }) => found
+            .with_node_id(id.0.into())
+            .with_host(endpoint.host.into())
+            .with_port(endpoint.port.into()),
         Err(error) => {
-            let message = if error == ErrorCode::InvalidRequest { message_of(error) } else { String::new() };
-            let failed = found.with_error_code(error.code()).with_error_message(Some(message.into()));
+            let message =
+                if error == ErrorCode::InvalidRequest { message_of(error) } else { String::new() };
+            let failed =
+                found.with_error_code(error.code()).with_error_message(Some(message.into()));
             failed.with_node_id(BrokerId::NONE.0.into()).with_port(-1)
         }
     }
 }
 
-/// The leader of the key's partition in the coordinator's topic. The first request creates that topic.
-fn find_coordinator(host: &mut Host<'_>, key_type: i8, key: &str) -> Result<BrokerRegistration, ErrorCode> {
+/// The leader of the key's partition in the coordinator's topic. The first request creates that
+/// topic.
+fn find_coordinator(
+    host: &mut Host<'_>,
+    key_type: i8,
+    key: &str,
+) -> Result<BrokerRegistration, ErrorCode> {
     const GROUP: i8 = 0;
     const TRANSACTION: i8 = 1;
     let topic = match key_type {
@@ -256,12 +319,18 @@ fn find_coordinator(host: &mut Host<'_>, key_type: i8, key: &str) -> Result<Brok
         _ => return Err(ErrorCode::InvalidRequest),
     };
     let Some(topic) = host.cx.env.image.topic(topic) else {
-        host.controller.forwarding.auto_create(host.cx, vec![TopicName(StrBytes::from_static_str(topic))], host.net);
+        host.controller.forwarding.auto_create(
+            host.cx,
+            vec![TopicName(StrBytes::from_static_str(topic))],
+            host.net,
+        );
         return Err(ErrorCode::CoordinatorNotAvailable);
     };
     let partition = partition_for(key, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
     let leader = topic.partitions.get(&partition).map(|state| state.leader);
-    let broker = leader.and_then(|leader| host.cx.env.image.brokers.get(&leader)).filter(|broker| !broker.fenced);
+    let broker = leader
+        .and_then(|leader| host.cx.env.image.brokers.get(&leader))
+        .filter(|broker| !broker.fenced);
     broker.cloned().ok_or(ErrorCode::CoordinatorNotAvailable)
 }
 
@@ -319,8 +388,10 @@ fn metadata_broker(broker: &BrokerRegistration) -> MetadataResponseBroker {
 }
 
 fn known(image: &MetadataImage, topic: &TopicImage, api_version: i16) -> MetadataResponseTopic {
-    let partitions =
-        topic.partitions.iter().map(|(index, state)| metadata_partition(image, *index, state, api_version));
+    let partitions = topic
+        .partitions
+        .iter()
+        .map(|(index, state)| metadata_partition(image, *index, state, api_version));
     MetadataResponseTopic::default()
         .with_name(Some(TopicName(StrBytes::from_string(topic.name.clone()))))
         .with_topic_id(topic.id)
@@ -349,7 +420,8 @@ fn metadata_partition(
     } else {
         0
     };
-    let offline = state.replicas.iter().filter(|id| !image.is_active(**id)).map(|id| id.0.into()).collect();
+    let offline =
+        state.replicas.iter().filter(|id| !image.is_active(**id)).map(|id| id.0.into()).collect();
     MetadataResponsePartition::default()
         .with_error_code(error_code)
         .with_partition_index(index)
@@ -383,5 +455,7 @@ fn described_partition(
 /// `Topic.validate`
 fn is_valid_topic_name(name: &str) -> bool {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    !matches!(name, "" | "." | "..") && name.len() <= TOPIC_NAME_LENGTH_MAX && name.chars().all(is_legal)
+    !matches!(name, "" | "." | "..")
+        && name.len() <= TOPIC_NAME_LENGTH_MAX
+        && name.chars().all(is_legal)
 }

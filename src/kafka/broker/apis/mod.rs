@@ -1,4 +1,5 @@
-//! Lists the served APIs and dispatches each request to its handler (`KafkaApis.handle`, `ApiVersionManager`).
+//! Lists the served APIs and dispatches each request to its handler (`KafkaApis.handle`,
+//! `ApiVersionManager`).
 
 pub(crate) mod admin;
 pub(crate) mod quotas;
@@ -13,11 +14,12 @@ use faultline_protocol::wire::{RequestFrame, WireError};
 use faultline_server::{Node, Rejectable, ReplyTo};
 use faultline_world::{ConnId, Endpoint};
 use kafka_protocol::messages::{
-    AddRaftVoterRequest, AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest, ApiKey,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeClientQuotasRequest,
-    DescribeConfigsRequest, DescribeQuorumRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
-    ListConfigResourcesRequest, ListPartitionReassignmentsRequest, RemoveRaftVoterRequest, TopicName,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AddRaftVoterRequest, AlterClientQuotasRequest, AlterConfigsRequest,
+    AlterPartitionReassignmentsRequest, ApiKey, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeClientQuotasRequest, DescribeConfigsRequest,
+    DescribeQuorumRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+    ListConfigResourcesRequest, ListPartitionReassignmentsRequest, RemoveRaftVoterRequest,
+    TopicName, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -119,10 +121,18 @@ impl From<DecodeError> for Malformed {
 impl Broker {
     /// Handles one request. Its connection stays muted until the response is sent.
     pub(crate) fn handle_request(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
-        let Ok(request) = RequestFrame::decode(frame) else { return self.cx.connections.close(conn, net) };
-        let to = ReplyTo { conn, correlation_id: request.correlation_id, api_version: request.api_version };
+        let Ok(request) = RequestFrame::decode(frame) else {
+            return self.cx.connections.close(conn, net);
+        };
+        let to = ReplyTo {
+            conn,
+            correlation_id: request.correlation_id,
+            api_version: request.api_version,
+        };
         if self.cx.has_quotas() || self.cx.client_observer.is_some() {
-            self.cx.connections.set_client(conn, (request.client_id().unwrap_or_default(), request.frame.len()));
+            self.cx
+                .connections
+                .set_client(conn, (request.client_id().unwrap_or_default(), request.frame.len()));
         }
         let Some(key) = faultline_server::api_of(&SERVED, &request) else {
             return self.cx.connections.close(conn, net);
@@ -140,39 +150,69 @@ impl Broker {
         let (bytes, at, version) = (&frame.frame, frame.body_at, frame.api_version);
         let Broker { cx, replicas, groups, .. } = self;
         match key {
-            ApiKey::Produce => self.handle_produce(to, ProduceRequest::decode(bytes, at, version)?, net),
-            ApiKey::Fetch => replicas.handle_fetch(cx, to, FetchRequest::decode(bytes, at, version)?, net),
-            ApiKey::ListOffsets => replicas.handle_list_offsets(cx, to, &frame.body()?, net),
-            ApiKey::OffsetForLeaderEpoch => replicas.handle_offset_for_leader_epoch(cx, to, &frame.body()?, net),
-            ApiKey::DeleteRecords => replicas.handle_delete_records(cx, to, &frame.body()?, net),
-            ApiKey::DescribeLogDirs => replicas.handle_describe_log_dirs(cx, to, &frame.body()?, net),
-            ApiKey::AlterReplicaLogDirs => replicas.handle_alter_replica_log_dirs(cx, to, &frame.body()?, net),
-            ApiKey::WriteTxnMarkers => {
-                replicas.handle_write_markers(cx, groups, to, &WriteMarkers::decode(bytes, at, version)?, net);
+            ApiKey::Produce => {
+                self.handle_produce(to, ProduceRequest::decode(bytes, at, version)?, net)
             }
-            ApiKey::ApiVersions => cx.connections.respond_with(to, node(cx).api_versions(frame)?.into(), net),
+            ApiKey::Fetch => {
+                replicas.handle_fetch(cx, to, FetchRequest::decode(bytes, at, version)?, net)
+            }
+            ApiKey::ListOffsets => replicas.handle_list_offsets(cx, to, &frame.body()?, net),
+            ApiKey::OffsetForLeaderEpoch => {
+                replicas.handle_offset_for_leader_epoch(cx, to, &frame.body()?, net)
+            }
+            ApiKey::DeleteRecords => replicas.handle_delete_records(cx, to, &frame.body()?, net),
+            ApiKey::DescribeLogDirs => {
+                replicas.handle_describe_log_dirs(cx, to, &frame.body()?, net)
+            }
+            ApiKey::AlterReplicaLogDirs => {
+                replicas.handle_alter_replica_log_dirs(cx, to, &frame.body()?, net)
+            }
+            ApiKey::WriteTxnMarkers => {
+                replicas.handle_write_markers(
+                    cx,
+                    groups,
+                    to,
+                    &WriteMarkers::decode(bytes, at, version)?,
+                    net,
+                );
+            }
+            ApiKey::ApiVersions => {
+                cx.connections.respond_with(to, node(cx).api_versions(frame)?.into(), net)
+            }
             _ => self.dispatch_with_host(incoming, net)?,
         }
         Ok(())
     }
 
     /// Dispatches the requests for the admin APIs, the controller and the coordinators.
-    fn dispatch_with_host(&mut self, incoming: &Incoming, net: &mut Endpoint) -> Result<(), Malformed> {
+    fn dispatch_with_host(
+        &mut self,
+        incoming: &Incoming,
+        net: &mut Endpoint,
+    ) -> Result<(), Malformed> {
         let &Incoming { key, to, ref frame } = incoming;
         let Broker { cx, replicas, controller, groups, transactions, admin, .. } = self;
         let host = &mut Host { cx, replicas, controller, net };
         match key {
             ApiKey::Metadata => admin.handle_metadata(host, to, &frame.body()?),
             ApiKey::DescribeCluster => admin.handle_describe_cluster(host, to, &frame.body()?),
-            ApiKey::DescribeTopicPartitions => admin::handle_describe_topic_partitions(host, to, &frame.body()?),
+            ApiKey::DescribeTopicPartitions => {
+                admin::handle_describe_topic_partitions(host, to, &frame.body()?)
+            }
             ApiKey::FindCoordinator => admin::handle_find_coordinator(host, to, &frame.body()?),
             ApiKey::CreateTopics => forward::<CreateTopicsRequest>(host, incoming)?,
             ApiKey::DeleteTopics => forward::<DeleteTopicsRequest>(host, incoming)?,
             ApiKey::CreatePartitions => forward::<CreatePartitionsRequest>(host, incoming)?,
             ApiKey::AlterConfigs => forward::<AlterConfigsRequest>(host, incoming)?,
-            ApiKey::IncrementalAlterConfigs => forward::<IncrementalAlterConfigsRequest>(host, incoming)?,
-            ApiKey::AlterPartitionReassignments => forward::<AlterPartitionReassignmentsRequest>(host, incoming)?,
-            ApiKey::ListPartitionReassignments => forward::<ListPartitionReassignmentsRequest>(host, incoming)?,
+            ApiKey::IncrementalAlterConfigs => {
+                forward::<IncrementalAlterConfigsRequest>(host, incoming)?
+            }
+            ApiKey::AlterPartitionReassignments => {
+                forward::<AlterPartitionReassignmentsRequest>(host, incoming)?
+            }
+            ApiKey::ListPartitionReassignments => {
+                forward::<ListPartitionReassignmentsRequest>(host, incoming)?
+            }
             ApiKey::ElectLeaders => forward::<ElectLeadersRequest>(host, incoming)?,
             ApiKey::UpdateFeatures => forward::<UpdateFeaturesRequest>(host, incoming)?,
             ApiKey::UnregisterBroker => forward::<UnregisterBrokerRequest>(host, incoming)?,
@@ -214,7 +254,10 @@ impl Broker {
         if to.api_version >= PRODUCE_HAS_IDS {
             for TopicData { topic, id, .. } in &mut request.topics {
                 let known = self.cx.env.image.topics.get(id);
-                *topic = TopicName(known.map_or_else(StrBytes::default, |of| StrBytes::from_string(of.name.clone())));
+                *topic =
+                    TopicName(known.map_or_else(StrBytes::default, |of| {
+                        StrBytes::from_string(of.name.clone())
+                    }));
             }
         }
         if request.transactional_id.is_some() {

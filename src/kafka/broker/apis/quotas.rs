@@ -48,7 +48,11 @@ impl Rate {
     }
 
     pub fn record(&mut self, now: Time, bytes: f64) {
-        while self.windows.front().is_some_and(|(start, _)| now.since(*start) >= WINDOW * WINDOWS as u32) {
+        while self
+            .windows
+            .front()
+            .is_some_and(|(start, _)| now.since(*start) >= WINDOW * WINDOWS as u32)
+        {
             self.windows.pop_front();
         }
         match self.windows.back_mut() {
@@ -68,8 +72,8 @@ impl Rate {
         if rate <= bound { Duration::ZERO } else { window.mul_f64((rate - bound) / bound) }
     }
 
-    /// Whether the rate since the start of the oldest window exceeds `bound` bytes per second (`SimpleRate`). The first
-    /// window counts in full.
+    /// Whether the rate since the start of the oldest window exceeds `bound` bytes per second
+    /// (`SimpleRate`). The first window counts in full.
     #[inline]
     pub fn exceeds(&self, now: Time, bound: u64) -> bool {
         !self.windows.is_empty() && self.recent_exceed(now, bound)
@@ -77,8 +81,13 @@ impl Rate {
 
     #[cold]
     fn recent_exceed(&self, now: Time, bound: u64) -> bool {
-        let recent = self.windows.iter().skip_while(|(start, _)| now.since(*start) >= WINDOW * WINDOWS as u32);
-        let Some((first, _)) = recent.clone().next().filter(|_| bound < u64::MAX) else { return false };
+        let recent = self
+            .windows
+            .iter()
+            .skip_while(|(start, _)| now.since(*start) >= WINDOW * WINDOWS as u32);
+        let Some((first, _)) = recent.clone().next().filter(|_| bound < u64::MAX) else {
+            return false;
+        };
         let elapsed = now.since(*first).max(WINDOW);
         recent.map(|(_, bytes)| bytes).sum::<f64>() > bound as f64 * elapsed.as_secs_f64()
     }
@@ -90,9 +99,15 @@ pub(crate) struct ClientQuotas {
 }
 
 impl ClientQuotas {
-    /// Counts a client's bytes against its quota. Returns its pause in milliseconds, and mutes its connection for that
-    /// long.
-    pub fn throttle(&mut self, cx: &mut Context, to: ReplyTo, limited: Limited, bytes: usize) -> i32 {
+    /// Counts a client's bytes against its quota. Returns its pause in milliseconds, and mutes its
+    /// connection for that long.
+    pub fn throttle(
+        &mut self,
+        cx: &mut Context,
+        to: ReplyTo,
+        limited: Limited,
+        bytes: usize,
+    ) -> i32 {
         let now = cx.world.now();
         let (client_id, _) = cx.connections.client(to.conn);
         let found = quota_of(&cx.env.image.client_quotas, limited.key(), &client_id);
@@ -124,10 +139,16 @@ fn quota_of(
     let clients = [Some(Some(client_id)), Some(None), None];
     let all = users.iter().flat_map(|user| clients.iter().map(move |client| (*user, *client)));
     for (user, client) in all {
-        let named = user.map(|name| part("user", name)).into_iter().chain(client.map(|name| part("client-id", name)));
-        if let Some(bound) = quotas.get(&named.collect::<QuotaEntity>()).and_then(|set| set.get(key)) {
+        let named = user
+            .map(|name| part("user", name))
+            .into_iter()
+            .chain(client.map(|name| part("client-id", name)));
+        if let Some(bound) =
+            quotas.get(&named.collect::<QuotaEntity>()).and_then(|set| set.get(key))
+        {
             let counted = user.map(|_| part("user", Some(ANONYMOUS)));
-            let counted = counted.into_iter().chain(client.map(|_| part("client-id", Some(client_id))));
+            let counted =
+                counted.into_iter().chain(client.map(|_| part("client-id", Some(client_id))));
             return Some((counted.collect(), *bound));
         }
     }
@@ -140,7 +161,8 @@ pub(crate) fn describe(
     request: &DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
     if let Err((code, message)) = check(&request.components) {
-        let response = DescribeClientQuotasResponse::default().with_error_code(code.code()).with_entries(None);
+        let response =
+            DescribeClientQuotasResponse::default().with_error_code(code.code()).with_entries(None);
         return response.with_error_message(Some(error_message(message)));
     }
     let matches = |entity: &QuotaEntity, component: &ComponentData| {
@@ -155,14 +177,19 @@ pub(crate) fn describe(
         request.components.iter().all(|component| matches(entity, component))
             && (!request.strict || entity.len() == request.components.len())
     };
-    let described = quotas.iter().filter(|(entity, _)| is_wanted(entity)).map(|(entity, values)| {
-        let text = |text: &String| StrBytes::from_string(text.clone());
-        let entity = entity.iter().map(|(kind, name)| {
-            EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_ref().map(text))
+    let described =
+        quotas.iter().filter(|(entity, _)| is_wanted(entity)).map(|(entity, values)| {
+            let text = |text: &String| StrBytes::from_string(text.clone());
+            let entity = entity.iter().map(|(kind, name)| {
+                EntityData::default()
+                    .with_entity_type(text(kind))
+                    .with_entity_name(name.as_ref().map(text))
+            });
+            let values = values
+                .iter()
+                .map(|(key, value)| ValueData::default().with_key(text(key)).with_value(*value));
+            EntryData::default().with_entity(entity.collect()).with_values(values.collect())
         });
-        let values = values.iter().map(|(key, value)| ValueData::default().with_key(text(key)).with_value(*value));
-        EntryData::default().with_entity(entity.collect()).with_values(values.collect())
-    });
     DescribeClientQuotasResponse::default()
         .with_error_message(Some(StrBytes::default()))
         .with_entries(Some(described.collect()))
@@ -182,7 +209,9 @@ fn check(components: &[ComponentData]) -> Result<(), (ErrorCode, String)> {
             return invalid("Invalid empty entity type.".to_owned());
         }
         if kinds.contains(&kind) {
-            return invalid(format!("Entity type {kind} cannot appear more than once in the filter."));
+            return invalid(format!(
+                "Entity type {kind} cannot appear more than once in the filter."
+            ));
         }
         if !matches!(kind, "user" | "client-id" | "ip") {
             return Err((ErrorCode::UnsupportedVersion, format!("Unsupported entity type {kind}")));
@@ -204,8 +233,8 @@ fn check(components: &[ComponentData]) -> Result<(), (ErrorCode, String)> {
         kinds.push(kind);
     }
     if kinds.contains(&"ip") && kinds.len() > 1 {
-        let message = "Invalid entity filter component combination. IP filter component should not be used with user \
-            or clientId filter component.";
+        let message = "Invalid entity filter component combination. IP filter component should not \
+            be used with user or clientId filter component.";
         return invalid(message.to_owned());
     }
     Ok(())
@@ -234,7 +263,10 @@ mod tests {
     fn replicas_are_held_back_until_their_rate_is_down_to_the_bound() {
         let mut rate = Rate::default();
         rate.record(at(0.0), 5_000.0);
-        assert!(rate.exceeds(at(0.1), 4_999) && !rate.exceeds(at(0.1), 5_000), "the first second is a whole one");
+        assert!(
+            rate.exceeds(at(0.1), 4_999) && !rate.exceeds(at(0.1), 5_000),
+            "the first second is a whole one"
+        );
         assert!(rate.exceeds(at(4.9), 1_000) && !rate.exceeds(at(5.0), 1_000));
         assert!(!rate.exceeds(at(11.0), 1), "it is forgotten");
         assert!(!rate.exceeds(at(0.1), u64::MAX), "there is no bound");

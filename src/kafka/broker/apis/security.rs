@@ -1,25 +1,28 @@
-//! Responds to security requests like a cluster that has no authorizer, credentials, SASL or tokens (`AclApis`,
-//! `KafkaApis.allowTokenRequests`). Every client may do everything.
+//! Responds to security requests like a cluster that has no authorizer, credentials, SASL or tokens
+//! (`AclApis`, `KafkaApis.allowTokenRequests`). Every client may do everything.
 
 use faultline_protocol::ErrorCode;
-use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+use kafka_protocol::messages::alter_user_scram_credentials_response;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_response::DeleteAclsFilterResult;
-use kafka_protocol::messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult;
+use kafka_protocol::messages::describe_user_scram_credentials_response as described;
 use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ApiKey, CreateAclsRequest, CreateAclsResponse,
-    CreateDelegationTokenRequest, CreateDelegationTokenResponse, DeleteAclsRequest, DeleteAclsResponse,
-    DescribeAclsRequest, DescribeAclsResponse, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse,
-    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, ExpireDelegationTokenRequest,
-    ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse, SaslAuthenticateRequest,
-    SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ApiKey, CreateAclsRequest,
+    CreateAclsResponse, CreateDelegationTokenRequest, CreateDelegationTokenResponse,
+    DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest, DescribeAclsResponse,
+    DescribeDelegationTokenRequest, DescribeDelegationTokenResponse,
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+    ExpireDelegationTokenRequest, ExpireDelegationTokenResponse, RenewDelegationTokenRequest,
+    RenewDelegationTokenResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
+    SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Incoming, Malformed};
 use crate::context::Host;
 
-/// All operations on a kind of resource, with one bit for each `AclOperation` (`AclEntry.supportedOperations`).
+/// All operations on a kind of resource, with one bit for each `AclOperation`
+/// (`AclEntry.supportedOperations`).
 pub(crate) const TOPIC_OPERATIONS: i32 = 3_576;
 pub(crate) const GROUP_OPERATIONS: i32 = 3_400;
 
@@ -37,7 +40,8 @@ pub(crate) fn handle_request(host: &mut Host<'_>, incoming: &Incoming) -> Result
     let no_authorizer = Some(StrBytes::from_static_str(NO_AUTHORIZER));
     match key {
         ApiKey::SaslHandshake => {
-            let response = SaslHandshakeResponse::default().with_error_code(ErrorCode::IllegalSaslState.code());
+            let response = SaslHandshakeResponse::default()
+                .with_error_code(ErrorCode::IllegalSaslState.code());
             host.respond::<SaslHandshakeRequest>(to, &response);
         }
         ApiKey::SaslAuthenticate => {
@@ -48,27 +52,36 @@ pub(crate) fn handle_request(host: &mut Host<'_>, incoming: &Incoming) -> Result
             host.respond::<SaslAuthenticateRequest>(to, &response);
         }
         ApiKey::DescribeAcls => {
-            let message = Some(StrBytes::from_static_str("No Authorizer is configured on the broker"));
-            let response = DescribeAclsResponse::default().with_error_code(DISABLED).with_error_message(message);
+            let message =
+                Some(StrBytes::from_static_str("No Authorizer is configured on the broker"));
+            let response = DescribeAclsResponse::default()
+                .with_error_code(DISABLED)
+                .with_error_message(message);
             host.respond::<DescribeAclsRequest>(to, &response);
         }
         ApiKey::CreateAcls => {
             let body: CreateAclsRequest = frame.body()?;
-            let one = AclCreationResult::default().with_error_code(DISABLED).with_error_message(no_authorizer);
-            let response = CreateAclsResponse::default().with_results(vec![one; body.creations.len()]);
+            let one = AclCreationResult::default()
+                .with_error_code(DISABLED)
+                .with_error_message(no_authorizer);
+            let response =
+                CreateAclsResponse::default().with_results(vec![one; body.creations.len()]);
             host.respond::<CreateAclsRequest>(to, &response);
         }
         ApiKey::DeleteAcls => {
             let body: DeleteAclsRequest = frame.body()?;
-            let one = DeleteAclsFilterResult::default().with_error_code(DISABLED).with_error_message(no_authorizer);
-            let response = DeleteAclsResponse::default().with_filter_results(vec![one; body.filters.len()]);
+            let one = DeleteAclsFilterResult::default()
+                .with_error_code(DISABLED)
+                .with_error_message(no_authorizer);
+            let response =
+                DeleteAclsResponse::default().with_filter_results(vec![one; body.filters.len()]);
             host.respond::<DeleteAclsRequest>(to, &response);
         }
         ApiKey::DescribeUserScramCredentials => {
             let body: DescribeUserScramCredentialsRequest = frame.body()?;
             let one = |user: StrBytes| {
                 let message = "Attempt to describe a user credential that does not exist: ";
-                DescribeUserScramCredentialsResult::default()
+                described::DescribeUserScramCredentialsResult::default()
                     .with_error_code(ErrorCode::ResourceNotFound.code())
                     .with_error_message(Some(StrBytes::from_string(format!("{message}{user}"))))
                     .with_user(user)
@@ -99,17 +112,20 @@ pub(crate) fn handle_request(host: &mut Host<'_>, incoming: &Incoming) -> Result
             host.respond::<CreateDelegationTokenRequest>(to, &response);
         }
         ApiKey::RenewDelegationToken => {
-            let response =
-                RenewDelegationTokenResponse::default().with_error_code(TOKENS_REFUSED).with_expiry_timestamp_ms(-1);
+            let response = RenewDelegationTokenResponse::default()
+                .with_error_code(TOKENS_REFUSED)
+                .with_expiry_timestamp_ms(-1);
             host.respond::<RenewDelegationTokenRequest>(to, &response);
         }
         ApiKey::ExpireDelegationToken => {
-            let response =
-                ExpireDelegationTokenResponse::default().with_error_code(TOKENS_REFUSED).with_expiry_timestamp_ms(-1);
+            let response = ExpireDelegationTokenResponse::default()
+                .with_error_code(TOKENS_REFUSED)
+                .with_expiry_timestamp_ms(-1);
             host.respond::<ExpireDelegationTokenRequest>(to, &response);
         }
         ApiKey::DescribeDelegationToken => {
-            let response = DescribeDelegationTokenResponse::default().with_error_code(TOKENS_REFUSED);
+            let response =
+                DescribeDelegationTokenResponse::default().with_error_code(TOKENS_REFUSED);
             host.respond::<DescribeDelegationTokenRequest>(to, &response);
         }
         _ => return Ok(false),
@@ -118,9 +134,11 @@ pub(crate) fn handle_request(host: &mut Host<'_>, incoming: &Incoming) -> Result
 }
 
 /// Rejects every change, because the broker has no credentials and no SASL listener.
-fn alter_credentials(request: AlterUserScramCredentialsRequest) -> AlterUserScramCredentialsResponse {
+fn alter_credentials(
+    request: AlterUserScramCredentialsRequest,
+) -> AlterUserScramCredentialsResponse {
     let result = |user: StrBytes, error: ErrorCode, message: &'static str| {
-        AlterUserScramCredentialsResult::default()
+        alter_user_scram_credentials_response::AlterUserScramCredentialsResult::default()
             .with_user(user)
             .with_error_code(error.code())
             .with_error_message(Some(StrBytes::from_static_str(message)))

@@ -1,4 +1,5 @@
-//! Sends ISR changes to the controller in batches, with one request in flight at a time (`AlterPartitionManager`).
+//! Sends ISR changes to the controller in batches, with one request in flight at a time
+//! (`AlterPartitionManager`).
 
 use std::time::Duration;
 
@@ -40,7 +41,10 @@ impl AlterPartitionManager {
     }
 
     pub fn deadline(&self) -> Option<Time> {
-        Time::earliest([self.channel.rpc.deadline(), self.retry_at.filter(|_| self.in_flight.is_none())])
+        Time::earliest([
+            self.channel.rpc.deadline(),
+            self.retry_at.filter(|_| self.in_flight.is_none()),
+        ])
     }
 
     /// Whether a proposal is pending and a request may be sent now.
@@ -56,15 +60,25 @@ impl AlterPartitionManager {
             .with_broker_id(cx.env.id.0.into())
             .with_broker_epoch(cx.env.broker_epoch.0);
         for ((topic_id, index), proposal) in &self.outstanding {
-            let position = request.topics.iter().position(|t| t.topic_id == *topic_id).unwrap_or_else(|| {
-                request.topics.push(TopicData::default().with_topic_id(*topic_id));
-                request.topics.len() - 1
-            });
+            let position =
+                request.topics.iter().position(|t| t.topic_id == *topic_id).unwrap_or_else(|| {
+                    request.topics.push(TopicData::default().with_topic_id(*topic_id));
+                    request.topics.len() - 1
+                });
             request.topics[position].partitions.push(partition_data(*index, proposal));
         }
         assert!(self.in_flight.is_none(), "one AlterPartition request is in flight at a time");
-        self.in_flight = Some(self.outstanding.iter().map(|(key, proposal)| (*key, proposal.id)).collect());
-        self.channel.rpc.send(cx.now, self.channel.active, 3, &request, self.request_timeout, (), net);
+        self.in_flight =
+            Some(self.outstanding.iter().map(|(key, proposal)| (*key, proposal.id)).collect());
+        self.channel.rpc.send(
+            cx.now,
+            self.channel.active,
+            3,
+            &request,
+            self.request_timeout,
+            (),
+            net,
+        );
     }
 
     /// Queues a proposal. Returns it if an older proposal for the partition is still outstanding.
@@ -86,8 +100,11 @@ impl AlterPartitionManager {
         let mut decided = Vec::new();
         for completion in wakeup.poll(now, &mut self.channel.rpc, net) {
             let Some(sent) = self.in_flight.take() else { continue };
-            // Without a response, the request is retried on the next connection, with no time limit.
-            let Some(response) = completion.result.ok().and_then(|r| r.decode::<AlterPartitionRequest>().ok()) else {
+            // Without a response, the request is retried on the next connection, with no time
+            // limit.
+            let Some(response) =
+                completion.result.ok().and_then(|r| r.decode::<AlterPartitionRequest>().ok())
+            else {
                 continue;
             };
             if response.error_code != 0 {
@@ -121,7 +138,10 @@ fn partition_data(index: i32, proposal: &IsrProposal) -> PartitionData {
         .with_partition_epoch(proposal.partition_epoch.0)
 }
 
-fn result_for(response: &AlterPartitionResponse, (topic_id, index): Key) -> Option<AlterPartitionResult> {
+fn result_for(
+    response: &AlterPartitionResponse,
+    (topic_id, index): Key,
+) -> Option<AlterPartitionResult> {
     let topic = response.topics.iter().find(|t| t.topic_id == topic_id)?;
     let partition = topic.partitions.iter().find(|p| p.partition_index == index)?;
     Some(match ErrorCode::try_from_code(partition.error_code) {

@@ -1,12 +1,14 @@
-//! Reports the log directories of replicas to the controller (`AssignmentsManager`, KIP-858). One AssignReplicasToDirs
-//! request is in flight at a time.
+//! Reports the log directories of replicas to the controller (`AssignmentsManager`, KIP-858). One
+//! AssignReplicasToDirs request is in flight at a time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_world::{Endpoint, Time};
 use kafka_protocol::messages::AssignReplicasToDirsRequest;
-use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
+use kafka_protocol::messages::assign_replicas_to_dirs_request::{
+    DirectoryData, PartitionData, TopicData,
+};
 use uuid::Uuid;
 
 use super::ControllerChannel;
@@ -14,7 +16,8 @@ use crate::Key;
 use crate::channels::Wakeup;
 use crate::context::Context;
 
-/// The backoff after a failure. Kafka's `AssignmentsManager` starts with it and doubles it up to 10 s.
+/// The backoff after a failure. Kafka's `AssignmentsManager` starts with it and doubles it up to 10
+/// s.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(crate) struct AssignmentsManager {
@@ -48,13 +51,18 @@ impl AssignmentsManager {
 
     /// Whether an assignment is pending and a request may be sent now.
     pub fn may_send(&self, now: Time) -> bool {
-        !self.pending.is_empty() && self.in_flight.is_empty() && self.retry_at.is_none_or(|at| at <= now)
+        !self.pending.is_empty()
+            && self.in_flight.is_empty()
+            && self.retry_at.is_none_or(|at| at <= now)
     }
 
     /// Sends all pending assignments.
     pub fn send_pending(&mut self, cx: &Context, net: &mut Endpoint) {
         self.retry_at = None;
-        assert!(self.in_flight.is_empty(), "one AssignReplicasToDirs request is in flight at a time");
+        assert!(
+            self.in_flight.is_empty(),
+            "one AssignReplicasToDirs request is in flight at a time"
+        );
         self.in_flight = std::mem::take(&mut self.pending);
         let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
         for ((topic_id, index), directory) in &self.in_flight {
@@ -62,23 +70,37 @@ impl AssignmentsManager {
         }
         let partition = |index| PartitionData::default().with_partition_index(index);
         let topic = |(id, indexes): (Uuid, Vec<i32>)| {
-            TopicData::default().with_topic_id(id).with_partitions(indexes.into_iter().map(partition).collect())
+            TopicData::default()
+                .with_topic_id(id)
+                .with_partitions(indexes.into_iter().map(partition).collect())
         };
         let directory = |(id, topics): (Uuid, BTreeMap<Uuid, Vec<i32>>)| {
-            DirectoryData::default().with_id(id).with_topics(topics.into_iter().map(topic).collect())
+            DirectoryData::default()
+                .with_id(id)
+                .with_topics(topics.into_iter().map(topic).collect())
         };
         let request = AssignReplicasToDirsRequest::default()
             .with_broker_id(cx.env.id.0.into())
             .with_broker_epoch(cx.env.broker_epoch.0)
             .with_directories(directories.into_iter().map(directory).collect());
-        self.channel.rpc.send(cx.now, self.channel.active, 0, &request, self.request_timeout, (), net);
+        self.channel.rpc.send(
+            cx.now,
+            self.channel.active,
+            0,
+            &request,
+            self.request_timeout,
+            (),
+            net,
+        );
     }
 
-    /// Retries a failed request. The error of a single partition needs no retry, because new metadata will explain it.
+    /// Retries a failed request. The error of a single partition needs no retry, because new
+    /// metadata will explain it.
     pub fn poll(&mut self, now: Time, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
         for completion in wakeup.poll(now, &mut self.channel.rpc, net) {
             let sent = std::mem::take(&mut self.in_flight);
-            let response = completion.result.ok().and_then(|r| r.decode::<AssignReplicasToDirsRequest>().ok());
+            let response =
+                completion.result.ok().and_then(|r| r.decode::<AssignReplicasToDirsRequest>().ok());
             if response.is_none_or(|response| response.error_code != 0) {
                 // A newer assignment of the same replica wins.
                 for (key, directory) in sent {

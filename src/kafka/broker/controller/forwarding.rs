@@ -1,5 +1,6 @@
-//! Forwards requests to the controller in an envelope, and returns its responses (`ForwardingManager`, KIP-590). A
-//! forwarded request must be [`Rejectable`], and needs a line in `apis/mod.rs`.
+//! Forwards requests to the controller in an envelope, and returns its responses
+//! (`ForwardingManager`, KIP-590). A forwarded request must be [`Rejectable`], and needs a line in
+//! `apis/mod.rs`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +12,9 @@ use faultline_protocol::rpc::{Completion, Reply};
 use faultline_protocol::wire::{self};
 use faultline_server::{Connections, Rejectable};
 use faultline_world::{Endpoint, Time};
-use kafka_protocol::messages::{AllocateProducerIdsRequest, CreateTopicsRequest, EnvelopeRequest, TopicName};
+use kafka_protocol::messages::{
+    AllocateProducerIdsRequest, CreateTopicsRequest, EnvelopeRequest, TopicName,
+};
 use kafka_protocol::protocol::{Message, StrBytes};
 
 use super::ControllerChannel;
@@ -76,7 +79,11 @@ impl ForwardingManager {
 
     /// Forwards a client's request, which must decode as `R`.
     pub fn forward<R: Rejectable>(&mut self, now: Time, incoming: &Incoming, net: &mut Endpoint) {
-        self.begin(now, Origin::Client { incoming: incoming.clone(), time_out: time_out::<R> }, net);
+        self.begin(
+            now,
+            Origin::Client { incoming: incoming.clone(), time_out: time_out::<R> },
+            net,
+        );
     }
 
     /// Asks the controller to create those topics that are not being created already
@@ -86,10 +93,16 @@ impl ForwardingManager {
         if names.is_empty() {
             return;
         }
-        let request = CreateTopicsRequest::default()
-            .with_timeout_ms(REQUEST_TIMEOUT_MS)
-            .with_topics(names.iter().map(|name| creatable_topic(name, &cx.options.config)).collect());
-        let frame = wire::encode_request(&request, CreateTopicsRequest::VERSIONS.max, 0, &StrBytes::default());
+        let request =
+            CreateTopicsRequest::default().with_timeout_ms(REQUEST_TIMEOUT_MS).with_topics(
+                names.iter().map(|name| creatable_topic(name, &cx.options.config)).collect(),
+            );
+        let frame = wire::encode_request(
+            &request,
+            CreateTopicsRequest::VERSIONS.max,
+            0,
+            &StrBytes::default(),
+        );
         self.begin(cx.now, Origin::AutoCreation(names, frame), net);
     }
 
@@ -103,7 +116,8 @@ impl ForwardingManager {
 
     /// Delivers the controller's responses, and retries requests until their deadline.
     pub fn poll(&mut self, cx: &mut Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
-        for Completion { tag: call, result, .. } in wakeup.poll(cx.now, &mut self.channel.rpc, net) {
+        for Completion { tag: call, result, .. } in wakeup.poll(cx.now, &mut self.channel.rpc, net)
+        {
             match result {
                 Ok(reply) => self.on_response(cx, call, &reply, net),
                 // Kafka also retries, although the controller may have processed the request.
@@ -119,27 +133,43 @@ impl ForwardingManager {
 
     fn on_response(&mut self, cx: &mut Context, call: Call, reply: &Reply, net: &mut Endpoint) {
         if let Origin::ProducerIds(_) = call.origin {
-            self.producer_ids.on_block(cx.now, reply.decode::<AllocateProducerIdsRequest>().ok().as_ref());
-        } else if let Some(response) = reply.decode::<EnvelopeRequest>().ok().and_then(|r| r.response_data) {
+            self.producer_ids
+                .on_block(cx.now, reply.decode::<AllocateProducerIdsRequest>().ok().as_ref());
+        } else if let Some(response) =
+            reply.decode::<EnvelopeRequest>().ok().and_then(|r| r.response_data)
+        {
             self.finish(cx, call.origin, Some(response), net);
         } else {
-            // The error is NOT_CONTROLLER. Kafka then disconnects, so the retry waits as long as a reconnect.
+            // The error is NOT_CONTROLLER. Kafka then disconnects, so the retry waits as long as a
+            // reconnect.
             self.held.push(call);
             self.held_until.get_or_insert(cx.now + super::RECONNECT_BACKOFF);
         }
     }
 
     fn retry(&mut self, cx: &mut Context, call: Call, net: &mut Endpoint) {
-        if cx.now < call.deadline { self.send(cx.now, call, net) } else { self.finish(cx, call.origin, None, net) }
+        if cx.now < call.deadline {
+            self.send(cx.now, call, net)
+        } else {
+            self.finish(cx, call.origin, None, net)
+        }
     }
 
     /// Delivers the controller's response, or a timeout if `response` is `None`.
-    fn finish(&mut self, cx: &mut Context, origin: Origin, response: Option<Bytes>, net: &mut Endpoint) {
+    fn finish(
+        &mut self,
+        cx: &mut Context,
+        origin: Origin,
+        response: Option<Bytes>,
+        net: &mut Endpoint,
+    ) {
         match (origin, response) {
             (Origin::Client { incoming, .. }, Some(frame)) => {
                 cx.connections.respond_with(incoming.to, frame.into(), net)
             }
-            (Origin::Client { incoming, time_out }, None) => time_out(&incoming, &mut cx.connections, net),
+            (Origin::Client { incoming, time_out }, None) => {
+                time_out(&incoming, &mut cx.connections, net)
+            }
             (Origin::AutoCreation(topics, _), response) => {
                 for topic in &topics {
                     self.creating.remove(topic);
@@ -152,16 +182,23 @@ impl ForwardingManager {
         }
     }
 
-    /// Clients only learn that there is no coordinator, so the broker reports why an internal topic is missing.
+    /// Clients only learn that there is no coordinator, so the broker reports why an internal topic
+    /// is missing.
     fn observe_rejections(&mut self, cx: &Context, frame: &Bytes) {
-        let response = wire::decode_response::<CreateTopicsRequest>(frame, CreateTopicsRequest::VERSIONS.max);
+        let response =
+            wire::decode_response::<CreateTopicsRequest>(frame, CreateTopicsRequest::VERSIONS.max);
         for result in response.into_iter().flat_map(|response| response.topics) {
             let (topic, error_code) = (result.name.to_string(), result.error_code);
             let exists = error_code == 0 || error_code == ErrorCode::TopicAlreadyExists.code();
             if !exists && is_internal(&topic) && self.rejected.insert(result.name.clone()) {
                 let replicas = creatable_topic(&result.name, &cx.options.config).replication_factor;
                 let brokers = cx.env.image.brokers.len();
-                cx.observe(Observation::Broker(BrokerEvent::TopicRejected { topic, error_code, replicas, brokers }));
+                cx.observe(Observation::Broker(BrokerEvent::TopicRejected {
+                    topic,
+                    error_code,
+                    replicas,
+                    brokers,
+                }));
             }
         }
     }
@@ -177,15 +214,29 @@ impl ForwardingManager {
             Origin::Client { incoming, .. } => &incoming.frame.frame,
             Origin::AutoCreation(_, frame) => frame,
             Origin::ProducerIds(request) => {
-                return self.channel.rpc.send(now, controller, 0, &request.clone(), timeout, call, net);
+                return self.channel.rpc.send(
+                    now,
+                    controller,
+                    0,
+                    &request.clone(),
+                    timeout,
+                    call,
+                    net,
+                );
             }
         };
-        let envelope = EnvelopeRequest::default().with_request_data(frame.clone()).with_request_principal(None);
+        let envelope = EnvelopeRequest::default()
+            .with_request_data(frame.clone())
+            .with_request_principal(None);
         self.channel.rpc.send(now, controller, 0, &envelope, timeout, call, net);
     }
 }
 
 fn time_out<R: Rejectable>(incoming: &Incoming, connections: &mut Connections, net: &mut Endpoint) {
     let (to, request) = (incoming.to, incoming.frame.body::<R>().expect("decoded when it came"));
-    connections.respond::<R>(to, &request.rejected(ErrorCode::RequestTimedOut, to.api_version), net);
+    connections.respond::<R>(
+        to,
+        &request.rejected(ErrorCode::RequestTimedOut, to.api_version),
+        net,
+    );
 }

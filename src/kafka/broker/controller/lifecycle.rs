@@ -1,4 +1,5 @@
-//! Registers the broker, sends its heartbeats and runs a controlled shutdown (`BrokerLifecycleManager`).
+//! Registers the broker, sends its heartbeats and runs a controlled shutdown
+//! (`BrokerLifecycleManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +9,9 @@ use faultline_protocol::rpc::{Reply, RpcError};
 use faultline_protocol::{BrokerEpoch, ErrorCode};
 use faultline_world::{Endpoint, Rng, Time};
 use kafka_protocol::messages::broker_registration_request::Listener;
-use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest};
+use kafka_protocol::messages::{
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
+};
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 use uuid::Uuid;
@@ -40,7 +43,8 @@ pub(crate) enum Call {
 
 /// While starting, the next heartbeat follows soon, so that a start without recovery is quick.
 const STARTING_INTERVAL: Duration = Duration::from_millis(10);
-/// The delay before the second heartbeat of a controlled shutdown. Most shutdowns are complete by then.
+/// The delay before the second heartbeat of a controlled shutdown. Most shutdowns are complete by
+/// then.
 const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(50);
 /// The backoff after NOT_CONTROLLER (`NodeToControllerRequestThread.doWork`).
 const CONTROLLER_BACKOFF: Duration = Duration::from_millis(100);
@@ -121,14 +125,21 @@ impl BrokerLifecycleManager {
             session_timeout: config.broker_session_timeout,
             heartbeat_interval: config.broker_heartbeat_interval,
             // This is the channel's retryTimeoutMs. A later response is useless.
-            request_timeout: config.controller_socket_timeout.min(config.broker_session_timeout / 2),
+            request_timeout: config
+                .controller_socket_timeout
+                .min(config.broker_session_timeout / 2),
             rng,
         }
     }
 
     pub fn deadline(&self) -> Option<Time> {
         let send_at = self.send_at.filter(|_| !self.is_in_flight);
-        Time::earliest([self.channel.rpc.deadline(), send_at, self.shut_down_by, self.failure_deadline()])
+        Time::earliest([
+            self.channel.rpc.deadline(),
+            send_at,
+            self.shut_down_by,
+            self.failure_deadline(),
+        ])
     }
 
     pub fn is_in_controlled_shutdown(&self) -> bool {
@@ -148,18 +159,26 @@ impl BrokerLifecycleManager {
         self.applied_offset = offset;
     }
 
-    /// Schedules a heartbeat at once for log directories that have failed (`propagateDirectoryFailure`).
+    /// Schedules a heartbeat at once for log directories that have failed
+    /// (`propagateDirectoryFailure`).
     pub fn take_failed_dirs(&mut self, cx: &Context, replicas: &mut ReplicaManager) {
         for (directory, deadline) in replicas.take_failed_dirs() {
-            self.offline_dirs.insert(directory, OfflineDir { deadline: Some(deadline), is_sent: false });
+            self.offline_dirs
+                .insert(directory, OfflineDir { deadline: Some(deadline), is_sent: false });
             if self.is_registered {
                 self.schedule(cx.now, Duration::ZERO);
             }
         }
     }
 
-    /// Stops the broker. A controlled shutdown first waits until the controller has moved the leaders away.
-    pub fn begin_shutdown(&mut self, cx: &Context, replicas: &mut ReplicaManager, net: &mut Endpoint) {
+    /// Stops the broker. A controlled shutdown first waits until the controller has moved the
+    /// leaders away.
+    pub fn begin_shutdown(
+        &mut self,
+        cx: &Context,
+        replicas: &mut ReplicaManager,
+        net: &mut Endpoint,
+    ) {
         if self.is_in_controlled_shutdown() {
             return;
         }
@@ -172,7 +191,8 @@ impl BrokerLifecycleManager {
         self.on_timer(cx, replicas, net);
     }
 
-    /// Sends the request that is due, or stops the broker when the controller has been silent for too long.
+    /// Sends the request that is due, or stops the broker when the controller has been silent for
+    /// too long.
     pub fn on_timer(&mut self, cx: &Context, replicas: &mut ReplicaManager, net: &mut Endpoint) {
         if replicas.is_closed() {
             return;
@@ -189,7 +209,8 @@ impl BrokerLifecycleManager {
         }
     }
 
-    /// Handles the end of the request in flight. Returns `None` if the event is for another channel.
+    /// Handles the end of the request in flight. Returns `None` if the event is for another
+    /// channel.
     pub fn poll(
         &mut self,
         cx: &mut Context,
@@ -207,7 +228,11 @@ impl BrokerLifecycleManager {
         match completion.result {
             Ok(reply) => return Some(self.on_response(cx, replicas, completion.tag, &reply)),
             // The channel retries on a new connection, within the same timeout.
-            Err(RpcError::Disconnected { .. }) if cx.now < self.called_at + self.request_timeout => self.call(cx, net),
+            Err(RpcError::Disconnected { .. })
+                if cx.now < self.called_at + self.request_timeout =>
+            {
+                self.call(cx, net)
+            }
             Err(_) => self.schedule_after_failure(cx.now),
         }
         Some(Progress::None)
@@ -246,10 +271,26 @@ impl BrokerLifecycleManager {
             for dir in self.offline_dirs.values_mut() {
                 dir.is_sent = true;
             }
-            self.channel.rpc.send(cx.now, self.channel.active, 1, &request, timeout, Call::Heartbeat, net);
+            self.channel.rpc.send(
+                cx.now,
+                self.channel.active,
+                1,
+                &request,
+                timeout,
+                Call::Heartbeat,
+                net,
+            );
         } else {
             let request = self.registration(&cx.options);
-            self.channel.rpc.send(cx.now, self.channel.active, 4, &request, timeout, Call::Registration, net);
+            self.channel.rpc.send(
+                cx.now,
+                self.channel.active,
+                4,
+                &request,
+                timeout,
+                Call::Registration,
+                net,
+            );
         }
     }
 
@@ -282,7 +323,13 @@ impl BrokerLifecycleManager {
         self.offline_dirs.values().filter_map(|dir| dir.deadline).min()
     }
 
-    fn on_response(&mut self, cx: &mut Context, replicas: &mut ReplicaManager, call: Call, reply: &Reply) -> Progress {
+    fn on_response(
+        &mut self,
+        cx: &mut Context,
+        replicas: &mut ReplicaManager,
+        call: Call,
+        reply: &Reply,
+    ) -> Progress {
         let error_code = match call {
             Call::Registration => match reply.decode::<BrokerRegistrationRequest>() {
                 Ok(response) if response.error_code == 0 => {
@@ -290,7 +337,9 @@ impl BrokerLifecycleManager {
                     self.is_registered = true;
                     self.schedule(cx.now, Duration::ZERO);
                     cx.env.broker_epoch = BrokerEpoch(response.broker_epoch);
-                    cx.observe(Observation::Broker(BrokerEvent::Registered { broker_epoch: cx.env.broker_epoch }));
+                    cx.observe(Observation::Broker(BrokerEvent::Registered {
+                        broker_epoch: cx.env.broker_epoch,
+                    }));
                     return Progress::Registered;
                 }
                 failed => failed.ok().map(|response| response.error_code),
@@ -311,7 +360,12 @@ impl BrokerLifecycleManager {
         Progress::Responded
     }
 
-    fn on_heartbeat(&mut self, cx: &mut Context, replicas: &mut ReplicaManager, response: &BrokerHeartbeatResponse) {
+    fn on_heartbeat(
+        &mut self,
+        cx: &mut Context,
+        replicas: &mut ReplicaManager,
+        response: &BrokerHeartbeatResponse,
+    ) {
         self.failed_attempts = 0;
         for dir in self.offline_dirs.values_mut().filter(|dir| dir.is_sent) {
             dir.deadline = None;
@@ -330,7 +384,9 @@ impl BrokerLifecycleManager {
                 interval = cx.world.first_wait("heartbeat", interval);
             }
             BrokerState::Recovery | BrokerState::Running => {}
-            BrokerState::PendingControlledShutdown if response.should_shut_down => return replicas.shut_down(cx),
+            BrokerState::PendingControlledShutdown if response.should_shut_down => {
+                return replicas.shut_down(cx);
+            }
             BrokerState::PendingControlledShutdown => {
                 if !std::mem::replace(&mut self.has_shutdown_response, true) {
                     interval = SHUTDOWN_INTERVAL;

@@ -1,7 +1,8 @@
-//! Fetches the metadata log from the controller, and publishes the resulting image to the replicas (`KafkaRaftClient`
-//! as an observer, `MetadataLoader`, `BrokerMetadataPublisher`).
+//! Fetches the metadata log from the controller, and publishes the resulting image to the replicas
+//! (`KafkaRaftClient` as an observer, `MetadataLoader`, `BrokerMetadataPublisher`).
 //!
-//! Unlike Kafka, the broker keeps only the image, in memory. It fetches the log again after a restart.
+//! Unlike Kafka, the broker keeps only the image, in memory. It fetches the log again after a
+//! restart.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -11,11 +12,15 @@ use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::Observation;
 use faultline_protocol::rpc::{PeerId, Reply, RpcClient};
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset};
-use faultline_server::metadata::{ImageChanges, MetadataImage, Snapshot, TopicImage, decode_records};
+use faultline_server::metadata::{
+    ImageChanges, MetadataImage, Snapshot, TopicImage, decode_records,
+};
 use faultline_world::{Endpoint, IoWait, Time};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::{FetchRequest, FetchSnapshotRequest, TopicName, fetch_snapshot_request};
+use kafka_protocol::messages::{
+    FetchRequest, FetchSnapshotRequest, TopicName, fetch_snapshot_request,
+};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
@@ -57,7 +62,8 @@ pub(crate) struct MetadataLoader {
     is_rebuilt: bool,
     is_published: bool,
     publishing: Option<Publishing>,
-    /// The recovery of the logs, which the first image waits for. Meanwhile the broker is registered and fenced.
+    /// The recovery of the logs, which the first image waits for. Meanwhile the broker is
+    /// registered and fenced.
     recovery: Option<IoWait>,
     /// The expected end of `recovery`.
     recovered_at: Option<Time>,
@@ -73,8 +79,9 @@ struct Download {
     content: BytesMut,
 }
 
-/// An image that is being published. Each new log costs several fsyncs, so a large topic would block clients for
-/// seconds. The broker therefore publishes in steps, and serves requests in between.
+/// An image that is being published. Each new log costs several fsyncs, so a large topic would
+/// block clients for seconds. The broker therefore publishes in steps, and serves requests in
+/// between.
 struct Publishing {
     changes: ImageChanges,
     /// The remaining partitions: first those to drop, then those to lead, then those to follow.
@@ -84,12 +91,14 @@ struct Publishing {
     resume_at: Time,
 }
 
-/// The longest step of publishing. In a simulation publishing takes no time, so it needs only one step.
+/// The longest step of publishing. In a simulation publishing takes no time, so it needs only one
+/// step.
 const PUBLISHING_MAX: Duration = Duration::from_millis(10);
 /// The longest pause between two steps.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// A pause lasts as long as the step before it. The limit matters when the process was suspended during that step.
+/// A pause lasts as long as the step before it. The limit matters when the process was suspended
+/// during that step.
 fn pause_after(spent: Duration) -> Duration {
     spent.min(PAUSE_MAX)
 }
@@ -100,7 +109,12 @@ impl MetadataLoader {
         let config = rpc_config(&cx.options, "metadata", super::RECONNECT_BACKOFF);
         let mut rpc = RpcClient::new(config, cx.world.rng("metadata-fetcher"));
         MetadataLoader {
-            controllers: cx.options.controllers.iter().map(|(id, address)| (*id, rpc.peer(address))).collect(),
+            controllers: cx
+                .options
+                .controllers
+                .iter()
+                .map(|(id, address)| (*id, rpc.peer(address)))
+                .collect(),
             asked: 0,
             active: 0,
             rpc,
@@ -149,9 +163,15 @@ impl MetadataLoader {
         self.publishing.as_ref().map(|_| self.published_offset)
     }
 
-    /// Whether some logs of a new topic are still to be created here. Each takes several fsyncs. Meanwhile, clients
-    /// that do not retry would fail with NOT_LEADER_OR_FOLLOWER, and records with acks=0 would be lost.
-    pub fn is_being_created(&self, cx: &Context, replicas: &ReplicaManager, topic: &TopicImage) -> bool {
+    /// Whether some logs of a new topic are still to be created here. Each takes several fsyncs.
+    /// Meanwhile, clients that do not retry would fail with NOT_LEADER_OR_FOLLOWER, and records
+    /// with acks=0 would be lost.
+    pub fn is_being_created(
+        &self,
+        cx: &Context,
+        replicas: &ReplicaManager,
+        topic: &TopicImage,
+    ) -> bool {
         let mut led = topic.partitions.iter().filter(|(_, state)| state.leader == cx.env.id);
         self.publishing.as_ref().is_some_and(|publishing| publishing.new_topics.contains(&topic.id))
             && led.any(|(index, _)| !replicas.is_here((topic.id, *index)))
@@ -159,19 +179,33 @@ impl MetadataLoader {
 
     /// Sends the next fetch, unless one is in flight or must wait.
     pub fn fetch(&mut self, cx: &Context, net: &mut Endpoint) {
-        if self.is_in_flight || self.publishing.is_some() || self.retry_at.is_some_and(|at| at > cx.now) {
+        if self.is_in_flight
+            || self.publishing.is_some()
+            || self.retry_at.is_some_and(|at| at > cx.now)
+        {
             return;
         }
         self.retry_at = None;
         self.is_in_flight = true;
         let (_, controller) = self.controllers[self.asked];
         match self.download.as_ref().map(|download| self.snapshot_request(&cx.env, download)) {
-            Some(request) => self.rpc.send(cx.now, controller, 1, &request, REQUEST_TIMEOUT, (), net),
-            None => self.rpc.send(cx.now, controller, 16, &self.request(&cx.env), REQUEST_TIMEOUT, (), net),
+            Some(request) => {
+                self.rpc.send(cx.now, controller, 1, &request, REQUEST_TIMEOUT, (), net)
+            }
+            None => self.rpc.send(
+                cx.now,
+                controller,
+                16,
+                &self.request(&cx.env),
+                REQUEST_TIMEOUT,
+                (),
+                net,
+            ),
         }
     }
 
-    /// Applies the response to the request in flight. Returns true after a successful fetch from the log.
+    /// Applies the response to the request in flight. Returns true after a successful fetch from
+    /// the log.
     pub fn poll(&mut self, cx: &mut Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) -> bool {
         let Some(completion) = wakeup.poll(cx.now, &mut self.rpc, net).pop() else { return false };
         self.is_in_flight = false;
@@ -196,22 +230,31 @@ impl MetadataLoader {
         is_valid
     }
 
-    /// After a successful fetch, returns the index of the controller that served it, if that controller is a new one.
+    /// After a successful fetch, returns the index of the controller that served it, if that
+    /// controller is a new one.
     pub fn take_new_controller(&mut self) -> Option<usize> {
         (std::mem::replace(&mut self.active, self.asked) != self.asked).then_some(self.asked)
     }
 
     /// Starts to publish the changes of the image. Returns false if they have to wait.
     pub fn begin_publishing(&mut self, cx: &mut Context, replicas: &mut ReplicaManager) -> bool {
-        // The first image must be complete and contain this broker's current registration. In an older image the broker
-        // may still lead partitions that moved to others long ago.
-        let knows_us = cx.env.image.brokers.get(&cx.env.id).is_some_and(|b| b.epoch == cx.env.broker_epoch);
-        if !self.is_caught_up || self.is_recovering() || self.publishing.is_some() || !(self.is_published || knows_us) {
+        // The first image must be complete and contain this broker's current registration. In an
+        // older image the broker may still lead partitions that moved to others long ago.
+        let knows_us =
+            cx.env.image.brokers.get(&cx.env.id).is_some_and(|b| b.epoch == cx.env.broker_epoch);
+        if !self.is_caught_up
+            || self.is_recovering()
+            || self.publishing.is_some()
+            || !(self.is_published || knows_us)
+        {
             return false;
         }
         let end = cx.env.image.next_offset;
         // A broker's epoch is the offset at which the controller registered it.
-        assert!(self.is_published || (0..end).contains(&cx.env.broker_epoch.0), "the first image knows this process");
+        assert!(
+            self.is_published || (0..end).contains(&cx.env.broker_epoch.0),
+            "the first image knows this process"
+        );
         cx.observe(Observation::Detail(Detail::Published(Offset(end))));
         let changes = std::mem::take(&mut self.unpublished);
         if std::mem::take(&mut self.is_rebuilt) {
@@ -221,16 +264,20 @@ impl MetadataLoader {
             cx.apply_dynamic_config();
         }
         let partitions = replicas.begin_delta(cx, &changes);
-        let mut new_topics: BTreeSet<Uuid> = changes.partitions.iter().map(|(topic_id, _)| *topic_id).collect();
+        let mut new_topics: BTreeSet<Uuid> =
+            changes.partitions.iter().map(|(topic_id, _)| *topic_id).collect();
         new_topics.retain(|id| {
             let topic = cx.env.image.topics.get(id);
-            !topic.is_some_and(|topic| topic.partitions.keys().any(|index| replicas.is_here((*id, *index))))
+            !topic.is_some_and(|topic| {
+                topic.partitions.keys().any(|index| replicas.is_here((*id, *index)))
+            })
         });
         self.publishing = Some(Publishing { changes, partitions, new_topics, resume_at: cx.now });
         true
     }
 
-    /// Publishes partitions until it is time for a pause. Returns the image's changes after the last partition.
+    /// Publishes partitions until it is time for a pause. Returns the image's changes after the
+    /// last partition.
     pub fn publish_partitions(
         &mut self,
         cx: &Context,
@@ -260,7 +307,8 @@ impl MetadataLoader {
         self.published_offset = image.next_offset - 1;
     }
 
-    /// Applies the committed records of a response to the image. Returns false if the fetch must be retried later.
+    /// Applies the committed records of a response to the image. Returns false if the fetch must be
+    /// retried later.
     fn replay(&mut self, env: &mut Environment, data: &PartitionData) -> bool {
         self.controller_epoch = self.controller_epoch.max(data.current_leader.leader_epoch);
         if data.error_code != 0 {
@@ -271,7 +319,8 @@ impl MetadataLoader {
             return true;
         }
         if data.snapshot_id.epoch >= 0 && data.snapshot_id.end_offset >= 0 {
-            let (end, epoch) = (Offset(data.snapshot_id.end_offset), LeaderEpoch(data.snapshot_id.epoch));
+            let (end, epoch) =
+                (Offset(data.snapshot_id.end_offset), LeaderEpoch(data.snapshot_id.epoch));
             self.download = Some(Download { end, epoch, content: BytesMut::new() });
             return true;
         }
@@ -292,11 +341,21 @@ impl MetadataLoader {
         true
     }
 
-    /// Adds a piece to the snapshot, and replaces the image after the last one. Returns false if it is invalid.
-    fn continue_download(&mut self, env: &mut Environment, mut download: Download, reply: &Reply) -> bool {
-        let response = reply.decode::<FetchSnapshotRequest>().ok().filter(|response| response.error_code == 0);
-        let partition = response.and_then(|r| r.topics.into_iter().next()?.partitions.into_iter().next());
-        let Some(piece) = partition.filter(|p| p.error_code == 0 && p.position == download.content.len() as i64) else {
+    /// Adds a piece to the snapshot, and replaces the image after the last one. Returns false if it
+    /// is invalid.
+    fn continue_download(
+        &mut self,
+        env: &mut Environment,
+        mut download: Download,
+        reply: &Reply,
+    ) -> bool {
+        let response =
+            reply.decode::<FetchSnapshotRequest>().ok().filter(|response| response.error_code == 0);
+        let partition =
+            response.and_then(|r| r.topics.into_iter().next()?.partitions.into_iter().next());
+        let Some(piece) =
+            partition.filter(|p| p.error_code == 0 && p.position == download.content.len() as i64)
+        else {
             return false;
         };
         download.content.put(piece.unaligned_records);
@@ -313,7 +372,8 @@ impl MetadataLoader {
         true
     }
 
-    /// The image has diverged from the controller's log, so the broker fetches the log again from its start.
+    /// The image has diverged from the controller's log, so the broker fetches the log again from
+    /// its start.
     fn forget_metadata(&mut self, env: &mut Environment) {
         env.image = MetadataImage::default();
         self.unpublished = ImageChanges { broker_configs: true, ..ImageChanges::default() };
@@ -324,17 +384,21 @@ impl MetadataLoader {
     /// Schedules a retry with the leader that the response names, or else with the next controller
     /// (`KafkaRaftClient.maybeHandleCommonResponse`).
     fn look_for_leader(&mut self, now: Time, response: Option<&PartitionData>) {
-        let named =
-            response.map(|data| &data.current_leader).filter(|leader| leader.leader_epoch >= self.controller_epoch);
-        let named = named.and_then(|leader| self.controllers.iter().position(|(id, _)| id.0 == leader.leader_id.0));
+        let named = response
+            .map(|data| &data.current_leader)
+            .filter(|leader| leader.leader_epoch >= self.controller_epoch);
+        let named = named.and_then(|leader| {
+            self.controllers.iter().position(|(id, _)| id.0 == leader.leader_id.0)
+        });
         self.asked = named.unwrap_or((self.asked + 1) % self.controllers.len());
         self.retry_at = Some(now + RETRY_BACKOFF);
     }
 
     /// Asks for the next piece of a snapshot.
     fn snapshot_request(&self, env: &Environment, download: &Download) -> FetchSnapshotRequest {
-        let id =
-            fetch_snapshot_request::SnapshotId::default().with_end_offset(download.end.0).with_epoch(download.epoch.0);
+        let id = fetch_snapshot_request::SnapshotId::default()
+            .with_end_offset(download.end.0)
+            .with_epoch(download.epoch.0);
         let partition = fetch_snapshot_request::PartitionSnapshot::default()
             .with_current_leader_epoch(self.controller_epoch)
             .with_snapshot_id(id)
@@ -355,7 +419,8 @@ impl MetadataLoader {
             .with_fetch_offset(env.image.next_offset)
             .with_last_fetched_epoch(last_fetched_epoch)
             .with_log_start_offset(0);
-        let topic = FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
+        let topic =
+            FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
         FetchRequest::default()
             .with_replica_state(ReplicaState::default().with_replica_id(env.id.0.into()))
             .with_max_wait_ms(FETCH_WAIT_MAX_MS)
@@ -368,7 +433,8 @@ impl MetadataLoader {
 mod tests {
     use super::*;
 
-    /// With a pause as long as the suspension, partitions had no leader for minutes after `kill -CONT`.
+    /// With a pause as long as the suspension, partitions had no leader for minutes after `kill
+    /// -CONT`.
     #[test]
     fn a_suspended_broker_continues_at_once() {
         assert_eq!(pause_after(Duration::from_millis(40)), Duration::from_millis(40));

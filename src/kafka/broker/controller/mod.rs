@@ -1,6 +1,8 @@
-//! The broker's clients of the controller. Each has its own connection, so a slow request does not delay the others.
+//! The broker's clients of the controller. Each has its own connection, so a slow request does not
+//! delay the others.
 //!
-//! The replica manager owns the clients for ISR changes and directory assignments, as it does in Kafka.
+//! The replica manager owns the clients for ISR changes and directory assignments, as it does in
+//! Kafka.
 
 pub(crate) mod alter_partition;
 pub(crate) mod assignments;
@@ -33,7 +35,11 @@ pub(crate) struct ControllerChannels {
 
 impl HasDeadline for ControllerChannels {
     fn next_deadline(&self) -> Option<Time> {
-        Time::earliest([self.lifecycle.deadline(), self.metadata.deadline(), self.forwarding.deadline()])
+        Time::earliest([
+            self.lifecycle.deadline(),
+            self.metadata.deadline(),
+            self.forwarding.deadline(),
+        ])
     }
 }
 
@@ -47,7 +53,8 @@ pub(crate) struct ControllerChannel<T> {
 impl<T> ControllerChannel<T> {
     /// `name` becomes part of the client id, and names the channel's random stream.
     fn new(cx: &Context, name: &str) -> ControllerChannel<T> {
-        let mut rpc = RpcClient::new(rpc_config(&cx.options, name, RECONNECT_BACKOFF), cx.world.rng(name));
+        let mut rpc =
+            RpcClient::new(rpc_config(&cx.options, name, RECONNECT_BACKOFF), cx.world.rng(name));
         ControllerChannel { active: rpc.peer(&cx.options.controllers[0].1), rpc }
     }
 

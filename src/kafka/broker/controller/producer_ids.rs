@@ -6,7 +6,8 @@ use std::time::Duration;
 use faultline_world::Time;
 use kafka_protocol::messages::AllocateProducerIdsResponse;
 
-/// The backoff after the controller has rejected a request for a block (`ProducerIdManager.RetryBackoffMs`).
+/// The backoff after the controller has rejected a request for a block
+/// (`ProducerIdManager.RetryBackoffMs`).
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The ids are kept only in memory, so a restarted broker asks for a new block.
@@ -32,7 +33,8 @@ impl ProducerIdManager {
         }
         let id = self.current.next();
         let is_wanted = id.is_none_or(|id| id == self.prefetch_at);
-        let may_ask = !self.is_in_flight && self.next.is_none() && self.retry_at.is_none_or(|at| at <= now);
+        let may_ask =
+            !self.is_in_flight && self.next.is_none() && self.retry_at.is_none_or(|at| at <= now);
         if is_wanted && may_ask {
             self.is_in_flight = true;
             self.retry_at = None;
@@ -68,7 +70,9 @@ mod tests {
     use super::*;
 
     fn block(start: i64, length: i32) -> AllocateProducerIdsResponse {
-        AllocateProducerIdsResponse::default().with_producer_id_start(start.into()).with_producer_id_len(length)
+        AllocateProducerIdsResponse::default()
+            .with_producer_id_start(start.into())
+            .with_producer_id_len(length)
     }
 
     #[test]
@@ -88,7 +92,8 @@ mod tests {
     #[test]
     fn a_refusal_is_followed_by_a_backoff_and_a_timeout_is_not() {
         let mut ids = ProducerIdManager::default();
-        let stale = AllocateProducerIdsResponse::default().with_error_code(ErrorCode::StaleBrokerEpoch.code());
+        let stale = AllocateProducerIdsResponse::default()
+            .with_error_code(ErrorCode::StaleBrokerEpoch.code());
         assert_eq!(ids.generate(Time::ZERO), (None, true));
         ids.on_block(Time::ZERO, Some(&stale));
         assert_eq!(ids.generate(Time::from_millis(49)), (None, false));

@@ -1,5 +1,6 @@
-//! Connects the group [`coordinator`](faultline_coordinator) to the broker. This module passes it requests, elections
-//! and high watermarks, and sends its responses (`KafkaApis`, `BrokerMetadataPublisher.updateCoordinator`).
+//! Connects the group [`coordinator`](faultline_coordinator) to the broker. This module passes it
+//! requests, elections and high watermarks, and sends its responses (`KafkaApis`,
+//! `BrokerMetadataPublisher.updateCoordinator`).
 
 mod requests;
 mod responses;
@@ -25,8 +26,8 @@ use crate::context::{Context, Host};
 use crate::replica_manager::{Logs, ReplicaManager};
 use crate::{BrokerOptions, Key};
 
-/// The group coordinator waits for the high watermark itself. So too few in-sync replicas delay its writes, but never
-/// reject them (`CoordinatorPartitionWriter.append`).
+/// The group coordinator waits for the high watermark itself. So too few in-sync replicas delay its
+/// writes, but never reject them (`CoordinatorPartitionWriter.append`).
 const ACKS_LEADER: i16 = 1;
 const ACKS_ALL: i16 = -1;
 
@@ -72,7 +73,10 @@ struct Gathering {
 impl Groups {
     pub fn new(world: &World, options: &BrokerOptions) -> Groups {
         Groups {
-            coordinator: GroupCoordinator::new(options.config.groups.clone(), world.rng("group-coordinator")),
+            coordinator: GroupCoordinator::new(
+                options.config.groups.clone(),
+                world.rng("group-coordinator"),
+            ),
             topic: None,
             has_output: false,
             last_ticket: 0,
@@ -84,7 +88,11 @@ impl Groups {
     /// The coordinator's next timer. A load that waits for a stalled disk has none.
     pub fn deadline(&self, disk: &Disk) -> Option<Time> {
         let deadline = self.coordinator.deadline();
-        if self.coordinator.is_loading() { Time::earliest([deadline, self.loaded_at(disk)]) } else { deadline }
+        if self.coordinator.is_loading() {
+            Time::earliest([deadline, self.loaded_at(disk)])
+        } else {
+            deadline
+        }
     }
 
     #[cold]
@@ -107,7 +115,8 @@ impl Groups {
         ticket
     }
 
-    /// Calls the coordinator with its logs, and observes its events. [`Groups::send_responses`] must follow.
+    /// Calls the coordinator with its logs, and observes its events. [`Groups::send_responses`]
+    /// must follow.
     pub fn coordinate<T>(
         &mut self,
         cx: &Context,
@@ -119,7 +128,9 @@ impl Groups {
         let done = replicas.with_logs(cx, OFFSETS_TOPIC, self.topic, acks, |logs| {
             act(&mut self.coordinator, (cx.now, logs.wall_ms), logs)
         });
-        for observation in self.coordinator.take_observations().into_iter().filter_map(|of| observation_of(cx, of)) {
+        for observation in
+            self.coordinator.take_observations().into_iter().filter_map(|of| observation_of(cx, of))
+        {
             cx.observe(observation);
         }
         done
@@ -146,18 +157,26 @@ impl Groups {
     }
 
     /// Applies new metadata: configurations, elections, resignations and deleted topics.
-    pub fn on_metadata(&mut self, cx: &Context, replicas: &mut ReplicaManager, changes: &ImageChanges) {
+    pub fn on_metadata(
+        &mut self,
+        cx: &Context,
+        replicas: &mut ReplicaManager,
+        changes: &ImageChanges,
+    ) {
         if changes.group_configs {
             let configs = cx.env.image.group_configs.iter();
-            let configs =
-                configs.map(|(group, own)| (StrBytes::from_string(group.clone()), cx.file_config.of_group(own)));
+            let configs = configs.map(|(group, own)| {
+                (StrBytes::from_string(group.clone()), cx.file_config.of_group(own))
+            });
             self.coordinator.on_configs(configs.collect());
         }
         let topic = cx.env.image.topic_ids.get(OFFSETS_TOPIC).copied();
         if topic != self.topic {
             // The topic was created, or deleted and perhaps created again.
             for partition in self.coordinator.partitions().collect::<Vec<_>>() {
-                self.coordinate(cx, replicas, |groups, clock, _| groups.on_resignation(clock, partition));
+                self.coordinate(cx, replicas, |groups, clock, _| {
+                    groups.on_resignation(clock, partition)
+                });
             }
             self.topic = topic;
         }
@@ -169,11 +188,16 @@ impl Groups {
             });
         }
         let deleted = changes.removed_topics.iter();
-        let deleted: Vec<_> = deleted.map(|(id, name)| (*id, StrBytes::from_string(name.clone()))).collect();
+        let deleted: Vec<_> =
+            deleted.map(|(id, name)| (*id, StrBytes::from_string(name.clone()))).collect();
         if !deleted.is_empty() {
-            self.coordinate(cx, replicas, |groups, clock, logs| groups.on_topics_deleted(clock, &deleted, logs));
+            self.coordinate(cx, replicas, |groups, clock, logs| {
+                groups.on_topics_deleted(clock, &deleted, logs)
+            });
             for (_, topic) in &deleted {
-                cx.observe(Observation::Detail(Detail::OffsetsDeleted { topic: topic.as_str().into() }));
+                cx.observe(Observation::Detail(Detail::OffsetsDeleted {
+                    topic: topic.as_str().into(),
+                }));
             }
         }
         let changed: BTreeSet<Uuid> = changes.partitions.iter().map(|key| key.0).collect();
@@ -208,7 +232,8 @@ impl Groups {
             *part = Some(response);
         }
         if gathering.parts.iter().all(|(_, part)| part.is_some()) {
-            let Gathering { to, key, asks_operations, parts } = self.gathering.remove(&id).expect("looked up above");
+            let Gathering { to, key, asks_operations, parts } =
+                self.gathering.remove(&id).expect("looked up above");
             let parts = parts.into_iter().filter_map(|(_, part)| part).collect();
             respond_gathered(host, to, key, asks_operations, parts);
         }

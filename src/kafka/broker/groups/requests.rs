@@ -8,7 +8,9 @@ use faultline_coordinator::{
 };
 use faultline_log::VerificationGuard;
 use faultline_protocol::coordinators::partition_for;
-use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
+use faultline_protocol::newer::{
+    OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS,
+};
 use faultline_protocol::observe::ClientActivity;
 use faultline_protocol::{ErrorCode, newer};
 use faultline_server::{Rejectable, ReplyTo};
@@ -17,14 +19,17 @@ use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 use kafka_protocol::messages::{
-    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest,
-    GroupId, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListGroupsResponse, OffsetCommitRequest,
-    OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, SyncGroupResponse, TopicName, TxnOffsetCommitRequest,
+    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
+    DescribeGroupsRequest, GroupId, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
+    ListGroupsResponse, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
+    SyncGroupRequest, SyncGroupResponse, TopicName, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::responses::{FETCH_NAMES_GROUPS, LEAVE_NAMES_MEMBERS, UNKNOWN_ID, respond_gathered, respond_group};
+use super::responses::{
+    FETCH_NAMES_GROUPS, LEAVE_NAMES_MEMBERS, UNKNOWN_ID, respond_gathered, respond_group,
+};
 use super::{Gathering, Groups, Rejected, TransactionalCommit, Waiting};
 use crate::Key;
 use crate::apis::{Incoming, Malformed};
@@ -37,7 +42,11 @@ const SYNC_NAMES_PROTOCOL: i16 = 5;
 
 impl Groups {
     /// Handles a request about groups. Returns false for any other API.
-    pub fn handle_request(&mut self, host: &mut Host<'_>, incoming: &Incoming) -> Result<bool, Malformed> {
+    pub fn handle_request(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+    ) -> Result<bool, Malformed> {
         let &Incoming { key, to, ref frame } = incoming;
         match key {
             ApiKey::JoinGroup => {
@@ -48,18 +57,29 @@ impl Groups {
                 self.ask_coordinator(host, incoming, GroupRequest::Join(body), Rejected::new());
             }
             ApiKey::SyncGroup => self.handle_sync_group(host, incoming, frame.body()?),
-            ApiKey::Heartbeat => {
-                self.ask_coordinator(host, incoming, GroupRequest::Heartbeat(frame.body()?), Rejected::new())
-            }
+            ApiKey::Heartbeat => self.ask_coordinator(
+                host,
+                incoming,
+                GroupRequest::Heartbeat(frame.body()?),
+                Rejected::new(),
+            ),
             ApiKey::ConsumerGroupHeartbeat => {
-                if let Some(body) = decode_in_group_version::<ConsumerGroupHeartbeatRequest>(host, incoming)? {
-                    self.ask_coordinator(host, incoming, GroupRequest::ConsumerHeartbeat(body), Rejected::new());
+                if let Some(body) =
+                    decode_in_group_version::<ConsumerGroupHeartbeatRequest>(host, incoming)?
+                {
+                    self.ask_coordinator(
+                        host,
+                        incoming,
+                        GroupRequest::ConsumerHeartbeat(body),
+                        Rejected::new(),
+                    );
                 }
             }
             ApiKey::LeaveGroup => {
                 let mut body: LeaveGroupRequest = frame.body()?;
                 if to.api_version < LEAVE_NAMES_MEMBERS {
-                    let member = MemberIdentity::default().with_member_id(std::mem::take(&mut body.member_id));
+                    let member = MemberIdentity::default()
+                        .with_member_id(std::mem::take(&mut body.member_id));
                     body.members = vec![member];
                 }
                 self.ask_coordinator(host, incoming, GroupRequest::Leave(body), Rejected::new());
@@ -67,7 +87,9 @@ impl Groups {
             ApiKey::OffsetCommit => {
                 let body = match to.api_version {
                     OFFSET_COMMIT_HAS_IDS.. => {
-                        newer::read_offset_commit(&frame.frame, frame.body_at, |id| topic_named(host, id))?
+                        newer::read_offset_commit(&frame.frame, frame.body_at, |id| {
+                            topic_named(host, id)
+                        })?
                     }
                     _ => frame.body()?,
                 };
@@ -76,7 +98,9 @@ impl Groups {
             ApiKey::OffsetFetch => {
                 let body = match to.api_version {
                     OFFSET_FETCH_HAS_IDS.. => {
-                        newer::read_offset_fetch(&frame.frame, frame.body_at, |id| topic_named(host, id))?
+                        newer::read_offset_fetch(&frame.frame, frame.body_at, |id| {
+                            topic_named(host, id)
+                        })?
                     }
                     _ => frame.body()?,
                 };
@@ -89,8 +113,15 @@ impl Groups {
                 self.ask_by_partition(host, incoming, &body.groups, GroupRequest::Describe);
             }
             ApiKey::ConsumerGroupDescribe => {
-                if let Some(body) = decode_in_group_version::<ConsumerGroupDescribeRequest>(host, incoming)? {
-                    self.ask_by_partition(host, incoming, &body.group_ids, GroupRequest::ConsumerDescribe);
+                if let Some(body) =
+                    decode_in_group_version::<ConsumerGroupDescribeRequest>(host, incoming)?
+                {
+                    self.ask_by_partition(
+                        host,
+                        incoming,
+                        &body.group_ids,
+                        GroupRequest::ConsumerDescribe,
+                    );
                 }
             }
             ApiKey::DeleteGroups => {
@@ -104,13 +135,26 @@ impl Groups {
         Ok(true)
     }
 
-    fn ask_coordinator(&mut self, host: &mut Host<'_>, incoming: &Incoming, request: GroupRequest, rejected: Rejected) {
-        const OF_CONSUMERS: [ApiKey; 4] =
-            [ApiKey::JoinGroup, ApiKey::Heartbeat, ApiKey::ConsumerGroupHeartbeat, ApiKey::OffsetCommit];
+    fn ask_coordinator(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+        request: GroupRequest,
+        rejected: Rejected,
+    ) {
+        const OF_CONSUMERS: [ApiKey; 4] = [
+            ApiKey::JoinGroup,
+            ApiKey::Heartbeat,
+            ApiKey::ConsumerGroupHeartbeat,
+            ApiKey::OffsetCommit,
+        ];
         if let Some(observe) = &host.cx.client_observer
             && OF_CONSUMERS.contains(&incoming.key)
         {
-            observe(&incoming.frame.client_id().unwrap_or_default(), ClientActivity::InGroup(request.group_id()));
+            observe(
+                &incoming.frame.client_id().unwrap_or_default(),
+                ClientActivity::InGroup(request.group_id()),
+            );
         }
         let partition = partition_for(request.group_id(), self.offsets_partitions(host.cx));
         let ticket = self.ticket(Waiting::Whole(incoming.to, rejected));
@@ -136,13 +180,19 @@ impl Groups {
     }
 
     /// Sends a part of the request to each partition. The response is sent when all have responded.
-    fn ask_all(&mut self, host: &mut Host<'_>, incoming: &Incoming, requests: &[(i32, GroupRequest)]) {
+    fn ask_all(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+        requests: &[(i32, GroupRequest)],
+    ) {
         let (to, key, asks_operations) = (incoming.to, incoming.key, asks_operations(incoming));
         if requests.is_empty() {
             return respond_gathered(host, to, key, asks_operations, Vec::new());
         }
         let id = self.last_ticket;
-        let tickets: Vec<Ticket> = requests.iter().map(|_| self.ticket(Waiting::Part(id))).collect();
+        let tickets: Vec<Ticket> =
+            requests.iter().map(|_| self.ticket(Waiting::Part(id))).collect();
         let parts = tickets.iter().map(|ticket| (*ticket, None)).collect();
         self.gathering.insert(id, Gathering { to, key, asks_operations, parts });
         for ((partition, request), ticket) in requests.iter().zip(tickets) {
@@ -158,25 +208,42 @@ impl Groups {
         request: impl Fn(Vec<GroupId>) -> GroupRequest,
     ) {
         let groups = by_partition(groups, self.offsets_partitions(host.cx));
-        let requests: Vec<_> = groups.into_iter().map(|(partition, groups)| (partition, request(groups))).collect();
+        let requests: Vec<_> =
+            groups.into_iter().map(|(partition, groups)| (partition, request(groups))).collect();
         self.ask_all(host, incoming, &requests);
     }
 
-    fn handle_sync_group(&mut self, host: &mut Host<'_>, incoming: &Incoming, request: SyncGroupRequest) {
+    fn handle_sync_group(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+        request: SyncGroupRequest,
+    ) {
         let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
         if incoming.to.api_version >= SYNC_NAMES_PROTOCOL && !names_protocol {
-            let response = SyncGroupResponse::default().with_error_code(ErrorCode::InconsistentGroupProtocol.code());
+            let response = SyncGroupResponse::default()
+                .with_error_code(ErrorCode::InconsistentGroupProtocol.code());
             return respond_group(host, incoming.to, Response::Sync(response), Rejected::new());
         }
         self.ask_coordinator(host, incoming, GroupRequest::Sync(request), Rejected::new());
     }
 
-    fn handle_offset_commit(&mut self, host: &mut Host<'_>, incoming: &Incoming, mut request: OffsetCommitRequest) {
+    fn handle_offset_commit(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+        mut request: OffsetCommitRequest,
+    ) {
         let topics = request.topics.iter_mut().map(|topic| (&topic.name, &mut topic.partitions));
         let rejected = take_unknown(host, topics, |partition| partition.partition_index);
         request.topics.retain(|topic| !topic.partitions.is_empty());
         if request.topics.is_empty() {
-            return respond_group(host, incoming.to, Response::Commit(Default::default()), rejected);
+            return respond_group(
+                host,
+                incoming.to,
+                Response::Commit(Default::default()),
+                rejected,
+            );
         }
         self.ask_coordinator(host, incoming, GroupRequest::Commit(request), rejected);
     }
@@ -201,14 +268,24 @@ impl Groups {
         }
     }
 
-    fn handle_offset_delete(&mut self, host: &mut Host<'_>, incoming: &Incoming, mut request: OffsetDeleteRequest) {
+    fn handle_offset_delete(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+        mut request: OffsetDeleteRequest,
+    ) {
         let topics = request.topics.iter_mut().map(|topic| (&topic.name, &mut topic.partitions));
         let rejected = take_unknown(host, topics, |partition| partition.partition_index);
         request.topics.retain(|topic| !topic.partitions.is_empty());
         self.ask_coordinator(host, incoming, GroupRequest::OffsetDelete(request), rejected);
     }
 
-    fn handle_offset_fetch(&mut self, host: &mut Host<'_>, incoming: &Incoming, request: OffsetFetchRequest) {
+    fn handle_offset_fetch(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+        request: OffsetFetchRequest,
+    ) {
         let groups = if incoming.to.api_version >= FETCH_NAMES_GROUPS {
             request.groups
         } else {
@@ -220,18 +297,30 @@ impl Groups {
                 };
                 topics.into_iter().map(one).collect()
             });
-            vec![OffsetFetchRequestGroup::default().with_group_id(request.group_id).with_topics(topics)]
+            vec![
+                OffsetFetchRequestGroup::default()
+                    .with_group_id(request.group_id)
+                    .with_topics(topics),
+            ]
         };
         let require_stable = request.require_stable;
         let partitions = self.offsets_partitions(host.cx);
         let fetch = |group: OffsetFetchRequestGroup| {
-            (partition_for(&group.group_id.0, partitions), GroupRequest::Fetch { group, require_stable })
+            (
+                partition_for(&group.group_id.0, partitions),
+                GroupRequest::Fetch { group, require_stable },
+            )
         };
         let requests: Vec<_> = groups.into_iter().map(fetch).collect();
         self.ask_all(host, incoming, &requests);
     }
 
-    fn handle_list_groups(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &ListGroupsRequest) {
+    fn handle_list_groups(
+        &mut self,
+        host: &mut Host<'_>,
+        to: ReplyTo,
+        request: &ListGroupsRequest,
+    ) {
         let listed = self.coordinator.list_groups(&request.states_filter, &request.types_filter);
         let response = match listed {
             Ok(groups) => ListGroupsResponse::default().with_groups(groups),
@@ -240,26 +329,31 @@ impl Groups {
         host.respond::<ListGroupsRequest>(to, &response);
     }
 
-    /// Decodes a TxnOffsetCommit request. Unless it is rejected here, returns it with the group's partition, which the
-    /// transaction's coordinator must verify first.
+    /// Decodes a TxnOffsetCommit request. Unless it is rejected here, returns it with the group's
+    /// partition, which the transaction's coordinator must verify first.
     pub fn begin_transactional_commit(
         &mut self,
         host: &mut Host<'_>,
         incoming: &Incoming,
     ) -> Result<Option<(Key, TransactionalCommit)>, Malformed> {
         let mut request: TxnOffsetCommitRequest = match incoming.to.api_version {
-            TXN_OFFSET_COMMIT_HAS_IDS.. => {
-                newer::read_txn_offset_commit(&incoming.frame.frame, incoming.frame.body_at, |id| {
-                    topic_named(host, id)
-                })?
-            }
+            TXN_OFFSET_COMMIT_HAS_IDS.. => newer::read_txn_offset_commit(
+                &incoming.frame.frame,
+                incoming.frame.body_at,
+                |id| topic_named(host, id),
+            )?,
             _ => incoming.frame.body()?,
         };
         let topics = request.topics.iter_mut().map(|topic| (&topic.name, &mut topic.partitions));
         let rejected = take_unknown(host, topics, |partition| partition.partition_index);
         request.topics.retain(|topic| !topic.partitions.is_empty());
         if request.topics.is_empty() {
-            respond_group(host, incoming.to, Response::TransactionalCommit(Default::default()), rejected);
+            respond_group(
+                host,
+                incoming.to,
+                Response::TransactionalCommit(Default::default()),
+                rejected,
+            );
             return Ok(None);
         }
         let partition = partition_for(&request.group_id.0, self.offsets_partitions(host.cx));
@@ -275,19 +369,28 @@ impl Groups {
 /// Whether the client asks what it may do with the groups.
 fn asks_operations(Incoming { key, frame, .. }: &Incoming) -> bool {
     match key {
-        ApiKey::DescribeGroups => frame.body().is_ok_and(|r: DescribeGroupsRequest| r.include_authorized_operations),
-        ApiKey::ConsumerGroupDescribe => {
-            frame.body().is_ok_and(|r: ConsumerGroupDescribeRequest| r.include_authorized_operations)
+        ApiKey::DescribeGroups => {
+            frame.body().is_ok_and(|r: DescribeGroupsRequest| r.include_authorized_operations)
         }
+        ApiKey::ConsumerGroupDescribe => frame
+            .body()
+            .is_ok_and(|r: ConsumerGroupDescribeRequest| r.include_authorized_operations),
         _ => false,
     }
 }
 
-/// Decodes a request of KIP-848, and rejects it while `group.version` is 0 (`isConsumerGroupProtocolEnabled`).
-fn decode_in_group_version<R: Rejectable>(host: &mut Host<'_>, incoming: &Incoming) -> Result<Option<R>, Malformed> {
+/// Decodes a request of KIP-848, and rejects it while `group.version` is 0
+/// (`isConsumerGroupProtocolEnabled`).
+fn decode_in_group_version<R: Rejectable>(
+    host: &mut Host<'_>,
+    incoming: &Incoming,
+) -> Result<Option<R>, Malformed> {
     let request: R = incoming.frame.body()?;
     if host.cx.env.image.level_of(GROUP_VERSION, &host.cx.file_config) == 0 {
-        host.respond::<R>(incoming.to, &request.rejected(ErrorCode::UnsupportedVersion, incoming.to.api_version));
+        host.respond::<R>(
+            incoming.to,
+            &request.rejected(ErrorCode::UnsupportedVersion, incoming.to.api_version),
+        );
         return Ok(None);
     }
     Ok(Some(request))
@@ -307,7 +410,8 @@ fn take_unknown<'a, P: 'a>(
 ) -> Rejected {
     let unknown = topics.map(|(name, partitions)| {
         let topic = host.cx.env.image.topic(name.as_str());
-        let is_unknown = |partition: &mut P| topic.is_none_or(|t| !t.partitions.contains_key(&index(partition)));
+        let is_unknown =
+            |partition: &mut P| topic.is_none_or(|t| !t.partitions.contains_key(&index(partition)));
         let unknown = partitions.extract_if(.., is_unknown).map(|partition| index(&partition));
         (name.clone(), unknown.collect::<Vec<i32>>())
     });

@@ -1,17 +1,21 @@
 //! Encodes the coordinator's responses in the version of their request.
 
 use faultline_coordinator::Response;
-use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
+use faultline_protocol::newer::{
+    OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS,
+};
 use faultline_protocol::wire::error_message;
 use faultline_protocol::{ErrorCode, newer};
 use faultline_server::ReplyTo;
 use kafka_protocol::messages::offset_fetch_response::{
-    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponseTopic,
+    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition,
+    OffsetFetchResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,
-    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse, HeartbeatRequest,
-    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, OffsetCommitRequest,
+    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
+    ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DeleteGroupsResponse,
+    DescribeGroupsRequest, DescribeGroupsResponse, HeartbeatRequest, JoinGroupRequest,
+    JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, OffsetCommitRequest,
     OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
     offset_commit_response, offset_delete_response, txn_offset_commit_response,
 };
@@ -35,7 +39,8 @@ pub(super) const FETCH_NAMES_GROUPS: i16 = 8;
 /// From this version on, an OffsetFetch response has a top-level error.
 const FETCH_HAS_ERROR: i16 = 2;
 
-/// Adds the rejected partitions to a response. The three response types have equal fields but no common trait.
+/// Adds the rejected partitions to a response. The three response types have equal fields but no
+/// common trait.
 macro_rules! add_rejected {
     ($response:ident, $rejected:ident, $module:ident::{$topic:ident, $partition:ident}) => {
         for (name, partitions) in $rejected {
@@ -47,7 +52,11 @@ macro_rules! add_rejected {
             match $response.topics.iter_mut().find(|topic| topic.name == name) {
                 Some(topic) => topic.partitions.extend(failed),
                 None => {
-                    $response.topics.push($module::$topic::default().with_name(name).with_partitions(failed.collect()));
+                    $response.topics.push(
+                        $module::$topic::default()
+                            .with_name(name)
+                            .with_partitions(failed.collect()),
+                    );
                 }
             }
         }
@@ -70,13 +79,24 @@ fn id_of(host: &Host<'_>, topic: &TopicName) -> Uuid {
     }
 }
 
-pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response, rejected: Rejected) {
+pub(super) fn respond_group(
+    host: &mut Host<'_>,
+    to: ReplyTo,
+    response: Response,
+    rejected: Rejected,
+) {
     match response {
-        Response::Join(response) => host.respond::<JoinGroupRequest>(to, &join_in_version(response, to.api_version)),
+        Response::Join(response) => {
+            host.respond::<JoinGroupRequest>(to, &join_in_version(response, to.api_version))
+        }
         Response::Sync(response) => host.respond::<SyncGroupRequest>(to, &response),
         Response::Heartbeat(response) => host.respond::<HeartbeatRequest>(to, &response),
-        Response::ConsumerHeartbeat(response) => host.respond::<ConsumerGroupHeartbeatRequest>(to, &response),
-        Response::Leave(response) => host.respond::<LeaveGroupRequest>(to, &leave_in_version(response, to.api_version)),
+        Response::ConsumerHeartbeat(response) => {
+            host.respond::<ConsumerGroupHeartbeatRequest>(to, &response)
+        }
+        Response::Leave(response) => {
+            host.respond::<LeaveGroupRequest>(to, &leave_in_version(response, to.api_version))
+        }
         Response::Commit(mut response) => {
             add_rejected!(response, rejected, offset_commit_response::{
                 OffsetCommitResponseTopic, OffsetCommitResponsePartition
@@ -124,7 +144,10 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
             }
             host.respond::<OffsetDeleteRequest>(to, &response);
         }
-        Response::Fetch(_) | Response::Describe(_) | Response::ConsumerDescribe(_) | Response::Delete(_) => {
+        Response::Fetch(_)
+        | Response::Describe(_)
+        | Response::ConsumerDescribe(_)
+        | Response::Delete(_) => {
             unreachable!("these are gathered")
         }
     }
@@ -174,7 +197,9 @@ pub(super) fn respond_gathered(
         }
         ApiKey::DescribeGroups => {
             for group in &mut described {
-                if to.api_version >= DESCRIBE_KNOWS_NOT_FOUND && group.group_state.as_str() == "Dead" {
+                if to.api_version >= DESCRIBE_KNOWS_NOT_FOUND
+                    && group.group_state.as_str() == "Dead"
+                {
                     group.error_code = ErrorCode::GroupIdNotFound.code();
                     let message = format!("Group {} not found.", group.group_id.as_str());
                     group.error_message = Some(error_message(message));
@@ -186,7 +211,10 @@ pub(super) fn respond_gathered(
             host.respond::<DescribeGroupsRequest>(to, &response);
         }
         ApiKey::ConsumerGroupDescribe => {
-            for group in described_consumer.iter_mut().filter(|group| asks_operations && group.error_code == 0) {
+            for group in described_consumer
+                .iter_mut()
+                .filter(|group| asks_operations && group.error_code == 0)
+            {
                 group.authorized_operations = GROUP_OPERATIONS;
             }
             let response = ConsumerGroupDescribeResponse::default().with_groups(described_consumer);
@@ -224,7 +252,10 @@ fn leave_in_version(response: LeaveGroupResponse, api_version: i16) -> LeaveGrou
 }
 
 /// Below version 8 a request has one group.
-fn fetch_in_version(mut groups: Vec<OffsetFetchResponseGroup>, api_version: i16) -> OffsetFetchResponse {
+fn fetch_in_version(
+    mut groups: Vec<OffsetFetchResponseGroup>,
+    api_version: i16,
+) -> OffsetFetchResponse {
     if api_version >= FETCH_NAMES_GROUPS {
         return OffsetFetchResponse::default().with_groups(groups);
     }
@@ -237,9 +268,15 @@ fn fetch_in_version(mut groups: Vec<OffsetFetchResponseGroup>, api_version: i16)
                 .with_committed_offset(partition.committed_offset)
                 .with_committed_leader_epoch(partition.committed_leader_epoch)
                 .with_metadata(partition.metadata)
-                .with_error_code(if api_version < FETCH_HAS_ERROR { error_code } else { partition.error_code })
+                .with_error_code(if api_version < FETCH_HAS_ERROR {
+                    error_code
+                } else {
+                    partition.error_code
+                })
         });
-        OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions.collect())
+        OffsetFetchResponseTopic::default()
+            .with_name(topic.name)
+            .with_partitions(partitions.collect())
     });
     let response = OffsetFetchResponse::default().with_topics(topics.collect());
     if api_version >= FETCH_HAS_ERROR { response.with_error_code(error_code) } else { response }

@@ -21,7 +21,11 @@ impl Partition {
         let Rewritten { from, to, batches } = cleaned.rewritten;
         let delete_retention_ms = self.log.config().compaction.delete_retention.as_millis() as i64;
         let tombstones = cleaned.tombstones;
-        self.observe_log(now, env, LogEvent::Compacted { from, to, batches, delete_retention_ms, tombstones });
+        self.observe_log(
+            now,
+            env,
+            LogEvent::Compacted { from, to, batches, delete_retention_ms, tombstones },
+        );
         Ok(cleaned.end)
     }
 }

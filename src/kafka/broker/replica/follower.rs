@@ -1,5 +1,5 @@
-//! The follower's rules for its requests to the leader and for the responses (`AbstractFetcherThread`,
-//! `ReplicaFetcherThread`).
+//! The follower's rules for its requests to the leader and for the responses
+//! (`AbstractFetcherThread`, `ReplicaFetcherThread`).
 
 use std::io;
 
@@ -20,7 +20,8 @@ pub struct FetchState {
     pub offset: Offset,
     /// The epoch of our last record, [`LeaderEpoch::NONE`] if we have none.
     pub last_fetched_epoch: LeaderEpoch,
-    /// The records missing below the leader's high watermark when it last sent some, or `None` before that.
+    /// The records missing below the leader's high watermark when it last sent some, or `None`
+    /// before that.
     pub lag: Option<i64>,
     pub phase: FetchPhase,
 }
@@ -30,7 +31,8 @@ pub enum FetchPhase {
     Ready,
     /// Fetches skip the partition until this time (`replica.fetch.backoff.ms`).
     DelayedUntil(Time),
-    /// The offset is outside the leader's log, so the follower must ask for that log's bounds first.
+    /// The offset is outside the leader's log, so the follower must ask for that log's bounds
+    /// first.
     OutOfRange,
     /// Fetches skip the partition until the next leader epoch.
     Failed,
@@ -65,7 +67,8 @@ pub struct LeaderOffsets {
 pub enum FetchOutcome {
     /// The response belongs to an outdated request.
     Ignored,
-    /// The response was applied. A changed high watermark may complete consumers' fetches here (KIP-392).
+    /// The response was applied. A changed high watermark may complete consumers' fetches here
+    /// (KIP-392).
     Applied {
         appended: bool,
         high_watermark_changed: bool,
@@ -94,16 +97,23 @@ impl Partition {
         }
     }
 
-    /// Leaves this partition out of fetches until `until`, unless it is delayed already (`delayPartitions`).
+    /// Leaves this partition out of fetches until `until`, unless it is delayed already
+    /// (`delayPartitions`).
     pub fn delay_fetching(&mut self, until: Time) {
-        if self.fetch_state().is_some_and(|f| matches!(f.phase, FetchPhase::Ready | FetchPhase::OutOfRange)) {
+        if self
+            .fetch_state()
+            .is_some_and(|f| matches!(f.phase, FetchPhase::Ready | FetchPhase::OutOfRange))
+        {
             self.set_phase(FetchPhase::DelayedUntil(until));
         }
     }
 
     /// Ends a delay that is over.
     pub fn end_delay(&mut self, now: Time) {
-        if self.fetch_state().is_some_and(|f| matches!(f.phase, FetchPhase::DelayedUntil(until) if until <= now)) {
+        if self
+            .fetch_state()
+            .is_some_and(|f| matches!(f.phase, FetchPhase::DelayedUntil(until) if until <= now))
+        {
             self.set_phase(FetchPhase::Ready);
         }
     }
@@ -114,9 +124,15 @@ impl Partition {
         Some(AskedFetch { leader_epoch: self.leader_epoch, offset: fetch.offset })
     }
 
-    /// Starts to fetch from the local log end in a new leader epoch (`initialFetchOffset`, `partitionFetchState`).
-    /// `is_same_leader` says that the leader also led in the last epoch known here.
-    pub(super) fn restart_fetching(&mut self, now: Time, env: &Environment, is_same_leader: bool) -> io::Result<()> {
+    /// Starts to fetch from the local log end in a new leader epoch (`initialFetchOffset`,
+    /// `partitionFetchState`). `is_same_leader` says that the leader also led in the last epoch
+    /// known here.
+    pub(super) fn restart_fetching(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        is_same_leader: bool,
+    ) -> io::Result<()> {
         let has_leader = self.leader != BrokerId::NONE;
         let mut last_fetched_epoch = self.last_fetched_epoch();
         // KAFKA-7164: the leader is the same, but another one may have led in between.
@@ -127,7 +143,8 @@ impl Partition {
                 // Before KIP-101, a follower truncated regardless of the leader's log.
                 || self.defects().has(Defect::TruncateToHw))
         {
-            // Without an epoch, only the records below the high watermark are sure to match the leader's.
+            // Without an epoch, only the records below the high watermark are sure to match the
+            // leader's.
             self.truncate(now, env, self.log.high_watermark(), TruncationReason::HighWatermark)?;
         }
         let offset = self.log.log_end();
@@ -138,8 +155,11 @@ impl Partition {
 
     /// The epoch of the last record, from which the leader finds where the logs diverge.
     fn last_fetched_epoch(&self) -> LeaderEpoch {
-        // Before KIP-101 followers sent no epochs. Since KIP-595 the leader checks the epoch in every fetch.
-        if self.defects().has(Defect::TruncateToHw) || self.defects().has(Defect::NoLastFetchedEpoch) {
+        // Before KIP-101 followers sent no epochs. Since KIP-595 the leader checks the epoch in
+        // every fetch.
+        if self.defects().has(Defect::TruncateToHw)
+            || self.defects().has(Defect::NoLastFetchedEpoch)
+        {
             return LeaderEpoch::NONE;
         }
         self.log.latest_epoch()
@@ -153,15 +173,17 @@ impl Partition {
     }
 
     fn still_asks(&self, asked: AskedFetch) -> bool {
-        // A response is outdated if the leader epoch or the log changed while it was in flight. With the defect, the
-        // fetch continues although its leader epoch is over.
-        let is_same_session =
-            self.leader_epoch == asked.leader_epoch || self.defects().has(Defect::KeepOldFetchSession);
+        // A response is outdated if the leader epoch or the log changed while it was in flight.
+        // With the defect, the fetch continues although its leader epoch is over.
+        let is_same_session = self.leader_epoch == asked.leader_epoch
+            || self.defects().has(Defect::KeepOldFetchSession);
         let Some(fetch) = self.fetch_state() else { return false };
-        is_same_session && fetch.offset == asked.offset || self.defects().has(Defect::AcceptStaleFetchResponse)
+        is_same_session && fetch.offset == asked.offset
+            || self.defects().has(Defect::AcceptStaleFetchResponse)
     }
 
-    /// Applies the leader's response to `asked` (`processFetchRequest`). `wall_clock_ms` is the time of the append.
+    /// Applies the leader's response to `asked` (`processFetchRequest`). `wall_clock_ms` is the
+    /// time of the append.
     pub fn on_fetch_response(
         &mut self,
         now: Time,
@@ -176,7 +198,8 @@ impl Partition {
         let committed = self.log.high_watermark().max(data.high_watermark);
         let outcome = match data.error {
             None => match data.diverging_epoch {
-                // The rest of this response is ignored, because its high watermark may lie in the truncated range.
+                // The rest of this response is ignored, because its high watermark may lie in the
+                // truncated range.
                 Some((epoch, end)) => self.truncate_on_divergence(now, env, epoch, end),
                 None => self.append_fetched(now, env, data, wall_clock_ms),
             },
@@ -187,11 +210,15 @@ impl Partition {
             Some(ErrorCode::FencedLeaderEpoch) => Ok(self.fail()),
             Some(_) => Ok(FetchOutcome::Retry),
         };
-        assert!(self.log.high_watermark() <= committed.max(self.log.log_start()), "only a leader commits records");
+        assert!(
+            self.log.high_watermark() <= committed.max(self.log.log_start()),
+            "only a leader commits records"
+        );
         outcome
     }
 
-    /// Stops fetching until the metadata brings a new leader epoch (`markPartitionFailed`, `onPartitionFenced`).
+    /// Stops fetching until the metadata brings a new leader epoch (`markPartitionFailed`,
+    /// `onPartitionFenced`).
     fn fail(&mut self) -> FetchOutcome {
         self.set_phase(FetchPhase::Failed);
         FetchOutcome::Failed
@@ -229,7 +256,8 @@ impl Partition {
             fetch.lag = Some((data.high_watermark.0 - fetch.offset.0).max(0));
         }
         let before = self.log.high_watermark();
-        // The follower adopts the leader's high watermark, up to its own log end. A new leader's is often lower.
+        // The follower adopts the leader's high watermark, up to its own log end. A new leader's is
+        // often lower.
         let high_watermark_changed = self.log.set_high_watermark(data.high_watermark) != before;
         if high_watermark_changed {
             self.observe_high_watermark(now, env, None);
@@ -250,7 +278,9 @@ impl Partition {
         }
         let result = match self.log.append_as_follower(records, wall_clock_ms) {
             // The leader's log start lies within the batch, so an empty log may begin earlier.
-            Err(AppendError::OutOfOrder { got, log_end }) if got < log_end && self.log.log_start() == log_end => {
+            Err(AppendError::OutOfOrder { got, log_end })
+                if got < log_end && self.log.log_start() == log_end =>
+            {
                 self.start_anew_at(now, env, got)?;
                 self.log.append_as_follower(records, wall_clock_ms)
             }
@@ -261,13 +291,17 @@ impl Partition {
             return Ok(false);
         }
         let leader_epoch = self.leader_epoch;
-        self.observe_log(now, env, LogEvent::Appended { as_leader: false, leader_epoch, batches, sequences: None });
+        self.observe_log(
+            now,
+            env,
+            LogEvent::Appended { as_leader: false, leader_epoch, batches, sequences: None },
+        );
         self.observe_flushed(now, env, flushed_to);
         Ok(true)
     }
 
-    /// Truncates the records that the leader does not have (`truncateOnFetchResponse`). This can take several rounds,
-    /// because the next fetch may reveal another divergence.
+    /// Truncates the records that the leader does not have (`truncateOnFetchResponse`). This can
+    /// take several rounds, because the next fetch may reveal another divergence.
     fn truncate_on_divergence(
         &mut self,
         now: Time,
@@ -277,7 +311,8 @@ impl Partition {
     ) -> io::Result<FetchOutcome> {
         let (log_end, high_watermark) = (self.log.log_end(), self.log.high_watermark());
         let to = if self.defects().has(Defect::OfleV0) {
-            // KIP-101's response has only an offset, so it cannot show that the records below it have another epoch.
+            // KIP-101's response has only an offset, so it cannot show that the records below it
+            // have another epoch.
             leader_end.min(log_end)
         } else {
             truncation_offset(self.log.epochs(), log_end, high_watermark, leader_epoch, leader_end)
@@ -285,7 +320,8 @@ impl Partition {
         assert!(to <= log_end);
         tracing::info!(
             target: "faultline_log",
-            "must truncate {}, because epoch {leader_epoch} ends at {leader_end} on its leader, broker-{}",
+            "must truncate {}, because epoch {leader_epoch} ends at {leader_end} on its leader, \
+             broker-{}",
             self.topic_partition(),
             self.leader
         );
@@ -294,7 +330,8 @@ impl Partition {
         Ok(FetchOutcome::Truncated)
     }
 
-    /// Moves an out-of-range offset into the leader's log (`fetchOffsetAndTruncate`). `asked` is the fetch that failed.
+    /// Moves an out-of-range offset into the leader's log (`fetchOffsetAndTruncate`). `asked` is
+    /// the fetch that failed.
     pub fn on_leader_offsets(
         &mut self,
         now: Time,
@@ -302,7 +339,9 @@ impl Partition {
         asked: AskedFetch,
         leader: LeaderOffsets,
     ) -> io::Result<FetchOutcome> {
-        if !self.still_asks(asked) || self.fetch_state().is_none_or(|f| f.phase != FetchPhase::OutOfRange) {
+        if !self.still_asks(asked)
+            || self.fetch_state().is_none_or(|f| f.phase != FetchPhase::OutOfRange)
+        {
             return Ok(FetchOutcome::Ignored);
         }
         if leader.log_end < self.log.log_end() {
@@ -316,19 +355,29 @@ impl Partition {
         Ok(FetchOutcome::Truncated)
     }
 
-    /// Empties the log and restarts it at an offset, with its high watermark (`UnifiedLog.truncateFullyAndStartAt`).
+    /// Empties the log and restarts it at an offset, with its high watermark
+    /// (`UnifiedLog.truncateFullyAndStartAt`).
     fn start_anew_at(&mut self, now: Time, env: &Environment, to: Offset) -> io::Result<()> {
         assert!(!self.is_leader(), "a leader never truncates");
         let from = self.log.log_start();
         self.log.truncate_fully_and_start_at(to)?;
-        let moved = LogStartMove { from, to, reason: LogStartReason::Leader, log_bytes: self.log.size_bytes() };
+        let moved = LogStartMove {
+            from,
+            to,
+            reason: LogStartReason::Leader,
+            log_bytes: self.log.size_bytes(),
+        };
         self.observe_log_start(now, env, moved);
         self.observe_high_watermark(now, env, None);
         Ok(())
     }
 
     /// Handles a failed request for the leader's offsets.
-    pub fn on_leader_offsets_refused(&mut self, asked: AskedFetch, error: ErrorCode) -> FetchOutcome {
+    pub fn on_leader_offsets_refused(
+        &mut self,
+        asked: AskedFetch,
+        error: ErrorCode,
+    ) -> FetchOutcome {
         if !self.still_asks(asked) {
             return FetchOutcome::Ignored;
         }
@@ -345,13 +394,24 @@ impl Partition {
         self.role = Role::Follower(Some(fetch));
     }
 
-    fn truncate(&mut self, now: Time, env: &Environment, to: Offset, reason: TruncationReason) -> io::Result<()> {
+    fn truncate(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        to: Offset,
+        reason: TruncationReason,
+    ) -> io::Result<()> {
         assert!(!self.is_leader(), "a leader never truncates");
         let (from, high_watermark) = (self.log.log_end(), self.log.high_watermark());
-        // This runs even if no record is removed, because an empty epoch at the log end must be forgotten.
+        // This runs even if no record is removed, because an empty epoch at the log end must be
+        // forgotten.
         self.log.truncate_to(to)?;
         if self.log.log_end() != from {
-            self.observe_log(now, env, LogEvent::Truncated { from, to: self.log.log_end(), reason });
+            self.observe_log(
+                now,
+                env,
+                LogEvent::Truncated { from, to: self.log.log_end(), reason },
+            );
         }
         if self.log.high_watermark() != high_watermark {
             self.observe_high_watermark(now, env, None);
@@ -360,8 +420,9 @@ impl Partition {
     }
 }
 
-/// The offset at which to truncate a diverged log. `leader_epoch` is the leader's largest epoch up to the follower's
-/// last one, and ends at `leader_end` (`getOffsetTruncationState`, KIP-101, KIP-279).
+/// The offset at which to truncate a diverged log. `leader_epoch` is the leader's largest epoch up
+/// to the follower's last one, and ends at `leader_end` (`getOffsetTruncationState`, KIP-101,
+/// KIP-279).
 pub fn truncation_offset(
     epochs: &EpochCache,
     log_end: Offset,
@@ -377,7 +438,8 @@ pub fn truncation_offset(
         return leader_end.min(log_end);
     }
     match epochs.end_offset_for(leader_epoch, log_end) {
-        // The follower lacks the leader's epoch, so nothing after its largest earlier epoch is shared (KIP-279).
+        // The follower lacks the leader's epoch, so nothing after its largest earlier epoch is
+        // shared (KIP-279).
         Some((epoch, end)) if epoch != leader_epoch => end.min(log_end),
         Some((_, end)) => end.min(leader_end).min(log_end),
         None => leader_end.min(log_end),

@@ -1,4 +1,5 @@
-//! The ISR as its leader sees it while changes are under way (KIP-497; Kafka's `PartitionState` classes).
+//! The ISR as its leader sees it while changes are under way (KIP-497; Kafka's `PartitionState`
+//! classes).
 
 use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 
@@ -9,7 +10,8 @@ pub struct IsrProposal {
     pub id: u64,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
-    /// The members, each with the broker epoch of its last fetch or [`BrokerEpoch::NONE`] (KIP-903).
+    /// The members, each with the broker epoch of its last fetch or [`BrokerEpoch::NONE`]
+    /// (KIP-903).
     pub isr: Vec<(BrokerId, BrokerEpoch)>,
 }
 
@@ -31,7 +33,8 @@ pub enum IsrState {
     Committed(Vec<BrokerId>),
     /// The leader has proposed to add a replica, and does not know the result (`PendingExpandIsr`).
     PendingExpand { committed: Vec<BrokerId>, maximal: Vec<BrokerId>, proposal: u64 },
-    /// The leader has proposed to remove replicas, and does not know the result (`PendingShrinkIsr`).
+    /// The leader has proposed to remove replicas, and does not know the result
+    /// (`PendingShrinkIsr`).
     PendingShrink { committed: Vec<BrokerId>, proposal: u64 },
 }
 
@@ -40,11 +43,13 @@ impl IsrState {
     pub fn isr(&self) -> &[BrokerId] {
         match self {
             IsrState::Committed(isr) => isr,
-            IsrState::PendingExpand { committed, .. } | IsrState::PendingShrink { committed, .. } => committed,
+            IsrState::PendingExpand { committed, .. }
+            | IsrState::PendingShrink { committed, .. } => committed,
         }
     }
 
-    /// Every replica that may be in the ISR. That includes proposed additions and unconfirmed removals.
+    /// Every replica that may be in the ISR. That includes proposed additions and unconfirmed
+    /// removals.
     pub fn maximal_isr(&self) -> &[BrokerId] {
         match self {
             IsrState::Committed(isr) => isr,
@@ -57,7 +62,9 @@ impl IsrState {
     pub fn in_flight(&self) -> Option<u64> {
         match self {
             IsrState::Committed(_) => None,
-            IsrState::PendingExpand { proposal, .. } | IsrState::PendingShrink { proposal, .. } => Some(*proposal),
+            IsrState::PendingExpand { proposal, .. } | IsrState::PendingShrink { proposal, .. } => {
+                Some(*proposal)
+            }
         }
     }
 }

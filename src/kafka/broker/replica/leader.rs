@@ -24,7 +24,11 @@ pub(super) struct LeaderState {
 
 impl LeaderState {
     pub fn new() -> LeaderState {
-        LeaderState { epoch_start: Offset::ZERO, remotes: Vec::new(), isr: IsrState::Committed(Vec::new()) }
+        LeaderState {
+            epoch_start: Offset::ZERO,
+            remotes: Vec::new(),
+            isr: IsrState::Committed(Vec::new()),
+        }
     }
 
     fn remote(&self, id: BrokerId) -> Option<&RemoteReplica> {
@@ -37,7 +41,8 @@ impl LeaderState {
         env.image.brokers.get(&id).is_some_and(|broker| {
             !broker.fenced
                 && !broker.in_controlled_shutdown
-                // KIP-903: the follower's progress must come from the incarnation that is registered now.
+                // KIP-903: the follower's progress must come from the incarnation that is
+                // registered now.
                 && (stored_epoch.is_some_and(|e| e == BrokerEpoch::NONE || e == broker.epoch)
                     || defects.has(Defect::IsrCheckTwoReads))
         })
@@ -85,8 +90,13 @@ impl Partition {
 
     /// `min.insync.replicas`, but since Kafka 3.7 never more than there are replicas.
     fn effective_min_isr(&self, leader: &LeaderState) -> usize {
-        let wanted = if self.defects().has(Defect::IgnoreMinIsr) { 1 } else { self.min_insync_replicas };
-        usize::try_from(wanted).unwrap_or(0).min(if self.caps_min_isr { leader.remotes.len() + 1 } else { usize::MAX })
+        let wanted =
+            if self.defects().has(Defect::IgnoreMinIsr) { 1 } else { self.min_insync_replicas };
+        usize::try_from(wanted).unwrap_or(0).min(if self.caps_min_isr {
+            leader.remotes.len() + 1
+        } else {
+            usize::MAX
+        })
     }
 
     /// Appends a producer's or a coordinator's record set (`appendRecordsToLeader`).
@@ -102,18 +112,26 @@ impl Partition {
         if !self.is_leader() {
             return Err(ReplicaError::Refused(ErrorCode::NotLeaderOrFollower));
         }
-        // acks=all promises min.insync.replicas copies, so the leader rejects records that cannot get them.
+        // acks=all promises min.insync.replicas copies, so the leader rejects records that cannot
+        // get them.
         if required_acks == -1 && self.is_under_min_isr() {
             return Err(ReplicaError::Refused(ErrorCode::NotEnoughReplicas));
         }
-        let appended =
-            self.log.append_from(records, self.leader_epoch, wall_clock_ms, appender).map_err(refused_or_failed)?;
+        let appended = self
+            .log
+            .append_from(records, self.leader_epoch, wall_clock_ms, appender)
+            .map_err(refused_or_failed)?;
         if appended.batches.is_empty() {
             return Ok(LeaderAppend { appended, high_watermark_advanced: false });
         }
         assert!(appended.last_offset + 1 == self.log.log_end());
-        let (leader_epoch, batches, sequences) = (self.leader_epoch, appended.batches.clone(), appended.sequences);
-        self.observe_log(now, env, LogEvent::Appended { as_leader: true, leader_epoch, batches, sequences });
+        let (leader_epoch, batches, sequences) =
+            (self.leader_epoch, appended.batches.clone(), appended.sequences);
+        self.observe_log(
+            now,
+            env,
+            LogEvent::Appended { as_leader: true, leader_epoch, batches, sequences },
+        );
         self.observe_flushed(now, env, appended.flushed_to);
         let high_watermark_advanced = self.maybe_advance_high_watermark(now, env, None);
         Ok(LeaderAppend { appended, high_watermark_advanced })
@@ -138,8 +156,9 @@ impl Partition {
         Acknowledgement::Done
     }
 
-    /// Advances the high watermark to the smallest log end in the maximal ISR and among followers that may soon join
-    /// (`maybeIncrementLeaderHW`). `follower` is the one whose fetch caused the check. Returns true if it advanced.
+    /// Advances the high watermark to the smallest log end in the maximal ISR and among followers
+    /// that may soon join (`maybeIncrementLeaderHW`). `follower` is the one whose fetch caused the
+    /// check. Returns true if it advanced.
     pub(super) fn maybe_advance_high_watermark(
         &mut self,
         now: Time,
@@ -147,8 +166,8 @@ impl Partition {
         follower: Option<BrokerId>,
     ) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        // Below min.insync.replicas nothing new becomes visible (KIP-966). So the eligible leader replicas, which left
-        // the ISR earlier, still have every visible record.
+        // Below min.insync.replicas nothing new becomes visible (KIP-966). So the eligible leader
+        // replicas, which left the ISR earlier, still have every visible record.
         if self.is_under_min_isr() && !self.defects().has(Defect::CommitBelowMinIsr) {
             return false;
         }
@@ -158,9 +177,11 @@ impl Partition {
             if remote.log_end >= high_watermark {
                 continue;
             }
-            // KIP-497: a proposed member may already be elected, so it counts although it is not confirmed.
+            // KIP-497: a proposed member may already be elected, so it counts although it is not
+            // confirmed.
             let is_in_maximal_isr = leader.isr.maximal_isr().contains(&remote.id);
-            // The leader waits for a follower that keeps up. Otherwise it would never reach the high watermark.
+            // The leader waits for a follower that keeps up. Otherwise it would never reach the
+            // high watermark.
             let is_about_to_join = || {
                 remote.is_caught_up(log_end, now, env.replica_lag_time_max)
                     && leader.is_isr_eligible(env, remote.id, self.defects())
@@ -182,9 +203,10 @@ impl Partition {
         advances
     }
 
-    /// Records a follower's log end and log start, which may expand the ISR or raise the high watermark
-    /// (`updateFollowerFetchState`). A follower with nothing left to read counts as caught up, because its log end is
-    /// taken from the read (`fetchOffsetMetadata`). `leader_log_end` is the log end at that read.
+    /// Records a follower's log end and log start, which may expand the ISR or raise the high
+    /// watermark (`updateFollowerFetchState`). A follower with nothing left to read counts as
+    /// caught up, because its log end is taken from the read (`fetchOffsetMetadata`).
+    /// `leader_log_end` is the log end at that read.
     pub(super) fn update_follower_fetch_state(
         &mut self,
         now: Time,
@@ -196,47 +218,67 @@ impl Partition {
     ) -> Result<Effects, ErrorCode> {
         let log_end = self.log.reading_offset(request.offset);
         let remotes = self.leader_state().map(|leader| (leader, leader.remote(follower)));
-        let Some((leader, Some(remote))) = remotes else { return Err(ErrorCode::NotLeaderOrFollower) };
+        let Some((leader, Some(remote))) = remotes else {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        };
         if let Err(error) = remote.check_incarnation(env, follower_epoch)
-            && !(self.may_join_isr(leader, follower, log_end) && self.defects().has(Defect::IsrCheckTwoReads))
+            && !(self.may_join_isr(leader, follower, log_end)
+                && self.defects().has(Defect::IsrCheckTwoReads))
         {
             return Err(error);
         }
         let remotes = self.leader_state_mut().map(|leader| &mut leader.remotes);
-        let Some(remote) = remotes.and_then(|remotes| remotes.iter_mut().find(|remote| remote.id == follower)) else {
+        let Some(remote) =
+            remotes.and_then(|remotes| remotes.iter_mut().find(|remote| remote.id == follower))
+        else {
             return Err(ErrorCode::NotLeaderOrFollower);
         };
         let previous_log_end = remote.log_end;
         remote.update_fetch_state(now, log_end, leader_log_end, follower_epoch);
-        let low_watermark_advanced = std::mem::replace(&mut remote.log_start, request.log_start) < request.log_start;
+        let low_watermark_advanced =
+            std::mem::replace(&mut remote.log_start, request.log_start) < request.log_start;
         let isr_proposal = self.maybe_expand_isr(now, env, follower);
-        let high_watermark_advanced =
-            previous_log_end != log_end && self.maybe_advance_high_watermark(now, env, Some(follower));
+        let high_watermark_advanced = previous_log_end != log_end
+            && self.maybe_advance_high_watermark(now, env, Some(follower));
         Ok(Effects { high_watermark_advanced, low_watermark_advanced, isr_proposal })
     }
 
-    fn maybe_expand_isr(&mut self, now: Time, env: &Environment, follower: BrokerId) -> Option<IsrProposal> {
+    fn maybe_expand_isr(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        follower: BrokerId,
+    ) -> Option<IsrProposal> {
         let Role::Leader(leader) = &self.role else { return None };
         let log_end = leader.remote(follower)?.log_end;
-        if !self.may_join_isr(leader, follower, log_end) || !leader.is_isr_eligible(env, follower, self.defects()) {
+        if !self.may_join_isr(leader, follower, log_end)
+            || !leader.is_isr_eligible(env, follower, self.defects())
+        {
             return None;
         }
         self.expand_isr(now, env, follower)
     }
 
     #[cold]
-    fn expand_isr(&mut self, now: Time, env: &Environment, follower: BrokerId) -> Option<IsrProposal> {
+    fn expand_isr(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        follower: BrokerId,
+    ) -> Option<IsrProposal> {
         let committed = self.isr_state()?.isr().to_vec();
         assert!(!committed.contains(&follower));
         tracing::info!(
-            "asks to add broker-{follower} to the ISR of {}, because it has caught up with the high watermark {}",
+            "asks to add broker-{follower} to the ISR of {}, because it has caught up with the \
+             high watermark {}",
             self.topic_partition(),
             self.log.high_watermark()
         );
         let mut maximal = committed.clone();
         maximal.push(follower);
         let proposal = self.propose(env, &maximal);
-        self.leader_state_mut()?.isr = IsrState::PendingExpand { committed, maximal, proposal: proposal.id };
+        self.leader_state_mut()?.isr =
+            IsrState::PendingExpand { committed, maximal, proposal: proposal.id };
         self.observe_isr(now, env);
         Some(proposal)
     }
@@ -245,10 +287,11 @@ impl Partition {
     fn may_join_isr(&self, leader: &LeaderState, follower: BrokerId, log_end: Offset) -> bool {
         leader.isr.in_flight().is_none()
             && !leader.isr.isr().contains(&follower)
-            // A member of the ISR can be elected, so it must have every record that consumers have seen.
+            // A member of the ISR can be elected, so it must have every record that consumers have
+            // seen.
             && (log_end >= self.log.high_watermark() || self.defects().has(Defect::IsrJoinBelowHw))
-            // The high watermark may lag behind the previous leader's, so any record before this epoch may be committed
-            // (KAFKA-7128).
+            // The high watermark may lag behind the previous leader's, so any record before this
+            // epoch may be committed (KAFKA-7128).
             && (log_end >= leader.epoch_start || self.defects().has(Defect::IsrNoLeso))
     }
 
@@ -262,7 +305,10 @@ impl Partition {
         let log_end = self.log.log_end();
         assert!(leader.epoch_start <= log_end, "a leader never truncates");
         let is_in_sync = |id: &BrokerId| {
-            *id == env.id || leader.remote(*id).is_some_and(|r| r.is_caught_up(log_end, now, env.replica_lag_time_max))
+            *id == env.id
+                || leader
+                    .remote(*id)
+                    .is_some_and(|r| r.is_caught_up(log_end, now, env.replica_lag_time_max))
         };
         let committed = leader.isr.isr().to_vec();
         let remaining: Vec<BrokerId> = committed.iter().copied().filter(is_in_sync).collect();
@@ -272,9 +318,14 @@ impl Partition {
         if remaining.len() == committed.len() {
             return Effects::default();
         }
-        for remote in leader.remotes.iter().filter(|of| committed.contains(&of.id) && !remaining.contains(&of.id)) {
+        for remote in leader
+            .remotes
+            .iter()
+            .filter(|of| committed.contains(&of.id) && !remaining.contains(&of.id))
+        {
             tracing::info!(
-                "asks to remove broker-{} from the ISR of {}, because {}, and replica.lag.time.max.ms is {}",
+                "asks to remove broker-{} from the ISR of {}, because {}, and \
+                 replica.lag.time.max.ms is {}",
                 remote.id,
                 partition,
                 remote.lag_text(now, log_end),
@@ -282,29 +333,40 @@ impl Partition {
             );
         }
         let proposal = self.propose(env, &remaining);
-        // A removed replica may still be elected until the controller confirms the removal (KIP-497).
+        // A removed replica may still be elected until the controller confirms the removal
+        // (KIP-497).
         let acts_on_it = self.defects().has(Defect::HwIsrBeforeCommit);
         let committed = if acts_on_it { remaining } else { committed };
         if let Some(leader) = self.leader_state_mut() {
             leader.isr = IsrState::PendingShrink { committed, proposal: proposal.id };
         }
         self.observe_isr(now, env);
-        let high_watermark_advanced = acts_on_it && self.maybe_advance_high_watermark(now, env, None);
+        let high_watermark_advanced =
+            acts_on_it && self.maybe_advance_high_watermark(now, env, None);
         Effects { high_watermark_advanced, isr_proposal: Some(proposal), ..Effects::default() }
     }
 
     fn propose(&mut self, env: &Environment, isr: &[BrokerId]) -> IsrProposal {
-        assert!(self.isr_state().is_some_and(|isr| isr.in_flight().is_none()), "a leader proposes one ISR at a time");
+        assert!(
+            self.isr_state().is_some_and(|isr| isr.in_flight().is_none()),
+            "a leader proposes one ISR at a time"
+        );
         self.proposals += 1;
         let broker_epoch = |id: BrokerId| {
             if id == env.id {
                 return env.broker_epoch;
             }
             let known = self.leader_state().and_then(|l| l.remote(id)).and_then(|r| r.broker_epoch);
-            let (known, registered) = (known.unwrap_or(BrokerEpoch::NONE), env.image.brokers.get(&id).map(|b| b.epoch));
-            // KAFKA-15221: the epoch is read a second time, and the broker may have restarted since the first.
+            let (known, registered) =
+                (known.unwrap_or(BrokerEpoch::NONE), env.image.brokers.get(&id).map(|b| b.epoch));
+            // KAFKA-15221: the epoch is read a second time, and the broker may have restarted since
+            // the first.
             let registered = registered.unwrap_or(BrokerEpoch::NONE);
-            if registered != known && self.defects().has(Defect::IsrCheckTwoReads) { registered } else { known }
+            if registered != known && self.defects().has(Defect::IsrCheckTwoReads) {
+                registered
+            } else {
+                known
+            }
         };
         IsrProposal {
             id: self.proposals,
@@ -314,8 +376,9 @@ impl Partition {
         }
     }
 
-    /// Applies the controller's response to `proposal` (`submitAlterPartition`, `handleAlterPartitionUpdate`,
-    /// `handleAlterPartitionError`). [`Effects::isr_proposal`] asks for a retry.
+    /// Applies the controller's response to `proposal` (`submitAlterPartition`,
+    /// `handleAlterPartitionUpdate`, `handleAlterPartitionError`). [`Effects::isr_proposal`] asks
+    /// for a retry.
     pub fn on_alter_partition(
         &mut self,
         now: Time,
@@ -327,18 +390,31 @@ impl Partition {
         if self.isr_state().and_then(IsrState::in_flight) != Some(proposal.id) {
             return Effects::default();
         }
-        let is_settled = matches!(result, Ok(_) | Err(ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica));
+        let is_settled = matches!(
+            result,
+            Ok(_) | Err(ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica)
+        );
         let effects = match result {
             Ok(committed) => self.on_isr_committed(now, env, committed),
             Err(error) => self.on_isr_refused(now, env, proposal, error),
         };
         let is_pending = self.isr_state().and_then(IsrState::in_flight).is_some();
-        assert!(is_settled || is_pending, "a proposal counts for as long as the controller may have accepted it");
+        assert!(
+            is_settled || is_pending,
+            "a proposal counts for as long as the controller may have accepted it"
+        );
         effects
     }
 
-    fn on_isr_committed(&mut self, now: Time, env: &Environment, committed: CommittedIsr) -> Effects {
-        if committed.leader_epoch != self.leader_epoch || committed.partition_epoch < self.partition_epoch {
+    fn on_isr_committed(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        committed: CommittedIsr,
+    ) -> Effects {
+        if committed.leader_epoch != self.leader_epoch
+            || committed.partition_epoch < self.partition_epoch
+        {
             return Effects::default();
         }
         self.set_partition_epoch(committed.partition_epoch);
@@ -350,24 +426,32 @@ impl Partition {
         Effects { high_watermark_advanced, ..Effects::default() }
     }
 
-    fn on_isr_refused(&mut self, now: Time, env: &Environment, proposal: IsrProposal, error: ErrorCode) -> Effects {
+    fn on_isr_refused(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        proposal: IsrProposal,
+        error: ErrorCode,
+    ) -> Effects {
         tracing::info!(
             "could not change the ISR of {}: {}",
             self.topic_partition(),
             faultline_protocol::ErrorName(error)
         );
         match error {
-            // The controller confirms that the partition epoch is current and that nothing was applied. Only then is it
-            // safe to fall back to the committed ISR.
+            // The controller confirms that the partition epoch is current and that nothing was
+            // applied. Only then is it safe to fall back to the committed ISR.
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {
                 if let Some(leader) = self.leader_state_mut() {
                     leader.isr = IsrState::Committed(leader.isr.isr().to_vec());
                 }
-                // The other error comes from this broker, when an older proposal was still in flight.
+                // The other error comes from this broker, when an older proposal was still in
+                // flight.
                 self.observe_isr_view(now, env, error == ErrorCode::IneligibleReplica);
                 Effects::default()
             }
-            // The leader's state is outdated. It stays pending, the strictest view, until metadata arrives.
+            // The leader's state is outdated. It stays pending, the strictest view, until metadata
+            // arrives.
             ErrorCode::UnknownTopicOrPartition
             | ErrorCode::UnknownTopicId
             | ErrorCode::FencedLeaderEpoch

@@ -1,5 +1,5 @@
-//! The log start offset. On a leader, retention and DeleteRecords move it, and a follower adopts its leader's
-//! (`Partition.deleteRecordsOnLeader`, `lowWatermarkIfLeader`).
+//! The log start offset. On a leader, retention and DeleteRecords move it, and a follower adopts
+//! its leader's (`Partition.deleteRecordsOnLeader`, `lowWatermarkIfLeader`).
 
 use std::io;
 
@@ -16,17 +16,27 @@ const UP_TO_HIGH_WATERMARK: Offset = Offset(-1);
 
 impl Partition {
     /// Applies `retention.bytes` and `retention.ms`.
-    pub fn delete_old_segments(&mut self, now: Time, env: &Environment, wall_clock_ms: i64) -> io::Result<()> {
+    pub fn delete_old_segments(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        wall_clock_ms: i64,
+    ) -> io::Result<()> {
         for moved in self.log.delete_old_segments(now, wall_clock_ms)? {
             self.observe_log_start(now, env, moved);
         }
         Ok(())
     }
 
-    /// Deletes the records below `up_to` on this leader, or below the high watermark for -1. Returns the offset that
-    /// all live replicas must reach. Fails with OFFSET_OUT_OF_RANGE above the high watermark, and with POLICY_VIOLATION
-    /// if the topic is only compacted.
-    pub fn delete_records(&mut self, now: Time, env: &Environment, up_to: Offset) -> Result<Offset, ReplicaError> {
+    /// Deletes the records below `up_to` on this leader, or below the high watermark for -1.
+    /// Returns the offset that all live replicas must reach. Fails with OFFSET_OUT_OF_RANGE above
+    /// the high watermark, and with POLICY_VIOLATION if the topic is only compacted.
+    pub fn delete_records(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        up_to: Offset,
+    ) -> Result<Offset, ReplicaError> {
         if !self.is_leader() {
             return Err(ReplicaError::Refused(ErrorCode::NotLeaderOrFollower));
         }
@@ -44,12 +54,16 @@ impl Partition {
         Ok(up_to)
     }
 
-    /// The smallest log start offset of all live replicas; `None` on a follower. One that has not fetched from this
-    /// leader yet counts as -1.
+    /// The smallest log start offset of all live replicas; `None` on a follower. One that has not
+    /// fetched from this leader yet counts as -1.
     pub fn low_watermark(&self, env: &Environment) -> Option<Offset> {
         let leader = self.leader_state()?;
         let is_alive = |id| env.image.brokers.get(&id).is_some_and(|broker| !broker.fenced);
-        let others = leader.remotes.iter().filter(|remote| is_alive(remote.id)).map(|remote| remote.log_start);
+        let others = leader
+            .remotes
+            .iter()
+            .filter(|remote| is_alive(remote.id))
+            .map(|remote| remote.log_start);
         Some(others.fold(self.log.log_start(), Offset::min))
     }
 
@@ -61,7 +75,8 @@ impl Partition {
         leader_log_start: Offset,
     ) -> io::Result<()> {
         if leader_log_start > self.log.log_start()
-            && let Some(moved) = self.log.increment_log_start(leader_log_start, LogStartReason::Leader)?
+            && let Some(moved) =
+                self.log.increment_log_start(leader_log_start, LogStartReason::Leader)?
         {
             self.observe_log_start(now, env, moved);
         }

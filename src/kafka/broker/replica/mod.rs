@@ -1,9 +1,10 @@
-//! One partition's replica on this broker. It makes the decisions of Kafka's `Partition` as a leader, and those of
-//! `ReplicaFetcherThread` as a follower.
+//! One partition's replica on this broker. It makes the decisions of Kafka's `Partition` as a
+//! leader, and those of `ReplicaFetcherThread` as a follower.
 //!
-//! The code is synchronous. It takes state, time and an input, and produces new state, [`Effects`] and observations.
-//! Its only I/O is the calls to [`Log`](faultline_log::Log). The replica manager routes requests here, responds to
-//! them, and sends ISR proposals to the controller. Each rule of replication is in one place, with its reason.
+//! The code is synchronous. It takes state, time and an input, and produces new state, [`Effects`]
+//! and observations. Its only I/O is the calls to [`Log`](faultline_log::Log). The replica manager
+//! routes requests here, responds to them, and sends ISR proposals to the controller. Each rule of
+//! replication is in one place, with its reason.
 
 mod compaction;
 mod follower;
@@ -29,9 +30,12 @@ pub use follower::{AskedFetch, FetchOutcome, FetchPhase, LeaderData, LeaderOffse
 pub use isr::{AlterPartitionResult, CommittedIsr, IsrProposal};
 pub use leader::{Acknowledgement, LeaderAppend};
 pub use partition::{Effects, Partition, Transition};
-pub use read::{FetchProgress, FetchedData, OffsetAndTimestamp, ReadRequest, Reader, end_of_records};
+pub use read::{
+    FetchProgress, FetchedData, OffsetAndTimestamp, ReadRequest, Reader, end_of_records,
+};
 
-/// A log end offset that the leader does not know (Kafka's `UNKNOWN_OFFSET`). It is below every real one.
+/// A log end offset that the leader does not know (Kafka's `UNKNOWN_OFFSET`). It is below every
+/// real one.
 pub const UNKNOWN_OFFSET: Offset = Offset(-1);
 
 /// The broker's identity, metadata and observer, which all its partitions share.

@@ -67,7 +67,12 @@ pub enum Transition {
 
 impl Partition {
     /// A replica that has heard nothing from the controller yet.
-    pub fn new(topic_partition: TopicPartition, log: Log, min_insync_replicas: i32, caps_min_isr: bool) -> Partition {
+    pub fn new(
+        topic_partition: TopicPartition,
+        log: Log,
+        min_insync_replicas: i32,
+        caps_min_isr: bool,
+    ) -> Partition {
         Partition {
             topic_partition,
             log,
@@ -122,24 +127,40 @@ impl Partition {
     }
 
     /// Applies a new state from the metadata log in which we are a replica.
-    pub fn apply(&mut self, now: Time, env: &Environment, state: &PartitionState) -> io::Result<Transition> {
+    pub fn apply(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        state: &PartitionState,
+    ) -> io::Result<Transition> {
         // The AlterPartition response may have told us of a newer state already.
         if state.partition_epoch < self.partition_epoch {
             return Ok(Transition::Stale);
         }
-        if state.leader == env.id { self.make_leader(now, env, state) } else { self.make_follower(now, env, state) }
+        if state.leader == env.id {
+            self.make_leader(now, env, state)
+        } else {
+            self.make_follower(now, env, state)
+        }
     }
 
-    fn make_leader(&mut self, now: Time, env: &Environment, state: &PartitionState) -> io::Result<Transition> {
+    fn make_leader(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        state: &PartitionState,
+    ) -> io::Result<Transition> {
         let is_new_leader = !self.is_leader();
         let is_new_leader_epoch = is_new_leader || state.leader_epoch > self.leader_epoch;
         let mut leader = match std::mem::replace(&mut self.role, Role::Follower(None)) {
             Role::Leader(leader) => leader,
             Role::Follower(_) => LeaderState::new(),
         };
-        // A follower's progress from an earlier leadership is no longer valid (`Replica.resetReplicaState`).
+        // A follower's progress from an earlier leadership is no longer valid
+        // (`Replica.resetReplicaState`).
         let former = std::mem::take(&mut self.former_remotes);
-        let keeps_old_state = is_new_leader && !former.is_empty() && self.defects().has(Defect::KeepOldFollowerState);
+        let keeps_old_state =
+            is_new_leader && !former.is_empty() && self.defects().has(Defect::KeepOldFollowerState);
         if keeps_old_state {
             leader.remotes = former;
         }
@@ -149,26 +170,31 @@ impl Partition {
                 leader.remotes.push(RemoteReplica::new(id));
             }
         }
-        // The metadata repeats the state from an AlterPartition response. It does not include later proposals, which
-        // the controller may be about to accept (KIP-497).
+        // The metadata repeats the state from an AlterPartition response. It does not include later
+        // proposals, which the controller may be about to accept (KIP-497).
         let is_known = !is_new_leader_epoch && state.partition_epoch == self.partition_epoch;
         if !is_known || self.defects().has(Defect::EqualEpochDropsPending) {
             leader.isr = IsrState::Committed(state.isr.clone());
         }
-        assert!(leader.remotes.iter().all(|remote| remote.id != env.id), "a leader does not follow itself");
+        assert!(
+            leader.remotes.iter().all(|remote| remote.id != env.id),
+            "a leader does not follow itself"
+        );
         self.leader = env.id;
         self.set_partition_epoch(state.partition_epoch);
         if is_new_leader_epoch {
             self.leader_epoch = state.leader_epoch;
             leader.epoch_start = self.log.log_end();
-            // An epoch may have no records. A follower with records of a later epoch than any here must still find
-            // where this epoch begins, or it truncates to the wrong offset (KIP-279).
+            // An epoch may have no records. A follower with records of a later epoch than any here
+            // must still find where this epoch begins, or it truncates to the wrong offset
+            // (KIP-279).
             self.log.assign_epoch_start(state.leader_epoch)?;
             let forgets = is_new_leader && !keeps_old_state;
             for remote in &mut leader.remotes {
                 remote.reset(now, leader.epoch_start, forgets, state.isr.contains(&remote.id));
             }
-            let (leader_epoch, log_end, isr) = (self.leader_epoch, self.log.log_end(), state.isr.clone());
+            let (leader_epoch, log_end, isr) =
+                (self.leader_epoch, self.log.log_end(), state.isr.clone());
             self.observe(now, env, ReplicaEvent::BecameLeader { leader_epoch, log_end, isr });
         }
         self.role = Role::Leader(leader);
@@ -178,7 +204,12 @@ impl Partition {
         Ok(Transition::BecameLeader(Effects { high_watermark_advanced, ..Effects::default() }))
     }
 
-    fn make_follower(&mut self, now: Time, env: &Environment, state: &PartitionState) -> io::Result<Transition> {
+    fn make_follower(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        state: &PartitionState,
+    ) -> io::Result<Transition> {
         let is_new_leader_epoch = state.leader_epoch > self.leader_epoch;
         let is_same_leader = state.leader == self.leader;
         self.leader = state.leader;
@@ -189,10 +220,11 @@ impl Partition {
             self.role = Role::Follower(None);
         }
         if is_new_leader_epoch {
-            // Even the same leader may have another log in a new epoch. So fetching starts again with the last local
-            // epoch, and the leader finds any divergence (KAFKA-7164).
+            // Even the same leader may have another log in a new epoch. So fetching starts again
+            // with the last local epoch, and the leader finds any divergence (KAFKA-7164).
             self.restart_fetching(now, env, is_same_leader)?;
-            let (leader_epoch, leader, log_end) = (self.leader_epoch, self.leader, self.log.log_end());
+            let (leader_epoch, leader, log_end) =
+                (self.leader_epoch, self.leader, self.log.log_end());
             self.observe(now, env, ReplicaEvent::BecameFollower { leader_epoch, leader, log_end });
         }
         Ok(Transition::BecameFollower { is_new_leader_epoch })
@@ -211,7 +243,12 @@ impl Partition {
         env.observe(now, Observation::Log(self.topic_partition, event));
     }
 
-    pub(super) fn observe_high_watermark(&self, now: Time, env: &Environment, follower: Option<BrokerId>) {
+    pub(super) fn observe_high_watermark(
+        &self,
+        now: Time,
+        env: &Environment,
+        follower: Option<BrokerId>,
+    ) {
         let (offset, as_leader) = (self.log.high_watermark(), self.is_leader());
         self.observe(now, env, ReplicaEvent::HighWatermark { offset, as_leader, follower });
     }

@@ -59,7 +59,8 @@ pub struct FetchedData {
     pub log_start: Offset,
     /// The aborted transactions with records in this result, for a read_committed consumer.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// The reader's log has diverged. This is the largest local epoch up to the reader's last one, and its end.
+    /// The reader's log has diverged. This is the largest local epoch up to the reader's last one,
+    /// and its end.
     pub diverging_epoch: Option<(LeaderEpoch, Offset)>,
     /// The replica that the consumer should read from instead (KIP-392).
     pub preferred_read_replica: Option<BrokerId>,
@@ -84,8 +85,8 @@ pub struct OffsetAndTimestamp {
 }
 
 impl Partition {
-    /// Serves one fetch. `update_fetch_state` is false for the second read of a delayed fetch, because the first read
-    /// recorded its offset.
+    /// Serves one fetch. `update_fetch_state` is false for the second read of a delayed fetch,
+    /// because the first read recorded its offset.
     pub fn fetch(
         &mut self,
         now: Time,
@@ -102,9 +103,14 @@ impl Partition {
             }
         };
         if !self.leader_state().is_some_and(|l| l.remotes.iter().any(|r| r.id == id)) {
-            // The follower may know of a reassignment that this broker has not seen yet, so it must retry.
+            // The follower may know of a reassignment that this broker has not seen yet, so it must
+            // retry.
             let has_epoch = request.current_leader_epoch.is_some();
-            let error = if has_epoch { ErrorCode::UnknownLeaderEpoch } else { ErrorCode::NotLeaderOrFollower };
+            let error = if has_epoch {
+                ErrorCode::UnknownLeaderEpoch
+            } else {
+                ErrorCode::NotLeaderOrFollower
+            };
             return Err(ReplicaError::Refused(error));
         }
         let log_end = self.log.log_end();
@@ -112,14 +118,17 @@ impl Partition {
         if !update_fetch_state || data.diverging_epoch.is_some() {
             return Ok((data, Effects::default()));
         }
-        let effects =
-            self.update_follower_fetch_state(now, env, id, epoch, request, log_end).map_err(ReplicaError::Refused)?;
+        let effects = self
+            .update_follower_fetch_state(now, env, id, epoch, request, log_end)
+            .map_err(ReplicaError::Refused)?;
         Ok((data, effects))
     }
 
-    /// Whether the reader has every record. A reader whose offset was deleted is not idle, even if the log is empty.
+    /// Whether the reader has every record. A reader whose offset was deleted is not idle, even if
+    /// the log is empty.
     pub fn is_idle(&self, reader: Reader, request: &ReadRequest) -> bool {
-        request.offset == self.log.log_end() && self.fetch_progress(reader, request, 1) == FetchProgress::Bytes(0)
+        request.offset == self.log.log_end()
+            && self.fetch_progress(reader, request, 1) == FetchProgress::Bytes(0)
     }
 
     /// Notes the fetch of a follower that is idle, as [`Partition::fetch`] does, and reads nothing.
@@ -134,7 +143,11 @@ impl Partition {
         self.update_follower_fetch_state(now, env, follower, epoch, request, self.log.log_end())
     }
 
-    fn read_for_consumer(&self, request: &ReadRequest, isolation: Isolation) -> Result<FetchedData, ReplicaError> {
+    fn read_for_consumer(
+        &self,
+        request: &ReadRequest,
+        isolation: Isolation,
+    ) -> Result<FetchedData, ReplicaError> {
         let mut data = self.read(request, self.consumers_bound(request.offset, isolation))?;
         if isolation == Isolation::ReadCommitted {
             let end = end_of_records(&data.records);
@@ -144,12 +157,15 @@ impl Partition {
         Ok(data)
     }
 
-    /// The end of the readable records. Without an isolation level the reader is a replica, which sees all.
+    /// The end of the readable records. Without an isolation level the reader is a replica, which
+    /// sees all.
     fn readable_end(&self, isolation: Option<Isolation>) -> Offset {
         match isolation {
             None => self.log.log_end(),
             Some(Isolation::ReadUncommitted) => self.log.high_watermark(),
-            Some(Isolation::ReadCommitted) if self.defects().has(Defect::IgnoreLastStableOffset) => {
+            Some(Isolation::ReadCommitted)
+                if self.defects().has(Defect::IgnoreLastStableOffset) =>
+            {
                 self.log.high_watermark()
             }
             Some(Isolation::ReadCommitted) => self.log.last_stable_offset(),
@@ -159,7 +175,8 @@ impl Partition {
     /// The offset up to which a consumer at `offset` may read.
     fn consumers_bound(&self, offset: Offset, isolation: Isolation) -> Offset {
         let high_watermark = self.readable_end(Some(isolation));
-        // KAFKA-9835: the reader was at the visible end, but the read was sized by records that arrived later.
+        // KAFKA-9835: the reader was at the visible end, but the read was sized by records that
+        // arrived later.
         if offset == high_watermark && self.defects().has(Defect::ReadHwTwice) {
             return self.log.log_end();
         }
@@ -167,16 +184,27 @@ impl Partition {
     }
 
     /// Checks the reader's view of the leadership (`localLogWithEpochOrThrow`).
-    pub(super) fn check_readable(&self, epoch: Option<LeaderEpoch>, requires_leader: bool) -> Result<(), ReplicaError> {
+    pub(super) fn check_readable(
+        &self,
+        epoch: Option<LeaderEpoch>,
+        requires_leader: bool,
+    ) -> Result<(), ReplicaError> {
         // Before KIP-320, requests had no leader epoch.
-        let is_ours =
-            |epoch: &LeaderEpoch| *epoch == self.leader_epoch || !self.defects().has(Defect::FetchNoEpochCheck);
+        let is_ours = |epoch: &LeaderEpoch| {
+            *epoch == self.leader_epoch || !self.defects().has(Defect::FetchNoEpochCheck)
+        };
         let epoch = epoch.filter(is_ours);
         match epoch {
             // Either the reader or this broker has missed a leader change (KIP-320).
-            Some(epoch) if epoch < self.leader_epoch => Err(ReplicaError::Refused(ErrorCode::FencedLeaderEpoch)),
-            Some(epoch) if epoch > self.leader_epoch => Err(ReplicaError::Refused(ErrorCode::UnknownLeaderEpoch)),
-            _ if requires_leader && !self.is_leader() => Err(ReplicaError::Refused(ErrorCode::NotLeaderOrFollower)),
+            Some(epoch) if epoch < self.leader_epoch => {
+                Err(ReplicaError::Refused(ErrorCode::FencedLeaderEpoch))
+            }
+            Some(epoch) if epoch > self.leader_epoch => {
+                Err(ReplicaError::Refused(ErrorCode::UnknownLeaderEpoch))
+            }
+            _ if requires_leader && !self.is_leader() => {
+                Err(ReplicaError::Refused(ErrorCode::NotLeaderOrFollower))
+            }
             _ => Ok(()),
         }
     }
@@ -185,7 +213,9 @@ impl Partition {
         let diverging_epoch = self.diverging_epoch(request)?;
         let records = match diverging_epoch {
             Some(_) => BytesList::new(),
-            None => self.log.read(request.offset, up_to, request.bytes_max, request.at_least_one)?,
+            None => {
+                self.log.read(request.offset, up_to, request.bytes_max, request.at_least_one)?
+            }
         };
         Ok(FetchedData { diverging_epoch, ..self.with_offsets(records) })
     }
@@ -203,15 +233,22 @@ impl Partition {
         }
     }
 
-    /// Checks whether the reader's last epoch and offset match this log (KIP-595, truncation on fetch).
-    fn diverging_epoch(&self, request: &ReadRequest) -> Result<Option<(LeaderEpoch, Offset)>, ReplicaError> {
+    /// Checks whether the reader's last epoch and offset match this log (KIP-595, truncation on
+    /// fetch).
+    fn diverging_epoch(
+        &self,
+        request: &ReadRequest,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, ReplicaError> {
         let Some(last_fetched_epoch) = request.last_fetched_epoch else { return Ok(None) };
-        // Before KIP-320, a follower truncated only when it learned of a new epoch, and was served until then.
+        // Before KIP-320, a follower truncated only when it learned of a new epoch, and was served
+        // until then.
         let is_of_our_epoch = request.current_leader_epoch == Some(self.leader_epoch);
         if !is_of_our_epoch && self.defects().has(Defect::FetchNoEpochCheck) {
             return Ok(None);
         }
-        let Some((epoch, end)) = self.log.epochs().end_offset_for(last_fetched_epoch, self.log.log_end()) else {
+        let Some((epoch, end)) =
+            self.log.epochs().end_offset_for(last_fetched_epoch, self.log.log_end())
+        else {
             return Err(ReplicaError::Refused(ErrorCode::OffsetOutOfRange));
         };
         if request.offset < self.log.log_start() {
@@ -224,12 +261,18 @@ impl Partition {
     }
 
     /// The progress of a fetch that waits for `bytes_wanted`.
-    pub fn fetch_progress(&self, reader: Reader, request: &ReadRequest, bytes_wanted: usize) -> FetchProgress {
+    pub fn fetch_progress(
+        &self,
+        reader: Reader,
+        request: &ReadRequest,
+        bytes_wanted: usize,
+    ) -> FetchProgress {
         if self.check_readable(request.current_leader_epoch, reader.requires_leader()).is_err() {
             return FetchProgress::Decided;
         }
         let up_to = self.readable_end(reader.isolation());
-        let is_off_our_log = request.offset > up_to || !matches!(self.diverging_epoch(request), Ok(None));
+        let is_off_our_log =
+            request.offset > up_to || !matches!(self.diverging_epoch(request), Ok(None));
         if is_off_our_log {
             return FetchProgress::Decided;
         }
@@ -268,11 +311,15 @@ impl Partition {
     ) -> Result<OffsetAndTimestamp, ReplicaError> {
         self.check_readable(epoch, requires_leader)?;
         let offset = self.log.log_start();
-        Ok(OffsetAndTimestamp { offset, timestamp_ms: -1, leader_epoch: self.log.epochs().epoch_at(offset) })
+        Ok(OffsetAndTimestamp {
+            offset,
+            timestamp_ms: -1,
+            leader_epoch: self.log.epochs().epoch_at(offset),
+        })
     }
 
-    /// The first record at or after a timestamp, or for -3 the record with the largest one (KIP-734). Returns `None` if
-    /// the reader may not read any such record.
+    /// The first record at or after a timestamp, or for -3 the record with the largest one
+    /// (KIP-734). Returns `None` if the reader may not read any such record.
     pub fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,
@@ -296,7 +343,8 @@ impl Partition {
         }
     }
 
-    /// OffsetForLeaderEpoch (KIP-101, KIP-279): the largest epoch up to `of` that we know, and where it ends.
+    /// OffsetForLeaderEpoch (KIP-101, KIP-279): the largest epoch up to `of` that we know, and
+    /// where it ends.
     pub fn offset_for_leader_epoch(
         &self,
         current: Option<LeaderEpoch>,
@@ -307,9 +355,11 @@ impl Partition {
     }
 
     fn check_offsets_available(&self) -> Result<(), ReplicaError> {
-        // A new leader's high watermark may lag behind its predecessor's. A response now could move the end of the
-        // partition backwards for clients (KIP-207).
-        let may_lag = self.leader_state().is_some_and(|leader| leader.epoch_start > self.log.high_watermark());
+        // A new leader's high watermark may lag behind its predecessor's. A response now could move
+        // the end of the partition backwards for clients (KIP-207).
+        let may_lag = self
+            .leader_state()
+            .is_some_and(|leader| leader.epoch_start > self.log.high_watermark());
         if may_lag && !self.defects().has(Defect::ListoffsetsRawHw) {
             return Err(ReplicaError::Refused(ErrorCode::OffsetNotAvailable));
         }

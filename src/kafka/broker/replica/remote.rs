@@ -21,7 +21,8 @@ pub(super) struct RemoteReplica {
     last_caught_up: Option<Time>,
     /// The broker epoch in its last fetch, or `None` before its first fetch in this leadership.
     pub broker_epoch: Option<BrokerEpoch>,
-    /// A log end of the leader that the follower has not reached since a check of the ISR. No decision reads it.
+    /// A log end of the leader that the follower has not reached since a check of the ISR. No
+    /// decision reads it.
     owes: Option<(Offset, Time)>,
 }
 
@@ -39,9 +40,11 @@ impl RemoteReplica {
         }
     }
 
-    /// Whether the follower is at the log end, or was within `lag_time_max` (`ReplicaState.isCaughtUp`).
+    /// Whether the follower is at the log end, or was within `lag_time_max`
+    /// (`ReplicaState.isCaughtUp`).
     pub fn is_caught_up(&self, leader_log_end: Offset, now: Time, lag_time_max: Duration) -> bool {
-        self.log_end == leader_log_end || self.last_caught_up.is_some_and(|t| now.since(t) <= lag_time_max)
+        self.log_end == leader_log_end
+            || self.last_caught_up.is_some_and(|t| now.since(t) <= lag_time_max)
     }
 
     /// The time since the follower was last caught up (`ReplicaView.timeSinceLastCaughtUpMs`).
@@ -56,28 +59,43 @@ impl RemoteReplica {
             log_end => format!("its log ends at {log_end} and the leader's at {leader_log_end}"),
         };
         match self.last_caught_up {
-            Some(at) => format!("{place}. It was last caught up {} ms ago", now.since(at).as_millis()),
+            Some(at) => {
+                format!("{place}. It was last caught up {} ms ago", now.since(at).as_millis())
+            }
             None => format!("{place}. It was never caught up"),
         }
     }
 
-    /// KIP-903 (KAFKA-15221): progress of an earlier incarnation says nothing about the present one's log.
-    pub fn check_incarnation(&self, env: &Environment, broker_epoch: BrokerEpoch) -> Result<(), ErrorCode> {
+    /// KIP-903 (KAFKA-15221): progress of an earlier incarnation says nothing about the present
+    /// one's log.
+    pub fn check_incarnation(
+        &self,
+        env: &Environment,
+        broker_epoch: BrokerEpoch,
+    ) -> Result<(), ErrorCode> {
         let registered = env.image.brokers.get(&self.id).filter(|b| !b.fenced).map(|b| b.epoch);
-        if broker_epoch != BrokerEpoch::NONE && registered.is_some_and(|known| known > broker_epoch) {
+        if broker_epoch != BrokerEpoch::NONE && registered.is_some_and(|known| known > broker_epoch)
+        {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         Ok(())
     }
 
-    /// Records a fetch from `offset` while our log ended at `leader_log_end` (`Replica.updateFetchStateOrThrow`).
-    pub fn update_fetch_state(&mut self, now: Time, offset: Offset, leader_log_end: Offset, broker_epoch: BrokerEpoch) {
+    /// Records a fetch from `offset` while our log ended at `leader_log_end`
+    /// (`Replica.updateFetchStateOrThrow`).
+    pub fn update_fetch_state(
+        &mut self,
+        now: Time,
+        offset: Offset,
+        leader_log_end: Offset,
+        broker_epoch: BrokerEpoch,
+    ) {
         assert!(offset <= leader_log_end, "a fetch from beyond the log end is refused");
         if offset >= leader_log_end {
             self.last_caught_up = self.last_caught_up.max(Some(now));
         } else if offset >= self.last_fetch_leader_log_end {
-            // The follower has what the leader had at its previous fetch, so it was caught up then. This keeps a busy
-            // leader's follower in sync, although it never reaches the log end.
+            // The follower has what the leader had at its previous fetch, so it was caught up then.
+            // This keeps a busy leader's follower in sync, although it never reaches the log end.
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
         self.log_end = offset;
@@ -87,10 +105,16 @@ impl RemoteReplica {
         self.broker_epoch = Some(broker_epoch);
     }
 
-    /// A new leader epoch begins (`Replica.resetReplicaState`). A new leader knows nothing of its followers; a
-    /// re-elected one keeps what it knows. Members of the ISR get a fresh `replica.lag.time.max.ms`; others must
-    /// not hold the high watermark back.
-    pub fn reset(&mut self, now: Time, leader_log_end: Offset, is_new_leader: bool, is_in_sync: bool) {
+    /// A new leader epoch begins (`Replica.resetReplicaState`). A new leader knows nothing of its
+    /// followers; a re-elected one keeps what it knows. Members of the ISR get a fresh
+    /// `replica.lag.time.max.ms`; others must not hold the high watermark back.
+    pub fn reset(
+        &mut self,
+        now: Time,
+        leader_log_end: Offset,
+        is_new_leader: bool,
+        is_in_sync: bool,
+    ) {
         let granted = is_in_sync.then_some(now);
         self.last_caught_up = granted;
         self.owes = None;
@@ -110,7 +134,10 @@ impl RemoteReplica {
     pub fn assert_keeps_up(&mut self, leader_log_end: Offset, now: Time, lag_time_max: Duration) {
         if self.log_end < leader_log_end {
             let (_, since) = *self.owes.get_or_insert((leader_log_end, now));
-            assert!(now.since(since) <= lag_time_max, "a follower that stays behind leaves the ISR");
+            assert!(
+                now.since(since) <= lag_time_max,
+                "a follower that stays behind leaves the ISR"
+            );
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Golden scripts for the replicas of one partition: how they lead, follow and part.
 //!
-//! Brokers 1, 2, … have a log each. A record is a letter: `0:ab|c 2:d` is a log with records of leader epochs 0 and 2,
-//! and its high watermark after `b`; deleted records are dots. Time stands still except for `advance`.
+//! Brokers 1, 2, … have a log each. A record is a letter: `0:ab|c 2:d` is a log with records of
+//! leader epochs 0 and 2, and its high watermark after `b`; deleted records are dots. Time stands
+//! still except for `advance`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -75,7 +76,9 @@ fn log_line(log: &Log) -> String {
     let records = ".".repeat(log.log_start().0 as usize) + &letters(&records);
     let mut line = String::new();
     for offset in 0..=records.len() {
-        for (epoch, _) in log.epochs().entries().iter().filter(|(_, start)| start.0 == offset as i64) {
+        for (epoch, _) in
+            log.epochs().entries().iter().filter(|(_, start)| start.0 == offset as i64)
+        {
             write!(line, " {epoch}:").unwrap();
         }
         line += if log.high_watermark().0 == offset as i64 { "|" } else { "" };
@@ -86,7 +89,8 @@ fn log_line(log: &Log) -> String {
 
 impl Node {
     fn new(disk: &Disk, path: &str, id: i32, image: MetadataImage) -> Node {
-        let told = Rc::new(RefCell::new(Told { high_watermark: Offset::ZERO, truncations: Vec::new() }));
+        let told =
+            Rc::new(RefCell::new(Told { high_watermark: Offset::ZERO, truncations: Vec::new() }));
         let listener = told.clone();
         let env = Environment {
             id: BrokerId(id),
@@ -96,7 +100,10 @@ impl Node {
                     listener.borrow_mut().high_watermark = offset;
                 }
                 Observation::Log(_, LogEvent::Truncated { from, to, reason }) => {
-                    listener.borrow_mut().truncations.push(format!("{id} truncates from {from} to {to}: {reason:?}"));
+                    listener
+                        .borrow_mut()
+                        .truncations
+                        .push(format!("{id} truncates from {from} to {to}: {reason:?}"));
                 }
                 _ => {}
             }),
@@ -105,12 +112,26 @@ impl Node {
             image,
         };
         let config = LogConfig::default();
-        let opened =
-            LogDirectory::open(disk.clone(), path, |_| LogConfig::default(), uuid::Uuid::nil, Defects::NONE).unwrap();
+        let opened = LogDirectory::open(
+            disk.clone(),
+            path,
+            |_| LogConfig::default(),
+            uuid::Uuid::nil,
+            Defects::NONE,
+        )
+        .unwrap();
         let mut directory = opened.0;
         let log = directory.create_log(&orders(), TOPIC_ID, config).unwrap();
         let partition = Partition::new(orders(), log, 1, true);
-        Node { env, partition, fetched: None, proposal: None, told, shown: String::new(), _directory: directory }
+        Node {
+            env,
+            partition,
+            fetched: None,
+            proposal: None,
+            told,
+            shown: String::new(),
+            _directory: directory,
+        }
     }
 
     fn line(&self) -> String {
@@ -130,8 +151,12 @@ impl Node {
                 phase => format!("follows {leader} in {epoch}: {phase:?}"),
             },
         };
-        let low_watermark = self.partition.low_watermark(&self.env).filter(|_| self.partition.log().log_start().0 > 0);
-        let low_watermark = low_watermark.map_or(String::new(), |offset| format!(", low watermark {offset}"));
+        let low_watermark = self
+            .partition
+            .low_watermark(&self.env)
+            .filter(|_| self.partition.log().log_start().0 > 0);
+        let low_watermark =
+            low_watermark.map_or(String::new(), |offset| format!(", low watermark {offset}"));
         format!("{} has {}, {role}{low_watermark}", self.env.id, log_line(self.partition.log()))
     }
 }
@@ -173,10 +198,13 @@ impl Bench {
                 let until = self.now + Duration::from_millis(args.at(2));
                 self.node(args.at(1)).partition.delay_fetching(until);
             }
-            "shrink" => self.act(args.at(1), |partition, now, env| partition.maybe_shrink_isr(now, env)),
+            "shrink" => {
+                self.act(args.at(1), |partition, now, env| partition.maybe_shrink_isr(now, env))
+            }
             "controller" => self.controller(args),
             "acked" => {
-                let acknowledgement = self.node(args.at(1)).partition.acknowledgement(Offset(args.at(2)));
+                let acknowledgement =
+                    self.node(args.at(1)).partition.acknowledgement(Offset(args.at(2)));
                 self.say(format_args!("{acknowledgement:?}"));
             }
             "consume" => self.consume(args),
@@ -192,7 +220,11 @@ impl Bench {
             for line in told.truncations.drain(..) {
                 writeln!(self.out, "{line}").unwrap();
             }
-            assert_eq!(told.high_watermark, node.partition.log().high_watermark(), "as broker {id} told");
+            assert_eq!(
+                told.high_watermark,
+                node.partition.log().high_watermark(),
+                "as broker {id} told"
+            );
             let line = node.line();
             if args.is_last && line != node.shown {
                 writeln!(self.out, "{line}").unwrap();
@@ -218,7 +250,8 @@ impl Bench {
         let effects = act(partition, now, env);
         assert_eq!(effects.high_watermark_advanced, partition.log().high_watermark() > before);
         if let Some(proposed) = effects.isr_proposal {
-            let isr: Vec<String> = proposed.isr.iter().map(|(id, epoch)| format!("{id}@{epoch}")).collect();
+            let isr: Vec<String> =
+                proposed.isr.iter().map(|(id, epoch)| format!("{id}@{epoch}")).collect();
             *proposal = Some(proposed);
             self.say(format_args!("{id} proposes isr {}", isr.join(" ")));
         }
@@ -243,20 +276,27 @@ impl Bench {
         }
         *self = Bench { clusters: self.clusters + 1, ..Bench::new(self.disk.clone()) };
         for id in 1..=args.at(1) {
-            let mut node = Node::new(&self.disk, &format!("cluster-{}-{id}", self.clusters), id, image.clone());
+            let mut node = Node::new(
+                &self.disk,
+                &format!("cluster-{}-{id}", self.clusters),
+                id,
+                image.clone(),
+            );
             node.partition.set_min_insync_replicas(args.get("min-isr").unwrap_or(1));
             node.shown = node.line();
             self.nodes.insert(id, node);
         }
     }
 
-    /// `register ID [epoch=N] [fenced|leaving|gone] [to=1,2]`: brokers hear of another registration.
+    /// `register ID [epoch=N] [fenced|leaving|gone] [to=1,2]`: brokers hear of another
+    /// registration.
     fn register(&mut self, args: &Args<'_>) {
         let id = BrokerId(args.at(1));
         for to in args.list("to").unwrap_or_else(|| self.nodes.keys().copied().collect()) {
             let brokers = &mut self.node(to).env.image.brokers;
             let broker = brokers.get_mut(&id).unwrap();
-            (broker.fenced, broker.in_controlled_shutdown) = (args.has("fenced"), args.has("leaving"));
+            (broker.fenced, broker.in_controlled_shutdown) =
+                (args.has("fenced"), args.has("leaving"));
             broker.epoch = args.get("epoch").map_or(broker.epoch, BrokerEpoch);
             let epoch = broker.epoch;
             if args.has("gone") {
@@ -275,8 +315,8 @@ impl Bench {
         }
     }
 
-    /// `elect LEADER [isr=1,2] [to=1,3]`: the brokers `to` hear of it. `epoch=` and `partition-epoch=`, if not the
-    /// next.
+    /// `elect LEADER [isr=1,2] [to=1,3]`: the brokers `to` hear of it. `epoch=` and
+    /// `partition-epoch=`, if not the next.
     fn elect(&mut self, args: &Args<'_>) {
         let all: Vec<i32> = self.nodes.keys().copied().collect();
         self.leader = args.at(1);
@@ -284,12 +324,19 @@ impl Bench {
         self.partition_epoch += 1;
         let state = PartitionState {
             replicas: all.iter().copied().map(BrokerId).collect(),
-            isr: args.list("isr").unwrap_or_else(|| all.clone()).into_iter().map(BrokerId).collect(),
+            isr: args
+                .list("isr")
+                .unwrap_or_else(|| all.clone())
+                .into_iter()
+                .map(BrokerId)
+                .collect(),
             adding: Vec::new(),
             removing: Vec::new(),
             leader: BrokerId(self.leader),
             leader_epoch: LeaderEpoch(self.leader_epoch),
-            partition_epoch: PartitionEpoch(args.get("partition-epoch").unwrap_or(self.partition_epoch)),
+            partition_epoch: PartitionEpoch(
+                args.get("partition-epoch").unwrap_or(self.partition_epoch),
+            ),
             leader_recovering: false,
             directories: Vec::new(),
             elr: Vec::new(),
@@ -317,9 +364,16 @@ impl Bench {
             self.next_letter += 1;
             let mut refused = None;
             self.act(args.at(1), |partition, now, env| {
-                let appended =
-                    partition.append_as_leader(now, env, &records, Appender::CLIENT, args.get("acks").unwrap_or(1), 0);
-                let high_watermark_advanced = appended.as_ref().is_ok_and(|appended| appended.high_watermark_advanced);
+                let appended = partition.append_as_leader(
+                    now,
+                    env,
+                    &records,
+                    Appender::CLIENT,
+                    args.get("acks").unwrap_or(1),
+                    0,
+                );
+                let high_watermark_advanced =
+                    appended.as_ref().is_ok_and(|appended| appended.high_watermark_advanced);
                 refused = appended.err();
                 Effects { high_watermark_advanced, ..Effects::default() }
             });
@@ -329,18 +383,25 @@ impl Bench {
         }
     }
 
-    fn read(&mut self, id: i32, reader: Reader, request: &ReadRequest) -> Result<FetchedData, ErrorCode> {
+    fn read(
+        &mut self,
+        id: i32,
+        reader: Reader,
+        request: &ReadRequest,
+    ) -> Result<FetchedData, ErrorCode> {
         let mut response = None;
-        self.act(id, |partition, now, env| match partition.fetch(now, env, reader, request, true) {
-            Ok((data, effects)) => {
-                response = Some(Ok(data));
-                effects
+        self.act(id, |partition, now, env| {
+            match partition.fetch(now, env, reader, request, true) {
+                Ok((data, effects)) => {
+                    response = Some(Ok(data));
+                    effects
+                }
+                Err(ReplicaError::Refused(error)) => {
+                    response = Some(Err(error));
+                    Effects::default()
+                }
+                Err(ReplicaError::Io(error)) => panic!("{error}"),
             }
-            Err(ReplicaError::Refused(error)) => {
-                response = Some(Err(error));
-                Effects::default()
-            }
-            Err(ReplicaError::Io(error)) => panic!("{error}"),
         });
         response.unwrap()
     }
@@ -362,7 +423,8 @@ impl Bench {
             log_start: partition.log().log_start(),
             ..request(asked.offset.0)
         };
-        let (leader, reader) = (partition.leader.0, Reader::Follower { id: env.id, epoch: env.broker_epoch });
+        let (leader, reader) =
+            (partition.leader.0, Reader::Follower { id: env.id, epoch: env.broker_epoch });
         let response = self.read(leader, reader, &request);
         let error = response.as_ref().err().copied();
         let data = response.unwrap_or(FetchedData {
@@ -406,15 +468,17 @@ impl Bench {
         for id in &args.words[1..] {
             let args = Args { words: vec!["fetch", id], ..Args::default() };
             let has_all = FetchOutcome::Applied { appended: false, high_watermark_changed: false };
-            let comes_to_rest = (0..20).any(|_| self.ask(args.at(1)) && self.receive(&args) == Some(has_all));
+            let comes_to_rest =
+                (0..20).any(|_| self.ask(args.at(1)) && self.receive(&args) == Some(has_all));
             assert!(comes_to_rest);
         }
     }
 
-    /// `claim FOLLOWER OFFSET [start=0] [epoch=N]`: the leader hears that the follower's log ends there, whatever it
-    /// holds.
+    /// `claim FOLLOWER OFFSET [start=0] [epoch=N]`: the leader hears that the follower's log ends
+    /// there, whatever it holds.
     fn claim(&mut self, args: &Args<'_>) {
-        let epoch = self.nodes.get(&args.at(1)).map_or(BrokerEpoch::NONE, |node| node.env.broker_epoch);
+        let epoch =
+            self.nodes.get(&args.at(1)).map_or(BrokerEpoch::NONE, |node| node.env.broker_epoch);
         let request = ReadRequest {
             log_start: Offset(args.get("start").unwrap_or(0)),
             current_leader_epoch: args.get("epoch").map(LeaderEpoch),
@@ -431,7 +495,8 @@ impl Bench {
         let now = self.now;
         let Node { env, partition, fetched, .. } = self.node(args.at(1));
         let leader = LeaderOffsets { log_start: Offset(args.at(2)), log_end: Offset(args.at(3)) };
-        let outcome = partition.on_leader_offsets(now, env, fetched.as_ref().unwrap().0, leader).unwrap();
+        let outcome =
+            partition.on_leader_offsets(now, env, fetched.as_ref().unwrap().0, leader).unwrap();
         if outcome != FetchOutcome::Truncated {
             self.say(format_args!("{outcome:?}"));
         }
@@ -448,12 +513,17 @@ impl Bench {
         } else {
             Err(script::error_named(args.words[2]))
         };
-        self.act(args.at(1), |partition, now, env| partition.on_alter_partition(now, env, proposal, result));
+        self.act(args.at(1), |partition, now, env| {
+            partition.on_alter_partition(now, env, proposal, result)
+        });
     }
 
     /// `consume BROKER OFFSET [epoch=N] [old]`: `old` consumers know no followers (KIP-392).
     fn consume(&mut self, args: &Args<'_>) {
-        let request = ReadRequest { current_leader_epoch: args.get("epoch").map(LeaderEpoch), ..request(args.at(2)) };
+        let request = ReadRequest {
+            current_leader_epoch: args.get("epoch").map(LeaderEpoch),
+            ..request(args.at(2))
+        };
         match self.read(args.at(1), consumer(args.has("old")), &request) {
             Ok(data) => self.say(format_args!("{:?}", letters(&data.records.into_bytes()))),
             Err(error) => self.say(format_args!("{error:?}")),
@@ -474,15 +544,19 @@ impl Bench {
         self.say(format_args!("earliest {earliest}, latest {latest}, of the future {future}"));
     }
 
-    /// `wait FOLLOWER|consumer OFFSET [last-epoch=N] [bytes=1]`: what a fetch at broker 1 has waited for by now.
+    /// `wait FOLLOWER|consumer OFFSET [last-epoch=N] [bytes=1]`: what a fetch at broker 1 has
+    /// waited for by now.
     fn wait(&mut self, args: &Args<'_>) {
         let reader = match args.words[1].parse() {
             Ok(id) => Reader::Follower { id: BrokerId(id), epoch: BrokerEpoch(id.into()) },
             Err(_) => consumer(true),
         };
         let last_fetched_epoch = args.get("last-epoch").map(LeaderEpoch);
-        let request =
-            ReadRequest { current_leader_epoch: Some(LeaderEpoch(0)), last_fetched_epoch, ..request(args.at(2)) };
+        let request = ReadRequest {
+            current_leader_epoch: Some(LeaderEpoch(0)),
+            last_fetched_epoch,
+            ..request(args.at(2))
+        };
         let partition = &self.node(1).partition;
         let progress = partition.fetch_progress(reader, &request, args.get("bytes").unwrap_or(1));
         let is_idle = if partition.is_idle(reader, &request) { ", idle" } else { "" };
@@ -493,18 +567,22 @@ impl Bench {
     fn preferred(&mut self, args: &Args<'_>) {
         let now = self.now;
         let Node { env, partition, .. } = self.node(args.at(1));
-        let prefer = |at| partition.preferred_read_replica(now, env, args.words[2], Offset(args.at(at)));
-        let preferred: Vec<String> =
-            (3..args.words.len()).map(|at| prefer(at).map_or("nobody".to_owned(), |id| id.to_string())).collect();
+        let prefer =
+            |at| partition.preferred_read_replica(now, env, args.words[2], Offset(args.at(at)));
+        let preferred: Vec<String> = (3..args.words.len())
+            .map(|at| prefer(at).map_or("nobody".to_owned(), |id| id.to_string()))
+            .collect();
         self.say(preferred.join(" "));
     }
 
     /// `refer BROKER REPLICA epoch=N`: a consumer is sent there.
     fn refer(&mut self, args: &Args<'_>) {
-        let request = ReadRequest { current_leader_epoch: args.get("epoch").map(LeaderEpoch), ..request(0) };
+        let request =
+            ReadRequest { current_leader_epoch: args.get("epoch").map(LeaderEpoch), ..request(0) };
         match self.node(args.at(1)).partition.refer_to(BrokerId(args.at(2)), &request) {
             Ok(FetchedData { records, high_watermark, preferred_read_replica, .. }) => {
-                let (records, preferred) = (letters(&records.into_bytes()), preferred_read_replica.unwrap());
+                let (records, preferred) =
+                    (letters(&records.into_bytes()), preferred_read_replica.unwrap());
                 self.say(format_args!("{records:?} of {high_watermark}, go to {preferred}"));
             }
             Err(error) => self.say(error),
@@ -546,8 +624,11 @@ fn truncation_goes_to_where_the_logs_part() {
         (&[(5, 3)], 9, (3, -1), 2, "a leader without an epoch as old: the high watermark"),
     ];
     Machine::run(|machine| async move {
-        for (at, (epochs, log_end, (leader_epoch, leader_end), expected, why)) in cases.into_iter().enumerate() {
-            let mut node = Node::new(&machine.disk(), &format!("case-{at}"), 1, MetadataImage::default());
+        for (at, (epochs, log_end, (leader_epoch, leader_end), expected, why)) in
+            cases.into_iter().enumerate()
+        {
+            let mut node =
+                Node::new(&machine.disk(), &format!("case-{at}"), 1, MetadataImage::default());
             let log = node.partition.log_mut();
             log.truncate_fully_and_start_at(Offset(epochs[0].1)).unwrap();
             for offset in epochs[0].1..log_end {
@@ -555,7 +636,8 @@ fn truncation_goes_to_where_the_logs_part() {
                 log.append_as_leader(&batch_of(1, 1, 0), LeaderEpoch(*epoch), 0).unwrap();
             }
             let (leader_epoch, leader_end) = (LeaderEpoch(leader_epoch), Offset(leader_end));
-            let to = truncation_offset(log.epochs(), log.log_end(), Offset(2), leader_epoch, leader_end);
+            let to =
+                truncation_offset(log.epochs(), log.log_end(), Offset(2), leader_epoch, leader_end);
             assert_eq!(to, Offset(expected), "{why}");
         }
     });

@@ -1,5 +1,6 @@
-//! Schedules compaction (`LogCleaner.CleanerThread`, `LogCleanerManager.grabFilthiestCompactedLog`). Every
-//! `log.cleaner.backoff.ms`, the cleaner compacts all logs that need it, dirtiest first. That takes no simulated time.
+//! Schedules compaction (`LogCleaner.CleanerThread`,
+//! `LogCleanerManager.grabFilthiestCompactedLog`). Every `log.cleaner.backoff.ms`, the cleaner
+//! compacts all logs that need it, dirtiest first. That takes no simulated time.
 
 use faultline_log::{CleanError, LogToClean};
 
@@ -23,12 +24,21 @@ impl ReplicaManager {
         }
     }
 
-    fn clean_log(&mut self, cx: &Context, wall_clock_ms: i64, key: Key, dirt: &LogToClean) -> Result<(), DirFailure> {
+    fn clean_log(
+        &mut self,
+        cx: &Context,
+        wall_clock_ms: i64,
+        key: Key,
+        dirt: &LogToClean,
+    ) -> Result<(), DirFailure> {
         let hosted = self.partitions.get_mut(&key).expect("it was found among them");
         let (dir, partition) = (hosted.dir, *hosted.partition.topic_partition());
         match hosted.partition.clean(cx.now, &cx.env, dirt, wall_clock_ms) {
             Ok(end) => {
-                let directory = self.log_dirs.get_mut(dir).expect("hosted partitions are in directories online");
+                let directory = self
+                    .log_dirs
+                    .get_mut(dir)
+                    .expect("hosted partitions are in directories online");
                 directory.checkpoint_cleaned(partition, end).in_dir(dir)
             }
             Err(CleanError::Io(error)) => Err(DirFailure { dir, error }),
@@ -41,20 +51,30 @@ impl ReplicaManager {
     }
 
     /// The dirtiest of the logs that are worth cleaning.
-    fn filthiest_log(&mut self, wall_clock_ms: i64) -> Result<Option<(Key, LogToClean)>, DirFailure> {
+    fn filthiest_log(
+        &mut self,
+        wall_clock_ms: i64,
+    ) -> Result<Option<(Key, LogToClean)>, DirFailure> {
         let mut filthiest: Option<(Key, LogToClean)> = None;
         for (key, hosted) in &self.partitions {
             let (partition, log) = (hosted.partition.topic_partition(), hosted.partition.log());
             let is_moving = self.background.moves.destination(*key).is_some();
-            if is_moving || !log.config().cleanup_policy.compacts() || self.uncleanable.contains(partition) {
+            if is_moving
+                || !log.config().cleanup_policy.compacts()
+                || self.uncleanable.contains(partition)
+            {
                 continue;
             }
-            let directory = self.log_dirs.get_mut(hosted.dir).expect("hosted partitions are in directories online");
+            let directory = self
+                .log_dirs
+                .get_mut(hosted.dir)
+                .expect("hosted partitions are in directories online");
             let dirt = log.dirt(directory.cleaned_to(partition), wall_clock_ms);
             if dirt.checkpoint_was_invalid {
                 directory.checkpoint_cleaned(*partition, dirt.first_dirty).in_dir(hosted.dir)?;
             }
-            let is_dirtier = filthiest.as_ref().is_none_or(|(_, other)| dirt.cmp_ratio(other).is_gt());
+            let is_dirtier =
+                filthiest.as_ref().is_none_or(|(_, other)| dirt.cmp_ratio(other).is_gt());
             if is_dirtier && log.is_worth_cleaning(&dirt) {
                 filthiest = Some((*key, dirt));
             }

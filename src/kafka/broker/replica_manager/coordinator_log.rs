@@ -16,10 +16,12 @@ use crate::context::Context;
 use crate::replica::ReplicaError;
 
 impl ReplicaManager {
-    /// Returns whether this broker leads a partition, and its leader epoch, if the partition exists.
+    /// Returns whether this broker leads a partition, and its leader epoch, if the partition
+    /// exists.
     pub fn leadership(&self, cx: &Context, key: Key) -> Option<(bool, LeaderEpoch)> {
         let state = cx.partition_state(key)?;
-        let has_taken_over = || self.partitions.get(&key).is_some_and(|hosted| hosted.partition.is_leader());
+        let has_taken_over =
+            || self.partitions.get(&key).is_some_and(|hosted| hosted.partition.is_leader());
         Some((state.leader == cx.env.id && has_taken_over(), state.leader_epoch))
     }
 
@@ -27,7 +29,8 @@ impl ReplicaManager {
         Some(self.partitions.get(&key)?.partition.log().high_watermark())
     }
 
-    /// Starts to verify a transaction's first batch. Returns the guard for the append, or `None` if none is needed.
+    /// Starts to verify a transaction's first batch. Returns the guard for the append, or `None` if
+    /// none is needed.
     pub fn start_verification(
         &mut self,
         cx: &Context,
@@ -41,7 +44,9 @@ impl ReplicaManager {
             Some(hosted) if !hosted.partition.is_leader() => Err(ErrorCode::NotLeaderOrFollower),
             Some(hosted) => {
                 let producers = hosted.partition.log_mut().producers_mut();
-                producers.verify(producer, sequence, adds, cx.world.wall_clock_ms()).map_err(|error| error.error_code())
+                producers
+                    .verify(producer, sequence, adds, cx.world.wall_clock_ms())
+                    .map_err(|error| error.error_code())
             }
         }
     }
@@ -55,8 +60,18 @@ impl ReplicaManager {
         required_acks: i16,
         act: impl FnOnce(&mut Logs<'_>) -> T,
     ) -> T {
-        let (partitions, touched, wall_ms) = (&mut self.partitions, &mut self.touched, cx.world.wall_clock_ms());
-        let mut logs = Logs { cx, wall_ms, topic_name, topic_id, required_acks, partitions, touched, failed: None };
+        let (partitions, touched, wall_ms) =
+            (&mut self.partitions, &mut self.touched, cx.world.wall_clock_ms());
+        let mut logs = Logs {
+            cx,
+            wall_ms,
+            topic_name,
+            topic_id,
+            required_acks,
+            partitions,
+            touched,
+            failed: None,
+        };
         let done = act(&mut logs);
         if let Some((key, error)) = logs.failed {
             self.storage_failed(cx, key, error);
@@ -97,11 +112,23 @@ impl Logs<'_> {
 }
 
 impl CoordinatorLog for Logs<'_> {
-    fn append(&mut self, partition: i32, batch: &Bytes, appender: Appender) -> Result<Offset, ErrorCode> {
+    fn append(
+        &mut self,
+        partition: i32,
+        batch: &Bytes,
+        appender: Appender,
+    ) -> Result<Offset, ErrorCode> {
         let key = self.key(partition)?;
         let hosted = self.partitions.get_mut(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let Logs { cx, required_acks, wall_ms, .. } = *self;
-        match hosted.partition.append_as_leader(cx.now, &cx.env, batch, appender, required_acks, wall_ms) {
+        match hosted.partition.append_as_leader(
+            cx.now,
+            &cx.env,
+            batch,
+            appender,
+            required_acks,
+            wall_ms,
+        ) {
             Ok(append) => {
                 self.touched.push((key, Touched::by(&append)));
                 Ok(append.appended.base_offset)
@@ -109,23 +136,33 @@ impl CoordinatorLog for Logs<'_> {
             Err(error) => {
                 let error = self.note(key, error);
                 let partition = TopicPartition::new(self.topic_name, partition);
-                cx.observe(Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }));
+                cx.observe(Observation::Response(
+                    partition,
+                    ResponseEvent::Refused { error_code: error.code() },
+                ));
                 Err(error)
             }
         }
     }
 
     fn bounds(&self, partition: i32) -> Result<LogBounds, ErrorCode> {
-        let hosted = self.partitions.get(&self.key(partition)?).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let hosted =
+            self.partitions.get(&self.key(partition)?).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let log = hosted.partition.log();
-        Ok(LogBounds { log_start: log.log_start(), high_watermark: log.high_watermark(), log_end: log.log_end() })
+        Ok(LogBounds {
+            log_start: log.log_start(),
+            high_watermark: log.high_watermark(),
+            log_end: log.log_end(),
+        })
     }
 
     fn read(&mut self, partition: i32, from: Offset, bytes_max: usize) -> Result<Bytes, ErrorCode> {
         let key = self.key(partition)?;
         let hosted = self.partitions.get(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let log = hosted.partition.log();
-        let records = log.read(from, log.log_end(), bytes_max, true).map_err(|error| self.note(key, error.into()))?;
+        let records = log
+            .read(from, log.log_end(), bytes_max, true)
+            .map_err(|error| self.note(key, error.into()))?;
         Ok(records.to_vec().into())
     }
 

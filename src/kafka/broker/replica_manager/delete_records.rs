@@ -1,5 +1,5 @@
-//! Serves DeleteRecords. The leader moves its log start offset at once, and responds when all live replicas have
-//! followed (`ReplicaManager.deleteRecords`, `DelayedDeleteRecords`).
+//! Serves DeleteRecords. The leader moves its log start offset at once, and responds when all live
+//! replicas have followed (`ReplicaManager.deleteRecords`, `DelayedDeleteRecords`).
 
 use faultline_protocol::{ErrorCode, Offset, duration_of};
 use faultline_server::{Connections, ReplyTo};
@@ -42,7 +42,9 @@ impl DelayedDeleteRecords {
     pub fn is_complete(&mut self, partitions: &Partitions, env: &Environment) -> bool {
         for pending in self.pending.iter_mut().filter(|p| !p.is_done) {
             let low_watermark = match partitions.get(&pending.key) {
-                Some(hosted) => hosted.partition.low_watermark(env).ok_or(ErrorCode::NotLeaderOrFollower),
+                Some(hosted) => {
+                    hosted.partition.low_watermark(env).ok_or(ErrorCode::NotLeaderOrFollower)
+                }
                 None => Err(ErrorCode::UnknownTopicOrPartition),
             };
             let result = &mut self.response.topics[pending.at.0].partitions[pending.at.1];
@@ -78,7 +80,11 @@ impl ReplicaManager {
                 let mut result = DeleteRecordsPartitionResult::default()
                     .with_partition_index(asked.partition_index)
                     .with_low_watermark(INVALID_LOW_WATERMARK);
-                match self.delete_on_leader(cx, id.map(|id| (id, asked.partition_index)), Offset(asked.offset)) {
+                match self.delete_on_leader(
+                    cx,
+                    id.map(|id| (id, asked.partition_index)),
+                    Offset(asked.offset),
+                ) {
                     Ok((key, required)) => {
                         // The response keeps this error if the request expires.
                         result.error_code = ErrorCode::RequestTimedOut.code();
@@ -89,7 +95,9 @@ impl ReplicaManager {
                 }
                 results.push(result);
             }
-            let result = DeleteRecordsTopicResult::default().with_name(topic.name.clone()).with_partitions(results);
+            let result = DeleteRecordsTopicResult::default()
+                .with_name(topic.name.clone())
+                .with_partitions(results);
             response.topics.push(result);
         }
         if self.is_closed {
@@ -102,13 +110,21 @@ impl ReplicaManager {
         self.delay(Delayed::DeleteRecords(delayed), cx.now + duration_of(request.timeout_ms));
     }
 
-    fn delete_on_leader(&mut self, cx: &Context, key: Option<Key>, up_to: Offset) -> Result<(Key, Offset), ErrorCode> {
+    fn delete_on_leader(
+        &mut self,
+        cx: &Context,
+        key: Option<Key>,
+        up_to: Offset,
+    ) -> Result<(Key, Offset), ErrorCode> {
         let key = self.known_partition(cx, key)?;
-        // Clients may not delete records of an internal topic (`ReplicaManager.deleteRecordsOnLocalLog`).
+        // Clients may not delete records of an internal topic
+        // (`ReplicaManager.deleteRecordsOnLocalLog`).
         if self.is_of_coordinator(key) {
             return Err(ErrorCode::InvalidTopicException);
         }
-        let Some(hosted) = self.partitions.get_mut(&key) else { return Err(self.why_not_here(key)) };
+        let Some(hosted) = self.partitions.get_mut(&key) else {
+            return Err(self.why_not_here(key));
+        };
         let required = hosted.partition.delete_records(cx.now, &cx.env, up_to);
         let required = required.map_err(|error| self.error_code(cx, key, error))?;
         self.touched.push((key, Touched::LowWatermark));

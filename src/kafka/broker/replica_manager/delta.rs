@@ -2,7 +2,9 @@
 
 use std::collections::VecDeque;
 
-use faultline_config::{BrokerConfig, EffectiveTopicConfig, MetadataVersion, THROTTLED_REPLICAS, TopicConfig};
+use faultline_config::{
+    BrokerConfig, EffectiveTopicConfig, MetadataVersion, THROTTLED_REPLICAS, TopicConfig,
+};
 use faultline_protocol::defect::Defect;
 use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_protocol::{BrokerId, PartitionEpoch, TopicPartition};
@@ -19,18 +21,21 @@ use crate::context::Context;
 use crate::replica::{Partition, Transition};
 
 impl ReplicaManager {
-    /// Applies new topic configurations, and returns the changed partitions in the order in which they are published.
-    /// Deletions come first, because a new topic may reuse a name. Leaders come before followers.
+    /// Applies new topic configurations, and returns the changed partitions in the order in which
+    /// they are published. Deletions come first, because a new topic may reuse a name. Leaders come
+    /// before followers.
     pub fn begin_delta(&mut self, cx: &Context, changes: &ImageChanges) -> VecDeque<Key> {
         let removed = changes.removed_topics.keys();
-        let removed = removed.flat_map(|topic| self.partitions.keys().filter(move |key| key.0 == *topic));
+        let removed =
+            removed.flat_map(|topic| self.partitions.keys().filter(move |key| key.0 == *topic));
         let mut partitions: VecDeque<Key> = removed.copied().collect();
         for topic_id in &changes.configs {
             self.reconfigure(cx, *topic_id);
         }
         if !changes.configs.is_empty() {
             let names_throttled = |key: &String| THROTTLED_REPLICAS.contains(&key.as_str());
-            self.has_throttled = cx.env.image.topics.values().any(|topic| topic.config.keys().any(names_throttled));
+            self.has_throttled =
+                cx.env.image.topics.values().any(|topic| topic.config.keys().any(names_throttled));
         }
         let (mut leading, mut following) = (Vec::new(), Vec::new());
         for &key in &changes.partitions {
@@ -44,8 +49,14 @@ impl ReplicaManager {
         partitions
     }
 
-    /// Ends a delta. `coordinator_topics` are the ids of the topics in which the coordinators now keep their state.
-    pub fn finish_delta(&mut self, cx: &Context, coordinator_topics: [Option<Uuid>; 2], net: &mut Endpoint) {
+    /// Ends a delta. `coordinator_topics` are the ids of the topics in which the coordinators now
+    /// keep their state.
+    pub fn finish_delta(
+        &mut self,
+        cx: &Context,
+        coordinator_topics: [Option<Uuid>; 2],
+        net: &mut Endpoint,
+    ) {
         self.coordinator_topics = coordinator_topics;
         // The fetch that an idle fetcher has in flight belongs to an old leader epoch.
         if !cx.options.config.defects.has(Defect::KeepOldFetchSession) {
@@ -60,7 +71,9 @@ impl ReplicaManager {
 
     pub fn publish_partition(&mut self, cx: &Context, key: Key, is_shutting_down: bool) {
         let id = cx.env.id;
-        let Some(state) = cx.partition_state(key).filter(|state| state.leader == id || state.replicas.contains(&id))
+        let Some(state) = cx
+            .partition_state(key)
+            .filter(|state| state.leader == id || state.replicas.contains(&id))
         else {
             return self.drop_replica(cx, key);
         };
@@ -71,7 +84,12 @@ impl ReplicaManager {
         self.or_fail(cx, applied);
     }
 
-    fn apply_partition_state(&mut self, cx: &Context, key: Key, is_shutting_down: bool) -> Result<(), DirFailure> {
+    fn apply_partition_state(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        is_shutting_down: bool,
+    ) -> Result<(), DirFailure> {
         self.ensure_hosted(cx, key)?;
         if self.is_closed || self.offline.contains(&key) {
             return Ok(());
@@ -87,8 +105,8 @@ impl ReplicaManager {
                 self.apply_effects(cx, key, effects);
             }
             Transition::BecameFollower { is_new_leader_epoch } => {
-                let is_leaving =
-                    is_shutting_down && (state.leader == BrokerId::NONE || !state.isr.contains(&cx.env.id));
+                let is_leaving = is_shutting_down
+                    && (state.leader == BrokerId::NONE || !state.isr.contains(&cx.env.id));
                 if is_leaving {
                     hosted.partition.stop_fetching();
                     self.fetchers.remove(key);
@@ -112,13 +130,15 @@ impl ReplicaManager {
         let topic = &cx.env.image.topics[&key.0];
         let topic_partition = TopicPartition::new(&topic.name, key.1);
         let state = &topic.partitions[&key.1];
-        let (assigned, is_new) = (state.directory_of(cx.env.id), state.partition_epoch == PartitionEpoch(0));
+        let (assigned, is_new) =
+            (state.directory_of(cx.env.id), state.partition_epoch == PartitionEpoch(0));
         let config = effective_topic_config(topic, &cx.options.config);
         let namesakes = (topic_partition, DirIndex::MIN)..=(topic_partition, DirIndex::MAX);
         let mut found: Vec<_> = self.unclaimed.extract_if(namesakes, |_, _| true).collect();
         let position = |id: Uuid| found.iter().position(|(_, loaded)| loaded.topic_id == id);
         let own = position(key.0).or(position(Uuid::nil())).map(|at| found.remove(at));
-        // The others belong to older topics of this name, which were deleted while the broker or a directory was down.
+        // The others belong to older topics of this name, which were deleted while the broker or a
+        // directory was down.
         for ((_, dir), _) in found {
             let deleted = self.delete_log(dir, &topic_partition);
             if own.is_some() { self.or_fail(cx, deleted) } else { deleted? }
@@ -136,14 +156,23 @@ impl ReplicaManager {
                 };
                 let directory = self.log_dirs.get_mut(dir).expect("chosen among those online");
                 let log = directory.create_log(&topic_partition, key.0, config.log).in_dir(dir)?;
-                cx.observe(Observation::Log(topic_partition, LogEvent::OfTopic { topic_id: key.0 }));
+                cx.observe(Observation::Log(
+                    topic_partition,
+                    LogEvent::OfTopic { topic_id: key.0 },
+                ));
                 (dir, log)
             }
         };
-        let throttled = Throttled::of(&config.throttled_leaders, &config.throttled_followers, key.1, cx.env.id);
-        let partition =
-            Partition::new(topic_partition, log, config.min_insync_replicas, cx.options.config.caps_min_isr);
-        self.partitions.insert(key, Hosted { partition, dir, throttled, waiting: WaitLists::default() });
+        let throttled =
+            Throttled::of(&config.throttled_leaders, &config.throttled_followers, key.1, cx.env.id);
+        let partition = Partition::new(
+            topic_partition,
+            log,
+            config.min_insync_replicas,
+            cx.options.config.caps_min_isr,
+        );
+        self.partitions
+            .insert(key, Hosted { partition, dir, throttled, waiting: WaitLists::default() });
         Ok(())
     }
 
@@ -168,19 +197,25 @@ impl ReplicaManager {
         self.or_fail(cx, deleted);
     }
 
-    /// Deletes the replicas that a complete image does not assign to this broker (`LogManager.updateStrayLogs`).
+    /// Deletes the replicas that a complete image does not assign to this broker
+    /// (`LogManager.updateStrayLogs`).
     pub fn drop_strays(&mut self, cx: &Context) {
-        let is_ours = |key: &Key| cx.partition_state(*key).is_some_and(|s| s.replicas.contains(&cx.env.id));
-        let strays: Vec<Key> = self.partitions.keys().filter(|key| !is_ours(key)).copied().collect();
+        let is_ours =
+            |key: &Key| cx.partition_state(*key).is_some_and(|s| s.replicas.contains(&cx.env.id));
+        let strays: Vec<Key> =
+            self.partitions.keys().filter(|key| !is_ours(key)).copied().collect();
         for key in strays {
             self.drop_replica(cx, key);
         }
         let image = &cx.env.image;
         let is_known = |p: &TopicPartition| {
             let topic = image.topic(p.topic.as_str());
-            topic.and_then(|t| t.partitions.get(&p.partition)).is_some_and(|s| s.replicas.contains(&cx.env.id))
+            topic
+                .and_then(|t| t.partitions.get(&p.partition))
+                .is_some_and(|s| s.replicas.contains(&cx.env.id))
         };
-        let strays: Vec<_> = self.unclaimed.extract_if(.., |(partition, _), _| !is_known(partition)).collect();
+        let strays: Vec<_> =
+            self.unclaimed.extract_if(.., |(partition, _), _| !is_known(partition)).collect();
         for ((partition, dir), _) in strays {
             let deleted = self.delete_log(dir, &partition);
             self.or_fail(cx, deleted);
@@ -192,35 +227,43 @@ impl ReplicaManager {
         for index in topic.partitions.keys() {
             if let Some(hosted) = self.partitions.get_mut(&(topic_id, *index)) {
                 let config = effective_topic_config(topic, &cx.options.config);
-                hosted.throttled =
-                    Throttled::of(&config.throttled_leaders, &config.throttled_followers, *index, cx.env.id);
+                hosted.throttled = Throttled::of(
+                    &config.throttled_leaders,
+                    &config.throttled_followers,
+                    *index,
+                    cx.env.id,
+                );
                 hosted.partition.log_mut().set_config(config.log);
                 hosted.partition.set_min_insync_replicas(config.min_insync_replicas);
             }
         }
     }
 
-    /// Reports a replica's directory if the metadata names another one (`maybeUpdateTopicAssignment`).
+    /// Reports a replica's directory if the metadata names another one
+    /// (`maybeUpdateTopicAssignment`).
     fn maybe_assign(&mut self, cx: &Context, key: Key) {
         if cx.env.image.metadata_version() < MetadataVersion::DIRECTORIES {
             return;
         }
         let Some(hosted) = self.partitions.get(&key) else { return };
         let assigned = cx.partition_state(key).map(|state| state.directory_of(cx.env.id));
-        let destination = self.background.moves.destination(key).and_then(|to| self.log_dirs.id(to));
+        let destination =
+            self.background.moves.destination(key).and_then(|to| self.log_dirs.id(to));
         if destination.is_some() && assigned == destination {
             // The replica is about to finish its move to that directory.
             return;
         }
         match self.log_dirs.id(hosted.dir) {
-            Some(directory) if assigned != Some(directory) => self.background.assignments.assign(key, directory),
+            Some(directory) if assigned != Some(directory) => {
+                self.background.assignments.assign(key, directory)
+            }
             Some(_) | None => {}
         }
     }
 }
 
-/// Applies a topic's overrides to the broker's defaults. The controller has validated them, so an unknown override
-/// comes from a newer controller and is skipped.
+/// Applies a topic's overrides to the broker's defaults. The controller has validated them, so an
+/// unknown override comes from a newer controller and is skipped.
 fn effective_topic_config(topic: &TopicImage, config: &BrokerConfig) -> EffectiveTopicConfig {
     let mut overrides = TopicConfig::default();
     for (key, value) in &topic.config {

@@ -1,8 +1,11 @@
-//! Serves Fetch to consumers and followers (`KafkaApis.handleFetchRequest`, `ReplicaManager.fetchMessages`).
+//! Serves Fetch to consumers and followers (`KafkaApis.handleFetchRequest`,
+//! `ReplicaManager.fetchMessages`).
 
 use faultline_config::{Isolation, ReplicaSelector};
 use faultline_log::AbortedTransaction;
-use faultline_protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse};
+use faultline_protocol::fetch::{
+    FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse,
+};
 use faultline_protocol::observe::{ClientActivity, Observation, ResponseEvent};
 use faultline_protocol::{ErrorCode, Few, LeaderEpoch, TopicPartition, duration_of};
 use faultline_server::ReplyTo;
@@ -16,7 +19,9 @@ use super::{Hosted, Partitions, ReplicaManager};
 use crate::Key;
 use crate::apis::quotas::Limited;
 use crate::context::{Context, UNKNOWN_PARTITIONS_MAX};
-use crate::replica::{Effects, FetchProgress, FetchedData, ReadRequest, Reader, ReplicaError, end_of_records};
+use crate::replica::{
+    Effects, FetchProgress, FetchedData, ReadRequest, Reader, ReplicaError, end_of_records,
+};
 
 /// A fetch that waits for data.
 pub(super) struct DelayedFetch {
@@ -62,7 +67,8 @@ impl Fetch {
 
     fn has_too_many_unknown(&self) -> bool {
         self.partitions.len() > UNKNOWN_PARTITIONS_MAX
-            && self.partitions.iter().filter(|asked| asked.key.is_err()).count() > UNKNOWN_PARTITIONS_MAX
+            && self.partitions.iter().filter(|asked| asked.key.is_err()).count()
+                > UNKNOWN_PARTITIONS_MAX
     }
 
     fn is_from_follower(&self) -> bool {
@@ -79,7 +85,8 @@ impl DelayedFetch {
         self.fetch.is_from_follower()
     }
 
-    /// Whether the fetch has enough bytes or cannot wait. With `sends_too_much`, throttled replicas add no bytes.
+    /// Whether the fetch has enough bytes or cannot wait. With `sends_too_much`, throttled replicas
+    /// add no bytes.
     pub fn is_complete(&self, partitions: &Partitions, sends_too_much: bool) -> bool {
         let mut bytes = 0;
         for (key, request) in self.fetch.reads() {
@@ -87,7 +94,8 @@ impl DelayedFetch {
             let wanted = self.fetch.bytes_min.saturating_sub(bytes);
             match hosted.partition.fetch_progress(self.fetch.reader, request, wanted) {
                 FetchProgress::Decided => return true,
-                FetchProgress::Bytes(_) if sends_too_much && hosted.is_held_back(self.fetch.reader) => {}
+                FetchProgress::Bytes(_)
+                    if sends_too_much && hosted.is_held_back(self.fetch.reader) => {}
                 FetchProgress::Bytes(more) => bytes += more,
             }
         }
@@ -100,23 +108,35 @@ impl DelayedFetch {
         self.fetch.reads().filter(|_| self.is_from_follower()).find_map(|(key, request)| {
             let partition = &partitions.get(&key)?.partition;
             let progress = partition.fetch_progress(reader, request, bytes_min);
-            matches!(progress, FetchProgress::Bytes(bytes) if bytes >= bytes_min).then(|| *partition.topic_partition())
+            matches!(progress, FetchProgress::Bytes(bytes) if bytes >= bytes_min)
+                .then(|| *partition.topic_partition())
         })
     }
 }
 
 impl ReplicaManager {
-    pub fn handle_fetch(&mut self, cx: &mut Context, to: ReplyTo, mut request: FetchRequest, net: &mut Endpoint) {
+    pub fn handle_fetch(
+        &mut self,
+        cx: &mut Context,
+        to: ReplyTo,
+        mut request: FetchRequest,
+        net: &mut Endpoint,
+    ) {
         let session = match self.sessions.begin(cx.now, to.api_version, &mut request) {
             Ok(session) => session,
             Err(error) => {
                 let response = FetchResponse { error: Some(error), ..FetchResponse::default() };
-                return cx.connections.respond_with(to, response.encode(to.api_version, to.correlation_id), net);
+                return cx.connections.respond_with(
+                    to,
+                    response.encode(to.api_version, to.correlation_id),
+                    net,
+                );
             }
         };
         let wait = duration_of(request.max_wait_ms);
         let mut fetch = self.resolve(cx, to.api_version, request);
-        // Each request may add partitions to its session, so one with too many unknown partitions ends here.
+        // Each request may add partitions to its session, so one with too many unknown partitions
+        // ends here.
         fetch.session = match session {
             Some(session) if fetch.has_too_many_unknown() => {
                 self.sessions.close(&session);
@@ -132,7 +152,8 @@ impl ReplicaManager {
                 return;
             }
             let has_partitions = fetch.reads().next().is_some();
-            if !may_wait || !has_partitions || outcome.bytes >= fetch.bytes_min || outcome.is_urgent {
+            if !may_wait || !has_partitions || outcome.bytes >= fetch.bytes_min || outcome.is_urgent
+            {
                 return self.respond_to_fetch(cx, to, &mut fetch, outcome.response, net);
             }
         }
@@ -144,12 +165,14 @@ impl ReplicaManager {
         self.delay(Delayed::Fetch(delayed), cx.now + wait);
     }
 
-    /// Records the fetch of a caught-up follower without a read, which is the common case. Returns false if a read is
-    /// needed.
+    /// Records the fetch of a caught-up follower without a read, which is the common case. Returns
+    /// false if a read is needed.
     fn note_idle_fetch(&mut self, cx: &Context, fetch: &Fetch) -> bool {
         let Reader::Follower { id, epoch } = fetch.reader else { return false };
         let is_idle = |(key, request): (Key, &ReadRequest)| {
-            self.partitions.get(&key).is_some_and(|hosted| hosted.partition.is_idle(fetch.reader, request))
+            self.partitions
+                .get(&key)
+                .is_some_and(|hosted| hosted.partition.is_idle(fetch.reader, request))
         };
         if !fetch.reads().all(is_idle) {
             return false;
@@ -159,7 +182,8 @@ impl ReplicaManager {
             has_any = true;
             let hosted = self.partitions.get_mut(&key).expect("looked at above");
             // After an error the read records these fetches again, which is harmless.
-            let Ok(effects) = hosted.partition.note_idle_fetch(cx.now, &cx.env, id, epoch, request) else {
+            let Ok(effects) = hosted.partition.note_idle_fetch(cx.now, &cx.env, id, epoch, request)
+            else {
                 return false;
             };
             if effects != Effects::default() {
@@ -174,9 +198,13 @@ impl ReplicaManager {
             Reader::Follower { id: request.replica, epoch: request.replica_epoch }
         } else {
             // From version 11 on a consumer may read from followers (KIP-392).
-            Reader::Consumer { only_leader: api_version < 11, isolation: Isolation::of_level(request.isolation_level) }
+            Reader::Consumer {
+                only_leader: api_version < 11,
+                isolation: Isolation::of_level(request.isolation_level),
+            }
         };
-        let bytes_max = usize::try_from(request.bytes_max.min(cx.options.config.fetch_max_bytes)).unwrap_or(0);
+        let bytes_max =
+            usize::try_from(request.bytes_max.min(cx.options.config.fetch_max_bytes)).unwrap_or(0);
         let bytes_min = usize::try_from(request.bytes_min).unwrap_or(0).min(bytes_max);
         let selects_by_rack = match cx.options.config.replica_selector {
             ReplicaSelector::Leader => false,
@@ -192,7 +220,9 @@ impl ReplicaManager {
             };
             for asked in asked.by_ref().take(topic.partitions) {
                 let key = self.known_partition(cx, id.map(|id| (id, asked.index)));
-                let names_nothing = key.is_err() && api_version >= 13 && !cx.env.image.topics.contains_key(&topic.id);
+                let names_nothing = key.is_err()
+                    && api_version >= 13
+                    && !cx.env.image.topics.contains_key(&topic.id);
                 let key = if names_nothing { Err(ErrorCode::UnknownTopicId) } else { key };
                 partitions.push(Asked { index: asked.index, key, read: read_request(asked) });
             }
@@ -202,8 +232,14 @@ impl ReplicaManager {
     }
 
     /// Reads every partition in the order of the request, within its byte limits (KIP-74).
-    fn read_from_logs(&mut self, cx: &Context, fetch: &Fetch, update_fetch_state: bool) -> ReadOutcome {
-        let mut outcome = ReadOutcome { response: FetchResponse::default(), bytes: 0, is_urgent: false };
+    fn read_from_logs(
+        &mut self,
+        cx: &Context,
+        fetch: &Fetch,
+        update_fetch_state: bool,
+    ) -> ReadOutcome {
+        let mut outcome =
+            ReadOutcome { response: FetchResponse::default(), bytes: 0, is_urgent: false };
         outcome.response.partitions.reserve_exact(fetch.partitions.len());
         for asked in &fetch.partitions {
             let response = self.read_one(cx, fetch, asked, update_fetch_state, &mut outcome);
@@ -229,9 +265,15 @@ impl ReplicaManager {
         let result = match self.partitions.get_mut(&key) {
             Some(Hosted { partition, .. }) => {
                 let rack = fetch.rack.as_ref();
-                match rack.and_then(|rack| partition.preferred_read_replica(cx.now, &cx.env, rack, read.offset)) {
-                    Some(replica) => partition.refer_to(replica, &read).map(|data| (data, Effects::default())),
-                    None => partition.fetch(cx.now, &cx.env, fetch.reader, &read, update_fetch_state),
+                match rack.and_then(|rack| {
+                    partition.preferred_read_replica(cx.now, &cx.env, rack, read.offset)
+                }) {
+                    Some(replica) => {
+                        partition.refer_to(replica, &read).map(|data| (data, Effects::default()))
+                    }
+                    None => {
+                        partition.fetch(cx.now, &cx.env, fetch.reader, &read, update_fetch_state)
+                    }
                 }
             }
             None => Err(ReplicaError::Refused(self.why_not_here(key))),
@@ -242,25 +284,37 @@ impl ReplicaManager {
                     self.apply_effects(cx, key, effects);
                 }
                 if self.has_throttled
-                    && self.partitions.get(&key).is_some_and(|hosted| hosted.is_held_back(fetch.reader))
+                    && self
+                        .partitions
+                        .get(&key)
+                        .is_some_and(|hosted| hosted.is_held_back(fetch.reader))
                     && self.sends_too_much(cx)
                 {
                     data.records = BytesList::new();
                 }
                 outcome.bytes += data.records.len();
-                outcome.is_urgent |= data.diverging_epoch.is_some() || data.preferred_read_replica.is_some();
+                outcome.is_urgent |=
+                    data.diverging_epoch.is_some() || data.preferred_read_replica.is_some();
                 partition_response(asked.index, data)
             }
             Err(error) => {
                 outcome.is_urgent = true;
                 let error = self.error_code(cx, key, error);
                 // As in Kafka, only the error for an unknown partition comes with an empty list.
-                PartitionResponse { aborted_transactions: None, ..PartitionResponse::error(asked.index, error) }
+                PartitionResponse {
+                    aborted_transactions: None,
+                    ..PartitionResponse::error(asked.index, error)
+                }
             }
         }
     }
 
-    pub(super) fn finish_fetch(&mut self, cx: &mut Context, mut delayed: Box<DelayedFetch>, net: &mut Endpoint) {
+    pub(super) fn finish_fetch(
+        &mut self,
+        cx: &mut Context,
+        mut delayed: Box<DelayedFetch>,
+        net: &mut Endpoint,
+    ) {
         cx.connections.work_for(Some(delayed.to.conn));
         let outcome = self.read_from_logs(cx, &delayed.fetch, false);
         if !self.is_closed {
@@ -305,7 +359,13 @@ impl ReplicaManager {
         }
     }
 
-    fn observe_served(&self, cx: &Context, reply_to: ReplyTo, fetch: &Fetch, response: &FetchResponse) {
+    fn observe_served(
+        &self,
+        cx: &Context,
+        reply_to: ReplyTo,
+        fetch: &Fetch,
+        response: &FetchResponse,
+    ) {
         for (asked, response) in fetch.partitions.iter().zip(&response.partitions) {
             let hosted = asked.key.as_ref().ok().and_then(|key| self.partitions.get(key));
             let Some(hosted) = hosted else { continue };
@@ -317,7 +377,10 @@ impl ReplicaManager {
                 }
                 cx.observe(Observation::Response(partition, ResponseEvent::Served { from, to }));
             } else if let Some(replica) = response.preferred_read_replica {
-                cx.observe(Observation::Response(partition, ResponseEvent::ReferredTo { offset: from, replica }));
+                cx.observe(Observation::Response(
+                    partition,
+                    ResponseEvent::ReferredTo { offset: from, replica },
+                ));
             }
         }
     }
@@ -327,9 +390,13 @@ impl ReplicaManager {
 fn add_fetch_leader_hints(cx: &Context, fetch: &Fetch, response: &mut FetchResponse) {
     let mut leaders = Vec::new();
     for (asked, response) in fetch.partitions.iter().zip(&mut response.partitions) {
-        let is_misdirected =
-            matches!(response.error, Some(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch));
-        if is_misdirected && let Some(state) = asked.key.ok().and_then(|key| cx.partition_state(key)) {
+        let is_misdirected = matches!(
+            response.error,
+            Some(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch)
+        );
+        if is_misdirected
+            && let Some(state) = asked.key.ok().and_then(|key| cx.partition_state(key))
+        {
             leaders.push(state.leader);
             response.current_leader = Some((state.leader, state.leader_epoch));
         }
@@ -353,7 +420,8 @@ fn read_request(asked: &PartitionRequest) -> ReadRequest {
 
 fn partition_response(index: i32, data: FetchedData) -> PartitionResponse {
     let transaction = |aborted: AbortedTransaction| {
-        let transaction = fetch_response::AbortedTransaction::default().with_producer_id(aborted.producer_id.into());
+        let transaction = fetch_response::AbortedTransaction::default()
+            .with_producer_id(aborted.producer_id.into());
         transaction.with_first_offset(aborted.first_offset.0)
     };
     PartitionResponse {
@@ -364,7 +432,9 @@ fn partition_response(index: i32, data: FetchedData) -> PartitionResponse {
         log_start: data.log_start,
         diverging_epoch: data.diverging_epoch,
         current_leader: None,
-        aborted_transactions: data.aborted_transactions.map(|aborted| aborted.into_iter().map(transaction).collect()),
+        aborted_transactions: data
+            .aborted_transactions
+            .map(|aborted| aborted.into_iter().map(transaction).collect()),
         preferred_read_replica: data.preferred_read_replica,
         records: data.records,
     }

@@ -1,5 +1,5 @@
-//! Replicates from leaders. Each leader broker has one fetcher, with its own connection and one request in flight
-//! (`ReplicaFetcherManager`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`).
+//! Replicates from leaders. Each leader broker has one fetcher, with its own connection and one
+//! request in flight (`ReplicaFetcherManager`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,9 @@ use super::log_dirs::DirFailure;
 use super::{Partitions, ReplicaManager, Touched};
 use crate::channels::{Wakeup, rpc_config};
 use crate::context::Context;
-use crate::replica::{AskedFetch, Environment, FetchOutcome, FetchPhase, LeaderData, LeaderOffsets};
+use crate::replica::{
+    AskedFetch, Environment, FetchOutcome, FetchPhase, LeaderData, LeaderOffsets,
+};
 use crate::{BrokerOptions, Key};
 
 const LATEST: i64 = -1;
@@ -65,7 +67,8 @@ impl ByLeader {
 struct Fetcher {
     leader: BrokerId,
     peer: PeerId,
-    /// The order of the next request. A partition that received records moves to the end, so that none starves.
+    /// The order of the next request. A partition that received records moves to the end, so that
+    /// none starves.
     partitions: Vec<Key>,
     in_flight: Option<InFlight>,
     /// The end of the earliest delay, when no partition can be fetched before it.
@@ -89,7 +92,8 @@ enum Request {
 
 impl Fetchers {
     pub fn new(world: &World, options: &BrokerOptions) -> Fetchers {
-        // ReplicaFetcherBlockingSend reconnects at once. Only replica.fetch.backoff.ms delays a fetcher.
+        // ReplicaFetcherBlockingSend reconnects at once. Only replica.fetch.backoff.ms delays a
+        // fetcher.
         let config = rpc_config(options, "fetcher-0", Duration::ZERO);
         Fetchers {
             rpc: RpcClient::new(config, world.rng("replica-fetchers")),
@@ -155,13 +159,23 @@ impl ReplicaManager {
                 let Some(hosted) = self.partitions.get_mut(key) else { continue };
                 hosted.partition.end_delay(cx.now);
                 let Some(fetch) = hosted.partition.fetch_state() else { continue };
-                let asked = AskedFetch { leader_epoch: hosted.partition.leader_epoch(), offset: fetch.offset };
+                let asked = AskedFetch {
+                    leader_epoch: hosted.partition.leader_epoch(),
+                    offset: fetch.offset,
+                };
                 match fetch.phase {
                     FetchPhase::OutOfRange => lost.push((*key, asked)),
                     // `RemoteLeaderEndPoint.shouldFollowerThrottle`
-                    FetchPhase::Ready if fetches_too_much && hosted.throttled.as_follower && fetch.lag != Some(0) => {
+                    FetchPhase::Ready
+                        if fetches_too_much
+                            && hosted.throttled.as_follower
+                            && fetch.lag != Some(0) =>
+                    {
                         // Kafka's thread also backs off when it has nothing to send (`maybeFetch`).
-                        wake_at = Time::earliest([wake_at, Some(cx.now + cx.options.config.replica_fetch_backoff)]);
+                        wake_at = Time::earliest([
+                            wake_at,
+                            Some(cx.now + cx.options.config.replica_fetch_backoff),
+                        ]);
                     }
                     FetchPhase::Ready => ready.push((*key, asked)),
                     FetchPhase::DelayedUntil(at) => wake_at = Time::earliest([wake_at, Some(at)]),
@@ -185,14 +199,25 @@ impl ReplicaManager {
         *next_call += 1;
         let call = Call { leader, number: *next_call };
         let timeout = cx.options.config.replica_socket_timeout;
-        let list_offsets = |asked, timestamp| list_offsets_request(&cx.env, &self.partitions, asked, timestamp);
+        let list_offsets =
+            |asked, timestamp| list_offsets_request(&cx.env, &self.partitions, asked, timestamp);
         let (now, peer) = (cx.now, fetcher.peer);
         match &request {
-            Request::Fetch(asked) => {
-                rpc.send(now, peer, 16, &fetch_request(cx, &self.partitions, asked), timeout, call, net)
+            Request::Fetch(asked) => rpc.send(
+                now,
+                peer,
+                16,
+                &fetch_request(cx, &self.partitions, asked),
+                timeout,
+                call,
+                net,
+            ),
+            Request::LogEnd(asked) => {
+                rpc.send(now, peer, 9, &list_offsets(asked, LATEST), timeout, call, net)
             }
-            Request::LogEnd(asked) => rpc.send(now, peer, 9, &list_offsets(asked, LATEST), timeout, call, net),
-            Request::LogStart(asked, _) => rpc.send(now, peer, 9, &list_offsets(asked, EARLIEST), timeout, call, net),
+            Request::LogStart(asked, _) => {
+                rpc.send(now, peer, 9, &list_offsets(asked, EARLIEST), timeout, call, net)
+            }
         }
         fetcher.in_flight = Some(InFlight { number: call.number, request });
     }
@@ -210,14 +235,18 @@ impl ReplicaManager {
         while let Some(reply) = replies.pop() {
             let leader = reply.tag.leader;
             let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) else { continue };
-            let Some(in_flight) = fetcher.in_flight.take_if(|f| f.number == reply.tag.number) else { continue };
+            let Some(in_flight) = fetcher.in_flight.take_if(|f| f.number == reply.tag.number)
+            else {
+                continue;
+            };
             self.fetchers.ready.push(leader);
             cx.connections.work_for(None);
             match reply.result {
                 Ok(reply) => self.on_fetcher_response(cx, leader, in_flight.request, &reply, net),
                 Err(_) => self.delay_all(cx, leader),
             }
-            // In Kafka the fetcher's thread also writes the records, so the fetcher waits for the disk.
+            // In Kafka the fetcher's thread also writes the records, so the fetcher waits for the
+            // disk.
             let wait = cx.connections.disk().take_wait();
             if let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) {
                 fetcher.io_wait = wait;
@@ -225,7 +254,12 @@ impl ReplicaManager {
         }
         self.fetchers.replies = replies;
         if wakeup.is_timer() {
-            let due = self.fetchers.by_leader.0.iter().filter(|f| f.wake_at.is_some_and(|at| at <= cx.now));
+            let due = self
+                .fetchers
+                .by_leader
+                .0
+                .iter()
+                .filter(|f| f.wake_at.is_some_and(|at| at <= cx.now));
             self.fetchers.ready.extend(due.map(|fetcher| fetcher.leader));
         }
     }
@@ -261,12 +295,17 @@ impl ReplicaManager {
                         (Ok(log_start), Some(hosted)) => {
                             let offsets = LeaderOffsets { log_start, log_end: ends[&key] };
                             let dir = hosted.dir;
-                            match hosted.partition.on_leader_offsets(cx.now, &cx.env, asked, offsets) {
+                            match hosted
+                                .partition
+                                .on_leader_offsets(cx.now, &cx.env, asked, offsets)
+                            {
                                 Ok(_) => self.checkpoint_truncation(cx),
                                 Err(error) => self.fail_log_dir(cx, DirFailure { dir, error }),
                             }
                         }
-                        (Err(error), Some(_)) => self.on_leader_offsets_refused(cx, key, asked, error),
+                        (Err(error), Some(_)) => {
+                            self.on_leader_offsets_refused(cx, key, asked, error)
+                        }
                         (_, None) => {}
                     }
                 }
@@ -295,7 +334,13 @@ impl ReplicaManager {
         asked.iter().map(|&(key, asked)| (key, asked, offset_of(key).unwrap_or(missing))).collect()
     }
 
-    fn on_leader_offsets_refused(&mut self, cx: &Context, key: Key, asked: AskedFetch, error: ErrorCode) {
+    fn on_leader_offsets_refused(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        asked: AskedFetch,
+        error: ErrorCode,
+    ) {
         if let Some(hosted) = self.partitions.get_mut(&key)
             && hosted.partition.on_leader_offsets_refused(asked, error) == FetchOutcome::Retry
         {
@@ -303,7 +348,13 @@ impl ReplicaManager {
         }
     }
 
-    fn on_fetched(&mut self, cx: &Context, leader: BrokerId, asked: &[(Key, AskedFetch)], reply: &Reply) {
+    fn on_fetched(
+        &mut self,
+        cx: &Context,
+        leader: BrokerId,
+        asked: &[(Key, AskedFetch)],
+        reply: &Reply,
+    ) {
         let mut response = match reply.decode_fetch() {
             Ok(response) if response.error.is_none() => response,
             Ok(_) | Err(_) => return self.delay_all(cx, leader),
@@ -314,7 +365,9 @@ impl ReplicaManager {
         for topic in &response.topics {
             for data in partitions.by_ref().take(topic.partitions) {
                 let key = (topic.id, data.index);
-                let Some((_, asked)) = requests.by_ref().take(asked.len()).find(|(other, _)| *other == key) else {
+                let Some((_, asked)) =
+                    requests.by_ref().take(asked.len()).find(|(other, _)| *other == key)
+                else {
                     continue;
                 };
                 self.on_fetched_partition(cx, leader, key, *asked, data);
@@ -333,7 +386,13 @@ impl ReplicaManager {
         let Some(hosted) = self.partitions.get_mut(&key) else { return };
         let (dir, wall_clock_ms) = (hosted.dir, cx.world.wall_clock_ms());
         let data = leader_data(data);
-        let outcome = match hosted.partition.on_fetch_response(cx.now, &cx.env, asked, &data, wall_clock_ms) {
+        let outcome = match hosted.partition.on_fetch_response(
+            cx.now,
+            &cx.env,
+            asked,
+            &data,
+            wall_clock_ms,
+        ) {
             Ok(outcome) => outcome,
             Err(error) => return self.fail_log_dir(cx, DirFailure { dir, error }),
         };
@@ -371,8 +430,13 @@ impl ReplicaManager {
     }
 }
 
-/// Keeps the order of `asked`, because only the first partition with records may exceed the size limit (KIP-74).
-fn fetch_request(cx: &Context, partitions: &Partitions, asked: &[(Key, AskedFetch)]) -> FollowerRequest {
+/// Keeps the order of `asked`, because only the first partition with records may exceed the size
+/// limit (KIP-74).
+fn fetch_request(
+    cx: &Context,
+    partitions: &Partitions,
+    asked: &[(Key, AskedFetch)],
+) -> FollowerRequest {
     let Context { env, options, .. } = cx;
     let request = |(key, asked): &(Key, AskedFetch)| {
         let partition = &partitions[key].partition;
@@ -380,7 +444,9 @@ fn fetch_request(cx: &Context, partitions: &Partitions, asked: &[(Key, AskedFetc
             index: key.1,
             current_leader_epoch: asked.leader_epoch,
             offset: asked.offset,
-            last_fetched_epoch: partition.fetch_state().map_or(LeaderEpoch::NONE, |f| f.last_fetched_epoch),
+            last_fetched_epoch: partition
+                .fetch_state()
+                .map_or(LeaderEpoch::NONE, |f| f.last_fetched_epoch),
             log_start: partition.log().log_start(),
             bytes_max: options.config.replica_fetch_max_bytes,
         };
@@ -416,7 +482,9 @@ fn list_offsets_request(
             .with_timestamp(timestamp);
         match topics.iter_mut().find(|t| t.name == *name) {
             Some(topic) => topic.partitions.push(data),
-            None => topics.push(ListOffsetsTopic::default().with_name(name.clone()).with_partitions(vec![data])),
+            None => topics.push(
+                ListOffsetsTopic::default().with_name(name.clone()).with_partitions(vec![data]),
+            ),
         }
     }
     ListOffsetsRequest::default().with_replica_id(env.id.0.into()).with_topics(topics)

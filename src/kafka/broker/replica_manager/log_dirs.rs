@@ -2,8 +2,9 @@
 //! `ReplicaManager.handleLogDirFailure`).
 //!
 //! An I/O error takes the whole directory offline until a restart. Its partitions then respond with
-//! KAFKA_STORAGE_ERROR. The next heartbeat reports the failure, and the controller elects other leaders. The broker
-//! halts if the first directory fails, because by default Kafka keeps its metadata log there.
+//! KAFKA_STORAGE_ERROR. The next heartbeat reports the failure, and the controller elects other
+//! leaders. The broker halts if the first directory fails, because by default Kafka keeps its
+//! metadata log there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,7 +22,8 @@ use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use kafka_protocol::messages::{
-    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName,
+    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, DescribeLogDirsRequest,
+    DescribeLogDirsResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -77,9 +79,12 @@ impl<T> InDir<T> for io::Result<T> {
 }
 
 impl LogDirs {
-    /// Opens every directory and loads its logs. An unreadable directory is offline from the start. Fails if that is
-    /// the directory of the metadata log.
-    pub(super) fn open(world: &World, options: &BrokerOptions) -> io::Result<(LogDirs, Vec<(DirIndex, LoadedLog)>)> {
+    /// Opens every directory and loads its logs. An unreadable directory is offline from the start.
+    /// Fails if that is the directory of the metadata log.
+    pub(super) fn open(
+        world: &World,
+        options: &BrokerOptions,
+    ) -> io::Result<(LogDirs, Vec<(DirIndex, LoadedLog)>)> {
         let mut ids = world.rng("directory-id");
         let (mut dirs, mut loaded) = (Vec::new(), Vec::new());
         for (index, path) in options.log_dirs.iter().enumerate() {
@@ -112,7 +117,8 @@ impl LogDirs {
 
     /// The sorted ids of the online directories, for the registration.
     pub fn online_ids(&self) -> Vec<Uuid> {
-        let mut ids: Vec<Uuid> = self.online().map(|(_, directory)| directory.directory_id()).collect();
+        let mut ids: Vec<Uuid> =
+            self.online().map(|(_, directory)| directory.directory_id()).collect();
         ids.sort_unstable();
         ids
     }
@@ -144,15 +150,27 @@ impl LogDirs {
     pub fn previous_broker_epoch(&self) -> BrokerEpoch {
         let mut epochs = self.online().map(|(_, directory)| directory.previous_broker_epoch());
         let first = epochs.next().unwrap_or(BrokerEpoch::NONE);
-        if !self.has_offline() && epochs.all(|epoch| epoch == first) { first } else { BrokerEpoch::NONE }
+        if !self.has_offline() && epochs.all(|epoch| epoch == first) {
+            first
+        } else {
+            BrokerEpoch::NONE
+        }
     }
 
-    /// Picks the online directory for a new log: the assigned one, else the preferred one, else the one with the fewest
-    /// logs.
-    fn for_new_log(&self, assigned: Uuid, preferred: Option<DirIndex>, partitions: &Partitions) -> Option<DirIndex> {
-        let is_assigned = |(_, directory): &(DirIndex, &LogDirectory)| directory.directory_id() == assigned;
+    /// Picks the online directory for a new log: the assigned one, else the preferred one, else the
+    /// one with the fewest logs.
+    fn for_new_log(
+        &self,
+        assigned: Uuid,
+        preferred: Option<DirIndex>,
+        partitions: &Partitions,
+    ) -> Option<DirIndex> {
+        let is_assigned =
+            |(_, directory): &(DirIndex, &LogDirectory)| directory.directory_id() == assigned;
         let is_preferred = |(dir, _): &(DirIndex, &LogDirectory)| Some(*dir) == preferred;
-        if let Some((dir, _)) = self.online().find(is_assigned).or_else(|| self.online().find(is_preferred)) {
+        if let Some((dir, _)) =
+            self.online().find(is_assigned).or_else(|| self.online().find(is_preferred))
+        {
             return Some(dir);
         }
         let logs = |dir: DirIndex| partitions.values().filter(|hosted| hosted.dir == dir).count();
@@ -176,8 +194,8 @@ impl ReplicaManager {
         !self.failed_dirs.is_empty()
     }
 
-    /// Takes the directories that have failed since the last call, each with the time by which the controller must
-    /// know.
+    /// Takes the directories that have failed since the last call, each with the time by which the
+    /// controller must know.
     pub fn take_failed_dirs(&mut self) -> Vec<(Uuid, Time)> {
         std::mem::take(&mut self.failed_dirs)
     }
@@ -198,35 +216,46 @@ impl ReplicaManager {
         };
         let of_dir = |(index, dir): (usize, &Dir)| {
             let volume = cx.world.disk().volume(&dir.path);
-            let result = DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(volume.path));
+            let result =
+                DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(volume.path));
             if dir.online.is_none() {
                 return result.with_error_code(ErrorCode::KafkaStorageError.code());
             }
-            let to_i64 = |bytes: Option<u64>| bytes.map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+            let to_i64 = |bytes: Option<u64>| {
+                bytes.map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX))
+            };
             let result = result
                 .with_total_bytes(to_i64(volume.bytes.map(|(total, _)| total)))
                 .with_usable_bytes(to_i64(volume.bytes.map(|(_, usable)| usable)));
             let mut topics: BTreeMap<TopicName, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-            let mut describe = |partition: &TopicPartition, log: &Log, lag: i64, is_future: bool| {
-                let described = DescribeLogDirsPartition::default()
-                    .with_partition_index(partition.partition)
-                    .with_partition_size(to_i64(Some(log.size_bytes())))
-                    .with_offset_lag(lag)
-                    .with_is_future_key(is_future);
-                if is_asked(partition) {
-                    topics.entry(partition.topic.clone()).or_default().push(described);
-                }
-            };
-            for (partition, log) in self.partitions.values().filter_map(|hosted| hosted.log_in(DirIndex(index))) {
+            let mut describe =
+                |partition: &TopicPartition, log: &Log, lag: i64, is_future: bool| {
+                    let described = DescribeLogDirsPartition::default()
+                        .with_partition_index(partition.partition)
+                        .with_partition_size(to_i64(Some(log.size_bytes())))
+                        .with_offset_lag(lag)
+                        .with_is_future_key(is_future);
+                    if is_asked(partition) {
+                        topics.entry(partition.topic.clone()).or_default().push(described);
+                    }
+                };
+            for (partition, log) in
+                self.partitions.values().filter_map(|hosted| hosted.log_in(DirIndex(index)))
+            {
                 describe(partition, log, (log.high_watermark() - log.log_end()).max(0), false);
             }
             for (key, log) in self.background.moves.in_dir(DirIndex(index)) {
                 let current = &self.partitions[&key].partition;
-                describe(current.topic_partition(), log, current.log().log_end() - log.log_end(), true);
+                describe(
+                    current.topic_partition(),
+                    log,
+                    current.log().log_end() - log.log_end(),
+                    true,
+                );
             }
-            let topics = topics
-                .into_iter()
-                .map(|(name, partitions)| DescribeLogDirsTopic::default().with_name(name).with_partitions(partitions));
+            let topics = topics.into_iter().map(|(name, partitions)| {
+                DescribeLogDirsTopic::default().with_name(name).with_partitions(partitions)
+            });
             result.with_topics(topics.collect())
         };
         let results = self.log_dirs.dirs.iter().enumerate().map(of_dir).collect();
@@ -238,8 +267,8 @@ impl ReplicaManager {
         cx.connections.respond_with(to, frame.into(), net);
     }
 
-    /// Moves replicas to other directories. A replica that is not here yet will be created in its directory
-    /// (`ReplicaManager.alterReplicaLogDirs`).
+    /// Moves replicas to other directories. A replica that is not here yet will be created in its
+    /// directory (`ReplicaManager.alterReplicaLogDirs`).
     pub fn handle_alter_replica_log_dirs(
         &mut self,
         cx: &mut Context,
@@ -247,9 +276,11 @@ impl ReplicaManager {
         request: &AlterReplicaLogDirsRequest,
         net: &mut Endpoint,
     ) {
-        let mut topics: BTreeMap<TopicName, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
+        let mut topics: BTreeMap<TopicName, Vec<AlterReplicaLogDirPartitionResult>> =
+            BTreeMap::new();
         for wanted in &request.dirs {
-            let is_wanted = |dir: &Dir| cx.world.disk().volume(&dir.path).path == wanted.path.as_str();
+            let is_wanted =
+                |dir: &Dir| cx.world.disk().volume(&dir.path).path == wanted.path.as_str();
             let dir = self.log_dirs.dirs.iter().position(is_wanted).map(DirIndex);
             for topic in &wanted.topics {
                 let id = cx.env.image.topic_ids.get(topic.name.as_str()).copied();
@@ -257,7 +288,9 @@ impl ReplicaManager {
                     let here = id.map(|id| (id, *index)).filter(|key| self.is_here(*key));
                     let moved = match (dir, here) {
                         (None, _) => Err(ErrorCode::LogDirNotFound),
-                        (Some(dir), _) if self.log_dirs.id(dir).is_none() => Err(ErrorCode::KafkaStorageError),
+                        (Some(dir), _) if self.log_dirs.id(dir).is_none() => {
+                            Err(ErrorCode::KafkaStorageError)
+                        }
                         (Some(dir), Some(key)) => self.move_replica(cx, key, dir),
                         (Some(dir), None) => {
                             if let Some(partition) = cx.intern_partition(&topic.name, *index) {
@@ -266,14 +299,18 @@ impl ReplicaManager {
                             Err(ErrorCode::ReplicaNotAvailable)
                         }
                     };
-                    let result = AlterReplicaLogDirPartitionResult::default().with_partition_index(*index);
-                    let result = result.with_error_code(moved.map_or_else(|error| error.code(), |()| 0));
+                    let result =
+                        AlterReplicaLogDirPartitionResult::default().with_partition_index(*index);
+                    let result =
+                        result.with_error_code(moved.map_or_else(|error| error.code(), |()| 0));
                     topics.entry(topic.name.clone()).or_default().push(result);
                 }
             }
         }
         let results = topics.into_iter().map(|(name, partitions)| {
-            AlterReplicaLogDirTopicResult::default().with_topic_name(name).with_partitions(partitions)
+            AlterReplicaLogDirTopicResult::default()
+                .with_topic_name(name)
+                .with_partitions(partitions)
         });
         let response = AlterReplicaLogDirsResponse::default().with_results(results.collect());
         cx.connections.respond::<AlterReplicaLogDirsRequest>(to, &response, net);
@@ -292,8 +329,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes a log's directory offline after an I/O error. Corrupt data leaves the directory online, like Kafka's
-    /// CorruptRecordException.
+    /// Takes a log's directory offline after an I/O error. Corrupt data leaves the directory
+    /// online, like Kafka's CorruptRecordException.
     pub(super) fn storage_failed(&mut self, cx: &Context, key: Key, error: io::Error) -> ErrorCode {
         if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
             tracing::warn!(%error, "a log cannot be read");
@@ -322,7 +359,8 @@ impl ReplicaManager {
             self.is_closed = true;
             return;
         }
-        let failed: Vec<Key> = self.partitions.iter().filter(|(_, h)| h.dir == dir).map(|(key, _)| *key).collect();
+        let failed: Vec<Key> =
+            self.partitions.iter().filter(|(_, h)| h.dir == dir).map(|(key, _)| *key).collect();
         for key in failed {
             self.fetchers.remove(key);
             let hosted = self.partitions.swap_remove(&key).expect("listed above");
@@ -335,9 +373,14 @@ impl ReplicaManager {
         self.failed_dirs.push((directory.directory_id(), cx.now + timeout));
     }
 
-    /// Picks the directory for a replica whose log was not found. Returns `None` if no directory is online, or if the
-    /// replica is not new and an offline directory may hold its log.
-    pub(super) fn dir_for(&self, assigned: Uuid, preferred: Option<DirIndex>, is_new: bool) -> Option<DirIndex> {
+    /// Picks the directory for a replica whose log was not found. Returns `None` if no directory is
+    /// online, or if the replica is not new and an offline directory may hold its log.
+    pub(super) fn dir_for(
+        &self,
+        assigned: Uuid,
+        preferred: Option<DirIndex>,
+        is_new: bool,
+    ) -> Option<DirIndex> {
         if !is_new && self.log_dirs.has_offline() {
             return None;
         }

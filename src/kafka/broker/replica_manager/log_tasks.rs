@@ -1,5 +1,5 @@
-//! The periodic tasks of the logs: checkpoints, timed flushes, retention, compaction and removal of deleted files
-//! (`LogManager.startup`, `ReplicaManager.startHighWatermarkCheckPointThread`).
+//! The periodic tasks of the logs: checkpoints, timed flushes, retention, compaction and removal of
+//! deleted files (`LogManager.startup`, `ReplicaManager.startHighWatermarkCheckPointThread`).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -39,15 +39,21 @@ impl LogTasks {
         let first_of = |timer, period| now + world.first_wait(timer, period);
         let first = now + config.log_initial_task_delay;
         let mut tasks = LogTasks {
-            high_watermarks: first_of("highwatermark-checkpoint", config.replica_high_watermark_checkpoint_interval),
+            high_watermarks: first_of(
+                "highwatermark-checkpoint",
+                config.replica_high_watermark_checkpoint_interval,
+            ),
             recovery_points: first,
             log_starts: first,
             retention: first,
             producer_expiration: now + config.producer_id_expiration_check_interval,
-            // By default this runs only once, because the default interval is too long for the clock.
+            // By default this runs only once, because the default interval is too long for the
+            // clock.
             flush: Some(first),
             deleted_files: None,
-            cleaner: config.log_cleaner_enable.then(|| first_of("log-cleaner", config.log_cleaner_backoff)),
+            cleaner: config
+                .log_cleaner_enable
+                .then(|| first_of("log-cleaner", config.log_cleaner_backoff)),
             next: now,
         };
         tasks.set_next();
@@ -59,7 +65,8 @@ impl LogTasks {
     }
 
     fn set_next(&mut self) {
-        let always = [self.recovery_points, self.log_starts, self.retention, self.producer_expiration];
+        let always =
+            [self.recovery_points, self.log_starts, self.retention, self.producer_expiration];
         let always = always.into_iter().fold(self.high_watermarks, Time::min);
         let sometimes = [self.flush, self.deleted_files, self.cleaner];
         self.next = sometimes.into_iter().flatten().fold(always, Time::min);
@@ -80,29 +87,40 @@ impl ReplicaManager {
         }
         let config = &cx.options.config;
         if self.background.log_tasks.high_watermarks <= cx.now {
-            self.background.log_tasks.high_watermarks = cx.now + config.replica_high_watermark_checkpoint_interval;
-            self.in_each_dir(cx, |directory, logs| directory.checkpoint_high_watermarks(logs.iter()));
+            self.background.log_tasks.high_watermarks =
+                cx.now + config.replica_high_watermark_checkpoint_interval;
+            self.in_each_dir(cx, |directory, logs| {
+                directory.checkpoint_high_watermarks(logs.iter())
+            });
         }
         if self.background.log_tasks.recovery_points <= cx.now {
-            self.background.log_tasks.recovery_points = cx.now + config.log_flush_offset_checkpoint_interval;
-            self.in_each_dir(cx, |directory, logs| directory.checkpoint_recovery_points(logs.iter()));
+            self.background.log_tasks.recovery_points =
+                cx.now + config.log_flush_offset_checkpoint_interval;
+            self.in_each_dir(cx, |directory, logs| {
+                directory.checkpoint_recovery_points(logs.iter())
+            });
         }
         if self.background.log_tasks.log_starts <= cx.now {
-            self.background.log_tasks.log_starts = cx.now + config.log_flush_start_offset_checkpoint_interval;
+            self.background.log_tasks.log_starts =
+                cx.now + config.log_flush_start_offset_checkpoint_interval;
             self.in_each_dir(cx, |directory, logs| directory.checkpoint_log_starts(logs.iter()));
         }
         if self.background.log_tasks.flush.is_some_and(|at| at <= cx.now) {
-            self.background.log_tasks.flush = flush_interval(config).map(|interval| cx.now + interval);
+            self.background.log_tasks.flush =
+                flush_interval(config).map(|interval| cx.now + interval);
             self.flush_dirty_logs(cx);
         }
         if self.background.log_tasks.retention <= cx.now {
             self.background.log_tasks.retention = cx.now + config.log_retention_check_interval;
             let wall_clock_ms = cx.world.wall_clock_ms();
-            self.for_each_log(cx, |partition, env| partition.delete_old_segments(cx.now, env, wall_clock_ms));
+            self.for_each_log(cx, |partition, env| {
+                partition.delete_old_segments(cx.now, env, wall_clock_ms)
+            });
             self.background.log_tasks.deleted_files = Some(cx.now);
         }
         if self.background.log_tasks.producer_expiration <= cx.now {
-            self.background.log_tasks.producer_expiration = cx.now + config.producer_id_expiration_check_interval;
+            self.background.log_tasks.producer_expiration =
+                cx.now + config.producer_id_expiration_check_interval;
             self.remove_expired_producers(cx, config.producer_id_expiration);
         }
         if self.background.log_tasks.deleted_files.is_some_and(|at| at <= cx.now) {
@@ -121,7 +139,11 @@ impl ReplicaManager {
     }
 
     /// Calls `write` for each online log directory. An error takes that directory offline.
-    fn in_each_dir(&mut self, cx: &Context, write: impl Fn(&mut LogDirectory, LogsIn<'_>) -> io::Result<()>) {
+    fn in_each_dir(
+        &mut self,
+        cx: &Context,
+        write: impl Fn(&mut LogDirectory, LogsIn<'_>) -> io::Result<()>,
+    ) {
         for dir in self.log_dirs.indexes() {
             let Some(directory) = self.log_dirs.get_mut(dir) else { continue };
             let logs = LogsIn { partitions: &self.partitions, unclaimed: &self.unclaimed, dir };
@@ -131,7 +153,11 @@ impl ReplicaManager {
     }
 
     /// Calls `act` for each hosted partition. An error takes that partition's directory offline.
-    fn for_each_log(&mut self, cx: &Context, mut act: impl FnMut(&mut Partition, &Environment) -> io::Result<()>) {
+    fn for_each_log(
+        &mut self,
+        cx: &Context,
+        mut act: impl FnMut(&mut Partition, &Environment) -> io::Result<()>,
+    ) {
         let mut failed = Vec::new();
         for hosted in self.partitions.values_mut() {
             if let Err(error) = act(&mut hosted.partition, &cx.env) {
@@ -152,11 +178,14 @@ impl ReplicaManager {
         });
     }
 
-    /// In Kafka each log has its own task for this, which first runs one interval after the log was opened.
+    /// In Kafka each log has its own task for this, which first runs one interval after the log was
+    /// opened.
     fn remove_expired_producers(&mut self, cx: &Context, expiration: Duration) {
-        let (wall_clock_ms, expiration_ms) = (cx.world.wall_clock_ms(), expiration.as_millis() as i64);
+        let (wall_clock_ms, expiration_ms) =
+            (cx.world.wall_clock_ms(), expiration.as_millis() as i64);
         for Hosted { partition, .. } in self.partitions.values_mut() {
-            let producer_ids = partition.log_mut().remove_expired_producers(wall_clock_ms, expiration_ms);
+            let producer_ids =
+                partition.log_mut().remove_expired_producers(wall_clock_ms, expiration_ms);
             if !producer_ids.is_empty() {
                 partition.observe_log(cx.now, &cx.env, LogEvent::ProducersExpired { producer_ids });
             }
@@ -166,7 +195,10 @@ impl ReplicaManager {
     fn remove_deleted_files(&mut self, cx: &Context) {
         let mut next = None;
         self.for_each_log(cx, |partition, _| {
-            next = [next, partition.log_mut().remove_deleted_files(cx.now)?].into_iter().flatten().min();
+            next = [next, partition.log_mut().remove_deleted_files(cx.now)?]
+                .into_iter()
+                .flatten()
+                .min();
             Ok(())
         });
         self.background.log_tasks.deleted_files = next;

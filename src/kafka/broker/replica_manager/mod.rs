@@ -1,8 +1,9 @@
-//! All replicas of one broker, with their logs and the requests that wait for them (`ReplicaManager`, `LogManager`).
+//! All replicas of one broker, with their logs and the requests that wait for them
+//! (`ReplicaManager`, `LogManager`).
 //!
-//! The fields are private to this folder. `produce`, `fetch`, `offsets`, `delete_records` and `write_markers` each
-//! serve their APIs, and `coordinator_log` serves the coordinators. `delta` applies new metadata, and `fetchers`
-//! replicates.
+//! The fields are private to this folder. `produce`, `fetch`, `offsets`, `delete_records` and
+//! `write_markers` each serve their APIs, and `coordinator_log` serves the coordinators. `delta`
+//! applies new metadata, and `fetchers` replicates.
 
 mod cleaner;
 mod coordinator_log;
@@ -57,7 +58,8 @@ pub(crate) struct ReplicaManager {
     offline: BTreeSet<Key>,
     /// The logs found on disk that no metadata has claimed yet.
     unclaimed: BTreeMap<(TopicPartition, DirIndex), LoadedLog>,
-    /// Failed directories, each with the time by which the controller must know of it (`LogDirFailureChannel`).
+    /// Failed directories, each with the time by which the controller must know of it
+    /// (`LogDirFailureChannel`).
     failed_dirs: Vec<(Uuid, Time)>,
     /// Compaction found an unreadable batch in these logs, and skips them until the next start.
     uncleanable: BTreeSet<TopicPartition>,
@@ -87,7 +89,12 @@ struct Background {
 impl HasDeadline for Background {
     fn next_deadline(&self) -> Option<Time> {
         let periodic = self.log_tasks.next().min(self.isr_shrink_at);
-        Time::earliest([Some(periodic), self.isr.deadline(), self.assignments.deadline(), self.moves.deadline()])
+        Time::earliest([
+            Some(periodic),
+            self.isr.deadline(),
+            self.assignments.deadline(),
+            self.moves.deadline(),
+        ])
     }
 }
 
@@ -126,7 +133,9 @@ impl ReplicaManager {
         let Context { now, world, options, .. } = cx;
         let (log_dirs, loaded) = LogDirs::open(world, options)?;
         for log_dir in log_dirs.offline() {
-            cx.observe(Observation::Broker(BrokerEvent::LogDirFailed { log_dir: log_dir.to_owned() }));
+            cx.observe(Observation::Broker(BrokerEvent::LogDirFailed {
+                log_dir: log_dir.to_owned(),
+            }));
         }
         let mut unclaimed = BTreeMap::<_, LoadedLog>::new();
         for (dir, log) in loaded {
@@ -135,17 +144,22 @@ impl ReplicaManager {
                 let (position, bytes, reason) = (dropped.position, dropped.bytes, dropped.reason);
                 tracing::warn!(
                     target: "faultline_log",
-                    "recovery dropped {bytes} bytes of {partition} from byte {position} of segment {segment}, because \
-                     {reason}"
+                    "recovery dropped {bytes} bytes of {partition} from byte {position} of segment \
+                     {segment}, because {reason}"
                 );
             }
             observe_loaded(cx, &log);
-            // A directory that was offline may still have the log of a deleted topic of this name, which is no
-            // duplicate.
-            let mut namesakes = unclaimed.range((log.partition, DirIndex::MIN)..=(log.partition, DirIndex::MAX));
+            // A directory that was offline may still have the log of a deleted topic of this name,
+            // which is no duplicate.
+            let mut namesakes =
+                unclaimed.range((log.partition, DirIndex::MIN)..=(log.partition, DirIndex::MAX));
             if namesakes.any(|(_, other)| other.topic_id == log.topic_id) {
-                // The broker died when the last move of this replica was nearly over (`LogManager.loadLog`).
-                let message = format!("{} is in two log directories: delete it in one of them", log.partition);
+                // The broker died when the last move of this replica was nearly over
+                // (`LogManager.loadLog`).
+                let message = format!(
+                    "{} is in two log directories: delete it in one of them",
+                    log.partition
+                );
                 return Err(io::Error::new(io::ErrorKind::InvalidData, message));
             }
             unclaimed.insert((log.partition, dir), log);
@@ -167,7 +181,8 @@ impl ReplicaManager {
             has_throttled: false,
             background: CachedDeadline::new(Background {
                 isr: AlterPartitionManager::new(cx),
-                isr_shrink_at: *now + world.first_wait("isr-expiration", options.config.replica_lag_time_max / 2),
+                isr_shrink_at: *now
+                    + world.first_wait("isr-expiration", options.config.replica_lag_time_max / 2),
                 assignments: AssignmentsManager::new(cx),
                 moves: Moves::default(),
                 log_tasks: LogTasks::new(world, &options.config),
@@ -177,7 +192,11 @@ impl ReplicaManager {
     }
 
     pub fn deadline(&self) -> Option<Time> {
-        Time::earliest([self.background.deadline(), self.purgatory.deadline(), self.fetchers.deadline()])
+        Time::earliest([
+            self.background.deadline(),
+            self.purgatory.deadline(),
+            self.fetchers.deadline(),
+        ])
     }
 
     /// Whether the logs are closed, by a shutdown or a fatal disk error. The broker then stops.
@@ -186,7 +205,12 @@ impl ReplicaManager {
     }
 
     /// Returns the replica of a partition, or the error for a request that names it.
-    pub fn partition_by_name(&self, cx: &Context, topic: &TopicName, index: i32) -> Result<&Partition, ErrorCode> {
+    pub fn partition_by_name(
+        &self,
+        cx: &Context,
+        topic: &TopicName,
+        index: i32,
+    ) -> Result<&Partition, ErrorCode> {
         let id = cx.env.image.topic_ids.get(topic.as_str());
         let key = self.known_partition(cx, id.map(|id| (*id, index)))?;
         self.partitions.get(&key).map(|h| &h.partition).ok_or_else(|| self.why_not_here(key))
@@ -212,13 +236,24 @@ impl ReplicaManager {
         self.background.assignments.poll(cx.now, wakeup, net);
     }
 
-    pub fn poll_alter_partition(&mut self, cx: &Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
+    pub fn poll_alter_partition(
+        &mut self,
+        cx: &Context,
+        wakeup: &mut Wakeup<'_>,
+        net: &mut Endpoint,
+    ) {
         for (key, proposal, result) in self.background.isr.poll(cx.now, wakeup, net) {
             self.on_isr_result(cx, key, proposal, result);
         }
     }
 
-    fn on_isr_result(&mut self, cx: &Context, key: Key, proposal: IsrProposal, result: AlterPartitionResult) {
+    fn on_isr_result(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        proposal: IsrProposal,
+        result: AlterPartitionResult,
+    ) {
         let Some(hosted) = self.partitions.get_mut(&key) else { return };
         let effects = hosted.partition.on_alter_partition(cx.now, &cx.env, proposal, result);
         // Requests with acks=all also depend on the ISR.
@@ -226,7 +261,8 @@ impl ReplicaManager {
         self.apply_effects(cx, key, effects);
     }
 
-    /// Queues the work that a change of a partition causes. The broker does it before it waits for the next event.
+    /// Queues the work that a change of a partition causes. The broker does it before it waits for
+    /// the next event.
     fn apply_effects(&mut self, cx: &Context, key: Key, effects: Effects) {
         if effects.high_watermark_advanced {
             self.touched.push((key, Touched::HighWatermark));
@@ -240,7 +276,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Checks the ISRs twice per `replica.lag.time.max.ms`, so a slow follower is out after at most 1.5 times that.
+    /// Checks the ISRs twice per `replica.lag.time.max.ms`, so a slow follower is out after at most
+    /// 1.5 times that.
     pub fn maybe_shrink_isrs(&mut self, cx: &Context) {
         if self.background.isr_shrink_at > cx.now {
             return;
@@ -254,11 +291,16 @@ impl ReplicaManager {
         }
     }
 
-    /// Flushes and checkpoints all logs, and writes the clean shutdown marker (`LogManager.shutdown`).
+    /// Flushes and checkpoints all logs, and writes the clean shutdown marker
+    /// (`LogManager.shutdown`).
     pub fn shut_down(&mut self, cx: &Context) {
         for dir in self.log_dirs.indexes() {
             let Some(directory) = self.log_dirs.get_mut(dir) else { continue };
-            let hosted = self.partitions.values_mut().filter(|h| h.dir == dir).map(|h| h.partition.named_log_mut());
+            let hosted = self
+                .partitions
+                .values_mut()
+                .filter(|h| h.dir == dir)
+                .map(|h| h.partition.named_log_mut());
             let unclaimed = self.unclaimed.iter_mut().filter(|((_, of), _)| *of == dir);
             let unclaimed = unclaimed.map(|((partition, _), loaded)| (partition, &mut loaded.log));
             let closed = directory.close(hosted.chain(unclaimed), cx.env.broker_epoch);
@@ -269,7 +311,10 @@ impl ReplicaManager {
         }
         for hosted in self.partitions.values() {
             let (partition, log) = (*hosted.partition.topic_partition(), hosted.partition.log());
-            cx.observe(Observation::Log(partition, LogEvent::Flushed { offset: log.recovery_point() }));
+            cx.observe(Observation::Log(
+                partition,
+                LogEvent::Flushed { offset: log.recovery_point() },
+            ));
         }
         cx.observe(Observation::Broker(BrokerEvent::CleanShutdown));
         self.is_closed = true;
@@ -280,8 +325,15 @@ fn observe_loaded(cx: &Context, LoadedLog { partition, topic_id, log, recovery, 
     let observe = |event| cx.observe(Observation::Log(*partition, event));
     observe(LogEvent::OfTopic { topic_id: *topic_id });
     if let Some(Rewritten { from, to, batches }) = recovery.finished_swap.clone() {
-        // Recovery has finished an interrupted compaction. Its start time and removed tombstones are no longer known.
-        observe(LogEvent::Compacted { from, to, batches, delete_retention_ms: 0, tombstones: Vec::new() });
+        // Recovery has finished an interrupted compaction. Its start time and removed tombstones
+        // are no longer known.
+        observe(LogEvent::Compacted {
+            from,
+            to,
+            batches,
+            delete_retention_ms: 0,
+            tombstones: Vec::new(),
+        });
     }
     observe(LogEvent::Loaded {
         log_start: log.log_start(),

@@ -1,9 +1,9 @@
-//! Moves replicas to another log directory of their broker (KIP-113, KIP-858: `ReplicaAlterLogDirsThread`,
-//! `Partition.maybeReplaceCurrentWithFutureReplica`).
+//! Moves replicas to another log directory of their broker (KIP-113, KIP-858:
+//! `ReplicaAlterLogDirsThread`, `Partition.maybeReplaceCurrentWithFutureReplica`).
 //!
-//! The broker copies the log into a future replica, and then reports the new directory to the controller. Once the
-//! metadata names that directory, the copy replaces the old log. So when a directory fails, the controller knows which
-//! replicas are offline.
+//! The broker copies the log into a future replica, and then reports the new directory to the
+//! controller. Once the metadata names that directory, the copy replaces the old log. So when a
+//! directory fails, the controller knows which replicas are offline.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,7 +34,8 @@ struct Move {
 pub(super) struct Moves {
     /// The moves run one after another, so that each finishes as early as possible.
     moving: BTreeMap<Key, Move>,
-    /// The directories for replicas that are not here yet (`LogManager.maybeUpdatePreferredLogDir`).
+    /// The directories for replicas that are not here yet
+    /// (`LogManager.maybeUpdatePreferredLogDir`).
     pub preferred: BTreeMap<TopicPartition, DirIndex>,
     copied: Rate,
     resume_at: Option<Time>,
@@ -52,7 +53,10 @@ impl Moves {
 
     /// The future replicas in a directory, with their logs.
     pub fn in_dir(&self, dir: DirIndex) -> impl Iterator<Item = (Key, &Log)> {
-        self.moving.iter().filter(move |(_, moving)| moving.to == dir).map(|(key, moving)| (*key, &moving.log))
+        self.moving
+            .iter()
+            .filter(move |(_, moving)| moving.to == dir)
+            .map(|(key, moving)| (*key, &moving.log))
     }
 
     /// Abandons the moves into and out of a log directory that has failed.
@@ -62,8 +66,14 @@ impl Moves {
 }
 
 impl ReplicaManager {
-    /// Begins to move a replica, unless it is in `to` or moving there (`ReplicaManager.alterReplicaLogDirs`).
-    pub(super) fn move_replica(&mut self, cx: &Context, key: Key, to: DirIndex) -> Result<(), ErrorCode> {
+    /// Begins to move a replica, unless it is in `to` or moving there
+    /// (`ReplicaManager.alterReplicaLogDirs`).
+    pub(super) fn move_replica(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        to: DirIndex,
+    ) -> Result<(), ErrorCode> {
         if self.offline.contains(&key) {
             return Err(ErrorCode::KafkaStorageError);
         }
@@ -83,7 +93,8 @@ impl ReplicaManager {
         if hosted.dir == to {
             return Ok(());
         }
-        let (partition, config) = (hosted.partition.topic_partition(), hosted.partition.log().config().clone());
+        let (partition, config) =
+            (hosted.partition.topic_partition(), hosted.partition.log().config().clone());
         let directory = self.log_dirs.get_mut(to).expect("checked to be online");
         let log = directory.create_future_log(partition, key.0, config).in_dir(to)?;
         self.background.moves.moving.insert(key, Move { to, log, is_announced: false });
@@ -93,13 +104,17 @@ impl ReplicaManager {
 
     /// Cancels a move, if there is one.
     pub(super) fn stop_moving(&mut self, key: Key) -> Result<(), DirFailure> {
-        let Some(Move { to, is_announced, .. }) = self.background.moves.moving.remove(&key) else { return Ok(()) };
+        let Some(Move { to, is_announced, .. }) = self.background.moves.moving.remove(&key) else {
+            return Ok(());
+        };
         let Some(hosted) = self.partitions.get(&key) else { return Ok(()) };
         if let Some(current) = self.log_dirs.id(hosted.dir).filter(|_| is_announced) {
             self.background.assignments.assign(key, current);
         }
         match self.log_dirs.get_mut(to) {
-            Some(directory) => directory.delete_future_log(hosted.partition.topic_partition()).in_dir(to),
+            Some(directory) => {
+                directory.delete_future_log(hosted.partition.topic_partition()).in_dir(to)
+            }
             None => Ok(()),
         }
     }
@@ -127,11 +142,14 @@ impl ReplicaManager {
         let source = hosted.partition.log();
         let moving = moves.moving.get_mut(&key).expect("it is on its way");
         let to = moving.to;
-        let records = match source.read(moving.log.copied_to(source), source.log_end(), STEP_BYTES, true) {
-            Ok(records) => records.into_bytes(),
-            Err(ReadError::Io(error)) => return Err(DirFailure { dir: hosted.dir, error }),
-            Err(ReadError::OutOfRange { .. }) => unreachable!("a copy goes on within its source"),
-        };
+        let records =
+            match source.read(moving.log.copied_to(source), source.log_end(), STEP_BYTES, true) {
+                Ok(records) => records.into_bytes(),
+                Err(ReadError::Io(error)) => return Err(DirFailure { dir: hosted.dir, error }),
+                Err(ReadError::OutOfRange { .. }) => {
+                    unreachable!("a copy goes on within its source")
+                }
+            };
         match moving.log.copy(source, &records, wall_clock_ms) {
             Ok(bytes) => moves.copied.record(cx.now, bytes as f64),
             Err(AppendError::Io(error)) => return Err(DirFailure { dir: to, error }),
@@ -145,7 +163,8 @@ impl ReplicaManager {
 
     /// Replaces the log with its complete copy, once the metadata names the new directory.
     fn promote(&mut self, cx: &Context, key: Key, to: DirIndex) -> Result<(), DirFailure> {
-        let directory_id = self.log_dirs.id(to).expect("moves out of directories that fail are forgotten");
+        let directory_id =
+            self.log_dirs.id(to).expect("moves out of directories that fail are forgotten");
         let assigned = cx.partition_state(key);
         if assigned.is_none_or(|state| state.directory_of(cx.env.id) != directory_id) {
             let moving = self.background.moves.moving.get_mut(&key).expect("it is on its way");
@@ -154,7 +173,8 @@ impl ReplicaManager {
             }
             return Ok(());
         }
-        let Move { mut log, .. } = self.background.moves.moving.remove(&key).expect("it is on its way");
+        let Move { mut log, .. } =
+            self.background.moves.moving.remove(&key).expect("it is on its way");
         let hosted = self.partitions.get_mut(&key).expect("it moves here");
         let (from, partition) = (hosted.dir, *hosted.partition.topic_partition());
         let source = hosted.partition.log();
@@ -166,11 +186,16 @@ impl ReplicaManager {
         hosted.partition.replace_log(log);
         hosted.dir = to;
         hosted.partition.observe_flushed(cx.now, &cx.env, Some(flushed_to));
-        let left = self.log_dirs.get_mut(from).expect("hosted partitions are in directories online");
+        let left =
+            self.log_dirs.get_mut(from).expect("hosted partitions are in directories online");
         let cleaned_to = left.cleaned_to(&partition);
         left.delete_log(&partition).in_dir(from)?;
         if let Some(cleaned_to) = cleaned_to {
-            self.log_dirs.get_mut(to).expect("online").checkpoint_cleaned(partition, cleaned_to).in_dir(to)?;
+            self.log_dirs
+                .get_mut(to)
+                .expect("online")
+                .checkpoint_cleaned(partition, cleaned_to)
+                .in_dir(to)?;
         }
         self.checkpoint_truncation(cx);
         Ok(())

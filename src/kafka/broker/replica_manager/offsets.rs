@@ -1,4 +1,5 @@
-//! Serves ListOffsets and OffsetForLeaderEpoch (`ReplicaManager.fetchOffset`, `lastOffsetForLeaderEpoch`).
+//! Serves ListOffsets and OffsetForLeaderEpoch (`ReplicaManager.fetchOffset`,
+//! `lastOffsetForLeaderEpoch`).
 
 use std::collections::BTreeSet;
 
@@ -44,7 +45,10 @@ impl ReplicaManager {
         net: &mut Endpoint,
     ) {
         let mut seen = BTreeSet::new();
-        let keys = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.name, p.partition_index)));
+        let keys = request
+            .topics
+            .iter()
+            .flat_map(|t| t.partitions.iter().map(|p| (&t.name, p.partition_index)));
         let duplicates: BTreeSet<_> = keys.filter(|key| !seen.insert(*key)).collect();
         let mut topics = Vec::with_capacity(request.topics.len());
         for topic in &request.topics {
@@ -58,9 +62,13 @@ impl ReplicaManager {
             };
             // A partition that is requested twice gets a single error.
             let mut answered = BTreeSet::new();
-            let once = topic.partitions.iter().filter(|partition| answered.insert(partition.partition_index));
+            let once = topic
+                .partitions
+                .iter()
+                .filter(|partition| answered.insert(partition.partition_index));
             let responses: Vec<_> = once.map(of_partition).collect();
-            // With read_committed the result is the last stable offset, which may be behind the high watermark.
+            // With read_committed the result is the last stable offset, which may be behind the
+            // high watermark.
             let is_uncommitted = request.isolation_level == Isolation::ReadUncommitted.level();
             if request.replica_id.0 == CONSUMER_REPLICA_ID && is_uncommitted {
                 observe_latest(cx, topic, &responses);
@@ -70,7 +78,11 @@ impl ReplicaManager {
                 let result = result.map_err(|error| self.code_of(cx, &topic.name, index, error));
                 partitions.push(offset_response(to.api_version, index, result));
             }
-            topics.push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions));
+            topics.push(
+                ListOffsetsTopicResponse::default()
+                    .with_name(topic.name.clone())
+                    .with_partitions(partitions),
+            );
         }
         let response = ListOffsetsResponse::default().with_topics(topics);
         cx.connections.respond::<ListOffsetsRequest>(to, &response, net);
@@ -86,12 +98,17 @@ impl ReplicaManager {
     ) -> Result<Option<OffsetAndTimestamp>, ReplicaError> {
         let current = epoch(asked.current_leader_epoch);
         let replica = request.replica_id.0;
-        let isolation = (replica == CONSUMER_REPLICA_ID).then(|| Isolation::of_level(request.isolation_level));
+        let isolation =
+            (replica == CONSUMER_REPLICA_ID).then(|| Isolation::of_level(request.isolation_level));
         let requires_leader = replica != DEBUGGING_REPLICA_ID;
-        let partition = self.partition_by_name(cx, topic, asked.partition_index).map_err(ReplicaError::Refused)?;
+        let partition = self
+            .partition_by_name(cx, topic, asked.partition_index)
+            .map_err(ReplicaError::Refused)?;
         match (asked.timestamp, api_version) {
             (LATEST, _) => partition.latest_offset(current, isolation, requires_leader).map(Some),
-            (EARLIEST, _) | (EARLIEST_LOCAL, 8..) => partition.earliest_offset(current, requires_leader).map(Some),
+            (EARLIEST, _) | (EARLIEST_LOCAL, 8..) => {
+                partition.earliest_offset(current, requires_leader).map(Some)
+            }
             (0.., _) | (MAX_TIMESTAMP, 7..) => {
                 partition.offset_for_timestamp(asked.timestamp, current, isolation, requires_leader)
             }
@@ -101,7 +118,13 @@ impl ReplicaManager {
         }
     }
 
-    fn code_of(&mut self, cx: &Context, topic: &TopicName, index: i32, error: ReplicaError) -> ErrorCode {
+    fn code_of(
+        &mut self,
+        cx: &Context,
+        topic: &TopicName,
+        index: i32,
+        error: ReplicaError,
+    ) -> ErrorCode {
         match (error, cx.env.image.topic_ids.get(topic.as_str())) {
             (ReplicaError::Refused(code), _) => code,
             (ReplicaError::Io(error), Some(id)) => self.storage_failed(cx, (*id, index), error),
@@ -124,18 +147,25 @@ impl ReplicaManager {
                     .partition_by_name(cx, &topic.topic, asked.partition)
                     .map_err(ReplicaError::Refused)
                     .and_then(|p| {
-                        p.offset_for_leader_epoch(epoch(asked.current_leader_epoch), LeaderEpoch(asked.leader_epoch))
+                        p.offset_for_leader_epoch(
+                            epoch(asked.current_leader_epoch),
+                            LeaderEpoch(asked.leader_epoch),
+                        )
                     })
                     .map_err(|error| self.code_of(cx, &topic.topic, asked.partition, error));
                 let of_partition = EpochEndOffset::default().with_partition(asked.partition);
                 partitions.push(match result {
-                    Ok(Some((epoch, end))) => of_partition.with_leader_epoch(epoch.0).with_end_offset(end.0),
+                    Ok(Some((epoch, end))) => {
+                        of_partition.with_leader_epoch(epoch.0).with_end_offset(end.0)
+                    }
                     Ok(None) => of_partition,
                     Err(error) => of_partition.with_error_code(error.code()),
                 });
             }
             topics.push(
-                OffsetForLeaderTopicResult::default().with_topic(topic.topic.clone()).with_partitions(partitions),
+                OffsetForLeaderTopicResult::default()
+                    .with_topic(topic.topic.clone())
+                    .with_partitions(partitions),
             );
         }
         let response = OffsetForLeaderEpochResponse::default().with_topics(topics);
@@ -151,7 +181,10 @@ fn observe_latest(
     for (asked, (index, response)) in topic.partitions.iter().zip(responses) {
         if let (LATEST, Ok(Some(found))) = (asked.timestamp, response) {
             let partition = TopicPartition::new(&topic.name, *index);
-            cx.observe(Observation::Response(partition, ResponseEvent::LatestOffset { offset: found.offset }));
+            cx.observe(Observation::Response(
+                partition,
+                ResponseEvent::LatestOffset { offset: found.offset },
+            ));
         }
     }
 }
@@ -161,8 +194,10 @@ fn offset_response(
     index: i32,
     result: Result<Option<OffsetAndTimestamp>, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
-    let response =
-        ListOffsetsPartitionResponse::default().with_partition_index(index).with_offset(-1).with_timestamp(-1);
+    let response = ListOffsetsPartitionResponse::default()
+        .with_partition_index(index)
+        .with_offset(-1)
+        .with_timestamp(-1);
     match result {
         Ok(Some(found)) => response
             .with_offset(found.offset.0)

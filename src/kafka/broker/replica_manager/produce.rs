@@ -1,4 +1,5 @@
-//! Serves Produce (`KafkaApis.handleProduceRequest`, `ReplicaManager.appendRecords`, `DelayedProduce`).
+//! Serves Produce (`KafkaApis.handleProduceRequest`, `ReplicaManager.appendRecords`,
+//! `DelayedProduce`).
 
 use std::collections::BTreeSet;
 
@@ -45,8 +46,8 @@ struct AppendedPartition {
     is_pending: bool,
 }
 
-/// A rejected append. An idempotent producer uses the log start to learn whether its earlier records were deleted. Some
-/// errors come without it (`ReplicaManager.appendToLocalLog`).
+/// A rejected append. An idempotent producer uses the log start to learn whether its earlier
+/// records were deleted. Some errors come without it (`ReplicaManager.appendToLocalLog`).
 struct AppendFailure {
     error: ErrorCode,
     log_start: Offset,
@@ -66,15 +67,24 @@ impl DelayedProduce {
     }
 
     /// Decides each partition that can be decided, for good. Returns true once none is pending.
-    pub fn is_complete(&mut self, cx: &Context, partitions: &Partitions, offline: &BTreeSet<Key>) -> bool {
+    pub fn is_complete(
+        &mut self,
+        cx: &Context,
+        partitions: &Partitions,
+        offline: &BTreeSet<Key>,
+    ) -> bool {
         for appended in self.appended.iter_mut().filter(|a| a.is_pending) {
             let acknowledgement = match partitions.get(&appended.key) {
                 Some(hosted) => hosted.partition.acknowledgement(appended.last_offset + 1),
-                // The replica has moved away, or its topic is gone (`ReplicaManager.getPartitionOrError`).
+                // The replica has moved away, or its topic is gone
+                // (`ReplicaManager.getPartitionOrError`).
                 None => {
                     let exists = cx.env.image.topics.contains_key(&appended.key.0);
-                    let error =
-                        if exists { ErrorCode::NotLeaderOrFollower } else { ErrorCode::UnknownTopicOrPartition };
+                    let error = if exists {
+                        ErrorCode::NotLeaderOrFollower
+                    } else {
+                        ErrorCode::UnknownTopicOrPartition
+                    };
                     Acknowledgement::Failed(not_here(offline, appended.key, error))
                 }
             };
@@ -104,7 +114,8 @@ impl AppendedPartition {
 }
 
 impl ReplicaManager {
-    /// Appends the records, and responds as soon as `acks` allows. `verified` comes from the transaction's coordinator.
+    /// Appends the records, and responds as soon as `acks` allows. `verified` comes from the
+    /// transaction's coordinator.
     pub fn produce(
         &mut self,
         cx: &mut Context,
@@ -128,7 +139,8 @@ impl ReplicaManager {
         }
         for appended in &appended {
             // The response keeps this error if the request expires.
-            response.topics[appended.at.0].partitions[appended.at.1].error = Some(ErrorCode::RequestTimedOut);
+            response.topics[appended.at.0].partitions[appended.at.1].error =
+                Some(ErrorCode::RequestTimedOut);
         }
         let mut delayed = Box::new(DelayedProduce { to, response, appended });
         if delayed.is_complete(cx, &self.partitions, &self.offline) {
@@ -163,9 +175,19 @@ impl ReplicaManager {
                     log_start: Offset(-1),
                     current_leader: None,
                 };
-                match self.append_one(cx, api_version, request.acks, key, verified, data.records.as_ref()) {
+                match self.append_one(
+                    cx,
+                    api_version,
+                    request.acks,
+                    key,
+                    verified,
+                    data.records.as_ref(),
+                ) {
                     Ok(partition) => {
-                        let log = self.partitions.get(&partition.key).map(|hosted| hosted.partition.log());
+                        let log = self
+                            .partitions
+                            .get(&partition.key)
+                            .map(|hosted| hosted.partition.log());
                         response.log_start = log.map_or(Offset(-1), Log::log_start);
                         response.base_offset = partition.base_offset;
                         response.log_append_time_ms = partition.log_append_time.unwrap_or(-1);
@@ -175,7 +197,11 @@ impl ReplicaManager {
                     Err(AppendFailure { error, log_start, records }) => {
                         (response.error, response.log_start) = (Some(error), log_start);
                         if !records.is_empty() {
-                            rejections.push(Rejection { at, message: rejection_message(error, &records), records });
+                            rejections.push(Rejection {
+                                at,
+                                message: rejection_message(error, &records),
+                                records,
+                            });
                         }
                         if let Some(partition) = cx.intern_partition(topic, data.index) {
                             let event = ResponseEvent::Refused { error_code: error.code() };
@@ -214,8 +240,16 @@ impl ReplicaManager {
         }
         let appender = Appender { guard: verified.of(key)?, ..Appender::CLIENT };
         let hosted = &mut self.partitions[&key];
-        let (partition, wall_clock_ms) = (*hosted.partition.topic_partition(), cx.world.wall_clock_ms());
-        match hosted.partition.append_as_leader(cx.now, &cx.env, records, appender, acks, wall_clock_ms) {
+        let (partition, wall_clock_ms) =
+            (*hosted.partition.topic_partition(), cx.world.wall_clock_ms());
+        match hosted.partition.append_as_leader(
+            cx.now,
+            &cx.env,
+            records,
+            appender,
+            acks,
+            wall_clock_ms,
+        ) {
             Ok(append) => {
                 self.touched.push((key, Touched::by(&append)));
                 Ok(AppendedPartition {
@@ -232,7 +266,10 @@ impl ReplicaManager {
                 if error == ErrorCode::OutOfOrderSequenceNumber
                     && let Ok(Header { crc, .. }) = Header::parse(records)
                 {
-                    cx.observe(Observation::Response(partition, ResponseEvent::OutOfSequence { crc }));
+                    cx.observe(Observation::Response(
+                        partition,
+                        ResponseEvent::OutOfSequence { crc },
+                    ));
                 }
                 let is_known = !matches!(
                     error,
@@ -241,8 +278,15 @@ impl ReplicaManager {
                         | ErrorCode::RecordListTooLarge
                         | ErrorCode::CorruptMessage
                 );
-                let log_start = if is_known { hosted.partition.log().log_start() } else { Offset(-1) };
-                let bad = bad_records(records, &partition, hosted.partition.log().config(), error, wall_clock_ms);
+                let log_start =
+                    if is_known { hosted.partition.log().log_start() } else { Offset(-1) };
+                let bad = bad_records(
+                    records,
+                    &partition,
+                    hosted.partition.log().config(),
+                    error,
+                    wall_clock_ms,
+                );
                 Err(AppendFailure { error, log_start, records: bad })
             }
             Err(ReplicaError::Io(error)) => Err(self.storage_failed(cx, key, error).into()),
@@ -261,7 +305,12 @@ impl ReplicaManager {
             .ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
-    pub(super) fn finish_produce(&mut self, cx: &mut Context, mut produce: Box<DelayedProduce>, net: &mut Endpoint) {
+    pub(super) fn finish_produce(
+        &mut self,
+        cx: &mut Context,
+        mut produce: Box<DelayedProduce>,
+        net: &mut Endpoint,
+    ) {
         for expired in produce.appended.iter().filter(|one| one.is_pending) {
             cx.observe(expired.observation(-1, Err(ErrorCode::RequestTimedOut)));
         }
@@ -292,16 +341,26 @@ impl ReplicaManager {
             return;
         }
         if let Some(observe) = &cx.client_observer {
-            let acknowledged =
-                appended.iter().filter(|one| response.topics[one.at.0].partitions[one.at.1].error.is_none());
-            let batches = acknowledged.map(|one| (one.partition, one.base_offset..one.last_offset + 1)).collect();
+            let acknowledged = appended
+                .iter()
+                .filter(|one| response.topics[one.at.0].partitions[one.at.1].error.is_none());
+            let batches = acknowledged
+                .map(|one| (one.partition, one.base_offset..one.last_offset + 1))
+                .collect();
             let (client_id, _) = cx.connections.client(to.conn);
-            observe(&client_id, ClientActivity::Acknowledged { broker: cx.env.id, conn: to.conn, batches });
+            observe(
+                &client_id,
+                ClientActivity::Acknowledged { broker: cx.env.id, conn: to.conn, batches },
+            );
         }
         if to.api_version >= 10 {
             add_leader_hints(cx, response);
         }
-        cx.connections.respond_with(to, response.encode(to.api_version, to.correlation_id).into(), net);
+        cx.connections.respond_with(
+            to,
+            response.encode(to.api_version, to.correlation_id).into(),
+            net,
+        );
     }
 }
 
@@ -311,7 +370,8 @@ fn add_leader_hints(cx: &Context, response: &mut ProduceResponse) {
     for TopicResponse { topic, partitions, .. } in &mut response.topics {
         for partition in partitions {
             if partition.error == Some(ErrorCode::NotLeaderOrFollower)
-                && let Some(state) = cx.env.image.topic(topic).and_then(|t| t.partitions.get(&partition.index))
+                && let Some(state) =
+                    cx.env.image.topic(topic).and_then(|t| t.partitions.get(&partition.index))
             {
                 leaders.push(state.leader);
                 partition.current_leader = Some((state.leader, state.leader_epoch));
@@ -323,7 +383,8 @@ fn add_leader_hints(cx: &Context, response: &mut ProduceResponse) {
     });
 }
 
-/// Finds the records that made the log reject a batch with this error (`LogValidator.validateRecord`).
+/// Finds the records that made the log reject a batch with this error
+/// (`LogValidator.validateRecord`).
 fn bad_records(
     records: &Bytes,
     partition: &TopicPartition,
@@ -335,18 +396,25 @@ fn bad_records(
     if !checks_keys && error != ErrorCode::InvalidTimestamp {
         return Vec::new();
     }
-    let opened = Header::parse(records).and_then(|header| Ok((header, Records::open(&header, records)?)));
+    let opened =
+        Header::parse(records).and_then(|header| Ok((header, Records::open(&header, records)?)));
     let Ok((header, mut opened)) = opened else { return Vec::new() };
     let (earliest, latest) = config.timestamps(wall_clock_ms).unwrap_or((i64::MIN, i64::MAX));
     let wrong = |(index, record): (i32, Record)| {
-        let (timestamp, offset) =
-            (header.base_timestamp + record.timestamp_delta, header.base_offset + record.offset_delta);
+        let (timestamp, offset) = (
+            header.base_timestamp + record.timestamp_delta,
+            header.base_offset + record.offset_delta,
+        );
         if checks_keys && record.key.is_none() {
             let message = "Compacted topic cannot accept message without key in topic partition";
             Some((index, format!("{message} {partition}")))
         } else if !checks_keys && !(earliest..=latest).contains(&timestamp) {
-            let message = format!("Timestamp {timestamp} of message with offset {offset} is out of range.");
-            Some((index, format!("{message} The timestamp should be within [{earliest}, {latest}]")))
+            let message =
+                format!("Timestamp {timestamp} of message with offset {offset} is out of range.");
+            Some((
+                index,
+                format!("{message} The timestamp should be within [{earliest}, {latest}]"),
+            ))
         } else {
             None
         }
@@ -359,16 +427,20 @@ fn rejection_message(error: ErrorCode, records: &[(i32, String)]) -> String {
     if error == ErrorCode::InvalidTimestamp {
         return "One or more records have been rejected due to invalid timestamp".to_owned();
     }
-    let first = records.iter().take(3).map(|(index, why)| format!("RecordError(batchIndex={index}, message='{why}')"));
+    let first = records
+        .iter()
+        .take(3)
+        .map(|(index, why)| format!("RecordError(batchIndex={index}, message='{why}')"));
     format!(
-        "One or more records have been rejected due to {} record errors in total, and only showing the first three \
-         errors at most: [{}]",
+        "One or more records have been rejected due to {} record errors in total, and only showing \
+         the first three errors at most: [{}]",
         records.len(),
         first.collect::<Vec<_>>().join(", ")
     )
 }
 
-/// Checks the shape of a record set (`ProduceRequest.validateRecords`). The log checks the batch itself.
+/// Checks the shape of a record set (`ProduceRequest.validateRecords`). The log checks the batch
+/// itself.
 fn validate_records(api_version: i16, records: &Bytes) -> Result<(), ErrorCode> {
     const MAGIC_AT: usize = 16;
     const ATTRIBUTES_AT: usize = 22;

@@ -1,4 +1,5 @@
-//! Holds the requests that wait for a change of a partition, or for their timeout (`DelayedOperationPurgatory`).
+//! Holds the requests that wait for a change of a partition, or for their timeout
+//! (`DelayedOperationPurgatory`).
 
 use faultline_protocol::observe::{Observation, ResponseEvent};
 use faultline_world::{Endpoint, Time};
@@ -27,7 +28,8 @@ pub(super) struct WaitLists {
 }
 
 impl Delayed {
-    /// Calls `visit` for each partition of the operation, with its wait list if the partition is still here.
+    /// Calls `visit` for each partition of the operation, with its wait list if the partition is
+    /// still here.
     fn for_each_list(
         &self,
         partitions: &mut Partitions,
@@ -64,8 +66,8 @@ impl Delayed {
     }
 }
 
-/// Each connection has one request in progress, so there are hardly more operations than connections. A linear search
-/// is then faster than a map and a tree.
+/// Each connection has one request in progress, so there are hardly more operations than
+/// connections. A linear search is then faster than a map and a tree.
 #[derive(Default)]
 pub(super) struct Purgatory {
     next_id: u64,
@@ -144,10 +146,18 @@ impl ReplicaManager {
     }
 
     /// Responds to the requests that this change of a partition completes.
-    pub fn complete_waiting(&mut self, cx: &mut Context, key: Key, touched: Touched, net: &mut Endpoint) {
+    pub fn complete_waiting(
+        &mut self,
+        cx: &mut Context,
+        key: Key,
+        touched: Touched,
+        net: &mut Endpoint,
+    ) {
         match touched {
             Touched::LogEnd => self.complete_list(cx, key, touched, |lists| &mut lists.fetch, net),
-            Touched::LowWatermark => self.complete_list(cx, key, touched, |lists| &mut lists.delete, net),
+            Touched::LowWatermark => {
+                self.complete_list(cx, key, touched, |lists| &mut lists.delete, net)
+            }
             Touched::HighWatermark | Touched::All => {
                 self.complete_list(cx, key, touched, |lists| &mut lists.fetch, net);
                 self.complete_list(cx, key, touched, |lists| &mut lists.produce, net);
@@ -185,11 +195,16 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether this change completes an operation. Returns `None` if the operation has finished already.
+    /// Whether this change completes an operation. Returns `None` if the operation has finished
+    /// already.
     fn is_complete(&mut self, cx: &Context, id: u64, touched: Touched) -> Option<bool> {
         let sends_too_much = self.sends_too_much(cx);
         Some(match self.purgatory.get_mut(id)? {
-            Delayed::Fetch(fetch) if touched == Touched::HighWatermark && fetch.is_from_follower() => false,
+            Delayed::Fetch(fetch)
+                if touched == Touched::HighWatermark && fetch.is_from_follower() =>
+            {
+                false
+            }
             Delayed::Fetch(fetch) => fetch.is_complete(&self.partitions, sends_too_much),
             Delayed::Produce(produce) => produce.is_complete(cx, &self.partitions, &self.offline),
             Delayed::DeleteRecords(delete) => delete.is_complete(&self.partitions, &cx.env),
@@ -209,7 +224,8 @@ impl ReplicaManager {
     /// Responds to the requests whose timeout has passed.
     pub fn expire_waiting(&mut self, cx: &mut Context, net: &mut Endpoint) {
         while let Some((id, operation)) = self.purgatory.pop_expired(cx.now) {
-            // A follower waits for existing records only under a throttle, or if this event appended them.
+            // A follower waits for existing records only under a throttle, or if this event
+            // appended them.
             if let Delayed::Fetch(fetch) = &operation
                 && self.replication_rates.sent.is_unused()
                 && self.touched.is_empty()
@@ -221,8 +237,16 @@ impl ReplicaManager {
         }
     }
 
-    /// Responds to an operation and removes it from its wait lists, except that of `skip`, which the caller is editing.
-    fn finish(&mut self, cx: &mut Context, id: u64, operation: Delayed, skip: Option<Key>, net: &mut Endpoint) {
+    /// Responds to an operation and removes it from its wait lists, except that of `skip`, which
+    /// the caller is editing.
+    fn finish(
+        &mut self,
+        cx: &mut Context,
+        id: u64,
+        operation: Delayed,
+        skip: Option<Key>,
+        net: &mut Endpoint,
+    ) {
         operation.for_each_list(&mut self.partitions, skip, |list| {
             if let Some(list) = list {
                 list.retain(|&other| other != id);

@@ -1,10 +1,12 @@
-//! In an incremental fetch session, a fetcher names its partitions once, and responses contain only those that changed
-//! (KIP-227: `FetchManager`, `FetchSession`, `FetchContext`).
+//! In an incremental fetch session, a fetcher names its partitions once, and responses contain only
+//! those that changed (KIP-227: `FetchManager`, `FetchSession`, `FetchContext`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse};
+use faultline_protocol::fetch::{
+    FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse,
+};
 use faultline_protocol::{BrokerId, ErrorCode, Few, Offset};
 use faultline_world::{Rng, Time};
 use indexmap::IndexMap;
@@ -87,22 +89,26 @@ impl FetchSessions {
         FetchSessions { rng, by_id: BTreeMap::new() }
     }
 
-    /// Expands an incremental request to all partitions of its session. Returns `None` if the fetch has no session.
+    /// Expands an incremental request to all partitions of its session. Returns `None` if the fetch
+    /// has no session.
     ///
-    /// Errors: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
+    /// Errors: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH,
+    /// FETCH_SESSION_TOPIC_ID_ERROR.
     pub fn begin(
         &mut self,
         now: Time,
         api_version: i16,
         request: &mut FetchRequest,
     ) -> Result<Option<InSession>, ErrorCode> {
-        let (id, epoch, has_ids) = (request.session_id, request.session_epoch, api_version >= HAS_IDS);
+        let (id, epoch, has_ids) =
+            (request.session_id, request.session_epoch, api_version >= HAS_IDS);
         if matches!(epoch, INITIAL_EPOCH | FINAL_EPOCH) {
             if id != 0 {
                 self.by_id.remove(&id);
             }
             let is_of_follower = request.replica != BrokerId::NONE;
-            let new = || InSession::New { has_ids, is_of_follower, requests: request.partitions.clone() };
+            let new =
+                || InSession::New { has_ids, is_of_follower, requests: request.partitions.clone() };
             return Ok((epoch == INITIAL_EPOCH).then(new));
         }
         let session = self.by_id.get_mut(&id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
@@ -148,11 +154,12 @@ impl FetchSessions {
                 if !self.has_room(now, is_of_follower, keys.len()) {
                     return;
                 }
-                let cached = response.partitions.iter().zip(requests).map(|(response, request)| Cached {
-                    request,
-                    high_watermark: response.high_watermark,
-                    log_start: response.log_start,
-                });
+                let cached =
+                    response.partitions.iter().zip(requests).map(|(response, request)| Cached {
+                        request,
+                        high_watermark: response.high_watermark,
+                        log_start: response.log_start,
+                    });
                 let session = FetchSession {
                     epoch: next_epoch(INITIAL_EPOCH),
                     has_ids,
@@ -166,7 +173,9 @@ impl FetchSessions {
             }
             InSession::Known { id, epoch } => {
                 response.session_id = id;
-                let Some(session) = self.by_id.get_mut(&id).filter(|session| session.epoch == epoch) else {
+                let Some(session) =
+                    self.by_id.get_mut(&id).filter(|session| session.epoch == epoch)
+                else {
                     response.error = Some(ErrorCode::InvalidFetchSessionEpoch);
                     response.topics.clear();
                     response.partitions.clear();
@@ -184,7 +193,8 @@ impl FetchSessions {
         }
     }
 
-    /// Forgets a session. The response then has no session id, so the fetcher continues with full requests.
+    /// Forgets a session. The response then has no session id, so the fetcher continues with full
+    /// requests.
     pub fn close(&mut self, session: &InSession) {
         if let InSession::Known { id, .. } = session {
             self.by_id.remove(id);
@@ -200,19 +210,27 @@ impl FetchSessions {
         }
     }
 
-    /// Whether a session of `size` partitions fits, after an eviction if needed (`FetchSessionCacheShard.tryEvict`).
+    /// Whether a session of `size` partitions fits, after an eviction if needed
+    /// (`FetchSessionCacheShard.tryEvict`).
     fn has_room(&mut self, now: Time, is_of_follower: bool, size: usize) -> bool {
         if self.by_id.len() < SESSIONS_MAX {
             return true;
         }
         let stale = self.by_id.iter().min_by_key(|(_, session)| session.used_at);
-        let stale = stale.filter(|(_, session)| now.since(session.used_at) > EVICTED_AFTER).map(|(id, _)| *id);
+        let stale = stale
+            .filter(|(_, session)| now.since(session.used_at) > EVICTED_AFTER)
+            .map(|(id, _)| *id);
         let rank = |session: &FetchSession| (session.is_of_follower, session.partitions.len());
         let lesser = || {
             let may_go = |session: &FetchSession| {
-                now.since(session.created_at) > EVICTED_AFTER || is_of_follower && !session.is_of_follower
+                now.since(session.created_at) > EVICTED_AFTER
+                    || is_of_follower && !session.is_of_follower
             };
-            let least = self.by_id.iter().filter(|(_, session)| may_go(session)).min_by_key(|(_, s)| rank(s))?;
+            let least = self
+                .by_id
+                .iter()
+                .filter(|(_, session)| may_go(session))
+                .min_by_key(|(_, s)| rank(s))?;
             (rank(least.1) < (is_of_follower, size)).then_some(*least.0)
         };
         let Some(evicted) = stale.or_else(lesser) else { return false };
@@ -222,7 +240,8 @@ impl FetchSessions {
 }
 
 impl FetchSession {
-    /// Whether the response must include this partition. Also updates the cache (`maybeUpdateResponseData`).
+    /// Whether the response must include this partition. Also updates the cache
+    /// (`maybeUpdateResponseData`).
     fn must_respond(&mut self, key: &Named, response: &PartitionResponse) -> bool {
         let Some(cached) = self.partitions.get_mut(key) else { return false };
         let has_records = !response.records.is_empty();
@@ -230,8 +249,10 @@ impl FetchSession {
             || response.error.is_some()
             || response.preferred_read_replica.is_some()
             || response.diverging_epoch.is_some()
-            || (cached.high_watermark, cached.log_start) != (response.high_watermark, response.log_start);
-        cached.high_watermark = if response.error.is_some() { Offset(-1) } else { response.high_watermark };
+            || (cached.high_watermark, cached.log_start)
+                != (response.high_watermark, response.log_start);
+        cached.high_watermark =
+            if response.error.is_some() { Offset(-1) } else { response.high_watermark };
         cached.log_start = response.log_start;
         if has_records && let Some(cached) = self.partitions.shift_remove(key) {
             self.partitions.insert(key.clone(), cached);
@@ -305,7 +326,10 @@ mod tests {
         assert_eq!(second.partitions.len(), 2);
         let mut sent = response(&second, &[5, 7]);
         sessions.finish(Time::ZERO, in_session, &mut sent);
-        assert_eq!(sent.partitions.iter().map(|partition| partition.index).collect::<Vec<_>>(), [1]);
+        assert_eq!(
+            sent.partitions.iter().map(|partition| partition.index).collect::<Vec<_>>(),
+            [1]
+        );
         assert_eq!((sent.topics.len(), sent.topics[0].partitions), (1, 1));
 
         let refused = |sessions: &mut FetchSessions, session, version| {
@@ -313,7 +337,10 @@ mod tests {
         };
         assert_eq!(refused(&mut sessions, (id, 1), 12), Some(ErrorCode::InvalidFetchSessionEpoch));
         assert_eq!(refused(&mut sessions, (id, 2), 13), Some(ErrorCode::FetchSessionTopicIdError));
-        assert_eq!(refused(&mut sessions, (id + 1, 2), 12), Some(ErrorCode::FetchSessionIdNotFound));
+        assert_eq!(
+            refused(&mut sessions, (id + 1, 2), 12),
+            Some(ErrorCode::FetchSessionIdNotFound)
+        );
 
         let mut last = request((id, 2), &[]);
         last.forgotten = vec![(name(), Uuid::nil(), 0), (name(), Uuid::nil(), 1)];

@@ -1,5 +1,6 @@
-//! Throttles replication, so that a reassignment leaves bandwidth for clients (KIP-73, `ReplicationQuotaManager`). A
-//! topic lists its throttled replicas. A broker has one rate as their leader and one as their follower.
+//! Throttles replication, so that a reassignment leaves bandwidth for clients (KIP-73,
+//! `ReplicationQuotaManager`). A topic lists its throttled replicas. A broker has one rate as their
+//! leader and one as their follower.
 
 use faultline_config::ThrottledReplicas;
 use faultline_protocol::BrokerId;
@@ -18,8 +19,16 @@ pub(super) struct Throttled {
 }
 
 impl Throttled {
-    pub fn of(leaders: &ThrottledReplicas, followers: &ThrottledReplicas, partition: i32, own: BrokerId) -> Throttled {
-        Throttled { as_leader: leaders.contains(partition, own.0), as_follower: followers.contains(partition, own.0) }
+    pub fn of(
+        leaders: &ThrottledReplicas,
+        followers: &ThrottledReplicas,
+        partition: i32,
+        own: BrokerId,
+    ) -> Throttled {
+        Throttled {
+            as_leader: leaders.contains(partition, own.0),
+            as_follower: followers.contains(partition, own.0),
+        }
     }
 }
 
@@ -31,35 +40,48 @@ pub(super) struct ReplicationRates {
 }
 
 impl Hosted {
-    /// Whether the throttle applies to this reader. It never applies to a follower in the ISR, which would otherwise
-    /// soon drop out (`ReplicaManager.shouldLeaderThrottle`).
+    /// Whether the throttle applies to this reader. It never applies to a follower in the ISR,
+    /// which would otherwise soon drop out (`ReplicaManager.shouldLeaderThrottle`).
     pub(super) fn is_held_back(&self, reader: Reader) -> bool {
         let Reader::Follower { id, .. } = reader else { return false };
-        self.throttled.as_leader && !self.partition.isr_state().is_some_and(|isr| isr.isr().contains(&id))
+        self.throttled.as_leader
+            && !self.partition.isr_state().is_some_and(|isr| isr.isr().contains(&id))
     }
 }
 
 impl ReplicaManager {
     /// Whether throttled replicas were sent more than `leader.replication.throttled.rate`.
     pub(super) fn sends_too_much(&self, cx: &Context) -> bool {
-        self.replication_rates.sent.exceeds(cx.now, cx.options.config.leader_replication_throttled_rate)
+        self.replication_rates
+            .sent
+            .exceeds(cx.now, cx.options.config.leader_replication_throttled_rate)
     }
 
     /// Whether throttled replicas have fetched more than `follower.replication.throttled.rate`.
     pub(super) fn fetches_too_much(&self, cx: &Context) -> bool {
-        self.replication_rates.fetched.exceeds(cx.now, cx.options.config.follower_replication_throttled_rate)
+        self.replication_rates
+            .fetched
+            .exceeds(cx.now, cx.options.config.follower_replication_throttled_rate)
     }
 
-    /// Counts the bytes for throttled replicas, including those in the ISR (`KafkaApis.sizeOfThrottledPartitions`).
-    /// Empty partitions do not count, as in Kafka's fetch sessions. Otherwise idle followers could use up the rate.
-    pub(super) fn count_replicated(&mut self, cx: &Context, api_version: i16, response: &FetchResponse) {
+    /// Counts the bytes for throttled replicas, including those in the ISR
+    /// (`KafkaApis.sizeOfThrottledPartitions`). Empty partitions do not count, as in Kafka's fetch
+    /// sessions. Otherwise idle followers could use up the rate.
+    pub(super) fn count_replicated(
+        &mut self,
+        cx: &Context,
+        api_version: i16,
+        response: &FetchResponse,
+    ) {
         let mut partitions = response.partitions.iter();
         let mut throttled = FetchResponse::default();
         for topic in &response.topics {
             let before = throttled.partitions.len();
             for partition in partitions.by_ref().take(topic.partitions) {
                 let hosted = self.partitions.get(&(topic.id, partition.index));
-                if !partition.records.is_empty() && hosted.is_some_and(|hosted| hosted.throttled.as_leader) {
+                if !partition.records.is_empty()
+                    && hosted.is_some_and(|hosted| hosted.throttled.as_leader)
+                {
                     throttled.partitions.push(partition.clone());
                 }
             }

@@ -1,5 +1,6 @@
-//! Serves WriteTxnMarkers, which ends a producer's transaction in partitions that this broker leads. The response waits
-//! until the markers are committed (`KafkaApis.handleWriteTxnMarkersRequest`).
+//! Serves WriteTxnMarkers, which ends a producer's transaction in partitions that this broker
+//! leads. The response waits until the markers are committed
+//! (`KafkaApis.handleWriteTxnMarkersRequest`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -62,7 +63,11 @@ impl DelayedMarkers {
             let MarkerState::Waits(key, required) = written.state else { continue };
             let acknowledgement = match partitions.get(&key) {
                 Some(hosted) => hosted.partition.acknowledgement(required),
-                None => Acknowledgement::Failed(not_here(offline, key, ErrorCode::UnknownTopicOrPartition)),
+                None => Acknowledgement::Failed(not_here(
+                    offline,
+                    key,
+                    ErrorCode::UnknownTopicOrPartition,
+                )),
             };
             match acknowledgement {
                 Acknowledgement::Waiting => {}
@@ -83,9 +88,12 @@ impl DelayedMarkers {
             let partition = WritableTxnMarkerPartitionResult::default()
                 .with_partition_index(index)
                 .with_error_code(error.map_or(0, |error| error.code()));
-            let is_next = response.markers.last().is_none_or(|marker| marker.producer_id.0 != producer_id);
+            let is_next =
+                response.markers.last().is_none_or(|marker| marker.producer_id.0 != producer_id);
             if is_next {
-                response.markers.push(WritableTxnMarkerResult::default().with_producer_id(producer_id.into()));
+                response
+                    .markers
+                    .push(WritableTxnMarkerResult::default().with_producer_id(producer_id.into()));
             }
             let topics = &mut response.markers.last_mut().expect("there is one now").topics;
             if topics.last().is_none_or(|last| last.name != topic) {
@@ -94,7 +102,11 @@ impl DelayedMarkers {
             topics.last_mut().expect("there is one now").partitions.push(partition);
         }
         // Version 2 has the same response as version 1.
-        connections.respond::<WriteTxnMarkersRequest>(ReplyTo { api_version: 1, ..self.to }, &response, net);
+        connections.respond::<WriteTxnMarkersRequest>(
+            ReplyTo { api_version: 1, ..self.to },
+            &response,
+            net,
+        );
     }
 }
 
@@ -112,11 +124,17 @@ impl ReplicaManager {
             for (topic, partitions) in &marker.topics {
                 for &index in partitions {
                     let id = cx.env.image.topic_ids.get(topic.as_str()).copied();
-                    let state = match self.write_marker(cx, groups, marker, id.map(|id| (id, index))) {
-                        Ok((key, end)) => MarkerState::Waits(key, end),
-                        Err(error) => MarkerState::Done(Some(error)),
-                    };
-                    written.push(Written { producer_id: marker.producer_id, topic: topic.clone(), index, state });
+                    let state =
+                        match self.write_marker(cx, groups, marker, id.map(|id| (id, index))) {
+                            Ok((key, end)) => MarkerState::Waits(key, end),
+                            Err(error) => MarkerState::Done(Some(error)),
+                        };
+                    written.push(Written {
+                        producer_id: marker.producer_id,
+                        topic: topic.clone(),
+                        index,
+                        state,
+                    });
                 }
             }
         }
@@ -130,8 +148,8 @@ impl ReplicaManager {
         self.delay(Delayed::Markers(Box::new(delayed)), cx.now + TIMEOUT);
     }
 
-    /// Appends a marker and returns the new log end. In `__consumer_offsets` the group coordinator appends it, because
-    /// the marker also decides the transaction's offsets.
+    /// Appends a marker and returns the new log end. In `__consumer_offsets` the group coordinator
+    /// appends it, because the marker also decides the transaction's offsets.
     fn write_marker(
         &mut self,
         cx: &Context,
@@ -139,13 +157,24 @@ impl ReplicaManager {
         marker: &Marker,
         key: Option<Key>,
     ) -> Result<(Key, Offset), ErrorCode> {
-        let key = key.filter(|key| self.partitions.contains_key(key)).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let end = EndMarker { is_commit: marker.is_commit, coordinator_epoch: marker.coordinator_epoch.0 };
+        let key = key
+            .filter(|key| self.partitions.contains_key(key))
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let end = EndMarker {
+            is_commit: marker.is_commit,
+            coordinator_epoch: marker.coordinator_epoch.0,
+        };
         let producer = (marker.producer_id, marker.producer_epoch);
         let transaction_version = i16::from(marker.transaction_version);
         let end = if groups.topic() == Some(key.0) {
             let end = groups.coordinate(cx, self, |coordinator, clock, logs| {
-                coordinator.end_transaction(clock, key.1, producer, (end, transaction_version), logs)
+                coordinator.end_transaction(
+                    clock,
+                    key.1,
+                    producer,
+                    (end, transaction_version),
+                    logs,
+                )
             });
             end.map_err(|error| match error {
                 ErrorCode::CoordinatorNotAvailable
@@ -158,13 +187,17 @@ impl ReplicaManager {
             let batch = end.batch(producer.0, producer.1, wall_ms);
             let appender = Appender { transaction_version, ..Appender::COORDINATOR };
             let partition = &mut self.partitions[&key].partition;
-            let append = partition.append_as_leader(cx.now, &cx.env, &batch, appender, ACKS_ALL, wall_ms);
+            let append =
+                partition.append_as_leader(cx.now, &cx.env, &batch, appender, ACKS_ALL, wall_ms);
             let append = append.map_err(|error| self.error_code(cx, key, error))?;
             self.touched.push((key, Touched::by(&append)));
             append.appended.last_offset + 1
         };
-        let ended =
-            LogEvent::TransactionEnded { offset: end + -1, producer_id: producer.0, is_commit: marker.is_commit };
+        let ended = LogEvent::TransactionEnded {
+            offset: end + -1,
+            producer_id: producer.0,
+            is_commit: marker.is_commit,
+        };
         self.partitions[&key].partition.observe_log(cx.now, &cx.env, ended);
         Ok((key, end))
     }

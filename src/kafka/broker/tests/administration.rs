@@ -7,8 +7,9 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, DescribeConfigsRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest, describe_quorum_request,
+    AlterClientQuotasRequest, DescribeConfigsRequest, DescribeQuorumRequest,
+    DescribeTopicPartitionsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+    describe_quorum_request,
 };
 
 use super::*;
@@ -18,11 +19,15 @@ fn topics_are_described_a_page_at_a_time() {
     with_cluster(31, quick(), |mut client| async move {
         client.create_topic_of(3, &[]).await;
         let topic = TopicRequest::default().with_name(topic_name());
-        let first = DescribeTopicPartitionsRequest::default().with_topics(vec![topic]).with_response_partition_limit(2);
+        let first = DescribeTopicPartitionsRequest::default()
+            .with_topics(vec![topic])
+            .with_response_partition_limit(2);
         let page = client.call(1, 0, &first).await.unwrap();
         let next = page.next_cursor.expect("a partition is left");
         assert_eq!((page.topics[0].partitions.len(), next.partition_index), (2, 2));
-        let cursor = Cursor::default().with_topic_name(next.topic_name).with_partition_index(next.partition_index);
+        let cursor = Cursor::default()
+            .with_topic_name(next.topic_name)
+            .with_partition_index(next.partition_index);
         let page = client.call(1, 0, &first.with_cursor(Some(cursor))).await.unwrap();
         assert_eq!((page.topics[0].partitions[0].partition_index, page.next_cursor), (2, None));
     });
@@ -36,14 +41,17 @@ fn a_topic_has_all_of_kafkas_configurations() {
             .with_resource_type(TOPIC_RESOURCE)
             .with_resource_name(StrBytes::from_static_str(TOPIC))
             .with_configuration_keys(None);
-        let request = DescribeConfigsRequest::default().with_resources(vec![resource]).with_include_documentation(true);
+        let request = DescribeConfigsRequest::default()
+            .with_resources(vec![resource])
+            .with_include_documentation(true);
         let described = client.call(1, 4, &request).await.unwrap();
         let configs = &described.results[0].configs;
         assert_eq!(configs.len(), 37);
-        let retention = configs.iter().find(|config| config.name.as_str() == "retention.ms").unwrap();
+        let retention =
+            configs.iter().find(|config| config.name.as_str() == "retention.ms").unwrap();
         assert_eq!((retention.value.as_deref(), retention.config_source), (Some("7200000"), 1));
-        let documentation =
-            "Apache Kafka's documentation explains retention.ms: https://kafka.apache.org/documentation/";
+        let documentation = "Apache Kafka's documentation explains retention.ms: \
+             https://kafka.apache.org/documentation/";
         assert_eq!(retention.documentation.as_deref(), Some(documentation));
     });
 }
@@ -61,7 +69,12 @@ fn the_quorum_knows_who_follows_it() {
         assert_eq!((partition.leader_id.0, described.nodes.len()), (3000, 1));
         assert!(partition.high_watermark > 0);
         assert_eq!(partition.observers.len(), BROKERS as usize);
-        assert!(partition.observers.iter().all(|observer| observer.log_end_offset == partition.high_watermark));
+        assert!(
+            partition
+                .observers
+                .iter()
+                .all(|observer| observer.log_end_offset == partition.high_watermark)
+        );
     });
 }
 
@@ -111,9 +124,11 @@ fn brokers_follow_the_features_of_their_coordinators() {
                 .with_client_software_name(software.clone())
                 .with_client_software_version(software);
             let features = client.call(2, 4, &request).await.unwrap().finalized_features;
-            let level = features.iter().find(|feature| feature.name.as_str() == TRANSACTION_VERSION);
+            let level =
+                features.iter().find(|feature| feature.name.as_str() == TRANSACTION_VERSION);
             assert_eq!(level.map_or(0, |feature| feature.max_version_level), transaction);
-            let heartbeat = client.call(2, 0, &ConsumerGroupHeartbeatRequest::default()).await.unwrap();
+            let heartbeat =
+                client.call(2, 0, &ConsumerGroupHeartbeatRequest::default()).await.unwrap();
             assert_eq!(heartbeat.error_code == UNSUPPORTED, group == 0);
         }
     });
@@ -136,11 +151,21 @@ fn a_broker_that_is_gone_can_be_forgotten() {
 fn a_producer_over_its_quota_has_to_wait() {
     with_cluster(36, quick(), |mut client| async move {
         let leader = client.create_topic(&[]).await;
-        let bytes = wire::encode_request(&produce_request(1, 0), 9, 1, &StrBytes::from_static_str("client")).len();
+        let bytes = wire::encode_request(
+            &produce_request(1, 0),
+            9,
+            1,
+            &StrBytes::from_static_str("client"),
+        )
+        .len();
         // Measured over ten seconds it is a fifth too much, or a little more.
         let quota = (bytes / 12) as f64;
-        let entity = EntityData::default().with_entity_type(StrBytes::from_static_str("user")).with_entity_name(None);
-        let op = OpData::default().with_key(StrBytes::from_static_str("producer_byte_rate")).with_value(quota);
+        let entity = EntityData::default()
+            .with_entity_type(StrBytes::from_static_str("user"))
+            .with_entity_name(None);
+        let op = OpData::default()
+            .with_key(StrBytes::from_static_str("producer_byte_rate"))
+            .with_value(quota);
         let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![op]);
         let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
         assert_eq!(client.call(1, 1, &request).await.unwrap().entries[0].error_code, 0);
@@ -149,19 +174,25 @@ fn a_producer_over_its_quota_has_to_wait() {
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
         let pause = Duration::from_millis(response.throttle_time_ms as u64);
         assert!(pause > Duration::ZERO);
-        // The broker does not hear the client until then. The two responses may have been under way for different
-        // times.
+        // The broker does not hear the client until then. The two responses may have been under way
+        // for different times.
         let before = client.world.now();
         client.call(leader, 9, &MetadataRequest::default()).await.unwrap();
-        assert!(client.world.now().since(before) >= pause - Duration::from_millis(100), "{pause:?}");
+        assert!(
+            client.world.now().since(before) >= pause - Duration::from_millis(100),
+            "{pause:?}"
+        );
     });
 }
 
 #[test]
 fn members_get_the_heartbeat_interval_of_their_own_group() {
-    use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+    use kafka_protocol::messages::incremental_alter_configs_request::{
+        AlterConfigsResource, AlterableConfig,
+    };
     use kafka_protocol::messages::{
-        ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest,
+        ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, GroupId,
+        IncrementalAlterConfigsRequest,
     };
 
     let text = StrBytes::from_static_str;
@@ -171,10 +202,11 @@ fn members_get_the_heartbeat_interval_of_their_own_group() {
             let config = AlterableConfig::default()
                 .with_name(text("consumer.heartbeat.interval.ms"))
                 .with_value(Some(text(value)));
-            let group =
-                AlterConfigsResource::default().with_resource_type(GROUP_RESOURCE).with_resource_name(text("slow"));
-            let request =
-                IncrementalAlterConfigsRequest::default().with_resources(vec![group.with_configs(vec![config])]);
+            let group = AlterConfigsResource::default()
+                .with_resource_type(GROUP_RESOURCE)
+                .with_resource_name(text("slow"));
+            let request = IncrementalAlterConfigsRequest::default()
+                .with_resources(vec![group.with_configs(vec![config])]);
             assert_eq!(client.call(1, 1, &request).await.unwrap().responses[0].error_code, code);
         }
         for (group, interval_ms) in [("slow", 7_000), ("other", 5_000)] {
@@ -187,7 +219,10 @@ fn members_get_the_heartbeat_interval_of_their_own_group() {
                 .with_rebalance_timeout_ms(1_000)
                 .with_subscribed_topic_names(Some(vec![topic_name()]))
                 .with_topic_partitions(Some(Vec::new()));
-            assert_eq!(client.call(coordinator, 0, &join).await.unwrap().heartbeat_interval_ms, interval_ms);
+            assert_eq!(
+                client.call(coordinator, 0, &join).await.unwrap().heartbeat_interval_ms,
+                interval_ms
+            );
         }
     });
 }

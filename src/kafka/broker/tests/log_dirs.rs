@@ -2,7 +2,9 @@
 
 use faultline_protocol::observe::BrokerEvent;
 use faultline_world::sim::{DiskFault, DiskScope, FaultId};
-use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic,
+};
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 
 use super::*;
@@ -12,8 +14,8 @@ const BROKER: i32 = 1;
 const STORAGE_ERROR: i16 = ErrorCode::KafkaStorageError.code();
 
 impl Client {
-    /// A topic with six partitions, half of them in either directory of each broker. Of those that broker 1 leads: its
-    /// id, one in `data-1`, one in `data-2`.
+    /// A topic with six partitions, half of them in either directory of each broker. Of those that
+    /// broker 1 leads: its id, one in `data-1`, one in `data-2`.
     async fn create_in_both_dirs(&mut self) -> (Uuid, i32, i32) {
         self.create_topic_of(6, &[]).await;
         let (mut topic_id, mut led) = (Uuid::nil(), Vec::new());
@@ -47,13 +49,20 @@ impl Client {
         request.topics[0].partitions[0].partition = partition;
         let response = self.call(BROKER, 16, &request).await.unwrap();
         let partition = &response.responses[0].partitions[0];
-        (partition.error_code, partition.records.as_ref().is_some_and(|records| !records.is_empty()))
+        (
+            partition.error_code,
+            partition.records.as_ref().is_some_and(|records| !records.is_empty()),
+        )
     }
 
     /// Asks broker 1 to move a partition to another directory; the error code.
     async fn move_to(&mut self, partition: i32, dir: &'static str) -> i16 {
-        let topic = AlterReplicaLogDirTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
-        let dir = AlterReplicaLogDir::default().with_path(StrBytes::from_static_str(dir)).with_topics(vec![topic]);
+        let topic = AlterReplicaLogDirTopic::default()
+            .with_name(topic_name())
+            .with_partitions(vec![partition]);
+        let dir = AlterReplicaLogDir::default()
+            .with_path(StrBytes::from_static_str(dir))
+            .with_topics(vec![topic]);
         let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]);
         let response = self.call(BROKER, 2, &request).await.unwrap();
         response.results[0].partitions[0].error_code
@@ -61,12 +70,17 @@ impl Client {
 
     /// In which directories broker 1 has a partition, and whether that is a future replica.
     async fn dirs_of(&mut self, partition: i32) -> Vec<(String, bool)> {
-        let response = self.call(BROKER, 4, &DescribeLogDirsRequest::default().with_topics(None)).await.unwrap();
+        let response = self
+            .call(BROKER, 4, &DescribeLogDirsRequest::default().with_topics(None))
+            .await
+            .unwrap();
         let mut dirs = Vec::new();
         for result in &response.results {
             let here = result.topics.iter().flat_map(|topic| &topic.partitions);
             let here = here.filter(|described| described.partition_index == partition);
-            dirs.extend(here.map(|described| (result.log_dir.to_string(), described.is_future_key)));
+            dirs.extend(
+                here.map(|described| (result.log_dir.to_string(), described.is_future_key)),
+            );
         }
         dirs
     }
@@ -79,7 +93,9 @@ impl Client {
     fn failed_dirs(&self) -> Vec<String> {
         let observed = self.observed.lock().unwrap();
         let failed = |what: &Observation| {
-            let Observation::Broker(BrokerEvent::LogDirFailed { log_dir }) = what else { return None };
+            let Observation::Broker(BrokerEvent::LogDirFailed { log_dir }) = what else {
+                return None;
+            };
             Some(log_dir.clone())
         };
         observed.iter().filter_map(|(_, _, what)| failed(what)).collect()
@@ -87,8 +103,9 @@ impl Client {
 
     /// Whether broker 1 is gone: it takes no connection, and its partitions have other leaders.
     async fn is_stopped(&mut self, partition: i32) -> bool {
-        let has_moved =
-            |p: &MetadataResponsePartition| p.partition_index == partition && ![-1, BROKER].contains(&p.leader_id.0);
+        let has_moved = |p: &MetadataResponsePartition| {
+            p.partition_index == partition && ![-1, BROKER].contains(&p.leader_id.0)
+        };
         self.partition_when(has_moved).await;
         self.connections.remove(&BROKER);
         self.connect(BROKER).await.is_none()
@@ -124,11 +141,17 @@ fn partitions_of_a_failed_directory_response_storage_error_and_those_of_the_othe
             assert_eq!(client.failed_dirs(), ["data-2"]);
             // The controller heard of it and elected another.
             let is_led_by_another = |p: &MetadataResponsePartition| {
-                p.partition_index == broken && ![-1, BROKER].contains(&p.leader_id.0) && p.isr_nodes.len() == 2
+                p.partition_index == broken
+                    && ![-1, BROKER].contains(&p.leader_id.0)
+                    && p.isr_nodes.len() == 2
             };
             client.partition_when(is_led_by_another).await;
             assert_eq!(client.produce_in(whole, 3).await, Some(0), "the broker leads what it has");
-            assert_eq!(client.produce_in(broken, 4).await, Some(STORAGE_ERROR), "nothing but a restart mends it");
+            assert_eq!(
+                client.produce_in(broken, 4).await,
+                Some(STORAGE_ERROR),
+                "nothing but a restart mends it"
+            );
             client.order(Order::Terminate(BROKER));
             client.sleep(Duration::from_secs(2)).await;
             client.order(Order::Start(BROKER));
@@ -175,7 +198,8 @@ fn a_directory_that_cannot_be_read_at_the_start_is_told_to_have_failed() {
     });
 }
 
-/// Leaders and followers move alike. A rate holds the copy up, so that records come and go meanwhile.
+/// Leaders and followers move alike. A rate holds the copy up, so that records come and go
+/// meanwhile.
 #[test]
 fn a_replica_moves_to_another_directory_while_it_is_written_to() {
     let config = BrokerConfig { replica_alter_log_dirs_io_max_bytes_per_second: 1_000, ..quick() };
@@ -189,7 +213,10 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
         assert_eq!(client.dirs_of(moved).await, [("data-1".to_owned(), false)], "it is there");
         assert_eq!(client.move_to(moved, "data-2").await, 0);
         client.sleep(Duration::from_millis(100)).await;
-        assert_eq!(client.dirs_of(moved).await, [("data-1".to_owned(), false), ("data-2".to_owned(), true)]);
+        assert_eq!(
+            client.dirs_of(moved).await,
+            [("data-1".to_owned(), false), ("data-2".to_owned(), true)]
+        );
         for number in 100..200 {
             assert_eq!(client.produce_in(moved, number).await, Some(0));
         }
@@ -199,11 +226,14 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
         }
         assert_eq!(client.dirs_of(moved).await, [("data-2".to_owned(), false)]);
         assert_eq!(client.fetch_in(topic_id, moved).await, (0, true));
-        // The controller knows it: a directory that fails takes what is there with it, and nothing else.
+        // The controller knows it: a directory that fails takes what is there with it, and nothing
+        // else.
         client.break_dir("data-2", DiskFault::WriteFail);
         assert_eq!(client.produce_in(other, 1).await, Some(STORAGE_ERROR));
         let has_moved = |p: &MetadataResponsePartition| {
-            p.partition_index == moved && ![-1, BROKER].contains(&p.leader_id.0) && p.isr_nodes.len() == 2
+            p.partition_index == moved
+                && ![-1, BROKER].contains(&p.leader_id.0)
+                && p.isr_nodes.len() == 2
         };
         client.partition_when(has_moved).await;
     });

@@ -1,4 +1,5 @@
-//! Transactions in a cluster: coordinators and leaders that die between the decision and its markers.
+//! Transactions in a cluster: coordinators and leaders that die between the decision and its
+//! markers.
 
 use faultline_testkit::log::transactional;
 use kafka_protocol::messages::end_txn_response::EndTxnResponse;
@@ -19,7 +20,8 @@ fn config() -> BrokerConfig {
 
 impl Client {
     async fn transaction_coordinator(&mut self) -> i32 {
-        let request = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![id().0]);
+        let request =
+            FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![id().0]);
         for _ in 0..400 {
             for broker in 1..=BROKERS {
                 let Some(response) = self.call(broker, 4, &request).await else { continue };
@@ -36,8 +38,9 @@ impl Client {
 
     /// A producer id and epoch.
     async fn begin_producer(&mut self, timeout_ms: i32) -> (i64, i16) {
-        let request =
-            InitProducerIdRequest::default().with_transactional_id(Some(id())).with_transaction_timeout_ms(timeout_ms);
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(Some(id()))
+            .with_transaction_timeout_ms(timeout_ms);
         for _ in 0..400 {
             let coordinator = self.transaction_coordinator().await;
             match self.call(coordinator, 4, &request).await {
@@ -68,10 +71,15 @@ impl Client {
             .with_committed(commits);
         for _ in 0..400 {
             let coordinator = self.transaction_coordinator().await;
-            let retriable =
-                [ErrorCode::NotCoordinator, ErrorCode::CoordinatorLoadInProgress, ErrorCode::ConcurrentTransactions];
+            let retriable = [
+                ErrorCode::NotCoordinator,
+                ErrorCode::CoordinatorLoadInProgress,
+                ErrorCode::ConcurrentTransactions,
+            ];
             match self.call(coordinator, 5, &request).await {
-                Some(response) if !retriable.iter().any(|error| error.code() == response.error_code) => {
+                Some(response)
+                    if !retriable.iter().any(|error| error.code() == response.error_code) =>
+                {
                     return response;
                 }
                 Some(_) | None => self.sleep(Duration::from_millis(50)).await,
@@ -80,22 +88,26 @@ impl Client {
         panic!("the transaction does not end");
     }
 
-    /// Reads from the start with read_committed. Returns the last stable offset, the numbers and the count of
-    /// aborted transactions. A leader that has just died yields nothing.
+    /// Reads from the start with read_committed. Returns the last stable offset, the numbers and
+    /// the count of aborted transactions. A leader that has just died yields nothing.
     async fn read_committed(&mut self) -> (i64, Vec<i64>, usize) {
-        let (topic_id, partition) = self.partition_when(|p| p.error_code == 0 && p.leader_id.0 >= 0).await;
+        let (topic_id, partition) =
+            self.partition_when(|p| p.error_code == 0 && p.leader_id.0 >= 0).await;
         let request = fetch_request(topic_id, 0).with_isolation_level(1);
-        let Some(response) = self.call(partition.leader_id.0, 16, &request).await else { return (-1, Vec::new(), 0) };
+        let Some(response) = self.call(partition.leader_id.0, 16, &request).await else {
+            return (-1, Vec::new(), 0);
+        };
         let data = &response.responses[0].partitions[0];
         let mut records = data.records.clone().unwrap_or_default();
         let sets = RecordBatchDecoder::decode_all(&mut records).unwrap();
-        let data_records = sets.iter().flat_map(|set| &set.records).filter(|record| !record.control);
+        let data_records =
+            sets.iter().flat_map(|set| &set.records).filter(|record| !record.control);
         let numbers = data_records.map(|record| record.timestamp).collect();
         (data.last_stable_offset, numbers, data.aborted_transactions.as_ref().map_or(0, Vec::len))
     }
 
-    /// Waits until it sees this. A coordinator that has just been elected may write a marker a second time, so offsets
-    /// say nothing.
+    /// Waits until it sees this. A coordinator that has just been elected may write a marker a
+    /// second time, so offsets say nothing.
     async fn reads_committed(&mut self, numbers: &[i64], aborted: usize) {
         let mut seen = (0, Vec::new(), 0);
         for _ in 0..400 {
@@ -112,7 +124,8 @@ impl Client {
 #[test]
 fn a_transaction_is_committed_although_its_coordinator_and_its_leader_die() {
     with_cluster(21, config(), |mut client| async move {
-        // Our timestamps are small numbers, and those of markers are the time: the log would roll between them.
+        // Our timestamps are small numbers, and those of markers are the time: the log would roll
+        // between them.
         client.create_topic(&[("min.insync.replicas", "2"), ("segment.ms", "9000000000000")]).await;
         let producer = client.begin_producer(60_000).await;
         assert_eq!(client.write(producer, 0, 1).await, 0);

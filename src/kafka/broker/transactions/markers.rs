@@ -1,4 +1,5 @@
-//! Sends markers to the leaders of partitions, and retries until they are written (`TransactionMarkerChannelManager`).
+//! Sends markers to the leaders of partitions, and retries until they are written
+//! (`TransactionMarkerChannelManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,11 +57,25 @@ impl MarkerSender {
 
     /// Queues the markers of a transaction, to be sent at once.
     pub fn add(&mut self, markers: Markers) {
-        let Markers { coordinator, transactional_id, producer, is_commit, transaction_version, partitions } = markers;
+        let Markers {
+            coordinator,
+            transactional_id,
+            producer,
+            is_commit,
+            transaction_version,
+            partitions,
+        } = markers;
         self.retry_at = None;
         self.waiting.extend(partitions.into_iter().map(|partition| {
             let transactional_id = transactional_id.clone();
-            Pending { coordinator, transactional_id, producer, is_commit, transaction_version, partition }
+            Pending {
+                coordinator,
+                transactional_id,
+                producer,
+                is_commit,
+                transaction_version,
+                partition,
+            }
         }));
     }
 }
@@ -82,8 +97,14 @@ impl Transactions {
                 continue;
             }
             let (image, (topic, index)) = (&host.cx.env.image, &pending.partition);
-            match image.topic(topic).and_then(|topic| topic.partitions.get(index)).map(|state| state.leader) {
-                Some(leader) if image.is_active(leader) => by_leader.entry(leader).or_default().push(pending),
+            match image
+                .topic(topic)
+                .and_then(|topic| topic.partitions.get(index))
+                .map(|state| state.leader)
+            {
+                Some(leader) if image.is_active(leader) => {
+                    by_leader.entry(leader).or_default().push(pending)
+                }
                 Some(_) => leaderless.push(pending),
                 None => gone.push(pending),
             }
@@ -92,7 +113,15 @@ impl Transactions {
         for (leader, markers) in by_leader {
             let MarkerSender { rpc, request_timeout, .. } = &mut self.markers;
             let peer = rpc.peer(&host.cx.env.image.brokers[&leader].endpoint);
-            rpc.send(host.cx.now, peer, VERSION, &request_of(&markers), *request_timeout, markers, host.net);
+            rpc.send(
+                host.cx.now,
+                peer,
+                VERSION,
+                &request_of(&markers),
+                *request_timeout,
+                markers,
+                host.net,
+            );
         }
         self.on_marked(host, &gone);
     }
@@ -108,16 +137,25 @@ impl Transactions {
     fn on_marked(&mut self, host: &mut Host<'_>, marked: &[Pending]) {
         for of_transaction in marked.chunk_by(|a, b| a.transactional_id == b.transactional_id) {
             let first = &of_transaction[0];
-            let partitions: Vec<_> = of_transaction.iter().map(|pending| pending.partition.clone()).collect();
+            let partitions: Vec<_> =
+                of_transaction.iter().map(|pending| pending.partition.clone()).collect();
             self.coordinate(host, |coordinator, moment, logs| {
-                coordinator.on_marked(moment, first.coordinator, &first.transactional_id, &partitions, logs);
+                coordinator.on_marked(
+                    moment,
+                    first.coordinator,
+                    &first.transactional_id,
+                    &partitions,
+                    logs,
+                );
             });
         }
     }
 
     /// Handles the leaders' responses (`TransactionMarkerRequestCompletionHandler`).
     pub fn poll_markers(&mut self, host: &mut Host<'_>, wakeup: &mut Wakeup<'_>) {
-        for Completion { tag: sent, result, .. } in wakeup.poll(host.cx.now, &mut self.markers.rpc, host.net) {
+        for Completion { tag: sent, result, .. } in
+            wakeup.poll(host.cx.now, &mut self.markers.rpc, host.net)
+        {
             let Some(response) = result.ok().and_then(|reply| reply.decode_markers().ok()) else {
                 self.retry_markers_later(host, sent);
                 continue;
@@ -126,15 +164,22 @@ impl Transactions {
             let (mut marked, mut again) = (Vec::new(), Vec::new());
             for pending in sent {
                 match error_of(&response, &pending) {
-                    None | Some(ErrorCode::UnsupportedForMessageFormat | ErrorCode::UnsupportedVersion) => {
+                    None
+                    | Some(
+                        ErrorCode::UnsupportedForMessageFormat | ErrorCode::UnsupportedVersion,
+                    ) => {
                         marked.push(pending);
                     }
                     // A newer producer or coordinator ends the transaction instead.
-                    Some(error @ (ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced)) => {
+                    Some(
+                        error @ (ErrorCode::InvalidProducerEpoch
+                        | ErrorCode::TransactionCoordinatorFenced),
+                    ) => {
                         let id = pending.transactional_id.as_str();
                         tracing::info!(id, %error, "a transaction is not ended any more");
                     }
-                    Some(ErrorCode::NotLeaderOrFollower) if defects.has(Defect::RejectedMarkerForgotten) => {}
+                    Some(ErrorCode::NotLeaderOrFollower)
+                        if defects.has(Defect::RejectedMarkerForgotten) => {}
                     Some(_) => again.push(pending),
                 }
             }
@@ -146,7 +191,8 @@ impl Transactions {
 
 /// Builds a request with one marker for all partitions of each transaction.
 fn request_of(markers: &[Pending]) -> WriteMarkers {
-    let of_transaction = markers.chunk_by(|a, b| a.transactional_id == b.transactional_id && a.producer == b.producer);
+    let of_transaction = markers
+        .chunk_by(|a, b| a.transactional_id == b.transactional_id && a.producer == b.producer);
     let marker = |of_transaction: &[Pending]| {
         let by_topic = of_transaction.chunk_by(|a, b| a.partition.0 == b.partition.0);
         let topic = |of_topic: &[Pending]| {
@@ -169,9 +215,11 @@ fn request_of(markers: &[Pending]) -> WriteMarkers {
 /// The error for a marker. A marker that is missing from the response counts as not written.
 fn error_of(response: &WriteTxnMarkersResponse, pending: &Pending) -> Option<ErrorCode> {
     let (topic, index) = &pending.partition;
-    let of_producer = response.markers.iter().filter(|marker| marker.producer_id.0 == pending.producer.0);
+    let of_producer =
+        response.markers.iter().filter(|marker| marker.producer_id.0 == pending.producer.0);
     let topics = of_producer.flat_map(|marker| &marker.topics).filter(|of| of.name.0 == *topic);
-    let mut partitions = topics.flat_map(|topic| &topic.partitions).filter(|of| of.partition_index == *index);
+    let mut partitions =
+        topics.flat_map(|topic| &topic.partitions).filter(|of| of.partition_index == *index);
     match partitions.next() {
         Some(partition) => ErrorCode::try_from_code(partition.error_code),
         None => Some(ErrorCode::UnknownServerError),

@@ -1,6 +1,6 @@
-//! Connects the transaction [`coordinator`](faultline_coordinator) to the broker. `requests` passes it requests and
-//! sends its responses. `markers` sends its markers to the leaders of partitions. In `verification`, a leader asks the
-//! coordinator before it appends a transaction's first batch.
+//! Connects the transaction [`coordinator`](faultline_coordinator) to the broker. `requests` passes
+//! it requests and sends its responses. `markers` sends its markers to the leaders of partitions.
+//! In `verification`, a leader asks the coordinator before it appends a transaction's first batch.
 
 mod markers;
 mod requests;
@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 
 use faultline_config::features::TRANSACTION_VERSION;
 use faultline_coordinator::{
-    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionObservation, TransactionStep,
+    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionObservation,
+    TransactionStep,
 };
 use faultline_protocol::coordinators::TRANSACTION_TOPIC;
 use faultline_protocol::detail::Detail;
@@ -69,7 +70,12 @@ struct Adding {
 impl HasDeadline for Transactions {
     fn next_deadline(&self) -> Option<Time> {
         let loaded = self.coordinator.loading().filter_map(|wait| self.disk.over_at(wait)).min();
-        Time::earliest([self.coordinator.deadline(), loaded, self.markers.deadline(), self.verifications.deadline()])
+        Time::earliest([
+            self.coordinator.deadline(),
+            loaded,
+            self.markers.deadline(),
+            self.verifications.deadline(),
+        ])
     }
 }
 
@@ -103,7 +109,8 @@ impl Transactions {
         ticket
     }
 
-    /// Calls the coordinator with its logs, and observes its events. [`Transactions::send_output`] must follow.
+    /// Calls the coordinator with its logs, and observes its events. [`Transactions::send_output`]
+    /// must follow.
     fn coordinate<T>(
         &mut self,
         host: &mut Host<'_>,
@@ -118,14 +125,20 @@ impl Transactions {
                 wants_block.set(wants_block.get() || wants);
                 id.ok_or(ErrorCode::CoordinatorLoadInProgress)
             };
-            let moment = TransactionMoment { now: cx.now, wall_ms: logs.wall_ms, new_producer_id: &new_producer_id };
+            let moment = TransactionMoment {
+                now: cx.now,
+                wall_ms: logs.wall_ms,
+                new_producer_id: &new_producer_id,
+            };
             let done = act(&mut self.coordinator, moment, logs);
             if wants_block.get() {
                 forwarding.allocate_producer_ids(cx, host.net);
             }
             done
         });
-        for TransactionObservation { transactional_id, step } in self.coordinator.take_observations() {
+        for TransactionObservation { transactional_id, step } in
+            self.coordinator.take_observations()
+        {
             host.cx.observe(observation_of(&transactional_id, step));
         }
         done
@@ -175,7 +188,9 @@ impl Transactions {
         let topic = host.cx.env.image.topic_ids.get(TRANSACTION_TOPIC).copied();
         if topic != self.topic {
             for partition in self.coordinator.partitions().collect::<Vec<_>>() {
-                self.coordinate(host, |coordinator, moment, _| coordinator.on_resignation(moment, partition));
+                self.coordinate(host, |coordinator, moment, _| {
+                    coordinator.on_resignation(moment, partition)
+                });
             }
             self.topic = topic;
         }
@@ -197,25 +212,45 @@ impl Transactions {
 
 fn observation_of(id: &str, step: TransactionStep) -> Observation {
     let named = |partitions: Vec<TopicAndPartition>| {
-        partitions.iter().map(|(topic, partition)| TopicPartition::new(topic.as_str(), *partition)).collect()
+        partitions
+            .iter()
+            .map(|(topic, partition)| TopicPartition::new(topic.as_str(), *partition))
+            .collect()
     };
     let event = match step {
         TransactionStep::Fencing { producer: (producer_id, producer_epoch) } => {
-            return Observation::Detail(Detail::Fencing { transactional_id: id.into(), producer_id, producer_epoch });
+            return Observation::Detail(Detail::Fencing {
+                transactional_id: id.into(),
+                producer_id,
+                producer_epoch,
+            });
         }
-        TransactionStep::EpochBump => return Observation::Detail(Detail::EpochBump { transactional_id: id.into() }),
+        TransactionStep::EpochBump => {
+            return Observation::Detail(Detail::EpochBump { transactional_id: id.into() });
+        }
         TransactionStep::Rejected => {
-            return Observation::Detail(Detail::TransactionRejected { transactional_id: id.into() });
+            return Observation::Detail(Detail::TransactionRejected {
+                transactional_id: id.into(),
+            });
         }
         TransactionStep::Initialized { producer: (producer_id, producer_epoch) } => {
             TransactionEvent::Initialized { producer_id, producer_epoch }
         }
         TransactionStep::Added { producer: (producer_id, producer_epoch), partitions, begins } => {
-            TransactionEvent::Added { producer_id, producer_epoch, partitions: named(partitions), begins }
+            TransactionEvent::Added {
+                producer_id,
+                producer_epoch,
+                partitions: named(partitions),
+                begins,
+            }
         }
-        TransactionStep::AwaitsClock { partitions } => TransactionEvent::AwaitsClock { partitions: named(partitions) },
+        TransactionStep::AwaitsClock { partitions } => {
+            TransactionEvent::AwaitsClock { partitions: named(partitions) }
+        }
         TransactionStep::Decided { is_commit, by } => TransactionEvent::Decided { is_commit, by },
-        TransactionStep::Marked { partitions } => TransactionEvent::Marked { partitions: named(partitions) },
+        TransactionStep::Marked { partitions } => {
+            TransactionEvent::Marked { partitions: named(partitions) }
+        }
         TransactionStep::Completed => TransactionEvent::Completed,
     };
     Observation::Transaction(id.to_owned(), event)

@@ -1,4 +1,5 @@
-//! Decodes requests about transactions for the coordinator, and encodes its responses (`KafkaApis`).
+//! Decodes requests about transactions for the coordinator, and encodes its responses
+//! (`KafkaApis`).
 
 use std::collections::BTreeSet;
 
@@ -8,15 +9,20 @@ use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::{BUMPS_EPOCH, OFFSETS_TOPIC, partition_for};
 use faultline_protocol::wire::message_of;
 use faultline_server::ReplyTo;
-use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
-use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
+use kafka_protocol::messages::describe_producers_response::{
+    PartitionResponse, ProducerState, TopicResponse,
+};
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey,
-    DescribeProducersRequest, DescribeProducersResponse, DescribeTransactionsRequest, DescribeTransactionsResponse,
-    EndTxnRequest, EndTxnResponse, InitProducerIdRequest, InitProducerIdResponse, ListTransactionsRequest,
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse, ApiKey, DescribeProducersRequest, DescribeProducersResponse,
+    DescribeTransactionsRequest, DescribeTransactionsResponse, EndTxnRequest, EndTxnResponse,
+    InitProducerIdRequest, InitProducerIdResponse, ListTransactionsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -77,8 +83,10 @@ impl Transactions {
                 let partitions = self.transaction_partitions(host);
                 let coordinator = &mut self.coordinator;
                 let described = body.transactional_ids.iter();
-                let described = described.map(|id| coordinator.describe(partition_for(id, partitions), &id.0));
-                let response = DescribeTransactionsResponse::default().with_transaction_states(described.collect());
+                let described =
+                    described.map(|id| coordinator.describe(partition_for(id, partitions), &id.0));
+                let response = DescribeTransactionsResponse::default()
+                    .with_transaction_states(described.collect());
                 host.respond::<DescribeTransactionsRequest>(to, &response);
             }
             ApiKey::DescribeProducers => handle_describe_producers(host, to, &frame.body()?),
@@ -87,9 +95,15 @@ impl Transactions {
         Ok(true)
     }
 
-    /// A producer without a transactional id always gets a new id. It gets COORDINATOR_LOAD_IN_PROGRESS while the
-    /// broker waits for a block of ids, which the first producer triggers.
-    fn handle_init_producer_id(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &InitProducerIdRequest) {
+    /// A producer without a transactional id always gets a new id. It gets
+    /// COORDINATOR_LOAD_IN_PROGRESS while the broker waits for a block of ids, which the first
+    /// producer triggers.
+    fn handle_init_producer_id(
+        &mut self,
+        host: &mut Host<'_>,
+        to: ReplyTo,
+        request: &InitProducerIdRequest,
+    ) {
         let had_id = request.producer_id.0 != NO_PRODUCER_ID;
         if had_id != (request.producer_epoch != NO_PRODUCER_EPOCH) {
             return self.respond(host, Waiting::Begin(to), Err(ErrorCode::InvalidRequest));
@@ -116,18 +130,31 @@ impl Transactions {
         self.ask_coordinator(host, &request, Waiting::Begin(to));
     }
 
-    fn ask_coordinator(&mut self, host: &mut Host<'_>, request: &TransactionRequest, waiting: Waiting) {
-        let partition = partition_for(request.transactional_id(), self.transaction_partitions(host));
+    fn ask_coordinator(
+        &mut self,
+        host: &mut Host<'_>,
+        request: &TransactionRequest,
+        waiting: Waiting,
+    ) {
+        let partition =
+            partition_for(request.transactional_id(), self.transaction_partitions(host));
         let ticket = self.ticket(waiting);
         self.coordinate(host, |coordinator, moment, logs| {
             coordinator.handle(moment, partition, request, ticket, logs);
         });
     }
 
-    pub(super) fn respond(&mut self, host: &mut Host<'_>, waiting: Waiting, outcome: TransactionResponse) {
+    pub(super) fn respond(
+        &mut self,
+        host: &mut Host<'_>,
+        waiting: Waiting,
+        outcome: TransactionResponse,
+    ) {
         let in_version = |to: ReplyTo, knows_fenced: i16| {
             outcome.map_err(|error| match error {
-                ErrorCode::ProducerFenced if to.api_version < knows_fenced => ErrorCode::InvalidProducerEpoch,
+                ErrorCode::ProducerFenced if to.api_version < knows_fenced => {
+                    ErrorCode::InvalidProducerEpoch
+                }
                 error => error,
             })
         };
@@ -147,9 +174,11 @@ impl Transactions {
                 host.respond::<AddOffsetsToTxnRequest>(to, &response);
             }
             Waiting::End(to) => {
-                let mut response = EndTxnResponse::default().with_error_code(code(in_version(to, OTHERS_KNOW_FENCED)));
+                let mut response = EndTxnResponse::default()
+                    .with_error_code(code(in_version(to, OTHERS_KNOW_FENCED)));
                 if to.api_version >= END_BUMPS_EPOCH {
-                    response = response.with_producer_id(producer_id.into()).with_producer_epoch(epoch);
+                    response =
+                        response.with_producer_id(producer_id.into()).with_producer_epoch(epoch);
                 }
                 host.respond::<EndTxnRequest>(to, &response);
             }
@@ -157,7 +186,8 @@ impl Transactions {
                 let Some(adding) = self.adding.get_mut(&id) else { return };
                 let error_code = code(in_version(adding.to, OTHERS_KNOW_FENCED));
                 let topics = &mut adding.results[at].topic_results;
-                let partitions = topics.iter_mut().flat_map(|topic| &mut topic.results_by_partition);
+                let partitions =
+                    topics.iter_mut().flat_map(|topic| &mut topic.results_by_partition);
                 for partition in partitions {
                     partition.partition_error_code = error_code;
                 }
@@ -167,7 +197,12 @@ impl Transactions {
         }
     }
 
-    fn handle_add_partitions(&mut self, host: &mut Host<'_>, to: ReplyTo, request: AddPartitionsToTxnRequest) {
+    fn handle_add_partitions(
+        &mut self,
+        host: &mut Host<'_>,
+        to: ReplyTo,
+        request: AddPartitionsToTxnRequest,
+    ) {
         let transactions = match to.api_version {
             ADD_IS_FROM_BROKERS.. => request.transactions,
             _ => vec![
@@ -193,14 +228,25 @@ impl Transactions {
         self.respond_added(host, id);
     }
 
-    /// Handles one transaction of a request. If one of its partitions does not exist, none is added.
-    fn add_partitions(&mut self, host: &mut Host<'_>, id: u64, at: usize, transaction: AddPartitionsToTxnTransaction) {
+    /// Handles one transaction of a request. If one of its partitions does not exist, none is
+    /// added.
+    fn add_partitions(
+        &mut self,
+        host: &mut Host<'_>,
+        id: u64,
+        at: usize,
+        transaction: AddPartitionsToTxnTransaction,
+    ) {
         let image = &host.cx.env.image;
         let exists = |topic: &AddPartitionsToTxnTopic, index: i32| {
-            image.topic(topic.name.as_str()).is_some_and(|topic| topic.partitions.contains_key(&index))
+            image
+                .topic(topic.name.as_str())
+                .is_some_and(|topic| topic.partitions.contains_key(&index))
         };
-        let all_exist =
-            transaction.topics.iter().all(|topic| topic.partitions.iter().all(|index| exists(topic, *index)));
+        let all_exist = transaction
+            .topics
+            .iter()
+            .all(|topic| topic.partitions.iter().all(|index| exists(topic, *index)));
         let producer = (transaction.producer_id.0, transaction.producer_epoch);
         let partitions = transaction
             .topics
@@ -212,20 +258,32 @@ impl Transactions {
                 true => ErrorCode::OperationNotAttempted.code(),
                 false => ErrorCode::UnknownTopicOrPartition.code(),
             };
-            transaction.topics.iter().map(|topic| results_of(topic, |index| code(topic, index))).collect()
+            transaction
+                .topics
+                .iter()
+                .map(|topic| results_of(topic, |index| code(topic, index)))
+                .collect()
         } else if transaction.verify_only {
-            let of = partition_for(&transaction.transactional_id, self.transaction_partitions(host));
+            let of =
+                partition_for(&transaction.transactional_id, self.transaction_partitions(host));
             let transactional_id = &transaction.transactional_id.0;
-            let verified = self
-                .coordinate(host, |coordinator, _, _| coordinator.verify(of, transactional_id, producer, &partitions));
+            let verified = self.coordinate(host, |coordinator, _, _| {
+                coordinator.verify(of, transactional_id, producer, &partitions)
+            });
             let code = |topic: &AddPartitionsToTxnTopic, index: i32| match &verified {
                 Err(error) => error.code(),
                 Ok(errors) => {
-                    let at = partitions.iter().position(|(name, at)| *name == topic.name.0 && *at == index);
+                    let at = partitions
+                        .iter()
+                        .position(|(name, at)| *name == topic.name.0 && *at == index);
                     at.and_then(|at| errors[at]).map_or(0, |error| error.code())
                 }
             };
-            transaction.topics.iter().map(|topic| results_of(topic, |index| code(topic, index))).collect()
+            transaction
+                .topics
+                .iter()
+                .map(|topic| results_of(topic, |index| code(topic, index)))
+                .collect()
         } else {
             let client_version = match self.adding[&id].to.api_version {
                 ADD_IS_FROM_BROKERS.. => BUMPS_EPOCH,
@@ -233,7 +291,8 @@ impl Transactions {
             };
             let partitions: BTreeSet<TopicAndPartition> = partitions.into_iter().collect();
             let transactional_id = transaction.transactional_id.0;
-            let request = TransactionRequest::Add { transactional_id, producer, partitions, client_version };
+            let request =
+                TransactionRequest::Add { transactional_id, producer, partitions, client_version };
             return self.ask_coordinator(host, &request, Waiting::Add(id, at));
         };
         if let Some(adding) = self.adding.get_mut(&id) {
@@ -252,7 +311,9 @@ impl Transactions {
         let response = AddPartitionsToTxnResponse::default();
         let response = match to.api_version {
             ADD_IS_FROM_BROKERS.. => response.with_results_by_transaction(results),
-            _ => response.with_results_by_topic_v3_and_below(results.pop().unwrap_or_default().topic_results),
+            _ => response.with_results_by_topic_v3_and_below(
+                results.pop().unwrap_or_default().topic_results,
+            ),
         };
         host.respond::<AddPartitionsToTxnRequest>(to, &response);
     }
@@ -263,36 +324,53 @@ fn handle_describe_producers(host: &mut Host<'_>, to: ReplyTo, request: &Describ
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let id = host.cx.env.image.topic_ids.get(topic.name.as_str()).copied();
-        let unknown = id.is_none().then(|| StrBytes::from_string(message_of(ErrorCode::UnknownTopicOrPartition)));
+        let unknown = id
+            .is_none()
+            .then(|| StrBytes::from_string(message_of(ErrorCode::UnknownTopicOrPartition)));
         let described = topic.partition_indexes.iter().map(|&index| {
-            let response = PartitionResponse::default().with_partition_index(index).with_error_message(unknown.clone());
+            let response = PartitionResponse::default()
+                .with_partition_index(index)
+                .with_error_message(unknown.clone());
             match host.replicas.partition_by_name(host.cx, &topic.name, index) {
                 Ok(partition) => {
                     let producers = partition.log().producers().iter().map(|(id, producer)| {
                         ProducerState::default()
                             .with_producer_id(id.into())
                             .with_producer_epoch(i32::from(producer.epoch))
-                            .with_last_sequence(producer.batches.back().map_or(-1, |batch| batch.last_sequence))
+                            .with_last_sequence(
+                                producer.batches.back().map_or(-1, |batch| batch.last_sequence),
+                            )
                             .with_last_timestamp(producer.last_timestamp)
                             .with_coordinator_epoch(producer.coordinator_epoch)
-                            .with_current_txn_start_offset(producer.transaction.map_or(-1, |first| first.0))
+                            .with_current_txn_start_offset(
+                                producer.transaction.map_or(-1, |first| first.0),
+                            )
                     });
                     response.with_active_producers(producers.collect())
                 }
                 Err(error) => response.with_error_code(error.code()),
             }
         });
-        topics.push(TopicResponse::default().with_name(topic.name.clone()).with_partitions(described.collect()));
+        topics.push(
+            TopicResponse::default()
+                .with_name(topic.name.clone())
+                .with_partitions(described.collect()),
+        );
     }
     let response = DescribeProducersResponse::default().with_topics(topics);
     host.respond::<DescribeProducersRequest>(to, &response);
 }
 
-fn results_of(topic: &AddPartitionsToTxnTopic, code: impl Fn(i32) -> i16) -> AddPartitionsToTxnTopicResult {
+fn results_of(
+    topic: &AddPartitionsToTxnTopic,
+    code: impl Fn(i32) -> i16,
+) -> AddPartitionsToTxnTopicResult {
     let result = |index: &i32| {
         let result = AddPartitionsToTxnPartitionResult::default().with_partition_index(*index);
         result.with_partition_error_code(code(*index))
     };
     let results = topic.partitions.iter().map(result).collect();
-    AddPartitionsToTxnTopicResult::default().with_name(topic.name.clone()).with_results_by_partition(results)
+    AddPartitionsToTxnTopicResult::default()
+        .with_name(topic.name.clone())
+        .with_results_by_partition(results)
 }

@@ -1,6 +1,7 @@
-//! A leader asks the coordinator before it appends a transaction's first batch (`AddPartitionsToTxnManager`, KIP-890).
-//! The coordinator verifies that the partition is in the transaction, or adds it under `transaction.version` 2. So a
-//! delayed batch cannot open a transaction that nobody will end.
+//! A leader asks the coordinator before it appends a transaction's first batch
+//! (`AddPartitionsToTxnManager`, KIP-890). The coordinator verifies that the partition is in the
+//! transaction, or adds it under `transaction.version` 2. So a delayed batch cannot open a
+//! transaction that nobody will end.
 
 use std::time::Duration;
 
@@ -12,7 +13,9 @@ use faultline_protocol::produce::ProduceRequest;
 use faultline_protocol::rpc::{Reply, RpcClient};
 use faultline_server::ReplyTo;
 use faultline_world::{HostPort, Time, World};
-use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
@@ -31,14 +34,20 @@ pub(crate) struct Verified {
 }
 
 impl Verified {
-    /// The guard for the append, or the error that forbids it. A partition that was not verified has no guard.
+    /// The guard for the append, or the error that forbids it. A partition that was not verified
+    /// has no guard.
     pub fn of(&self, key: Key) -> Result<Option<VerificationGuard>, ErrorCode> {
-        self.partitions.iter().find(|(of, _)| *of == key).map_or(Ok(None), |(_, verified)| *verified)
+        self.partitions
+            .iter()
+            .find(|(of, _)| *of == key)
+            .map_or(Ok(None), |(_, verified)| *verified)
     }
 
     /// Applies the coordinator's errors to the partitions that it was asked about.
     fn note(&mut self, error_of: impl Fn(Key) -> Option<ErrorCode>) {
-        for (key, verified) in self.partitions.iter_mut().filter(|(_, verified)| matches!(verified, Ok(Some(_)))) {
+        for (key, verified) in
+            self.partitions.iter_mut().filter(|(_, verified)| matches!(verified, Ok(Some(_))))
+        {
             if let Some(error) = error_of(*key) {
                 *verified = Err(error);
             }
@@ -94,7 +103,8 @@ impl Verifications {
 }
 
 impl Transactions {
-    /// Starts to verify the transactional batches of a Produce request. Returns false if it has none.
+    /// Starts to verify the transactional batches of a Produce request. Returns false if it has
+    /// none.
     pub fn verify_produce(
         &mut self,
         host: &mut Host<'_>,
@@ -110,9 +120,11 @@ impl Transactions {
             let id = host.cx.env.image.topic_ids.get(topic.topic.as_str()).copied();
             for data in &topic.partitions {
                 let header = data.records.as_ref().and_then(|records| Header::parse(records).ok());
-                let header = header.filter(|header| header.is_transactional() && header.producer_id >= 0);
+                let header =
+                    header.filter(|header| header.is_transactional() && header.producer_id >= 0);
                 if let (Some(id), Some(header)) = (id, header) {
-                    // A request belongs to one producer. Another producer's batch gets no guard, so it is rejected.
+                    // A request belongs to one producer. Another producer's batch gets no guard, so
+                    // it is rejected.
                     let own = *producer.get_or_insert((header.producer_id, header.producer_epoch));
                     if own == (header.producer_id, header.producer_epoch) {
                         partitions.push(((id, data.index), header.base_sequence));
@@ -135,8 +147,15 @@ impl Transactions {
         true
     }
 
-    /// Starts to verify the partition of `__consumer_offsets` that a transactional commit writes to.
-    pub fn verify_commit(&mut self, host: &mut Host<'_>, groups: &mut Groups, key: Key, commit: TransactionalCommit) {
+    /// Starts to verify the partition of `__consumer_offsets` that a transactional commit writes
+    /// to.
+    pub fn verify_commit(
+        &mut self,
+        host: &mut Host<'_>,
+        groups: &mut Groups,
+        key: Key,
+        commit: TransactionalCommit,
+    ) {
         const ADDS_PARTITIONS: i16 = 5;
         const KNOWS_ABORTABLE: i16 = 4;
         let (api_version, request) = (commit.incoming.to.api_version, &commit.request);
@@ -160,14 +179,25 @@ impl Transactions {
         }
         let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
         for &(key, sequence) in &verifying.partitions {
-            let guard = host.replicas.start_verification(host.cx, key, verifying.producer, sequence, verifying.adds);
+            let guard = host.replicas.start_verification(
+                host.cx,
+                key,
+                verifying.producer,
+                sequence,
+                verifying.adds,
+            );
             verifying.verified.partitions.push((key, guard));
             if let Ok(Some(_)) = guard {
-                let name = TopicName(StrBytes::from_string(host.cx.env.image.topics[&key.0].name.clone()));
+                let name =
+                    TopicName(StrBytes::from_string(host.cx.env.image.topics[&key.0].name.clone()));
                 match topics.iter_mut().find(|topic| topic.name == name) {
                     Some(topic) => topic.partitions.push(key.1),
                     None => {
-                        topics.push(AddPartitionsToTxnTopic::default().with_name(name).with_partitions(vec![key.1]));
+                        topics.push(
+                            AddPartitionsToTxnTopic::default()
+                                .with_name(name)
+                                .with_partitions(vec![key.1]),
+                        );
                     }
                 }
             }
@@ -194,19 +224,29 @@ impl Transactions {
     /// The address of the coordinator of a transactional id, according to the metadata.
     fn transaction_coordinator(&self, host: &Host<'_>, transactional_id: &str) -> Option<HostPort> {
         let topic = host.cx.env.image.topic(TRANSACTION_TOPIC)?;
-        let partition = topic.partitions.get(&partition_for(transactional_id, self.transaction_partitions(host)))?;
-        let leader = Some(partition.leader).filter(|leader| host.cx.env.image.is_active(*leader))?;
+        let partition = topic
+            .partitions
+            .get(&partition_for(transactional_id, self.transaction_partitions(host)))?;
+        let leader =
+            Some(partition.leader).filter(|leader| host.cx.env.image.is_active(*leader))?;
         Some(host.cx.env.image.brokers.get(&leader)?.endpoint.clone())
     }
 
-    pub fn poll_verifications(&mut self, host: &mut Host<'_>, groups: &mut Groups, wakeup: &mut Wakeup<'_>) {
+    pub fn poll_verifications(
+        &mut self,
+        host: &mut Host<'_>,
+        groups: &mut Groups,
+        wakeup: &mut Wakeup<'_>,
+    ) {
         for reply in wakeup.poll(host.cx.now, &mut self.verifications.rpc, host.net) {
             let mut verifying = reply.tag;
             note_verified(host, &mut verifying, reply.result.ok());
             let verifications = &mut self.verifications;
-            // The producer's last transaction is still ending. The broker retries, which saves the producer a round
-            // trip.
-            let is_busy = |(_, verified): &(Key, _)| matches!(verified, Err(ErrorCode::ConcurrentTransactions));
+            // The producer's last transaction is still ending. The broker retries, which saves the
+            // producer a round trip.
+            let is_busy = |(_, verified): &(Key, _)| {
+                matches!(verified, Err(ErrorCode::ConcurrentTransactions))
+            };
             let may_retry = verifying.adds
                 && matches!(verifying.subject, Subject::Produce(..))
                 && host.cx.now.since(verifying.since) < verifications.retry_backoff_max;
@@ -235,7 +275,8 @@ fn note_verified(host: &Host<'_>, verifying: &mut Verifying, reply: Option<Reply
     if let Some(error) = ErrorCode::try_from_code(response.error_code) {
         return verifying.verified.note(|_| Some(error));
     }
-    let topics = response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
+    let topics =
+        response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
     let topics: Vec<_> = topics.collect();
     let knows_abortable = verifying.knows_abortable;
     verifying.verified.note(|(id, index)| {
@@ -245,7 +286,9 @@ fn note_verified(host: &Host<'_>, verifying: &mut Verifying, reply: Option<Reply
         let result = results.iter().find(|result| result.partition_index == index)?;
         match ErrorCode::try_from_code(result.partition_error_code) {
             Some(ErrorCode::ProducerFenced) => Some(ErrorCode::InvalidProducerEpoch),
-            Some(ErrorCode::TransactionAbortable) if !knows_abortable => Some(ErrorCode::InvalidTxnState),
+            Some(ErrorCode::TransactionAbortable) if !knows_abortable => {
+                Some(ErrorCode::InvalidTxnState)
+            }
             error => error,
         }
     });
@@ -257,7 +300,8 @@ fn on_verified(host: &mut Host<'_>, groups: &mut Groups, verifying: Verifying) {
         Subject::Produce(to, request) => {
             for (_, verified) in &mut verified.partitions {
                 *verified = verified.map_err(|error| match error {
-                    // Producers do not expect these errors here, but they retry NOT_ENOUGH_REPLICAS.
+                    // Producers do not expect these errors here, but they retry
+                    // NOT_ENOUGH_REPLICAS.
                     ErrorCode::NetworkException
                     | ErrorCode::CoordinatorLoadInProgress
                     | ErrorCode::CoordinatorNotAvailable

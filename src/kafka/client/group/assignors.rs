@@ -1,5 +1,6 @@
-//! The assignors with which a classic group's leader distributes partitions (`RangeAssignor`, `RoundRobinAssignor`,
-//! `StickyAssignor`, `CooperativeStickyAssignor`). They ignore racks (KIP-881).
+//! The assignors with which a classic group's leader distributes partitions (`RangeAssignor`,
+//! `RoundRobinAssignor`, `StickyAssignor`, `CooperativeStickyAssignor`). They ignore racks
+//! (KIP-881).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -21,7 +22,8 @@ pub(super) struct Subscriber {
 }
 
 impl Subscriber {
-    /// `AbstractPartitionAssignor.MemberInfo`: static members first, by instance id, then the others by member id.
+    /// `AbstractPartitionAssignor.MemberInfo`: static members first, by instance id, then the
+    /// others by member id.
     fn order(&self) -> (bool, &StrBytes) {
         (self.instance.is_none(), self.instance.as_ref().unwrap_or(&self.member))
     }
@@ -49,7 +51,8 @@ pub(super) fn assign(
         Assignor::Sticky => sticky(partitions, subscribers, defects).0,
         Assignor::CooperativeSticky => {
             let (mut assignment, moving) = sticky(partitions, subscribers, defects);
-            // The next owner must wait until the current owner has released the partition (KIP-429).
+            // The next owner must wait until the current owner has released the partition
+            // (KIP-429).
             for partitions in assignment.values_mut() {
                 partitions.retain(|partition| !moving.contains(partition));
             }
@@ -70,7 +73,8 @@ fn give(assignment: &mut Assignment, member: &StrBytes, topic: &TopicName, parti
     of_member.push(TopicPartition::new(topic, partition));
 }
 
-/// Gives each member a range of each topic. The first members get one more if the count does not divide evenly.
+/// Gives each member a range of each topic. The first members get one more if the count does not
+/// divide evenly.
 fn range(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assignment {
     let mut assignment = nothing(sorted.iter().copied());
     for (topic, count) in partitions {
@@ -111,25 +115,32 @@ fn round_robin(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) ->
     assignment
 }
 
-/// Balances with as few moves as possible (`AbstractStickyAssignor`). Also returns the partitions that change owner.
+/// Balances with as few moves as possible (`AbstractStickyAssignor`). Also returns the partitions
+/// that change owner.
 fn sticky(
     partitions: &BTreeMap<TopicName, i32>,
     subscribers: &[Subscriber],
     defects: Defects,
 ) -> (Assignment, BTreeSet<TopicPartition>) {
     let (owned, contested) = claims(partitions, subscribers, defects);
-    let topics = |subscriber: &Subscriber| subscriber.topics.iter().cloned().collect::<BTreeSet<_>>();
+    let topics =
+        |subscriber: &Subscriber| subscriber.topics.iter().cloned().collect::<BTreeSet<_>>();
     let is_uniform = subscribers.windows(2).all(|pair| topics(&pair[0]) == topics(&pair[1]));
     let wanted: Vec<TopicPartition> = partitions
         .iter()
         .filter(|(topic, _)| subscribers.iter().any(|subscriber| subscriber.reads(topic)))
-        .flat_map(|(topic, count)| (0..*count).map(move |partition| TopicPartition::new(topic, partition)))
+        .flat_map(|(topic, count)| {
+            (0..*count).map(move |partition| TopicPartition::new(topic, partition))
+        })
         .collect();
-    let assignment = if is_uniform { uniform(&wanted, &owned) } else { mixed(&wanted, subscribers, &owned) };
+    let assignment =
+        if is_uniform { uniform(&wanted, &owned) } else { mixed(&wanted, subscribers, &owned) };
     let mut moving = BTreeSet::new();
     for (member, partitions) in &assignment {
         for partition in partitions {
-            let had = |(other, owned): (&StrBytes, &Vec<TopicPartition>)| other != member && owned.contains(partition);
+            let had = |(other, owned): (&StrBytes, &Vec<TopicPartition>)| {
+                other != member && owned.contains(partition)
+            };
             if owned.iter().any(had) || contested.contains(partition) {
                 moving.insert(*partition);
             }
@@ -138,8 +149,8 @@ fn sticky(
     (assignment, moving)
 }
 
-/// Returns each member's valid claims, and the contested partitions. The claim of the later generation wins, and two
-/// claims of the same generation both lose (KAFKA-12984).
+/// Returns each member's valid claims, and the contested partitions. The claim of the later
+/// generation wins, and two claims of the same generation both lose (KAFKA-12984).
 fn claims(
     partitions: &BTreeMap<TopicName, i32>,
     subscribers: &[Subscriber],
@@ -175,7 +186,8 @@ fn claims(
     (owned, contested)
 }
 
-/// Gives each member the smaller or the larger quota, when all subscribe alike (`ConstrainedAssignmentBuilder`).
+/// Gives each member the smaller or the larger quota, when all subscribe alike
+/// (`ConstrainedAssignmentBuilder`).
 fn uniform(wanted: &[TopicPartition], owned: &Assignment) -> Assignment {
     let members = owned.len();
     let (min, extra) = (wanted.len() / members, wanted.len() % members);
@@ -198,7 +210,8 @@ fn uniform(wanted: &[TopicPartition], owned: &Assignment) -> Assignment {
         assignment.insert(member.clone(), owned);
     }
     let assigned: BTreeSet<TopicPartition> = assignment.values().flatten().cloned().collect();
-    let mut free = wanted.iter().filter(|partition| !assigned.contains(partition)).cloned().peekable();
+    let mut free =
+        wanted.iter().filter(|partition| !assigned.contains(partition)).cloned().peekable();
     // Members are first filled to the smaller quota in turn. Then some get one more.
     while free.peek().is_some() && !below_min.is_empty() {
         below_min.retain(|member| {
@@ -219,14 +232,18 @@ fn uniform(wanted: &[TopicPartition], owned: &Assignment) -> Assignment {
     assignment
 }
 
-/// Assigns when subscriptions differ. Each free partition goes to its least loaded subscriber, and then partitions move
-/// from fuller to emptier members. This simplifies Kafka's `GeneralAssignmentBuilder`.
+/// Assigns when subscriptions differ. Each free partition goes to its least loaded subscriber, and
+/// then partitions move from fuller to emptier members. This simplifies Kafka's
+/// `GeneralAssignmentBuilder`.
 fn mixed(wanted: &[TopicPartition], subscribers: &[Subscriber], owned: &Assignment) -> Assignment {
     let mut assignment: Assignment = owned.clone();
     let assigned: BTreeSet<TopicPartition> = assignment.values().flatten().cloned().collect();
     let least_loaded = |assignment: &Assignment, partition: &TopicPartition| {
         let readers = subscribers.iter().filter(|subscriber| subscriber.reads(&partition.topic));
-        readers.map(|reader| &reader.member).min_by_key(|member| (assignment[*member].len(), *member)).cloned()
+        readers
+            .map(|reader| &reader.member)
+            .min_by_key(|member| (assignment[*member].len(), *member))
+            .cloned()
     };
     for partition in wanted.iter().filter(|partition| !assigned.contains(partition)) {
         let least = least_loaded(&assignment, partition).expect("a wanted topic has a reader");
@@ -234,11 +251,17 @@ fn mixed(wanted: &[TopicPartition], subscribers: &[Subscriber], owned: &Assignme
     }
     // The loop ends because each move lowers the sum of the squared loads.
     while let Some((from, to, partition)) = wanted.iter().find_map(|partition| {
-        let from = assignment.iter().find(|(_, of)| of.contains(partition)).map(|(member, _)| member.clone())?;
+        let from = assignment
+            .iter()
+            .find(|(_, of)| of.contains(partition))
+            .map(|(member, _)| member.clone())?;
         let to = least_loaded(&assignment, partition)?;
         (assignment[&from].len() > assignment[&to].len() + 1).then_some((from, to, *partition))
     }) {
-        assignment.get_mut(&from).expect("it has the partition").retain(|other| *other != partition);
+        assignment
+            .get_mut(&from)
+            .expect("it has the partition")
+            .retain(|other| *other != partition);
         assignment.get_mut(&to).expect("every member has an entry").push(partition);
     }
     assignment
@@ -250,7 +273,11 @@ mod tests {
 
     use super::*;
 
-    fn assign_rightly(assignor: Assignor, counts: &BTreeMap<TopicName, i32>, members: &[Subscriber]) -> Assignment {
+    fn assign_rightly(
+        assignor: Assignor,
+        counts: &BTreeMap<TopicName, i32>,
+        members: &[Subscriber],
+    ) -> Assignment {
         assign(assignor, counts, members, Defects::NONE)
     }
 
@@ -258,12 +285,20 @@ mod tests {
         TopicName(StrBytes::from_string(name.to_owned()))
     }
 
-    fn subscriber(member: &str, topics: &[&str], owned: &[(&str, i32)], generation: i32) -> Subscriber {
+    fn subscriber(
+        member: &str,
+        topics: &[&str],
+        owned: &[(&str, i32)],
+        generation: i32,
+    ) -> Subscriber {
         Subscriber {
             member: StrBytes::from_string(member.to_owned()),
             instance: None,
             topics: topics.iter().map(|topic| name(topic)).collect(),
-            owned: owned.iter().map(|(topic, partition)| TopicPartition::new(topic, *partition)).collect(),
+            owned: owned
+                .iter()
+                .map(|(topic, partition)| TopicPartition::new(topic, *partition))
+                .collect(),
             generation,
         }
     }
@@ -284,22 +319,30 @@ mod tests {
 
     #[test]
     fn range_gives_the_first_members_one_more_of_every_topic() {
-        let members = [subscriber("b", &["t", "u"], &[], -1), subscriber("a", &["t", "u"], &[], -1)];
+        let members =
+            [subscriber("b", &["t", "u"], &[], -1), subscriber("a", &["t", "u"], &[], -1)];
         let assignment = assign_rightly(Assignor::Range, &topics(&[("t", 3), ("u", 3)]), &members);
         assert_eq!(print(&assignment), "a: t-0 t-1 u-0 u-1 | b: t-2 u-2");
     }
 
     #[test]
     fn static_members_come_first_by_their_instance() {
-        let fixed = Subscriber { instance: Some(StrBytes::from_static_str("z")), ..subscriber("m", &["t"], &[], -1) };
+        let fixed = Subscriber {
+            instance: Some(StrBytes::from_static_str("z")),
+            ..subscriber("m", &["t"], &[], -1)
+        };
         let members = [subscriber("a", &["t"], &[], -1), fixed];
-        assert_eq!(print(&assign_rightly(Assignor::Range, &topics(&[("t", 3)]), &members)), "a: t-2 | m: t-0 t-1");
+        assert_eq!(
+            print(&assign_rightly(Assignor::Range, &topics(&[("t", 3)]), &members)),
+            "a: t-2 | m: t-0 t-1"
+        );
     }
 
     #[test]
     fn round_robin_continues_across_topics_and_skips_non_subscribers() {
         let members = [subscriber("a", &["t", "u"], &[], -1), subscriber("b", &["u"], &[], -1)];
-        let assignment = assign_rightly(Assignor::RoundRobin, &topics(&[("t", 2), ("u", 3)]), &members);
+        let assignment =
+            assign_rightly(Assignor::RoundRobin, &topics(&[("t", 2), ("u", 3)]), &members);
         assert_eq!(print(&assignment), "a: t-0 t-1 u-1 | b: u-0 u-2");
     }
 
@@ -329,22 +372,29 @@ mod tests {
     #[test]
     fn a_claim_of_an_older_generation_does_not_count() {
         // `a` fell out of the group and has not noticed (KAFKA-12984).
-        let members =
-            [subscriber("a", &["t"], &[("t", 0), ("t", 1)], 3), subscriber("b", &["t"], &[("t", 0), ("t", 1)], 4)];
-        let assignment = assign_rightly(Assignor::CooperativeSticky, &topics(&[("t", 2)]), &members);
+        let members = [
+            subscriber("a", &["t"], &[("t", 0), ("t", 1)], 3),
+            subscriber("b", &["t"], &[("t", 0), ("t", 1)], 4),
+        ];
+        let assignment =
+            assign_rightly(Assignor::CooperativeSticky, &topics(&[("t", 2)]), &members);
         assert_eq!(print(&assignment), "a:  | b: t-0");
     }
 
     #[test]
     fn a_contested_partition_has_no_owner_for_one_generation() {
-        let members = [subscriber("a", &["t"], &[("t", 0)], 4), subscriber("b", &["t"], &[("t", 0), ("t", 1)], 4)];
-        let assignment = assign_rightly(Assignor::CooperativeSticky, &topics(&[("t", 2)]), &members);
+        let members = [
+            subscriber("a", &["t"], &[("t", 0)], 4),
+            subscriber("b", &["t"], &[("t", 0), ("t", 1)], 4),
+        ];
+        let assignment =
+            assign_rightly(Assignor::CooperativeSticky, &topics(&[("t", 2)]), &members);
         assert_eq!(print(&assignment), "a:  | b: t-1");
     }
 
     proptest! {
-        /// Every subscribed partition has one owner, equal subscriptions are balanced, and nothing moves without a
-        /// change.
+        /// Every subscribed partition has one owner, equal subscriptions are balanced, and nothing
+        /// moves without a change.
         #[test]
         fn every_partition_has_one_reader(
             counts in prop::collection::vec(0..6_i32, 1..4),
@@ -362,7 +412,8 @@ mod tests {
                 subscriber(&format!("m{at}"), &topics, &[], -1)
             };
             let members: Vec<Subscriber> = reads.iter().enumerate().map(member).collect();
-            for assignor in [Assignor::Range, Assignor::RoundRobin, Assignor::Sticky, Assignor::CooperativeSticky] {
+            for assignor in [Assignor::Range, Assignor::RoundRobin, Assignor::Sticky,
+                Assignor::CooperativeSticky] {
                 let assignment = assign_rightly(assignor, &counts, &members);
                 prop_assert_eq!(assignment.len(), members.len());
                 let mut seen = BTreeSet::new();
@@ -372,7 +423,8 @@ mod tests {
                         prop_assert!(seen.insert(*partition), "{} twice", partition);
                     }
                 }
-                let readable = counts.iter().filter(|(topic, _)| members.iter().any(|member| member.reads(topic)));
+                let readable = counts.iter()
+                    .filter(|(topic, _)| members.iter().any(|member| member.reads(topic)));
                 prop_assert_eq!(seen.len() as i32, readable.map(|(_, count)| *count).sum::<i32>());
                 if assignor == Assignor::Range {
                     continue;
@@ -388,7 +440,10 @@ mod tests {
                     })
                     .collect();
                 if matches!(assignor, Assignor::Sticky | Assignor::CooperativeSticky) {
-                    prop_assert_eq!(print(&assign_rightly(assignor, &counts, &again)), print(&assignment));
+                    prop_assert_eq!(
+                        print(&assign_rightly(assignor, &counts, &again)),
+                        print(&assignment)
+                    );
                 }
             }
         }

@@ -15,7 +15,8 @@ use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
-    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest, TopicName,
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
+    TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -58,7 +59,8 @@ enum Prepare {
 
 /// The progress from a JoinGroup response to an applied assignment.
 enum Rebalance {
-    /// SyncGroup is still to be sent. The leader first needs the partition counts of all members' topics.
+    /// SyncGroup is still to be sent. The leader first needs the partition counts of all members'
+    /// topics.
     Joined {
         assignor: Assignor,
         /// Only the leader receives the members.
@@ -68,7 +70,8 @@ enum Rebalance {
     },
     /// The next poll applies this assignment.
     Synced(Bytes),
-    /// The member applies this assignment after the application has released the revoked partitions.
+    /// The member applies this assignment after the application has released the revoked
+    /// partitions.
     Revoking(Vec<TopicPartition>),
 }
 
@@ -85,8 +88,8 @@ pub(super) struct ClassicMembership {
     member: Member,
     state: State,
     joins: u64,
-    /// The last generation whose SyncGroup succeeded, so the coordinator has stored it. Another coordinator may reuse
-    /// the id of a generation that was only announced.
+    /// The last generation whose SyncGroup succeeded, so the coordinator has stored it. Another
+    /// coordinator may reuse the id of a generation that was only announced.
     synced_generation: i32,
     needs_rejoin: bool,
     join_at: Time,
@@ -119,7 +122,8 @@ impl Membership for ClassicMembership {
 
     fn may_return_records(&self, config: &ConsumerConfig) -> bool {
         // A client with one thread waits for the response to its heartbeat before the next record.
-        let awaits = config.client.heartbeats == Heartbeats::BetweenRecords && self.heartbeat.is_in_flight;
+        let awaits =
+            config.client.heartbeats == Heartbeats::BetweenRecords && self.heartbeat.is_in_flight;
         let is_revoking = !matches!(self.prepare, Prepare::NotStarted | Prepare::Done);
         !awaits && (!is_revoking || config.partition_assignment_strategy.is_cooperative())
     }
@@ -130,7 +134,10 @@ impl Membership for ClassicMembership {
         cx: &mut Context,
         commits: &mut CommitRequestManager,
     ) -> Option<AssignmentChange> {
-        if cx.application.has_failed() || cx.coordinator.peer().is_none() || cx.application.topics().is_empty() {
+        if cx.application.has_failed()
+            || cx.coordinator.peer().is_none()
+            || cx.application.topics().is_empty()
+        {
             return None;
         }
         self.needs_rejoin |= self.state == State::Stable && self.is_assignment_outdated(step, cx);
@@ -159,7 +166,9 @@ impl Membership for ClassicMembership {
         }
         let coordinator = cx.coordinator.peer()?;
         let watches_session = cx.config.client.heartbeats != Heartbeats::BetweenRecords;
-        if watches_session && cx.network.is_due(step.now, self.heartbeat.session_from + cx.config.session_timeout) {
+        if watches_session
+            && cx.network.is_due(step.now, self.heartbeat.session_from + cx.config.session_timeout)
+        {
             cx.coordinator.mark_unknown();
             return None;
         }
@@ -172,9 +181,13 @@ impl Membership for ClassicMembership {
     fn leave(&mut self, step: &mut Step<'_>, cx: &mut Context) -> Closing {
         let Member { group_id, instance_id, id, .. } = &self.member;
         let mut stage = Closing::Closed;
-        if let Some(coordinator) = cx.coordinator.peer().filter(|_| !id.is_empty() && instance_id.is_none()) {
+        if let Some(coordinator) =
+            cx.coordinator.peer().filter(|_| !id.is_empty() && instance_id.is_none())
+        {
             let member = MemberIdentity::default().with_member_id(id.clone());
-            let request = LeaveGroupRequest::default().with_group_id(group_id.clone()).with_members(vec![member]);
+            let request = LeaveGroupRequest::default()
+                .with_group_id(group_id.clone())
+                .with_members(vec![member]);
             cx.network.send(step, coordinator, LEAVE_GROUP_VERSION, &request, Call::Leave);
             stage = Closing::LeaveSent;
         }
@@ -182,9 +195,17 @@ impl Membership for ClassicMembership {
         stage
     }
 
-    fn on_response(&mut self, now: Time, cx: &mut Context, request: MembershipRequest, reply: Option<Reply>) {
+    fn on_response(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        request: MembershipRequest,
+        reply: Option<Reply>,
+    ) {
         match (request, self.state) {
-            (MembershipRequest::Join, State::PreparingRebalance(sent_at)) => self.on_join(now, cx, sent_at, reply),
+            (MembershipRequest::Join, State::PreparingRebalance(sent_at)) => {
+                self.on_join(now, cx, sent_at, reply)
+            }
             (MembershipRequest::Sync, State::CompletingRebalance) => self.on_sync(now, cx, reply),
             (MembershipRequest::Join | MembershipRequest::Sync, _) => {}
             (MembershipRequest::Heartbeat, _) => self.on_heartbeat(now, cx, reply),
@@ -230,11 +251,14 @@ impl ClassicMembership {
         }
     }
 
-    /// Returns whether the subscription, or a partition count that the leader used, has changed since the assignment.
+    /// Returns whether the subscription, or a partition count that the leader used, has changed
+    /// since the assignment.
     fn is_assignment_outdated(&self, step: &Step<'_>, cx: &Context) -> bool {
         let mut counts = self.assignment_snapshot.iter().flatten();
         self.joined_topics != cx.application.topics()
-            || counts.any(|(topic, count)| partition_count(step, topic).is_some_and(|known| known != *count))
+            || counts.any(|(topic, count)| {
+                partition_count(step, topic).is_some_and(|known| known != *count)
+            })
     }
 
     /// Commits and releases partitions (`onJoinPrepare`), and then sends JoinGroup.
@@ -246,10 +270,14 @@ impl ClassicMembership {
     ) -> Option<AssignmentChange> {
         match self.prepare {
             Prepare::NotStarted => match commits.auto_commit(step, cx, self, None) {
-                Some(id) => self.prepare = Prepare::Committing(id, step.now + cx.config.max_poll_interval),
+                Some(id) => {
+                    self.prepare = Prepare::Committing(id, step.now + cx.config.max_poll_interval)
+                }
                 None => self.revoke_before_join(step, cx),
             },
-            Prepare::Committing(id, until) if commits.is_pending(id) && until > step.now => cx.network.wake_by(until),
+            Prepare::Committing(id, until) if commits.is_pending(id) && until > step.now => {
+                cx.network.wake_by(until)
+            }
             Prepare::Committing(..) => self.revoke_before_join(step, cx),
             Prepare::Revoking if !commits.has_manual_commit() => {
                 self.prepare = Prepare::Done;
@@ -257,23 +285,32 @@ impl ClassicMembership {
             }
             Prepare::Revoking | Prepare::Done => {}
         }
-        let may_join = self.prepare == Prepare::Done && matches!(self.state, State::Unjoined | State::Stable);
+        let may_join =
+            self.prepare == Prepare::Done && matches!(self.state, State::Unjoined | State::Stable);
         if may_join && cx.network.is_due(step.now, self.join_at) {
             self.send_join(step, cx);
         }
         None
     }
 
-    /// An eager member revokes all partitions. A cooperative member keeps them, unless it has lost its generation.
+    /// An eager member revokes all partitions. A cooperative member keeps them, unless it has lost
+    /// its generation.
     fn revoke_before_join(&mut self, step: &Step<'_>, cx: &mut Context) {
         let owned = step.owned();
         self.previously_owned.clone_from(&owned);
-        let is_lost = !self.member.is_in_generation() && !cx.config.defects.has(Defect::OwnedPartitionsNoGeneration);
-        if owned.is_empty() || (cx.config.partition_assignment_strategy.is_cooperative() && !is_lost) {
+        let is_lost = !self.member.is_in_generation()
+            && !cx.config.defects.has(Defect::OwnedPartitionsNoGeneration);
+        if owned.is_empty()
+            || (cx.config.partition_assignment_strategy.is_cooperative() && !is_lost)
+        {
             self.prepare = Prepare::Done;
             return;
         }
-        cx.application.notify(if is_lost { RebalanceEvent::Lost(owned) } else { RebalanceEvent::Revoked(owned) });
+        cx.application.notify(if is_lost {
+            RebalanceEvent::Lost(owned)
+        } else {
+            RebalanceEvent::Revoked(owned)
+        });
         self.prepare = Prepare::Revoking;
         cx.network.wake_by(step.now);
     }
@@ -292,7 +329,13 @@ impl ClassicMembership {
         let protocol = |assignor: &Assignor| {
             JoinGroupRequestProtocol::default()
                 .with_name(StrBytes::from_static_str(assignor.name()))
-                .with_metadata(encode_subscription(*assignor, topics, &owned, &self.previously_owned, generation))
+                .with_metadata(encode_subscription(
+                    *assignor,
+                    topics,
+                    &owned,
+                    &self.previously_owned,
+                    generation,
+                ))
         };
         let request = JoinGroupRequest::default()
             .with_group_id(self.member.group_id.clone())
@@ -301,14 +344,23 @@ impl ClassicMembership {
             .with_member_id(self.member.id.clone())
             .with_group_instance_id(self.member.instance_id.clone())
             .with_protocol_type(StrBytes::from_static_str(PROTOCOL_TYPE))
-            .with_protocols(config.partition_assignment_strategy.assignors().iter().map(protocol).collect());
+            .with_protocols(
+                config.partition_assignment_strategy.assignors().iter().map(protocol).collect(),
+            );
         self.member.incarnation += 1;
         self.state = State::PreparingRebalance(step.now);
         self.joined_topics = topics.to_vec();
         // The response waits for the other members (`AbstractCoordinator.sendJoinGroupRequest`).
         let timeout = config.request_timeout.max(config.max_poll_interval + JOIN_TIMEOUT_LAPSE);
         let call = self.member.call(MembershipRequest::Join);
-        cx.network.send_with_timeout(step, coordinator, JOIN_GROUP_VERSION, &request, call, timeout);
+        cx.network.send_with_timeout(
+            step,
+            coordinator,
+            JOIN_GROUP_VERSION,
+            &request,
+            call,
+            timeout,
+        );
     }
 
     fn on_join(&mut self, now: Time, cx: &mut Context, sent_at: Time, reply: Option<Reply>) {
@@ -325,7 +377,9 @@ impl ClassicMembership {
                 self.state = State::Unjoined;
                 cx.network.wake_by(now);
             }
-            Some(ErrorCode::RebalanceInProgress | ErrorCode::CoordinatorLoadInProgress) => self.retry_join(now, cx),
+            Some(ErrorCode::RebalanceInProgress | ErrorCode::CoordinatorLoadInProgress) => {
+                self.retry_join(now, cx)
+            }
             Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator) => {
                 cx.coordinator.mark_unknown();
                 self.retry_join(now, cx);
@@ -349,27 +403,45 @@ impl ClassicMembership {
         self.member.id = response.member_id;
         self.joins += 1;
         self.state = State::CompletingRebalance;
-        self.heartbeat =
-            Heartbeat { due_at: now + cx.config.heartbeat_interval, is_in_flight: false, session_from: now };
+        self.heartbeat = Heartbeat {
+            due_at: now + cx.config.heartbeat_interval,
+            is_in_flight: false,
+            session_from: now,
+        };
         self.assignment_snapshot = None;
         let assignors = cx.config.partition_assignment_strategy.assignors();
-        let named = |assignor: &&Assignor| response.protocol_name.as_deref() == Some(assignor.name());
+        let named =
+            |assignor: &&Assignor| response.protocol_name.as_deref() == Some(assignor.name());
         let Some(assignor) = assignors.iter().find(named).copied() else {
             return self.fail(cx, ErrorCode::InconsistentGroupProtocol);
         };
         let members = if is_leader { response.members } else { Vec::new() };
-        self.rebalance = Some(Rebalance::Joined { assignor, members, skips_assignment: response.skip_assignment });
+        self.rebalance = Some(Rebalance::Joined {
+            assignor,
+            members,
+            skips_assignment: response.skip_assignment,
+        });
     }
 
-    /// Sends SyncGroup after a join. The leader first waits for the metadata of all members' topics.
+    /// Sends SyncGroup after a join. The leader first waits for the metadata of all members'
+    /// topics.
     fn maybe_sync(&mut self, step: &mut Step<'_>, cx: &mut Context, coordinator: PeerId) {
-        let Some(Rebalance::Joined { assignor, ref members, skips_assignment }) = self.rebalance else { return };
+        let Some(Rebalance::Joined { assignor, ref members, skips_assignment }) = self.rebalance
+        else {
+            return;
+        };
         let decode = |of: &JoinGroupResponseMember| {
-            decode_subscription(assignor, of.member_id.clone(), of.group_instance_id.clone(), of.metadata.clone())
+            decode_subscription(
+                assignor,
+                of.member_id.clone(),
+                of.group_instance_id.clone(),
+                of.metadata.clone(),
+            )
         };
         let subscribers: Vec<Subscriber> = members.iter().map(decode).collect();
         let topics = || subscribers.iter().flat_map(|subscriber| &subscriber.topics);
-        let unknown: Vec<&TopicName> = topics().filter(|topic| partition_count(step, topic).is_none()).collect();
+        let unknown: Vec<&TopicName> =
+            topics().filter(|topic| partition_count(step, topic).is_none()).collect();
         if !unknown.is_empty() {
             for topic in unknown {
                 step.metadata.add_topic(topic);
@@ -385,17 +457,28 @@ impl ClassicMembership {
             .with_protocol_type(Some(StrBytes::from_static_str(PROTOCOL_TYPE)))
             .with_protocol_name(Some(StrBytes::from_static_str(assignor.name())));
         if !subscribers.is_empty() {
-            let counts = topics().filter_map(|topic| Some((topic.clone(), partition_count(step, topic)?))).collect();
+            let counts = topics()
+                .filter_map(|topic| Some((topic.clone(), partition_count(step, topic)?)))
+                .collect();
             if !skips_assignment {
-                for (member, partitions) in assign(assignor, &counts, &subscribers, cx.config.defects) {
+                for (member, partitions) in
+                    assign(assignor, &counts, &subscribers, cx.config.defects)
+                {
                     let share = SyncGroupRequestAssignment::default().with_member_id(member);
                     request.assignments.push(share.with_assignment(encode_assignment(&partitions)));
                 }
             }
-            // A static leader that has rejoined assumes that the current partitions are all assigned (KIP-814).
+            // A static leader that has rejoined assumes that the current partitions are all
+            // assigned (KIP-814).
             self.assignment_snapshot = Some(counts);
         }
-        cx.network.send(step, coordinator, SYNC_GROUP_VERSION, &request, self.member.call(MembershipRequest::Sync));
+        cx.network.send(
+            step,
+            coordinator,
+            SYNC_GROUP_VERSION,
+            &request,
+            self.member.call(MembershipRequest::Sync),
+        );
     }
 
     fn on_sync(&mut self, now: Time, cx: &mut Context, reply: Option<Reply>) {
@@ -429,7 +512,12 @@ impl ClassicMembership {
     }
 
     /// `onJoinComplete`
-    fn on_join_complete(&mut self, step: &Step<'_>, cx: &mut Context, assignment: Bytes) -> Option<AssignmentChange> {
+    fn on_join_complete(
+        &mut self,
+        step: &Step<'_>,
+        cx: &mut Context,
+        assignment: Bytes,
+    ) -> Option<AssignmentChange> {
         self.prepare = Prepare::NotStarted;
         let Some(assigned) = decode_assignment(assignment) else {
             self.fail(cx, ErrorCode::InconsistentGroupProtocol);
@@ -455,7 +543,13 @@ impl ClassicMembership {
             .with_group_instance_id(self.member.instance_id.clone());
         self.heartbeat.is_in_flight = true;
         self.heartbeat.due_at = step.now + cx.config.heartbeat_interval;
-        cx.network.send(step, coordinator, HEARTBEAT_VERSION, &request, self.member.call(MembershipRequest::Heartbeat));
+        cx.network.send(
+            step,
+            coordinator,
+            HEARTBEAT_VERSION,
+            &request,
+            self.member.call(MembershipRequest::Heartbeat),
+        );
     }
 
     fn on_heartbeat(&mut self, now: Time, cx: &mut Context, reply: Option<Reply>) {
@@ -464,7 +558,8 @@ impl ClassicMembership {
             self.heartbeat.due_at = now + cx.config.retry_backoff;
             return;
         };
-        // kafkajs counts the interval from the response (`ConsumerGroup.lastRequest`), which leaves time for records.
+        // kafkajs counts the interval from the response (`ConsumerGroup.lastRequest`), which leaves
+        // time for records.
         if cx.config.client.heartbeats == Heartbeats::BetweenRecords {
             self.heartbeat.due_at = now + cx.config.heartbeat_interval;
         }
@@ -475,8 +570,14 @@ impl ClassicMembership {
                 self.needs_rejoin |= self.state == State::Stable;
                 cx.network.wake_by(now);
             }
-            Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator) => cx.coordinator.mark_unknown(),
-            Some(error @ (ErrorCode::IllegalGeneration | ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId)) => {
+            Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator) => {
+                cx.coordinator.mark_unknown()
+            }
+            Some(
+                error @ (ErrorCode::IllegalGeneration
+                | ErrorCode::UnknownMemberId
+                | ErrorCode::FencedInstanceId),
+            ) => {
                 self.on_error(now, cx, error);
             }
             // The heartbeat thread retries after any other error, even one of authorization
@@ -485,7 +586,8 @@ impl ClassicMembership {
         }
     }
 
-    /// Handles an error that ends the membership (`resetStateOnResponseError`). The member rejoins unless it is fatal.
+    /// Handles an error that ends the membership (`resetStateOnResponseError`). The member rejoins
+    /// unless it is fatal.
     fn on_error(&mut self, now: Time, cx: &mut Context, error: ErrorCode) {
         let id = match error {
             ErrorCode::IllegalGeneration => self.member.id.clone(),
@@ -512,8 +614,12 @@ impl ClassicMembership {
     }
 }
 
-/// Returns `None` until metadata has arrived, and 0 for a topic that does not exist (`MetadataSnapshot`).
+/// Returns `None` until metadata has arrived, and 0 for a topic that does not exist
+/// (`MetadataSnapshot`).
 fn partition_count(step: &Step<'_>, topic: &TopicName) -> Option<i32> {
-    let topic = step.metadata.topic(topic).filter(|topic| !topic.partitions.is_empty() || topic.error.is_some())?;
+    let topic = step
+        .metadata
+        .topic(topic)
+        .filter(|topic| !topic.partitions.is_empty() || topic.error.is_some())?;
     i32::try_from(topic.partitions.len()).ok()
 }

@@ -1,4 +1,5 @@
-//! Offset commits, manual and automatic (`CommitRequestManager`, and the same logic in `ConsumerCoordinator`).
+//! Offset commits, manual and automatic (`CommitRequestManager`, and the same logic in
+//! `ConsumerCoordinator`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +8,9 @@ use faultline_config::{Commits, ConsumerConfig, GroupProtocol, Stores};
 use faultline_protocol::rpc::Reply;
 use faultline_protocol::{ErrorCode, ErrorName, LeaderEpoch, Offset, TopicPartition};
 use faultline_world::Time;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use kafka_protocol::protocol::StrBytes;
 
@@ -19,14 +22,18 @@ const OFFSET_COMMIT_VERSION: i16 = 9;
 /// A synchronous commit is retried for this long (`default.api.timeout.ms`).
 pub(super) const API_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Kafka's consumer treats any other error of a commit as unexpected, even one that is retriable elsewhere.
+/// Kafka's consumer treats any other error of a commit as unexpected, even one that is retriable
+/// elsewhere.
 fn is_retried(error: ErrorCode) -> bool {
     use ErrorCode::*;
-    matches!(error, CoordinatorNotAvailable | NotCoordinator | CoordinatorLoadInProgress | RequestTimedOut)
-        || matches!(error, NetworkException | UnknownTopicOrPartition | UnknownTopicId)
+    matches!(
+        error,
+        CoordinatorNotAvailable | NotCoordinator | CoordinatorLoadInProgress | RequestTimedOut
+    ) || matches!(error, NetworkException | UnknownTopicOrPartition | UnknownTopicId)
 }
 
-/// Positions to commit. Each is the next offset to read, with the leader epoch of the record before it.
+/// Positions to commit. Each is the next offset to read, with the leader epoch of the record before
+/// it.
 pub(crate) type Offsets = Vec<(TopicPartition, Offset, LeaderEpoch)>;
 
 /// Identifies one commit.
@@ -36,10 +43,12 @@ pub struct CommitId(pub u64);
 /// The reason why a commit failed, named after Kafka's exceptions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CommitError {
-    /// The consumer is no longer in the generation, so others own its partitions (`CommitFailedException`).
+    /// The consumer is no longer in the generation, so others own its partitions
+    /// (`CommitFailedException`).
     #[error("CommitFailedException")]
     CommitFailed,
-    /// The group is rebalancing, and the application must poll first (`RebalanceInProgressException`).
+    /// The group is rebalancing, and the application must poll first
+    /// (`RebalanceInProgressException`).
     #[error("RebalanceInProgressException")]
     RebalanceInProgress,
     /// The commit was not retried, or its retries timed out. It may still have taken effect.
@@ -82,7 +91,13 @@ pub(crate) struct CommitRequestManager {
 
 impl CommitRequestManager {
     pub fn new(auto_commit_at: Time) -> Self {
-        Self { auto_commit_at, next_id: 0, pending: Vec::new(), results: Vec::new(), sent: BTreeMap::new() }
+        Self {
+            auto_commit_at,
+            next_id: 0,
+            pending: Vec::new(),
+            results: Vec::new(),
+            sent: BTreeMap::new(),
+        }
     }
 
     pub fn is_pending(&self, id: CommitId) -> bool {
@@ -117,14 +132,22 @@ impl CommitRequestManager {
         }
         let (id, retry_at) = (CommitId(self.next_id), step.now);
         self.next_id += 1;
-        let commit =
-            PendingCommit { id, offsets, is_automatic, retry_until, retry_at, attempts: 0, is_in_flight: false };
+        let commit = PendingCommit {
+            id,
+            offsets,
+            is_automatic,
+            retry_until,
+            retry_at,
+            attempts: 0,
+            is_in_flight: false,
+        };
         self.pending.push(commit);
         self.drive(step, cx, membership);
         Some(id)
     }
 
-    /// Commits all positions or stored offsets now, if auto-commit is on and the consumer is in a generation.
+    /// Commits all positions or stored offsets now, if auto-commit is on and the consumer is in a
+    /// generation.
     pub fn auto_commit(
         &mut self,
         step: &mut Step<'_>,
@@ -138,18 +161,31 @@ impl CommitRequestManager {
         let offsets = match cx.config.stores() {
             Stores::Position => step.positions(),
             Stores::HandedOver | Stores::EarlierPolls | Stores::Processed => {
-                let stored =
-                    step.partitions.iter().filter_map(|of| of.stored.map(|(at, epoch)| (of.partition, at, epoch)));
-                // The last commit before a close is retried, so it does not count on one that is on its way.
+                let stored = step
+                    .partitions
+                    .iter()
+                    .filter_map(|of| of.stored.map(|(at, epoch)| (of.partition, at, epoch)));
+                // The last commit before a close is retried, so it does not count on one that is on
+                // its way.
                 let is_last = retry_until.is_some() && !self.pending.is_empty();
-                stored.filter(|(of, offset, _)| self.sent.insert(*of, *offset) != Some(*offset) || is_last).collect()
+                stored
+                    .filter(|(of, offset, _)| {
+                        self.sent.insert(*of, *offset) != Some(*offset) || is_last
+                    })
+                    .collect()
             }
         };
         self.commit(step, cx, membership, offsets, true, retry_until)
     }
 
-    /// Commits the records of earlier polls once `auto.commit.interval.ms` has passed (`maybeAutoCommitOffsetsAsync`).
-    pub fn maybe_auto_commit(&mut self, step: &mut Step<'_>, cx: &mut Context, membership: &dyn Membership) {
+    /// Commits the records of earlier polls once `auto.commit.interval.ms` has passed
+    /// (`maybeAutoCommitOffsetsAsync`).
+    pub fn maybe_auto_commit(
+        &mut self,
+        step: &mut Step<'_>,
+        cx: &mut Context,
+        membership: &dyn Membership,
+    ) {
         let is_due = cx.config.enable_auto_commit && self.auto_commit_at <= step.now;
         if !is_due || !membership.member().is_in_generation() || membership.is_rebalancing() {
             return;
@@ -162,8 +198,14 @@ impl CommitRequestManager {
         self.auto_commit(step, cx, membership, None);
     }
 
-    /// Commits when the interval has passed, whatever the application is doing, if the client has a thread for that.
-    pub fn commit_in_background(&mut self, step: &mut Step<'_>, cx: &mut Context, membership: &dyn Membership) {
+    /// Commits when the interval has passed, whatever the application is doing, if the client has a
+    /// thread for that.
+    pub fn commit_in_background(
+        &mut self,
+        step: &mut Step<'_>,
+        cx: &mut Context,
+        membership: &dyn Membership,
+    ) {
         if cx.config.enable_auto_commit && cx.config.commits() == Commits::Background {
             self.maybe_auto_commit(step, cx, membership);
             if self.auto_commit_at > step.now {
@@ -183,8 +225,8 @@ impl CommitRequestManager {
         }
     }
 
-    /// `OffsetCommitResponseHandler`. `is_current` says that the member's current incarnation sent the request. Returns
-    /// an error that the membership must act on.
+    /// `OffsetCommitResponseHandler`. `is_current` says that the member's current incarnation sent
+    /// the request. Returns an error that the membership must act on.
     pub fn on_response(
         &mut self,
         now: Time,
@@ -198,7 +240,9 @@ impl CommitRequestManager {
         assert!(commit.is_in_flight, "a commit has one request in flight");
         commit.is_in_flight = false;
         let response = reply.and_then(|reply| reply.decode::<OffsetCommitRequest>().ok());
-        let Some(error) = response.map_or(Some(ErrorCode::NetworkException), |response| first_error(&response)) else {
+        let Some(error) =
+            response.map_or(Some(ErrorCode::NetworkException), |response| first_error(&response))
+        else {
             self.finish(at, Ok(()));
             return None;
         };
@@ -206,7 +250,9 @@ impl CommitRequestManager {
         let has_member_epoch = is_current && cx.config.group_protocol == GroupProtocol::Consumer;
         let (failure, affects_membership) = match error {
             // The retry carries the new member epoch.
-            ErrorCode::StaleMemberEpoch if has_member_epoch && commit.is_automatic && commit.retry_until.is_some() => {
+            ErrorCode::StaleMemberEpoch
+                if has_member_epoch && commit.is_automatic && commit.retry_until.is_some() =>
+            {
                 commit.back_off(now, cx);
                 return None;
             }
@@ -218,13 +264,14 @@ impl CommitRequestManager {
             {
                 (CommitError::CommitFailed, false)
             }
-            ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::FencedInstanceId => {
-                (CommitError::CommitFailed, is_current)
-            }
+            ErrorCode::UnknownMemberId
+            | ErrorCode::IllegalGeneration
+            | ErrorCode::FencedInstanceId => (CommitError::CommitFailed, is_current),
             ErrorCode::RebalanceInProgress => (CommitError::RebalanceInProgress, is_current),
             _ => {
-                if let ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator | ErrorCode::RequestTimedOut =
-                    error
+                if let ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::NotCoordinator
+                | ErrorCode::RequestTimedOut = error
                 {
                     cx.coordinator.mark_unknown();
                 }
@@ -250,14 +297,26 @@ impl CommitRequestManager {
                 self.sent.remove(partition);
             }
         }
-        let offsets = offsets.into_iter().map(|(partition, offset, _)| (partition, offset)).collect();
-        self.results.push(CommitResult { id, offsets, is_automatic, is_retried: attempts > 0, result });
+        let offsets =
+            offsets.into_iter().map(|(partition, offset, _)| (partition, offset)).collect();
+        self.results.push(CommitResult {
+            id,
+            offsets,
+            is_automatic,
+            is_retried: attempts > 0,
+            result,
+        });
     }
 }
 
 impl PendingCommit {
     /// Sends the request or waits. Returns an error if the commit has failed.
-    fn maybe_send(&mut self, step: &mut Step<'_>, cx: &mut Context, of: &dyn Membership) -> Result<(), CommitError> {
+    fn maybe_send(
+        &mut self,
+        step: &mut Step<'_>,
+        cx: &mut Context,
+        of: &dyn Membership,
+    ) -> Result<(), CommitError> {
         if self.is_in_flight {
             return Ok(());
         } else if self.retry_until.is_some_and(|until| until <= step.now) {
@@ -268,13 +327,22 @@ impl PendingCommit {
             return Err(CommitError::RebalanceInProgress);
         }
         if self.retry_at > step.now {
-            cx.network.wake_by(self.retry_until.map_or(self.retry_at, |until| until.min(self.retry_at)));
+            cx.network
+                .wake_by(self.retry_until.map_or(self.retry_at, |until| until.min(self.retry_at)));
         } else if let Some(coordinator) = cx.coordinator.peer() {
             self.is_in_flight = true;
             let call = Call::Commit(self.id, of.member().incarnation);
-            cx.network.send(step, coordinator, OFFSET_COMMIT_VERSION, &self.request(of.member()), call);
+            cx.network.send(
+                step,
+                coordinator,
+                OFFSET_COMMIT_VERSION,
+                &self.request(of.member()),
+                call,
+            );
         } else {
-            cx.network.wake_by(self.retry_until.ok_or(CommitError::Broker(ErrorCode::CoordinatorNotAvailable))?);
+            cx.network.wake_by(
+                self.retry_until.ok_or(CommitError::Broker(ErrorCode::CoordinatorNotAvailable))?,
+            );
         }
         Ok(())
     }

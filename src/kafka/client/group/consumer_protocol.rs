@@ -1,8 +1,9 @@
-//! Membership under `group.protocol=consumer` (KIP-848). Heartbeats carry the whole protocol, and the coordinator
-//! computes the assignment. The member reconciles an assignment by first revoking the partitions that are not in it.
+//! Membership under `group.protocol=consumer` (KIP-848). Heartbeats carry the whole protocol, and
+//! the coordinator computes the assignment. The member reconciles an assignment by first revoking
+//! the partitions that are not in it.
 //!
-//! Kafka's background thread hands the callbacks to the application thread, and since 4.1 also the commit before them.
-//! Here that work happens in poll.
+//! Kafka's background thread hands the callbacks to the application thread, and since 4.1 also the
+//! commit before them. Here that work happens in poll.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +15,9 @@ use faultline_protocol::{ErrorCode, TopicPartition, duration_of, millis_of};
 use faultline_world::{Rng, Time};
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::consumer_group_heartbeat_response::Assignment;
-use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicName};
+use kafka_protocol::messages::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 use uuid::Uuid;
@@ -40,7 +43,8 @@ enum State {
     /// The member has applied an assignment, and the next heartbeat reports that.
     Acknowledging,
     Stable,
-    /// The coordinator has removed the member. It reports its partitions as lost, and then joins again.
+    /// The coordinator has removed the member. It reports its partitions as lost, and then joins
+    /// again.
     Fenced,
     /// The member has left because the application did not poll. The next poll treats it as fenced.
     Stale,
@@ -49,7 +53,8 @@ enum State {
     Left,
 }
 
-/// Kafka's `LocalAssignment`. It is numbered so that the same partitions, assigned again, are acknowledged again.
+/// Kafka's `LocalAssignment`. It is numbered so that the same partitions, assigned again, are
+/// acknowledged again.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct LocalAssignment {
     number: u64,
@@ -83,7 +88,8 @@ struct Heartbeat {
     sent: SentFields,
 }
 
-/// The fields of the last heartbeat. The coordinator remembers them, so the next heartbeat omits the unchanged ones.
+/// The fields of the last heartbeat. The coordinator remembers them, so the next heartbeat omits
+/// the unchanged ones.
 #[derive(Default)]
 struct SentFields {
     topics: Option<Vec<TopicName>>,
@@ -122,8 +128,14 @@ impl Membership for ConsumerMembershipManager {
         match self.state {
             State::Fenced | State::Stale | State::Fatal => return self.release_lost(step, cx),
             State::Reconciling => return self.reconcile(step, cx, commits),
-            State::Unsubscribed if !cx.application.topics().is_empty() => self.state = State::Joining,
-            State::Unsubscribed | State::Joining | State::Acknowledging | State::Stable | State::Left => {}
+            State::Unsubscribed if !cx.application.topics().is_empty() => {
+                self.state = State::Joining
+            }
+            State::Unsubscribed
+            | State::Joining
+            | State::Acknowledging
+            | State::Stable
+            | State::Left => {}
         }
         None
     }
@@ -136,21 +148,38 @@ impl Membership for ConsumerMembershipManager {
         None
     }
 
-    /// Sends a heartbeat with the leave epoch. A static member uses the epoch that announces its return.
+    /// Sends a heartbeat with the leave epoch. A static member uses the epoch that announces its
+    /// return.
     fn leave(&mut self, step: &mut Step<'_>, cx: &mut Context) -> Closing {
         let mut stage = Closing::Closed;
-        if let Some(coordinator) = cx.coordinator.peer().filter(|_| self.member.is_in_generation()) {
-            let epoch = if self.member.instance_id.is_some() { LEAVE_STATIC_EPOCH } else { LEAVE_EPOCH };
-            cx.network.send(step, coordinator, HEARTBEAT_VERSION, &self.minimal_heartbeat(epoch), Call::Leave);
+        if let Some(coordinator) = cx.coordinator.peer().filter(|_| self.member.is_in_generation())
+        {
+            let epoch =
+                if self.member.instance_id.is_some() { LEAVE_STATIC_EPOCH } else { LEAVE_EPOCH };
+            cx.network.send(
+                step,
+                coordinator,
+                HEARTBEAT_VERSION,
+                &self.minimal_heartbeat(epoch),
+                Call::Leave,
+            );
             stage = Closing::LeaveSent;
         }
         self.end_membership(State::Left);
         stage
     }
 
-    fn on_response(&mut self, now: Time, cx: &mut Context, _: MembershipRequest, reply: Option<Reply>) {
+    fn on_response(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        _: MembershipRequest,
+        reply: Option<Reply>,
+    ) {
         self.heartbeat.is_in_flight = false;
-        let Some(response) = reply.and_then(|reply| reply.decode::<ConsumerGroupHeartbeatRequest>().ok()) else {
+        let Some(response) =
+            reply.and_then(|reply| reply.decode::<ConsumerGroupHeartbeatRequest>().ok())
+        else {
             return self.heartbeat.back_off(now, cx);
         };
         match ErrorCode::try_from_code(response.error_code) {
@@ -163,7 +192,9 @@ impl Membership for ConsumerMembershipManager {
                 return;
             }
             Some(ErrorCode::CoordinatorLoadInProgress) => return self.heartbeat.back_off(now, cx),
-            Some(ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId) => self.end_membership(State::Fenced),
+            Some(ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId) => {
+                self.end_membership(State::Fenced)
+            }
             Some(fatal) => {
                 self.end_membership(State::Fatal);
                 self.fail(cx, fatal);
@@ -184,7 +215,10 @@ impl ConsumerMembershipManager {
     /// Draws a member id, which the consumer keeps for its whole life (`Uuid.randomUuid`).
     pub fn new(member: Member, rng: &mut Rng) -> Self {
         Self {
-            member: Member { id: StrBytes::from_string(uuid_text::encode(Uuid::from_u128(rng.random()))), ..member },
+            member: Member {
+                id: StrBytes::from_string(uuid_text::encode(Uuid::from_u128(rng.random()))),
+                ..member
+            },
             state: State::Unsubscribed,
             target: None,
             current: None,
@@ -198,7 +232,9 @@ impl ConsumerMembershipManager {
     /// The opposite of `shouldSkipHeartbeat`.
     fn is_active(&self) -> bool {
         match self.state {
-            State::Unsubscribed | State::Fenced | State::Stale | State::Fatal | State::Left => false,
+            State::Unsubscribed | State::Fenced | State::Stale | State::Fatal | State::Left => {
+                false
+            }
             State::Joining | State::Reconciling | State::Acknowledging | State::Stable => true,
         }
     }
@@ -207,7 +243,8 @@ impl ConsumerMembershipManager {
         matches!(self.state, State::Joining | State::Acknowledging)
     }
 
-    /// Reports the owned partitions as lost. The next poll releases them, and the member joins again if it may.
+    /// Reports the owned partitions as lost. The next poll releases them, and the member joins
+    /// again if it may.
     fn release_lost(&mut self, step: &Step<'_>, cx: &mut Context) -> Option<AssignmentChange> {
         self.is_releasing_lost = !self.is_releasing_lost && !step.partitions.is_empty();
         if self.is_releasing_lost {
@@ -222,9 +259,9 @@ impl ConsumerMembershipManager {
         Some(AssignmentChange::Clear)
     }
 
-    /// Advances the reconciliation: commit, revoke, assign, acknowledge (`maybeReconcile`). The commit is retried only
-    /// until the rebalance timeout, because a later one could overwrite the commits of the next owner
-    /// (`maybeAutoCommitSyncBeforeRevocation`).
+    /// Advances the reconciliation: commit, revoke, assign, acknowledge (`maybeReconcile`). The
+    /// commit is retried only until the rebalance timeout, because a later one could overwrite the
+    /// commits of the next owner (`maybeAutoCommitSyncBeforeRevocation`).
     fn reconcile(
         &mut self,
         step: &mut Step<'_>,
@@ -233,7 +270,9 @@ impl ConsumerMembershipManager {
     ) -> Option<AssignmentChange> {
         self.maybe_begin_reconciliation(step, cx);
         let Reconciliation { to, assigned, stage } = self.reconciliation.take()?;
-        let revoke = |step: &Step<'_>, cx: &mut Context| cx.revoke(step, &assigned).then_some(ReconcileStage::Revoking);
+        let revoke = |step: &Step<'_>, cx: &mut Context| {
+            cx.revoke(step, &assigned).then_some(ReconcileStage::Revoking)
+        };
         let next = match stage {
             ReconcileStage::Begun => {
                 let until = step.now + cx.config.max_poll_interval;
@@ -253,8 +292,9 @@ impl ConsumerMembershipManager {
         Some(AssignmentChange::Replace(assigned))
     }
 
-    /// Starts to reconcile the present target. A later target waits until that has ended. With auto-commit, only a poll
-    /// starts it, because only then has the application processed its records (KAFKA-18641).
+    /// Starts to reconcile the present target. A later target waits until that has ended. With
+    /// auto-commit, only a poll starts it, because only then has the application processed its
+    /// records (KAFKA-18641).
     fn maybe_begin_reconciliation(&mut self, step: &mut Step<'_>, cx: &mut Context) {
         let (None, Some(target)) = (&self.reconciliation, &self.target) else { return };
         for name in cx.application.topics() {
@@ -277,7 +317,11 @@ impl ConsumerMembershipManager {
         }
         let mut assigned = Vec::new();
         for (topic, partitions) in &to.partitions {
-            assigned.extend(partitions.iter().map(|index| TopicPartition::new(&self.topic_names[topic], *index)));
+            assigned.extend(
+                partitions
+                    .iter()
+                    .map(|index| TopicPartition::new(&self.topic_names[topic], *index)),
+            );
         }
         assigned.sort();
         self.reconciliation = Some(Reconciliation { to, assigned, stage: ReconcileStage::Begun });
@@ -292,7 +336,9 @@ impl ConsumerMembershipManager {
             return;
         }
         let is_urgent = self.should_heartbeat_now() && self.heartbeat.attempts == 0;
-        if self.heartbeat.is_in_flight || !(is_urgent || cx.network.is_due(step.now, self.heartbeat.due_at)) {
+        if self.heartbeat.is_in_flight
+            || !(is_urgent || cx.network.is_due(step.now, self.heartbeat.due_at))
+        {
             return;
         }
         let request = self.heartbeat_request(cx);
@@ -300,9 +346,16 @@ impl ConsumerMembershipManager {
         self.heartbeat.sent_at = step.now;
         self.heartbeat.due_at = step.now + self.heartbeat.interval;
         if self.state == State::Acknowledging {
-            self.state = if self.current == self.target { State::Stable } else { State::Reconciling };
+            self.state =
+                if self.current == self.target { State::Stable } else { State::Reconciling };
         }
-        cx.network.send(step, coordinator, HEARTBEAT_VERSION, &request, self.member.call(MembershipRequest::Heartbeat));
+        cx.network.send(
+            step,
+            coordinator,
+            HEARTBEAT_VERSION,
+            &request,
+            self.member.call(MembershipRequest::Heartbeat),
+        );
     }
 
     fn minimal_heartbeat(&self, epoch: i32) -> ConsumerGroupHeartbeatRequest {
@@ -314,7 +367,8 @@ impl ConsumerMembershipManager {
             .with_rebalance_timeout_ms(-1)
     }
 
-    /// Builds a heartbeat with the fields that have changed. It has all fields when joining and after a failure.
+    /// Builds a heartbeat with the fields that have changed. It has all fields when joining and
+    /// after a failure.
     fn heartbeat_request(&mut self, cx: &Context) -> ConsumerGroupHeartbeatRequest {
         let mut request = self.minimal_heartbeat(self.member.generation.max(JOIN_EPOCH));
         let (sent, topics) = (&mut self.heartbeat.sent, cx.application.topics());
@@ -322,7 +376,8 @@ impl ConsumerMembershipManager {
         if is_joining || sent.topics.is_none() {
             request.rebalance_timeout_ms = millis_of(cx.config.max_poll_interval);
             let assignor = cx.config.group_remote_assignor.assignor();
-            request.server_assignor = assignor.map(|assignor| StrBytes::from_static_str(assignor.name()));
+            request.server_assignor =
+                assignor.map(|assignor| StrBytes::from_static_str(assignor.name()));
         }
         if is_joining || sent.topics.as_deref() != Some(topics) {
             request.subscribed_topic_names = Some(topics.to_vec());
@@ -330,7 +385,9 @@ impl ConsumerMembershipManager {
         if is_joining || sent.owned != self.current {
             let current = self.current.iter().flat_map(|current| &current.partitions);
             let owned = current.map(|(topic, partitions)| {
-                TopicPartitions::default().with_topic_id(*topic).with_partitions(partitions.iter().copied().collect())
+                TopicPartitions::default()
+                    .with_topic_id(*topic)
+                    .with_partitions(partitions.iter().copied().collect())
             });
             request.topic_partitions = Some(owned.collect());
         }
@@ -355,7 +412,9 @@ impl ConsumerMembershipManager {
     /// `processAssignmentReceived`
     fn on_assignment(&mut self, assignment: &Assignment) {
         let topics = assignment.topic_partitions.iter();
-        let partitions = topics.map(|topic| (topic.topic_id, topic.partitions.iter().copied().collect())).collect();
+        let partitions = topics
+            .map(|topic| (topic.topic_id, topic.partitions.iter().copied().collect()))
+            .collect();
         if self.target.as_ref().is_none_or(|target| target.partitions != partitions) {
             let number = self.target.as_ref().map_or(0, |target| target.number + 1);
             self.target = Some(LocalAssignment { number, partitions });
@@ -392,7 +451,9 @@ mod tests {
     use super::*;
 
     fn assignment(partitions: &[i32]) -> Assignment {
-        let of_topic = Assigned::default().with_topic_id(Uuid::from_u128(1)).with_partitions(partitions.to_vec());
+        let of_topic = Assigned::default()
+            .with_topic_id(Uuid::from_u128(1))
+            .with_partitions(partitions.to_vec());
         let topics = if partitions.is_empty() { Vec::new() } else { vec![of_topic] };
         Assignment::default().with_topic_partitions(topics)
     }
@@ -442,7 +503,8 @@ mod tests {
         member.on_assignment(&assignment(&[]));
         member.on_assignment(&assignment(&[0]));
         assert_eq!(member.state, State::Reconciling);
-        let (current, target) = (member.current.expect("reconciled"), member.target.expect("assigned"));
+        let (current, target) =
+            (member.current.expect("reconciled"), member.target.expect("assigned"));
         assert_eq!(current.partitions, target.partitions);
         assert_ne!(current, target);
     }

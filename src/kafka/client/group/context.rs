@@ -1,4 +1,5 @@
-//! The services that all parts of a group member share: the network, the coordinator and the link to the application.
+//! The services that all parts of a group member share: the network, the coordinator and the link
+//! to the application.
 
 use std::mem::take;
 use std::time::Duration;
@@ -37,7 +38,9 @@ impl Step<'_> {
     }
 
     pub fn positions(&self) -> Offsets {
-        let position = |p: &AssignedPartition| p.valid_position().map(|(offset, epoch)| (p.partition, offset, epoch));
+        let position = |p: &AssignedPartition| {
+            p.valid_position().map(|(offset, epoch)| (p.partition, offset, epoch))
+        };
         self.partitions.iter().filter_map(position).collect()
     }
 }
@@ -58,31 +61,43 @@ impl Context {
             rng: world.rng("consumer-group"),
             wake_at: None,
         };
-        let coordinator = CoordinatorRequestManager::new(bootstrap.iter().map(|at| network.peer(at)).collect());
-        Context { config: config.clone(), network, coordinator, application: Application::default() }
+        let coordinator =
+            CoordinatorRequestManager::new(bootstrap.iter().map(|at| network.peer(at)).collect());
+        Context {
+            config: config.clone(),
+            network,
+            coordinator,
+            application: Application::default(),
+        }
     }
 
-    /// Stops the poll timer and clears the wake-up time, because the application has called poll or close.
+    /// Stops the poll timer and clears the wake-up time, because the application has called poll or
+    /// close.
     pub fn on_application_call(&mut self) {
         self.application.processing_since = None;
         self.network.clear_wake();
     }
 
-    /// Returns whether `max.poll.interval.ms` has passed without a poll. If not, schedules the next check.
+    /// Returns whether `max.poll.interval.ms` has passed without a poll. If not, schedules the next
+    /// check.
     pub fn is_poll_overdue(&mut self, now: Time) -> bool {
         let is_watched = self.config.client.heartbeats == Heartbeats::UntilPollOverdue;
         let since = self.application.processing_since.filter(|_| is_watched);
         since.is_some_and(|since| self.network.is_due(now, since + self.config.max_poll_interval))
     }
 
-    /// Returns whether the application keeps the member from its heartbeats, because both share one thread.
+    /// Returns whether the application keeps the member from its heartbeats, because both share one
+    /// thread.
     pub fn is_blocked(&self) -> bool {
-        self.config.client.heartbeats == Heartbeats::BetweenRecords && self.application.processing_since.is_some()
+        self.config.client.heartbeats == Heartbeats::BetweenRecords
+            && self.application.processing_since.is_some()
     }
 
-    /// Notifies the application of the partitions that `assigned` takes away. Returns false if there are none.
+    /// Notifies the application of the partitions that `assigned` takes away. Returns false if
+    /// there are none.
     pub fn revoke(&mut self, step: &Step<'_>, assigned: &[TopicPartition]) -> bool {
-        let revoked: Vec<TopicPartition> = step.owned().into_iter().filter(|p| !assigned.contains(p)).collect();
+        let revoked: Vec<TopicPartition> =
+            step.owned().into_iter().filter(|p| !assigned.contains(p)).collect();
         if revoked.is_empty() {
             return false;
         }
@@ -92,7 +107,8 @@ impl Context {
     }
 }
 
-/// Identifies the request that a response belongs to. The numbers are the member's incarnation when it was sent.
+/// Identifies the request that a response belongs to. The numbers are the member's incarnation when
+/// it was sent.
 pub(crate) enum Call {
     FindCoordinator,
     Membership(MembershipRequest, u64),
@@ -101,8 +117,8 @@ pub(crate) enum Call {
     FetchOffsets(OffsetFetch),
 }
 
-/// The group's connections and timer (`ConsumerNetworkClient`). The connections are separate from the consumer's, so
-/// that a waiting fetch cannot delay a heartbeat.
+/// The group's connections and timer (`ConsumerNetworkClient`). The connections are separate from
+/// the consumer's, so that a waiting fetch cannot delay a heartbeat.
 pub(crate) struct NetworkClient {
     rpc: RpcClient<Call>,
     request_timeout: Duration,
@@ -116,7 +132,14 @@ impl NetworkClient {
         self.rpc.peer(address)
     }
 
-    pub fn send(&mut self, step: &mut Step<'_>, peer: PeerId, version: i16, request: &impl EncodeRequest, call: Call) {
+    pub fn send(
+        &mut self,
+        step: &mut Step<'_>,
+        peer: PeerId,
+        version: i16,
+        request: &impl EncodeRequest,
+        call: Call,
+    ) {
         self.send_with_timeout(step, peer, version, request, call, self.request_timeout);
     }
 
@@ -132,7 +155,12 @@ impl NetworkClient {
         self.rpc.send(step.now, peer, version, request, timeout, call, step.net);
     }
 
-    pub fn on_event(&mut self, step: &mut Step<'_>, event: &mut Event, out: &mut Vec<Completion<Call>>) -> bool {
+    pub fn on_event(
+        &mut self,
+        step: &mut Step<'_>,
+        event: &mut Event,
+        out: &mut Vec<Completion<Call>>,
+    ) -> bool {
         self.rpc.on_event(step.now, event, step.net, out)
     }
 
@@ -166,7 +194,8 @@ impl NetworkClient {
     }
 }
 
-/// The application as the group sees it: its subscription, its poll timer and the events that wait for it.
+/// The application as the group sees it: its subscription, its poll timer and the events that wait
+/// for it.
 #[derive(Default)]
 pub(crate) struct Application {
     /// The subscribed topics, sorted.

@@ -1,4 +1,5 @@
-//! Discovery of the group's coordinator (`CoordinatorRequestManager`, `AbstractCoordinator.ensureCoordinatorReady`).
+//! Discovery of the group's coordinator (`CoordinatorRequestManager`,
+//! `AbstractCoordinator.ensureCoordinatorReady`).
 
 use faultline_config::{ConsumerConfig, GroupProtocol};
 use faultline_protocol::rpc::{PeerId, Reply};
@@ -43,13 +44,19 @@ impl CoordinatorRequestManager {
 
     /// Asks the known brokers in turn while the coordinator is unknown.
     pub fn drive(&mut self, step: &mut Step<'_>, network: &mut NetworkClient, group: &GroupId) {
-        if self.coordinator.is_some() || self.is_in_flight || !network.is_due(step.now, self.retry_at) {
+        if self.coordinator.is_some()
+            || self.is_in_flight
+            || !network.is_due(step.now, self.retry_at)
+        {
             return;
         }
-        let known: Vec<PeerId> = step.metadata.addresses().map(|address| network.peer(address)).collect();
+        let known: Vec<PeerId> =
+            step.metadata.addresses().map(|address| network.peer(address)).collect();
         let nodes = if known.is_empty() { &self.bootstrap } else { &known };
         let peer = nodes[self.next_node % nodes.len()];
-        let request = FindCoordinatorRequest::default().with_key_type(0).with_coordinator_keys(vec![group.0.clone()]);
+        let request = FindCoordinatorRequest::default()
+            .with_key_type(0)
+            .with_coordinator_keys(vec![group.0.clone()]);
         self.is_in_flight = true;
         network.send(step, peer, FIND_COORDINATOR_VERSION, &request, Call::FindCoordinator);
     }
@@ -70,7 +77,8 @@ impl CoordinatorRequestManager {
         let error = found.as_ref().and_then(|found| ErrorCode::try_from_code(found.error_code));
         match (found, error) {
             (Some(found), None) => {
-                let address = HostPort::new(found.host.as_str(), u16::try_from(found.port).unwrap_or(0));
+                let address =
+                    HostPort::new(found.host.as_str(), u16::try_from(found.port).unwrap_or(0));
                 self.coordinator = Some(network.peer(&address));
                 let broker = BrokerId(found.node_id.0);
                 if self.broker_id.replace(broker) != Some(broker) || self.attempts > 0 {
@@ -78,7 +86,8 @@ impl CoordinatorRequestManager {
                 }
                 self.attempts = 0;
                 if config.group_protocol == GroupProtocol::Consumer {
-                    // The next lookup backs off even after a success (`RequestState.onSuccessfulAttempt`).
+                    // The next lookup backs off even after a success
+                    // (`RequestState.onSuccessfulAttempt`).
                     self.retry_at = now + config.retry_backoff;
                 }
                 Ok(true)

@@ -21,7 +21,8 @@ pub(crate) trait Membership: Send {
         self.member().generation
     }
 
-    /// Counts successful JoinGroups. Generation ids can repeat after a coordinator failover; this counter cannot.
+    /// Counts successful JoinGroups. Generation ids can repeat after a coordinator failover; this
+    /// counter cannot.
     fn joins(&self) -> u64 {
         0
     }
@@ -42,14 +43,22 @@ pub(crate) trait Membership: Send {
         commits: &mut CommitRequestManager,
     ) -> Option<AssignmentChange>;
 
-    /// Does the background thread's part. Returns the result of [`Membership::leave`] if it called that.
+    /// Does the background thread's part. Returns the result of [`Membership::leave`] if it called
+    /// that.
     fn drive(&mut self, step: &mut Step<'_>, cx: &mut Context) -> Option<Closing>;
 
     /// Leaves the group. Returns the stage that a close has reached with that.
     fn leave(&mut self, step: &mut Step<'_>, cx: &mut Context) -> Closing;
 
-    /// Handles the response to a request of the current incarnation. `None` means that the request failed.
-    fn on_response(&mut self, now: Time, cx: &mut Context, request: MembershipRequest, reply: Option<Reply>);
+    /// Handles the response to a request of the current incarnation. `None` means that the request
+    /// failed.
+    fn on_response(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        request: MembershipRequest,
+        reply: Option<Reply>,
+    );
 
     /// Handles an error about the membership that a commit of the current incarnation received.
     fn on_commit_error(&mut self, now: Time, cx: &mut Context, error: ErrorCode);
@@ -86,9 +95,11 @@ pub(crate) struct Member {
     pub generation: i32,
     /// The send time of the request whose response carried `generation`.
     pub generation_requested_at: Time,
-    /// This number grows with every JoinGroup and every reset, so that older responses can be ignored.
+    /// This number grows with every JoinGroup and every reset, so that older responses can be
+    /// ignored.
     pub incarnation: u64,
-    /// `ConsumerCoordinator.groupMetadata`. It outlives the membership, so that a late transactional commit is fenced.
+    /// `ConsumerCoordinator.groupMetadata`. It outlives the membership, so that a late
+    /// transactional commit is fenced.
     pub metadata: ConsumerGroupMetadata,
 }
 
@@ -102,7 +113,12 @@ impl Member {
             generation: -1,
             generation_requested_at: Time::ZERO,
             incarnation: 0,
-            metadata: ConsumerGroupMetadata { group_id, generation_id: -1, member_id, group_instance_id },
+            metadata: ConsumerGroupMetadata {
+                group_id,
+                generation_id: -1,
+                member_id,
+                group_instance_id,
+            },
         }
     }
 

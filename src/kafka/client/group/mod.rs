@@ -1,11 +1,13 @@
-//! The consumer's side of a consumer group. [`Group`] routes events to parts that each own their state: [`coordinator`]
-//! finds the coordinator, [`commits`] and [`offsets`] write and read committed offsets, and one [`Membership`] keeps
-//! the consumer in the group, either [`classic`] or [`consumer_protocol`].
+//! The consumer's side of a consumer group. [`Group`] routes events to parts that each own their
+//! state: [`coordinator`] finds the coordinator, [`commits`] and [`offsets`] write and read
+//! committed offsets, and one [`Membership`] keeps the consumer in the group, either [`classic`] or
+//! [`consumer_protocol`].
 //!
-//! Kafka's consumer has two threads. The work of the application thread (joining, applying an assignment, automatic
-//! commits) happens only in [`Group::poll`]. The work of the background thread happens on every event and timer. The
-//! application acts as the rebalance listener between two polls. A rebalance that revokes partitions therefore waits
-//! for the next poll, and for the commits that the application made meanwhile.
+//! Kafka's consumer has two threads. The work of the application thread (joining, applying an
+//! assignment, automatic commits) happens only in [`Group::poll`]. The work of the background
+//! thread happens on every event and timer. The application acts as the rebalance listener between
+//! two polls. A rebalance that revokes partitions therefore waits for the next poll, and for the
+//! commits that the application made meanwhile.
 
 mod assignors;
 mod classic;
@@ -51,7 +53,8 @@ pub enum RebalanceEvent {
 /// An event that Kafka's consumer only logs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum GroupNotice {
-    /// The member leaves its group, because the application has not polled within `max.poll.interval.ms`.
+    /// The member leaves its group, because the application has not polled within
+    /// `max.poll.interval.ms`.
     PollOverdue,
     /// FindCoordinator has begun to fail, with this error or without a response.
     NoCoordinator(Option<ErrorCode>),
@@ -93,14 +96,20 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub fn new(world: &World, config: &ConsumerConfig, group_id: &str, bootstrap: &[HostPort]) -> Group {
+    pub fn new(
+        world: &World,
+        config: &ConsumerConfig,
+        group_id: &str,
+        bootstrap: &[HostPort],
+    ) -> Group {
         let member = Member::new(group_id, config.group_instance_id.clone());
         Group {
             membership: match config.group_protocol {
                 GroupProtocol::Classic => Box::new(ClassicMembership::new(member)),
-                GroupProtocol::Consumer => {
-                    Box::new(ConsumerMembershipManager::new(member, &mut world.fresh_rng("consumer-group-member-id")))
-                }
+                GroupProtocol::Consumer => Box::new(ConsumerMembershipManager::new(
+                    member,
+                    &mut world.fresh_rng("consumer-group-member-id"),
+                )),
             },
             cx: Context::new(world, config, bootstrap),
             commits: CommitRequestManager::new(world.now() + config.auto_commit_interval),
@@ -143,8 +152,14 @@ impl Group {
         &self.offsets
     }
 
-    /// Commits `offsets`, or else all positions, for the application. Returns `None` if there is nothing to commit.
-    pub fn commit(&mut self, step: &mut Step<'_>, offsets: Option<Offsets>, is_sync: bool) -> Option<CommitId> {
+    /// Commits `offsets`, or else all positions, for the application. Returns `None` if there is
+    /// nothing to commit.
+    pub fn commit(
+        &mut self,
+        step: &mut Step<'_>,
+        offsets: Option<Offsets>,
+        is_sync: bool,
+    ) -> Option<CommitId> {
         let offsets = offsets.unwrap_or_else(|| step.positions());
         let retry_until = is_sync.then(|| step.now + API_TIMEOUT);
         self.commits.commit(step, &mut self.cx, &*self.membership, offsets, false, retry_until)
@@ -220,7 +235,12 @@ impl Group {
             return;
         }
         self.cx.on_application_call();
-        let commit = self.commits.auto_commit(step, &mut self.cx, &*self.membership, Some(step.now + API_TIMEOUT));
+        let commit = self.commits.auto_commit(
+            step,
+            &mut self.cx,
+            &*self.membership,
+            Some(step.now + API_TIMEOUT),
+        );
         self.closing = Some(commit.map_or(Closing::Leaving, Closing::Committing));
         self.drive(step);
     }
@@ -239,7 +259,8 @@ impl Group {
         };
         self.offsets.on_assignment(&assigned);
         self.actions.push(Action::Assign(assigned));
-        // The consumer applies the change first. The join or the offset fetch follows in the next step.
+        // The consumer applies the change first. The join or the offset fetch follows in the next
+        // step.
         self.cx.network.wake_by(step.now);
     }
 
@@ -268,7 +289,9 @@ impl Group {
                     Ok(false) => {}
                     Err(fatal) => membership.fail(cx, fatal),
                 },
-                Call::Membership(request, incarnation) if incarnation == membership.member().incarnation => {
+                Call::Membership(request, incarnation)
+                    if incarnation == membership.member().incarnation =>
+                {
                     membership.on_response(now, cx, request, reply);
                 }
                 Call::Membership(..) => {}
@@ -304,7 +327,9 @@ impl Group {
         commits.drive(step, cx, &**membership);
         match *closing {
             Some(Closing::Committing(id)) if commits.is_pending(id) => {}
-            Some(Closing::Committing(_) | Closing::Leaving) => *closing = Some(membership.leave(step, cx)),
+            Some(Closing::Committing(_) | Closing::Leaving) => {
+                *closing = Some(membership.leave(step, cx))
+            }
             Some(Closing::LeaveSent | Closing::Closed) | None => {}
         }
     }

@@ -1,4 +1,5 @@
-//! Fetches the committed offsets of newly assigned partitions (`ConsumerCoordinator.fetchCommittedOffsets`).
+//! Fetches the committed offsets of newly assigned partitions
+//! (`ConsumerCoordinator.fetchCommittedOffsets`).
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,9 @@ use faultline_protocol::rpc::Reply;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition};
 use faultline_world::Time;
 use kafka_protocol::messages::OffsetFetchRequest;
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
 
 use super::Action;
 use super::context::{Call, Context, Step};
@@ -32,12 +35,14 @@ pub(crate) struct CommittedOffsets {
 }
 
 impl CommittedOffsets {
-    /// Returns whether the coordinator has responded for the partition. Only then may `auto.offset.reset` apply.
+    /// Returns whether the coordinator has responded for the partition. Only then may
+    /// `auto.offset.reset` apply.
     pub fn is_fetched(&self, partition: &TopicPartition) -> bool {
         self.fetched.contains(partition)
     }
 
-    /// Discards the requests in flight, because the previous owner may have committed after they were sent.
+    /// Discards the requests in flight, because the previous owner may have committed after they
+    /// were sent.
     pub fn on_assignment(&mut self, assigned: &[TopicPartition]) {
         self.fetched.retain(|partition| assigned.contains(partition));
         self.in_flight.clear();
@@ -47,14 +52,18 @@ impl CommittedOffsets {
     /// Requests the committed offsets of the partitions that have no position.
     pub fn fetch(&mut self, step: &mut Step<'_>, cx: &mut Context, member: &Member) {
         let Some(coordinator) = cx.coordinator.peer() else { return };
-        let is_needed = |p: &TopicPartition| !self.fetched.contains(p) && !self.in_flight.contains(p);
+        let is_needed =
+            |p: &TopicPartition| !self.fetched.contains(p) && !self.in_flight.contains(p);
         let initializing = step.partitions.iter().filter(|assigned| assigned.is_initializing());
-        let partitions: Vec<TopicPartition> = initializing.map(|p| p.partition).filter(is_needed).collect();
+        let partitions: Vec<TopicPartition> =
+            initializing.map(|p| p.partition).filter(is_needed).collect();
         if partitions.is_empty() || !cx.network.is_due(step.now, self.retry_at) {
             return;
         }
         let mut topics: Vec<OffsetFetchRequestTopics> = Vec::new();
-        for TopicAndIndex { topic, partition, .. } in partitions.iter().map(|partition| &**partition) {
+        for TopicAndIndex { topic, partition, .. } in
+            partitions.iter().map(|partition| &**partition)
+        {
             let new = || OffsetFetchRequestTopics::default().with_name(topic.clone());
             topic_entry(&mut topics, |t| t.name == *topic, new).partition_indexes.push(*partition);
         }
@@ -64,7 +73,8 @@ impl CommittedOffsets {
             group.member_id = Some(member.id.clone());
             group.member_epoch = member.generation;
         }
-        let request = OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true);
+        let request =
+            OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true);
         self.in_flight.extend(&partitions);
         let call = Call::FetchOffsets(OffsetFetch { assignment: self.assignment, partitions });
         cx.network.send(step, coordinator, OFFSET_FETCH_VERSION, &request, call);
@@ -88,7 +98,9 @@ impl CommittedOffsets {
         let response = reply.and_then(|reply| reply.decode::<OffsetFetchRequest>().ok());
         let group = response.and_then(|response| response.groups.into_iter().next());
         match group.as_ref().and_then(|group| ErrorCode::try_from_code(group.error_code)) {
-            Some(ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable) => cx.coordinator.mark_unknown(),
+            Some(ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable) => {
+                cx.coordinator.mark_unknown()
+            }
             // The retry carries the epoch from the next heartbeat response.
             Some(ErrorCode::StaleMemberEpoch | ErrorCode::UnknownMemberId)
                 if cx.config.group_protocol == GroupProtocol::Consumer => {}
@@ -102,7 +114,9 @@ impl CommittedOffsets {
         };
         for &partition in &fetch.partitions {
             let topic = group.topics.iter().find(|topic| topic.name == partition.topic);
-            let found = topic.and_then(|t| t.partitions.iter().find(|p| p.partition_index == partition.partition));
+            let found = topic.and_then(|t| {
+                t.partitions.iter().find(|p| p.partition_index == partition.partition)
+            });
             // A partition with an error, such as UNSTABLE_OFFSET_COMMIT, is requested again.
             let Some(found) = found.filter(|found| found.error_code == 0) else {
                 self.retry_at = now + cx.config.retry_backoff;

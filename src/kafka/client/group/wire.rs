@@ -1,19 +1,21 @@
-//! The subscriptions and assignments of a classic group, which are opaque to the coordinator (`ConsumerProtocol`).
+//! The subscriptions and assignments of a classic group, which are opaque to the coordinator
+//! (`ConsumerProtocol`).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use faultline_config::Assignor;
 use faultline_protocol::{TopicAndIndex, TopicPartition};
 use indexmap::IndexMap;
 use kafka_protocol::messages::{
-    ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicName, consumer_protocol_assignment as assignment,
-    consumer_protocol_subscription as subscription,
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicName,
+    consumer_protocol_assignment as assignment, consumer_protocol_subscription as subscription,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use rustc_hash::FxBuildHasher;
 
 use super::assignors::Subscriber;
 
-/// The newest version has owned partitions (KIP-429), the generation (KIP-792) and the rack (KIP-881).
+/// The newest version has owned partitions (KIP-429), the generation (KIP-792) and the rack
+/// (KIP-881).
 const VERSION: i16 = 3;
 
 type ByTopic = IndexMap<TopicName, Vec<i32>, FxBuildHasher>;
@@ -30,8 +32,8 @@ fn flat(topic: &TopicName, partitions: &[i32]) -> Vec<TopicPartition> {
     partitions.iter().map(|partition| TopicPartition::new(topic, *partition)).collect()
 }
 
-/// Encodes a subscription for one assignor. `owned` is empty under the eager assignors, which release everything first.
-/// The sticky assignor therefore sends its `previous` partitions.
+/// Encodes a subscription for one assignor. `owned` is empty under the eager assignors, which
+/// release everything first. The sticky assignor therefore sends its `previous` partitions.
 pub(super) fn encode_subscription(
     assignor: Assignor,
     topics: &[TopicName],
@@ -58,7 +60,8 @@ fn encode(message: &impl Encodable) -> Bytes {
     out.freeze()
 }
 
-/// `StickyAssignor.serializeTopicPartitionAssignment`, `CooperativeStickyAssignor.subscriptionUserData`.
+/// `StickyAssignor.serializeTopicPartitionAssignment`,
+/// `CooperativeStickyAssignor.subscriptionUserData`.
 fn user_data(assignor: Assignor, previous: &[TopicPartition], generation: i32) -> Option<Bytes> {
     let mut out = BytesMut::new();
     match assignor {
@@ -89,15 +92,21 @@ pub(super) fn decode_subscription(
     instance: Option<StrBytes>,
     mut bytes: Bytes,
 ) -> Subscriber {
-    let nothing = Subscriber { member, instance, topics: Vec::new(), owned: Vec::new(), generation: -1 };
+    let nothing =
+        Subscriber { member, instance, topics: Vec::new(), owned: Vec::new(), generation: -1 };
     if bytes.remaining() < 2 {
         return nothing;
     }
     // Later versions only add to the end.
     let version = bytes.get_i16().clamp(0, VERSION);
-    let Ok(message) = ConsumerProtocolSubscription::decode(&mut bytes, version) else { return nothing };
-    let mut owned: Vec<TopicPartition> =
-        message.owned_partitions.iter().flat_map(|of_topic| flat(&of_topic.topic, &of_topic.partitions)).collect();
+    let Ok(message) = ConsumerProtocolSubscription::decode(&mut bytes, version) else {
+        return nothing;
+    };
+    let mut owned: Vec<TopicPartition> = message
+        .owned_partitions
+        .iter()
+        .flat_map(|of_topic| flat(&of_topic.topic, &of_topic.partitions))
+        .collect();
     let mut generation = message.generation_id;
     match assignor {
         Assignor::Range | Assignor::RoundRobin => {}
@@ -107,11 +116,17 @@ pub(super) fn decode_subscription(
             }
         }
         Assignor::CooperativeSticky => {
-            let sent = message.user_data.filter(|data| data.len() >= 4).map(|mut data| data.get_i32());
+            let sent =
+                message.user_data.filter(|data| data.len() >= 4).map(|mut data| data.get_i32());
             generation = sent.unwrap_or(generation);
         }
     }
-    Subscriber { topics: message.topics.into_iter().map(TopicName).collect(), owned, generation, ..nothing }
+    Subscriber {
+        topics: message.topics.into_iter().map(TopicName).collect(),
+        owned,
+        generation,
+        ..nothing
+    }
 }
 
 fn decode_sticky(mut data: Bytes) -> Option<(Vec<TopicPartition>, i32)> {
@@ -130,9 +145,9 @@ fn decode_sticky(mut data: Bytes) -> Option<(Vec<TopicPartition>, i32)> {
 }
 
 pub(super) fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
-    let assigned = by_topic(partitions)
-        .into_iter()
-        .map(|(topic, partitions)| assignment::TopicPartition::default().with_topic(topic).with_partitions(partitions));
+    let assigned = by_topic(partitions).into_iter().map(|(topic, partitions)| {
+        assignment::TopicPartition::default().with_topic(topic).with_partitions(partitions)
+    });
     encode(&ConsumerProtocolAssignment::default().with_assigned_partitions(assigned.collect()))
 }
 
@@ -143,8 +158,10 @@ pub(super) fn decode_assignment(mut bytes: Bytes) -> Option<Vec<TopicPartition>>
     }
     let version = bytes.try_get_i16().ok()?.clamp(0, VERSION);
     let message = ConsumerProtocolAssignment::decode(&mut bytes, version).ok()?;
-    let of_topic = |of_topic: &assignment::TopicPartition| flat(&of_topic.topic, &of_topic.partitions);
-    let mut partitions: Vec<TopicPartition> = message.assigned_partitions.iter().flat_map(of_topic).collect();
+    let of_topic =
+        |of_topic: &assignment::TopicPartition| flat(&of_topic.topic, &of_topic.partitions);
+    let mut partitions: Vec<TopicPartition> =
+        message.assigned_partitions.iter().flat_map(of_topic).collect();
     partitions.sort();
     Some(partitions)
 }
@@ -161,20 +178,28 @@ mod tests {
     fn a_subscription_comes_back_as_its_assignor_reads_it() {
         let previous = [TopicPartition::new("t", 1), TopicPartition::new("u", 0)];
         let member = || StrBytes::from_static_str("m");
-        for assignor in [Assignor::Range, Assignor::RoundRobin, Assignor::Sticky, Assignor::CooperativeSticky] {
+        for assignor in
+            [Assignor::Range, Assignor::RoundRobin, Assignor::Sticky, Assignor::CooperativeSticky]
+        {
             let is_cooperative = assignor == Assignor::CooperativeSticky;
             let owned = if is_cooperative { &previous[..] } else { &[] };
-            let encoded = encode_subscription(assignor, &[name("t"), name("u")], owned, &previous, 7);
+            let encoded =
+                encode_subscription(assignor, &[name("t"), name("u")], owned, &previous, 7);
             let subscriber = decode_subscription(assignor, member(), None, encoded);
             assert_eq!((subscriber.topics, subscriber.generation), (vec![name("t"), name("u")], 7));
             let remembers = is_cooperative || assignor == Assignor::Sticky;
-            assert_eq!(subscriber.owned, if remembers { previous.to_vec() } else { Vec::new() }, "{assignor:?}");
+            assert_eq!(
+                subscriber.owned,
+                if remembers { previous.to_vec() } else { Vec::new() },
+                "{assignor:?}"
+            );
         }
     }
 
     #[test]
     fn an_assignment_comes_back_sorted() {
-        let partitions = [TopicPartition::new("u", 0), TopicPartition::new("t", 1), TopicPartition::new("t", 0)];
+        let partitions =
+            [TopicPartition::new("u", 0), TopicPartition::new("t", 1), TopicPartition::new("t", 0)];
         let mut sorted = partitions.to_vec();
         sorted.sort();
         assert_eq!(decode_assignment(encode_assignment(&partitions)), Some(sorted));

@@ -3,11 +3,13 @@
 use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
-use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+use kafka_protocol::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{
-    CreateTopicsRequest, CreateTopicsResponse, DeleteRecordsRequest, DeleteRecordsResponse, ElectLeadersRequest,
-    ElectLeadersResponse,
+    CreateTopicsRequest, CreateTopicsResponse, DeleteRecordsRequest, DeleteRecordsResponse,
+    ElectLeadersRequest, ElectLeadersResponse,
 };
 
 use super::*;
@@ -35,9 +37,14 @@ fn a_topic_is_created_although_the_first_responses_are_lost() {
         let topic = &body.topics[0];
         assert_eq!((topic.num_partitions, topic.replication_factor), (3, 2));
         assert_eq!(topic.configs[0].name.as_str(), "min.insync.replicas");
-        let result = |error| CreatableTopicResult::default().with_name(topic.name.clone()).with_error_code(error);
+        let result = |error| {
+            CreatableTopicResult::default().with_name(topic.name.clone()).with_error_code(error)
+        };
         let respond = |error| {
-            respond::<CreateTopicsRequest>(request, &CreateTopicsResponse::default().with_topics(vec![result(error)]))
+            respond::<CreateTopicsRequest>(
+                request,
+                &CreateTopicsResponse::default().with_topics(vec![result(error)]),
+            )
         };
         match attempts {
             1 => Response::Disconnect,
@@ -59,7 +66,8 @@ fn a_topic_is_created_although_the_first_responses_are_lost() {
             finish(&mut admin, &mut net).await
         })
     });
-    let [AdminResult { outcome: Ok(AdminOutcome::TopicsCreated(topics)), .. }] = &results[..] else {
+    let [AdminResult { outcome: Ok(AdminOutcome::TopicsCreated(topics)), .. }] = &results[..]
+    else {
         panic!("{results:?}")
     };
     assert_eq!(topics[0].1, None);
@@ -73,8 +81,9 @@ fn an_election_reports_every_partition() {
         assert_eq!(body.election_type, 0);
         let asked = body.topic_partitions.expect("named partitions");
         assert_eq!((asked.len(), &asked[0].partitions), (1, &vec![0, 1]));
-        let result =
-            |(partition, error)| PartitionResult::default().with_partition_id(partition).with_error_code(error);
+        let result = |(partition, error)| {
+            PartitionResult::default().with_partition_id(partition).with_error_code(error)
+        };
         let topic = ReplicaElectionResult::default()
             .with_topic(asked[0].topic.clone())
             .with_partition_result([(0, 0), (1, 84)].map(result).to_vec());
@@ -91,11 +100,14 @@ fn an_election_reports_every_partition() {
             finish(&mut admin, &mut net).await
         })
     });
-    let [AdminResult { outcome: Ok(AdminOutcome::LeadersElected(partitions)), .. }] = &results[..] else {
+    let [AdminResult { outcome: Ok(AdminOutcome::LeadersElected(partitions)), .. }] = &results[..]
+    else {
         panic!("{results:?}")
     };
-    let expected =
-        [(TopicPartition::new("t", 0), None), (TopicPartition::new("t", 1), Some(ErrorCode::ElectionNotNeeded))];
+    let expected = [
+        (TopicPartition::new("t", 0), None),
+        (TopicPartition::new("t", 1), Some(ErrorCode::ElectionNotNeeded)),
+    ];
     assert_eq!(partitions[..], expected);
 }
 
@@ -118,7 +130,13 @@ fn a_cluster_is_described_as_its_brokers_see_it() {
         panic!("{results:?}")
     };
     assert_eq!(described.brokers.len(), 2);
-    assert_eq!((described.topics[0].partitions[0].leader_id.0, described.topics[0].partitions[0].leader_epoch), (2, 7));
+    assert_eq!(
+        (
+            described.topics[0].partitions[0].leader_id.0,
+            described.topics[0].partitions[0].leader_epoch
+        ),
+        (2, 7)
+    );
 }
 
 #[test]
@@ -129,12 +147,18 @@ fn records_are_deleted_where_their_partitions_leaders_are() {
     let script = move |id: i32, request: &RequestFrame, _: Time| {
         let body = request.body::<DeleteRecordsRequest>().expect("a valid request");
         let partitions = &body.topics[0].partitions;
-        let offsets: Vec<(i32, i64)> = partitions.iter().map(|p| (p.partition_index, p.offset)).collect();
+        let offsets: Vec<(i32, i64)> =
+            partitions.iter().map(|p| (p.partition_index, p.offset)).collect();
         calls.lock().unwrap().push((id, offsets));
         // The first broker responds once that it is no longer the leader.
-        let error = if std::mem::take(&mut refusals) > 0 { ErrorCode::NotLeaderOrFollower.code() } else { 0 };
+        let error = if std::mem::take(&mut refusals) > 0 {
+            ErrorCode::NotLeaderOrFollower.code()
+        } else {
+            0
+        };
         let result = |p: &DeleteRecordsPartition| {
-            let code = if p.partition_index == 2 { ErrorCode::OffsetOutOfRange.code() } else { error };
+            let code =
+                if p.partition_index == 2 { ErrorCode::OffsetOutOfRange.code() } else { error };
             DeleteRecordsPartitionResult::default()
                 .with_partition_index(p.partition_index)
                 .with_low_watermark(p.offset)
@@ -143,17 +167,22 @@ fn records_are_deleted_where_their_partitions_leaders_are() {
         let topic = DeleteRecordsTopicResult::default()
             .with_name(body.topics[0].name.clone())
             .with_partitions(partitions.iter().map(result).collect());
-        respond::<DeleteRecordsRequest>(request, &DeleteRecordsResponse::default().with_topics(vec![topic]))
+        respond::<DeleteRecordsRequest>(
+            request,
+            &DeleteRecordsResponse::default().with_topics(vec![topic]),
+        )
     };
     let results = simulate(&cluster, script, |world, mut net| {
         Box::pin(async move {
             let mut admin = Admin::new(&world, "admin", vec![address(1)]);
-            let offsets = (0..3).map(|index| (TopicPartition::new("t", index), Offset(10 + i64::from(index))));
+            let offsets = (0..3)
+                .map(|index| (TopicPartition::new("t", index), Offset(10 + i64::from(index))));
             admin.delete_records(world.now(), offsets.collect(), &mut net);
             finish(&mut admin, &mut net).await
         })
     });
-    let [AdminResult { outcome: Ok(AdminOutcome::RecordsDeleted(deleted)), .. }] = &results[..] else {
+    let [AdminResult { outcome: Ok(AdminOutcome::RecordsDeleted(deleted)), .. }] = &results[..]
+    else {
         panic!("{results:?}")
     };
     let results: Vec<_> = deleted.iter().map(|(_, result)| *result).collect();
@@ -176,5 +205,8 @@ fn a_call_that_nobody_responses_times_out() {
             })
         },
     );
-    assert!(matches!(results[..], [AdminResult { outcome: Err(ClientError::Timeout), .. }]), "{results:?}");
+    assert!(
+        matches!(results[..], [AdminResult { outcome: Err(ClientError::Timeout), .. }]),
+        "{results:?}"
+    );
 }

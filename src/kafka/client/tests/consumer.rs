@@ -3,11 +3,15 @@
 use faultline_config::{ConsumerConfig, OffsetReset};
 use faultline_protocol::{ErrorCode, Offset, ResetReason, TopicPartition};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
-use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use kafka_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
+use kafka_protocol::messages::offset_for_leader_epoch_response::{
+    EpochEndOffset, OffsetForLeaderTopicResult,
+};
 use kafka_protocol::messages::{
-    FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse,
+    FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
 };
 
 use super::*;
@@ -56,22 +60,32 @@ impl Served {
         let body = request.body::<FetchRequest>().expect("a valid request");
         let asked = &body.topics[0].partitions[0];
         assert_eq!(body.topics[0].topic_id, topic_id(0));
-        if let Some((replica, times)) = self.refers_to.filter(|(_, times)| *times > 0 && !body.rack_id.is_empty()) {
+        if let Some((replica, times)) =
+            self.refers_to.filter(|(_, times)| *times > 0 && !body.rack_id.is_empty())
+        {
             self.refers_to = Some((replica, times - 1));
             let partition = PartitionData::default()
                 .with_partition_index(asked.partition)
                 .with_preferred_read_replica(replica.into())
                 .with_records(Some(Bytes::new()));
-            let topic = FetchableTopicResponse::default().with_topic_id(topic_id(0)).with_partitions(vec![partition]);
-            return respond::<FetchRequest>(request, &FetchResponse::default().with_responses(vec![topic]));
+            let topic = FetchableTopicResponse::default()
+                .with_topic_id(topic_id(0))
+                .with_partitions(vec![partition]);
+            return respond::<FetchRequest>(
+                request,
+                &FetchResponse::default().with_responses(vec![topic]),
+            );
         }
         let error = match self.fetch_error {
             None if asked.fetch_offset < self.log_start || asked.fetch_offset > self.log_end() => 1,
             None => 0,
             Some(error) => error.code(),
         };
-        let of_interest = self.batches.iter().filter(|(base, count, _)| base + count > asked.fetch_offset);
-        let records: Vec<u8> = of_interest.flat_map(|&(base, count, epoch)| batch(base, count, epoch, false)).collect();
+        let of_interest =
+            self.batches.iter().filter(|(base, count, _)| base + count > asked.fetch_offset);
+        let records: Vec<u8> = of_interest
+            .flat_map(|&(base, count, epoch)| batch(base, count, epoch, false))
+            .collect();
         let mut records = Bytes::from(if error == 0 { records } else { Vec::new() });
         if let Some(damage) = self.damage {
             records = damage(records);
@@ -82,13 +96,19 @@ impl Served {
             .with_error_code(error)
             .with_high_watermark(self.log_end())
             .with_records(Some(records));
-        let topic = FetchableTopicResponse::default().with_topic_id(topic_id(0)).with_partitions(vec![partition]);
-        let now = respond::<FetchRequest>(request, &FetchResponse::default().with_responses(vec![topic]));
+        let topic = FetchableTopicResponse::default()
+            .with_topic_id(topic_id(0))
+            .with_partitions(vec![partition]);
+        let now =
+            respond::<FetchRequest>(request, &FetchResponse::default().with_responses(vec![topic]));
         match now {
-            Response::Now(frame) if is_empty && error == 0 => {
-                Response::After(Duration::from_millis(u64::try_from(body.max_wait_ms).expect("not negative")), frame)
+            Response::Now(frame) if is_empty && error == 0 => Response::After(
+                Duration::from_millis(u64::try_from(body.max_wait_ms).expect("not negative")),
+                frame,
+            ),
+            Response::Now(frame) if error != 0 && !self.errs_after.is_zero() => {
+                Response::After(self.errs_after, frame)
             }
-            Response::Now(frame) if error != 0 && !self.errs_after.is_zero() => Response::After(self.errs_after, frame),
             other => other,
         }
     }
@@ -97,11 +117,16 @@ impl Served {
         let body = request.body::<ListOffsetsRequest>().expect("a valid request");
         let asked = &body.topics[0].partitions[0];
         let offset = if asked.timestamp == -2 { self.log_start } else { self.log_end() };
-        let partition =
-            ListOffsetsPartitionResponse::default().with_partition_index(asked.partition_index).with_offset(offset);
-        let topic =
-            ListOffsetsTopicResponse::default().with_name(body.topics[0].name.clone()).with_partitions(vec![partition]);
-        respond::<ListOffsetsRequest>(request, &ListOffsetsResponse::default().with_topics(vec![topic]))
+        let partition = ListOffsetsPartitionResponse::default()
+            .with_partition_index(asked.partition_index)
+            .with_offset(offset);
+        let topic = ListOffsetsTopicResponse::default()
+            .with_name(body.topics[0].name.clone())
+            .with_partitions(vec![partition]);
+        respond::<ListOffsetsRequest>(
+            request,
+            &ListOffsetsResponse::default().with_topics(vec![topic]),
+        )
     }
 
     fn offset_for_leader_epoch(&self, request: &RequestFrame) -> Response {
@@ -109,8 +134,10 @@ impl Served {
         assert_eq!(body.replica_id.0, -1);
         let asked = &body.topics[0].partitions[0];
         let (epoch, end) = self.epoch_end(asked.leader_epoch);
-        let result =
-            EpochEndOffset::default().with_partition(asked.partition).with_leader_epoch(epoch).with_end_offset(end);
+        let result = EpochEndOffset::default()
+            .with_partition(asked.partition)
+            .with_leader_epoch(epoch)
+            .with_end_offset(end);
         let topic = OffsetForLeaderTopicResult::default()
             .with_topic(body.topics[0].topic.clone())
             .with_partitions(vec![result]);
@@ -125,7 +152,9 @@ pub(super) fn served(log_start: i64, batches: &[(i64, i64, i32)]) -> Shared<Serv
     shared(Served { log_start, batches: batches.to_vec(), ..Served::default() })
 }
 
-fn script(served: &Shared<Served>) -> impl FnMut(i32, &RequestFrame, Time) -> Response + Send + 'static {
+fn script(
+    served: &Shared<Served>,
+) -> impl FnMut(i32, &RequestFrame, Time) -> Response + Send + 'static {
     let served = served.clone();
     move |_, request, _| served.lock().expect("not poisoned").respond(request)
 }
@@ -177,9 +206,11 @@ fn read(
         Box::pin(async move {
             let mut consumer = Consumer::new(&world, config, vec![address(1)]);
             consumer.assign(vec![partition()], &mut net);
-            let records = poll_until(&mut consumer, &mut net, &world, enough, Duration::from_secs(2)).await;
+            let records =
+                poll_until(&mut consumer, &mut net, &world, enough, Duration::from_secs(2)).await;
             let offsets = records.iter().map(|r| r.offset.0).collect();
-            let (errors, resets) = (consumer.take_errors().collect(), consumer.take_resets().collect());
+            let (errors, resets) =
+                (consumer.take_errors().collect(), consumer.take_resets().collect());
             (offsets, errors, resets, consumer.position(&partition()))
         })
     })
@@ -204,7 +235,10 @@ fn latest_starts_at_the_end() {
 fn without_a_policy_a_missing_position_is_an_error_told_once() {
     let served = served(0, &[(0, 10, 0)]);
     let (offsets, errors, ..) = read(&served, config(OffsetReset::None), 1);
-    assert_eq!((offsets, errors), (vec![], vec![ConsumerError::NoOffsetForPartition { partition: partition() }]));
+    assert_eq!(
+        (offsets, errors),
+        (vec![], vec![ConsumerError::NoOffsetForPartition { partition: partition() }])
+    );
 }
 
 #[test]
@@ -212,7 +246,10 @@ fn an_idle_consumer_waits_at_the_broker_and_does_not_spin() {
     let served = served(0, &[]);
     read(&served, config(OffsetReset::Earliest), 1);
     let fetches = served.lock().expect("not poisoned").fetches;
-    assert!((3..=5).contains(&fetches), "{fetches} fetches in two seconds of fetch.max.wait.ms=500");
+    assert!(
+        (3..=5).contains(&fetches),
+        "{fetches} fetches in two seconds of fetch.max.wait.ms=500"
+    );
 }
 
 #[test]
@@ -227,7 +264,8 @@ fn a_sought_position_is_read_from_and_a_batch_around_it_is_cut() {
             consumer.assign(vec![partition()], &mut net);
             assert!(consumer.seek(&partition(), Offset(7)));
             assert!(!consumer.seek(&TopicPartition::new("t", 1), Offset(7)));
-            let records = poll_until(&mut consumer, &mut net, &world, 3, Duration::from_secs(2)).await;
+            let records =
+                poll_until(&mut consumer, &mut net, &world, 3, Duration::from_secs(2)).await;
             records.iter().map(|r| r.offset.0).collect::<Vec<_>>()
         })
     });
@@ -235,7 +273,10 @@ fn a_sought_position_is_read_from_and_a_batch_around_it_is_cut() {
 }
 
 /// Reads at a position out of range, under a reset policy.
-fn read_out_of_range(policy: OffsetReset, enough: usize) -> (Vec<i64>, Vec<ConsumerError>, Vec<PositionReset>) {
+fn read_out_of_range(
+    policy: OffsetReset,
+    enough: usize,
+) -> (Vec<i64>, Vec<ConsumerError>, Vec<PositionReset>) {
     let served = served(20, &[(20, 5, 0)]);
     let cluster = Cluster::new(&[1], &[("t", &[(1, 0)])]);
     simulate(&cluster, script(&served), move |world, mut net| {
@@ -244,7 +285,8 @@ fn read_out_of_range(policy: OffsetReset, enough: usize) -> (Vec<i64>, Vec<Consu
             consumer.assign(vec![partition()], &mut net);
             consumer.take_errors();
             consumer.seek(&partition(), Offset(10));
-            let records = poll_until(&mut consumer, &mut net, &world, enough, Duration::from_secs(2)).await;
+            let records =
+                poll_until(&mut consumer, &mut net, &world, enough, Duration::from_secs(2)).await;
             let offsets = records.iter().map(|r| r.offset.0).collect();
             (offsets, consumer.take_errors().collect(), consumer.take_resets().collect())
         })
@@ -253,17 +295,28 @@ fn read_out_of_range(policy: OffsetReset, enough: usize) -> (Vec<i64>, Vec<Consu
 
 #[test]
 fn a_position_out_of_range_is_reset_by_policy_or_reported() {
-    let reset =
-        |to| vec![PositionReset { partition: partition(), from: Offset(10), to, reason: ResetReason::OutOfRange }];
-    assert_eq!(read_out_of_range(OffsetReset::Earliest, 5), ((20..25).collect(), vec![], reset(Offset(20))));
+    let reset = |to| {
+        vec![PositionReset {
+            partition: partition(),
+            from: Offset(10),
+            to,
+            reason: ResetReason::OutOfRange,
+        }]
+    };
+    assert_eq!(
+        read_out_of_range(OffsetReset::Earliest, 5),
+        ((20..25).collect(), vec![], reset(Offset(20)))
+    );
     assert_eq!(read_out_of_range(OffsetReset::Latest, 1), (vec![], vec![], reset(Offset(25))));
     let error = ConsumerError::OffsetOutOfRange { partition: partition(), position: Offset(10) };
     assert_eq!(read_out_of_range(OffsetReset::None, 1), (vec![], vec![error], vec![]));
 }
 
-/// Reads offsets 0..100 of epoch 0 from broker 1; then broker 2 leads epoch 1 with the log cut to 50 and ten new
-/// records. The consumer learns of it by NOT_LEADER_OR_FOLLOWER.
-fn read_over_a_truncation(policy: OffsetReset) -> (Vec<i64>, Vec<ConsumerError>, Vec<PositionReset>) {
+/// Reads offsets 0..100 of epoch 0 from broker 1; then broker 2 leads epoch 1 with the log cut to
+/// 50 and ten new records. The consumer learns of it by NOT_LEADER_OR_FOLLOWER.
+fn read_over_a_truncation(
+    policy: OffsetReset,
+) -> (Vec<i64>, Vec<ConsumerError>, Vec<PositionReset>) {
     let old = served(0, &[(0, 50, 0), (50, 50, 0)]);
     let new = served(0, &[(0, 50, 0), (50, 60, 1)]);
     let cluster = Cluster::new(&[1, 2], &[("t", &[(1, 0)])]);
@@ -279,11 +332,13 @@ fn read_over_a_truncation(policy: OffsetReset) -> (Vec<i64>, Vec<ConsumerError>,
             consumer.assign(vec![partition()], &mut net);
             consumer.take_errors();
             consumer.seek(&partition(), Offset(0));
-            let before = poll_until(&mut consumer, &mut net, &world, 100, Duration::from_secs(2)).await;
+            let before =
+                poll_until(&mut consumer, &mut net, &world, 100, Duration::from_secs(2)).await;
             assert_eq!(before.len(), 100);
             cluster.lock().expect("not poisoned").topics = vec![("t", vec![(2, 1)])];
             old.lock().expect("not poisoned").fetch_error = Some(ErrorCode::NotLeaderOrFollower);
-            let after = poll_until(&mut consumer, &mut net, &world, 60, Duration::from_secs(3)).await;
+            let after =
+                poll_until(&mut consumer, &mut net, &world, 60, Duration::from_secs(3)).await;
             let offsets = after.iter().map(|r| r.offset.0).collect();
             (offsets, consumer.take_errors().collect(), consumer.take_resets().collect())
         })
@@ -292,9 +347,16 @@ fn read_over_a_truncation(policy: OffsetReset) -> (Vec<i64>, Vec<ConsumerError>,
 
 #[test]
 fn a_truncation_below_the_position_moves_it_to_where_the_logs_part() {
-    let moved =
-        PositionReset { partition: partition(), from: Offset(100), to: Offset(50), reason: ResetReason::Truncation };
-    assert_eq!(read_over_a_truncation(OffsetReset::Earliest), ((50..110).collect(), vec![], vec![moved]));
+    let moved = PositionReset {
+        partition: partition(),
+        from: Offset(100),
+        to: Offset(50),
+        reason: ResetReason::Truncation,
+    };
+    assert_eq!(
+        read_over_a_truncation(OffsetReset::Earliest),
+        ((50..110).collect(), vec![], vec![moved])
+    );
 }
 
 #[test]
@@ -331,7 +393,8 @@ fn offset_lookups_response_for_log_start_and_end() {
     let cluster = Cluster::new(&[1], &[("t", &[(1, 0)])]);
     let responses = simulate(&cluster, script(&served), |world, mut net| {
         Box::pin(async move {
-            let mut consumer = Consumer::new(&world, config(OffsetReset::Earliest), vec![address(1)]);
+            let mut consumer =
+                Consumer::new(&world, config(OffsetReset::Earliest), vec![address(1)]);
             let end = consumer.end_offsets(world.now(), &[partition()], &mut net);
             let beginning = consumer.beginning_offsets(world.now(), &[partition()], &mut net);
             let mut responses = Vec::new();
@@ -353,7 +416,8 @@ fn an_offset_lookup_for_a_topic_that_does_not_exist_times_out() {
     let cluster = Cluster::new(&[1], &[]);
     let response = simulate(&cluster, script(&served), |world, mut net| {
         Box::pin(async move {
-            let mut consumer = Consumer::new(&world, config(OffsetReset::Earliest), vec![address(1)]);
+            let mut consumer =
+                Consumer::new(&world, config(OffsetReset::Earliest), vec![address(1)]);
             consumer.end_offsets(world.now(), &[partition()], &mut net);
             loop {
                 if let Some(response) = consumer.take_lookups().next() {
@@ -386,9 +450,11 @@ fn a_disconnected_fetch_is_made_again() {
     };
     let offsets = simulate(&cluster, script, |world, mut net| {
         Box::pin(async move {
-            let mut consumer = Consumer::new(&world, config(OffsetReset::Earliest), vec![address(1)]);
+            let mut consumer =
+                Consumer::new(&world, config(OffsetReset::Earliest), vec![address(1)]);
             consumer.assign(vec![partition()], &mut net);
-            let records = poll_until(&mut consumer, &mut net, &world, 10, Duration::from_secs(5)).await;
+            let records =
+                poll_until(&mut consumer, &mut net, &world, 10, Duration::from_secs(5)).await;
             records.iter().map(|r| r.offset.0).collect::<Vec<_>>()
         })
     });
@@ -404,7 +470,8 @@ fn of_a_paused_partition_nothing_is_handed_out_or_fetched_until_it_is_resumed() 
         move |world, mut net| {
             let served = served.clone();
             Box::pin(async move {
-                let config = ConsumerConfig { max_poll_records: 4, ..config(OffsetReset::Earliest) };
+                let config =
+                    ConsumerConfig { max_poll_records: 4, ..config(OffsetReset::Earliest) };
                 let mut consumer = Consumer::new(&world, config, vec![address(1)]);
                 consumer.assign(vec![partition()], &mut net);
                 let mut first = Vec::new();
@@ -420,11 +487,19 @@ fn of_a_paused_partition_nothing_is_handed_out_or_fetched_until_it_is_resumed() 
                 assert_eq!(consumer.assignment(), [partition()]);
                 consumer.pause(&[partition()]);
                 let before = served.lock().expect("not poisoned").fetches;
-                let paused = poll_until(&mut consumer, &mut net, &world, 1, Duration::from_secs(2)).await.len();
+                let paused = poll_until(&mut consumer, &mut net, &world, 1, Duration::from_secs(2))
+                    .await
+                    .len();
                 let fetches = served.lock().expect("not poisoned").fetches - before;
                 consumer.resume(&[partition()]);
-                let rest = poll_until(&mut consumer, &mut net, &world, 6, Duration::from_secs(2)).await;
-                (first.len(), paused, fetches, rest.iter().map(|record| record.offset.0).collect::<Vec<_>>())
+                let rest =
+                    poll_until(&mut consumer, &mut net, &world, 6, Duration::from_secs(2)).await;
+                (
+                    first.len(),
+                    paused,
+                    fetches,
+                    rest.iter().map(|record| record.offset.0).collect::<Vec<_>>(),
+                )
             })
         }
     });

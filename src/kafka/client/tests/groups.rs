@@ -4,20 +4,24 @@ use faultline_config::ConsumerConfig;
 use faultline_protocol::ErrorCode;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::find_coordinator_response::Coordinator as Found;
-use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use kafka_protocol::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FindCoordinatorRequest, FindCoordinatorResponse,
-    GroupId, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FindCoordinatorRequest,
+    FindCoordinatorResponse, GroupId, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse,
 };
 
 use super::consumer::{Served, served};
 use super::*;
 use crate::Consumer;
 
-/// At this time the member must release its only partition, and the coordinator stops storing commits.
+/// At this time the member must release its only partition, and the coordinator stops storing
+/// commits.
 const REVOKED_AT: Time = Time::from_millis(1_000);
 /// The interval of heartbeats and of the application's polls.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -52,13 +56,15 @@ impl Coordinator {
                 respond::<ConsumerGroupHeartbeatRequest>(request, &response)
             }
             ApiKey::ConsumerGroupHeartbeat => {
-                let body = request.body::<ConsumerGroupHeartbeatRequest>().expect("a valid request");
+                let body =
+                    request.body::<ConsumerGroupHeartbeatRequest>().expect("a valid request");
                 let is_revoked = now >= REVOKED_AT;
                 let owns_nothing = body.topic_partitions.is_some_and(|owned| owned.is_empty());
                 if is_revoked && owns_nothing {
                     self.released_at.get_or_insert(now);
                 }
-                let all = TopicPartitions::default().with_topic_id(topic_id(0)).with_partitions(vec![0]);
+                let all =
+                    TopicPartitions::default().with_topic_id(topic_id(0)).with_partitions(vec![0]);
                 let assigned = if is_revoked { Vec::new() } else { vec![all] };
                 let response = ConsumerGroupHeartbeatResponse::default()
                     .with_member_epoch(1)
@@ -68,11 +74,16 @@ impl Coordinator {
             }
             ApiKey::OffsetFetch => {
                 let nothing = OffsetFetchResponsePartitions::default().with_committed_offset(-1);
-                let topic = OffsetFetchResponseTopics::default().with_name(name()).with_partitions(vec![nothing]);
+                let topic = OffsetFetchResponseTopics::default()
+                    .with_name(name())
+                    .with_partitions(vec![nothing]);
                 let group = OffsetFetchResponseGroup::default()
                     .with_group_id(GroupId(StrBytes::from_static_str("g")))
                     .with_topics(vec![topic]);
-                respond::<OffsetFetchRequest>(request, &OffsetFetchResponse::default().with_groups(vec![group]))
+                respond::<OffsetFetchRequest>(
+                    request,
+                    &OffsetFetchResponse::default().with_groups(vec![group]),
+                )
             }
             ApiKey::OffsetCommit => {
                 let mut partition = OffsetCommitResponsePartition::default();
@@ -80,8 +91,13 @@ impl Coordinator {
                     self.refused_at.push(now);
                     partition.error_code = ErrorCode::CoordinatorLoadInProgress.code();
                 }
-                let topic = OffsetCommitResponseTopic::default().with_name(name()).with_partitions(vec![partition]);
-                respond::<OffsetCommitRequest>(request, &OffsetCommitResponse::default().with_topics(vec![topic]))
+                let topic = OffsetCommitResponseTopic::default()
+                    .with_name(name())
+                    .with_partitions(vec![partition]);
+                respond::<OffsetCommitRequest>(
+                    request,
+                    &OffsetCommitResponse::default().with_topics(vec![topic]),
+                )
             }
             _ => served.lock().expect("not poisoned").respond(request),
         }
@@ -98,9 +114,13 @@ fn consume(coordinator: Coordinator, until: Time) -> (usize, Coordinator) {
     };
     let records = simulate(&cluster, script, move |world, mut net| {
         Box::pin(async move {
-            let mut config = ConsumerConfig { group_id: Some("g".to_owned()), ..ConsumerConfig::default() };
-            let set =
-                [("group.protocol", "consumer"), ("auto.offset.reset", "earliest"), ("max.poll.interval.ms", "2000")];
+            let mut config =
+                ConsumerConfig { group_id: Some("g".to_owned()), ..ConsumerConfig::default() };
+            let set = [
+                ("group.protocol", "consumer"),
+                ("auto.offset.reset", "earliest"),
+                ("max.poll.interval.ms", "2000"),
+            ];
             for (key, value) in &set {
                 config.set(key, value).expect("one of Kafka's");
             }
@@ -133,9 +153,15 @@ fn a_commit_before_a_rebalance_is_tried_until_the_rebalance_timeout_and_no_longe
     assert_eq!(records, 10);
     let released_at = coordinator.released_at.expect("it gives up in the end");
     let after = released_at.since(REVOKED_AT);
-    assert!((Duration::from_secs(2)..Duration::from_millis(2_500)).contains(&after), "after {after:?}");
+    assert!(
+        (Duration::from_secs(2)..Duration::from_millis(2_500)).contains(&after),
+        "after {after:?}"
+    );
     let refused = &coordinator.refused_at;
-    assert!(refused.len() > 3 && refused.iter().all(|at| *at <= released_at), "{refused:?}, released at {released_at}");
+    assert!(
+        refused.len() > 3 && refused.iter().all(|at| *at <= released_at),
+        "{refused:?}, released at {released_at}"
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The clients against scripted brokers in the simulated world. Each test decides whether, when and how they respond.
+//! The clients against scripted brokers in the simulated world. Each test decides whether, when and
+//! how they respond.
 
 mod admin;
 mod consumer;
@@ -41,7 +42,8 @@ fn respond<R: Request>(request: &RequestFrame, body: &R::Response) -> Response {
     Response::Now(encode_response::<R>(body, request.api_version, request.correlation_id).unwrap())
 }
 
-/// The brokers' metadata. `topics` has each name with the leader and leader epoch of each partition.
+/// The brokers' metadata. `topics` has each name with the leader and leader epoch of each
+/// partition.
 #[derive(Clone, Default)]
 struct Cluster {
     brokers: Vec<i32>,
@@ -103,7 +105,8 @@ fn address(broker: i32) -> HostPort {
     HostPort::new(machine(broker), PORT)
 }
 
-/// The brokers' reaction to requests other than ApiVersions and Metadata, given the broker, request and time.
+/// The brokers' reaction to requests other than ApiVersions and Metadata, given the broker, request
+/// and time.
 type Script = Shared<dyn FnMut(i32, &RequestFrame, Time) -> Response + Send>;
 
 struct ScriptedBroker {
@@ -125,7 +128,8 @@ impl ScriptedBroker {
                         .with_min_version(range.min)
                         .with_max_version(range.max)
                 };
-                let body = ApiVersionsResponse::default().with_api_keys(ApiKey::iter().map(served).collect());
+                let body = ApiVersionsResponse::default()
+                    .with_api_keys(ApiKey::iter().map(served).collect());
                 respond::<ApiVersionsRequest>(request, &body)
             }
             ApiKey::Metadata => {
@@ -171,7 +175,8 @@ impl Process for ScriptedBroker {
 
 type TestFuture<T> = Pin<Box<dyn Future<Output = T>>>;
 
-/// Runs `client` on a machine of its own against the scripted brokers of `cluster`; returns what it returns.
+/// Runs `client` on a machine of its own against the scripted brokers of `cluster`; returns what it
+/// returns.
 fn simulate<T: Send + 'static>(
     cluster: &Shared<Cluster>,
     script: impl FnMut(i32, &RequestFrame, Time) -> Response + Send + 'static,
@@ -185,7 +190,8 @@ fn simulate<T: Send + 'static>(
             let (cluster, script) = (cluster.clone(), script.clone());
             sim.add_machine(&machine(id), true, move |world, mut net| {
                 let (cluster, script) = (cluster.clone(), script.clone());
-                let mut broker = ScriptedBroker { id, world, cluster, script, delayed: VecDeque::new() };
+                let mut broker =
+                    ScriptedBroker { id, world, cluster, script, delayed: VecDeque::new() };
                 Box::pin(async move { faultline_world::run(&mut broker, &mut net).await })
             });
         }

@@ -1,8 +1,8 @@
 //! Golden scripts for the producer: what it sends, to whom, and what becomes of each record.
 //!
-//! The brokers do what `answers` says with one produce request after another, and then take everything. A response is
-//! `ok`, an error, `silence` or `disconnect`; after `kept:` the records are in the log all the same. Leaders check
-//! sequences.
+//! The brokers do what `answers` says with one produce request after another, and then take
+//! everything. A response is `ok`, an error, `silence` or `disconnect`; after `kept:` the records
+//! are in the log all the same. Leaders check sequences.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -14,7 +14,9 @@ use faultline_testkit::script::{self, Args, Script as GoldenScript};
 use kafka_protocol::messages::produce_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
-use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, ProduceResponse};
+use kafka_protocol::messages::{
+    InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, ProduceResponse,
+};
 use kafka_protocol::records::RecordBatchDecoder;
 
 use super::*;
@@ -23,7 +25,8 @@ use crate::{DeliveryReport, Outcome, Producer, ProducerRecord};
 #[test]
 fn scripts_have_their_golden_output() {
     script::check("testdata", |text| {
-        let (cluster, brokers) = (Cluster::new(&[1, 2], &[("t", &[(1, 0)])]), shared(Brokers::default()));
+        let (cluster, brokers) =
+            (Cluster::new(&[1, 2], &[("t", &[(1, 0)])]), shared(Brokers::default()));
         let (text, of_client) = (text.to_owned(), (cluster.clone(), brokers.clone()));
         simulate(&cluster, serve(&brokers), move |world, net| {
             let (text, (cluster, brokers)) = (text.clone(), of_client.clone());
@@ -75,7 +78,9 @@ impl Log {
             if epoch > self.producer_epoch {
                 (self.producer_epoch, self.batches) = (epoch, VecDeque::new());
             }
-            if let Some((_, _, offset)) = self.batches.iter().find(|batch| (batch.0, batch.1) == (first, last)) {
+            if let Some((_, _, offset)) =
+                self.batches.iter().find(|batch| (batch.0, batch.1) == (first, last))
+            {
                 return Ok(*offset);
             }
             if first != self.batches.back().map_or(0, |batch| batch.1 + 1) {
@@ -92,7 +97,9 @@ impl Log {
     }
 }
 
-fn serve(brokers: &Shared<Brokers>) -> impl FnMut(i32, &RequestFrame, Time) -> Response + Send + 'static {
+fn serve(
+    brokers: &Shared<Brokers>,
+) -> impl FnMut(i32, &RequestFrame, Time) -> Response + Send + 'static {
     let brokers = brokers.clone();
     move |broker, request, _| {
         let mut brokers = brokers.lock().unwrap();
@@ -112,23 +119,31 @@ impl Brokers {
             "ok" => 0,
             error => script::error_named(error).code(),
         };
-        let response = InitProducerIdResponse::default().with_error_code(error).with_producer_id(42.into());
+        let response =
+            InitProducerIdResponse::default().with_error_code(error).with_producer_id(42.into());
         respond::<InitProducerIdRequest>(request, &response.with_producer_epoch(0))
     }
 
     fn produce(&mut self, broker: i32, request: &RequestFrame) -> Response {
         let word = self.responses.pop_front().unwrap_or_else(|| self.then.clone());
-        let (is_kept, what) = word.strip_prefix("kept:").map_or((false, word.as_str()), |what| (true, what));
-        let (what, leader) = what.split_once('@').map_or((what, None), |(what, leader)| (what, Some(leader)));
+        let (is_kept, what) =
+            word.strip_prefix("kept:").map_or((false, word.as_str()), |what| (true, what));
+        let (what, leader) =
+            what.split_once('@').map_or((what, None), |(what, leader)| (what, Some(leader)));
         let mut line = format!("{broker} gets");
         let mut responses = Vec::new();
         let topics = request.body::<ProduceRequest>().unwrap().topic_data;
         // By its id or its name, as the request has it.
-        let topic = TopicProduceResponse::default().with_name(topics[0].name.clone()).with_topic_id(topics[0].topic_id);
+        let topic = TopicProduceResponse::default()
+            .with_name(topics[0].name.clone())
+            .with_topic_id(topics[0].topic_id);
         for data in topics.iter().flat_map(|topic| &topic.partition_data) {
             let (index, records) = (data.index, data.records.as_ref().unwrap());
             let (header, values) = (Header::parse(records).unwrap(), values(records));
-            let refused = self.bytes_max.filter(|max| records.len() > *max).map(|_| ErrorCode::MessageTooLarge);
+            let refused = self
+                .bytes_max
+                .filter(|max| records.len() > *max)
+                .map(|_| ErrorCode::MessageTooLarge);
             let result = match (refused, what) {
                 (Some(error), _) => Err(error),
                 (None, "" | "ok") => self.logs.entry(index).or_default().append(&header, &values),
@@ -136,13 +151,15 @@ impl Brokers {
                     if is_kept {
                         self.logs.entry(index).or_default().append(&header, &values).ok();
                     }
-                    let error = (what != "silence" && what != "disconnect").then(|| script::error_named(what));
+                    let error = (what != "silence" && what != "disconnect")
+                        .then(|| script::error_named(what));
                     Err(error.unwrap_or(ErrorCode::UnknownServerError))
                 }
             };
             write!(line, " t-{index} {}", values.join(" ")).unwrap();
             if header.producer_id >= 0 {
-                write!(line, " (epoch {}, from {})", header.producer_epoch, header.base_sequence).unwrap();
+                write!(line, " (epoch {}, from {})", header.producer_epoch, header.base_sequence)
+                    .unwrap();
             }
             match result {
                 Ok(offset) => write!(line, ": at {offset};").unwrap(),
@@ -166,9 +183,9 @@ impl Brokers {
                 .with_host(StrBytes::from_string(machine(id)))
                 .with_port(PORT.into())
         };
-        let response = ProduceResponse::default()
-            .with_responses(vec![topic])
-            .with_node_endpoints(leader.map(|id| endpoint(id.parse().unwrap())).into_iter().collect());
+        let response = ProduceResponse::default().with_responses(vec![topic]).with_node_endpoints(
+            leader.map(|id| endpoint(id.parse().unwrap())).into_iter().collect(),
+        );
         match what {
             "silence" => Response::Never,
             "disconnect" => Response::Disconnect,
@@ -180,7 +197,8 @@ impl Brokers {
 /// The values in a batch, as the script names them.
 fn values(records: &Bytes) -> Vec<String> {
     let set = RecordBatchDecoder::decode(&mut records.clone()).unwrap();
-    let value = |value: Bytes| String::from_utf8(value.to_vec()).unwrap().trim_end_matches('-').to_owned();
+    let value =
+        |value: Bytes| String::from_utf8(value.to_vec()).unwrap().trim_end_matches('-').to_owned();
     set.records.into_iter().map(|record| value(record.value.unwrap())).collect()
 }
 
@@ -227,13 +245,15 @@ impl Bench {
                 self.producer.abort();
                 *self.brokers.lock().unwrap() = Brokers::default();
                 self.cluster.lock().unwrap().topics = vec![("t", vec![(1, 0)])];
-                let keys: Vec<(&str, &str)> = args.named.iter().map(|(key, value)| (*key, *value)).collect();
+                let keys: Vec<(&str, &str)> =
+                    args.named.iter().map(|(key, value)| (*key, *value)).collect();
                 self.producer = Producer::new(&self.world, config(&keys), vec![address(1)]);
                 self.names.clear();
             }
             // `leaders 1 2`: of each partition, and none without a topic.
             "leaders" => {
-                let leaders: Vec<_> = args.words[1..].iter().map(|id| (id.parse().unwrap(), 1)).collect();
+                let leaders: Vec<_> =
+                    args.words[1..].iter().map(|id| (id.parse().unwrap(), 1)).collect();
                 let topics = if leaders.is_empty() { Vec::new() } else { vec![("t", leaders)] };
                 self.cluster.lock().unwrap().topics = topics;
             }
@@ -244,7 +264,10 @@ impl Bench {
                 brokers.then = args.get("then").unwrap_or_default();
                 brokers.bytes_max = args.get("max-bytes");
             }
-            "ids" => self.brokers.lock().unwrap().ids = args.words[1..].iter().map(|word| (*word).to_owned()).collect(),
+            "ids" => {
+                self.brokers.lock().unwrap().ids =
+                    args.words[1..].iter().map(|word| (*word).to_owned()).collect()
+            }
             // The leader of partition 0 is another, which lacks so many of its last batches.
             "lose" => {
                 let mut brokers = self.brokers.lock().unwrap();
@@ -257,7 +280,11 @@ impl Bench {
             "send" => {
                 for value in &args.words[1..] {
                     self.names.push((*value).to_owned());
-                    self.producer.send(now, record(args.get("partition").unwrap_or(0), value), &mut self.net);
+                    self.producer.send(
+                        now,
+                        record(args.get("partition").unwrap_or(0), value),
+                        &mut self.net,
+                    );
                 }
             }
             "advance" => self.drive(now + Duration::from_millis(args.at(1)), false).await,
@@ -278,7 +305,8 @@ impl Bench {
         let mut brokers = self.brokers.lock().unwrap();
         let mut lines = std::mem::take(&mut brokers.lines);
         let logs = brokers.logs.iter().filter(|(_, log)| !log.records.is_empty());
-        let logs: Vec<String> = logs.map(|(index, log)| format!("t-{index} has {}", log.records.join(" "))).collect();
+        let logs: Vec<String> =
+            logs.map(|(index, log)| format!("t-{index} has {}", log.records.join(" "))).collect();
         if args.is_last && logs.join("\n") != brokers.shown {
             brokers.shown = logs.join("\n");
             lines.extend(logs);
@@ -318,11 +346,16 @@ async fn drive_once(producer: &mut Producer, net: &mut Endpoint, end: Time) {
     }
 }
 
-/// Sends `count` numbered records, one every three milliseconds, to brokers whose responses repeat `pattern`. The
-/// reports, and the log of partition 0.
-fn send_under(pattern: &[&str], keys: &'static [(&str, &str)], count: usize) -> (Vec<DeliveryReport>, Vec<String>) {
+/// Sends `count` numbered records, one every three milliseconds, to brokers whose responses repeat
+/// `pattern`. The reports, and the log of partition 0.
+fn send_under(
+    pattern: &[&str],
+    keys: &'static [(&str, &str)],
+    count: usize,
+) -> (Vec<DeliveryReport>, Vec<String>) {
     let cluster = Cluster::new(&[1, 2], &[("t", &[(1, 0), (2, 0), (1, 0)])]);
-    let responses = pattern.iter().cycle().take(10 * count).map(|word| (*word).to_owned()).collect();
+    let responses =
+        pattern.iter().cycle().take(10 * count).map(|word| (*word).to_owned()).collect();
     let brokers = shared(Brokers { responses, ..Brokers::default() });
     let reports = simulate(&cluster, serve(&brokers), move |world, mut net| {
         Box::pin(async move {
@@ -368,8 +401,11 @@ fn whatever_the_link_loses_an_idempotent_producer_has_every_record_in_the_log_on
         "ok",
         "ok",
     ];
-    const ONE: &[(&str, &str)] =
-        &[("max.in.flight.requests.per.connection", "1"), ("request.timeout.ms", "300"), ("batch.size", "1")];
+    const ONE: &[(&str, &str)] = &[
+        ("max.in.flight.requests.per.connection", "1"),
+        ("request.timeout.ms", "300"),
+        ("batch.size", "1"),
+    ];
     const FIVE: &[(&str, &str)] = &[("request.timeout.ms", "300"), ("batch.size", "1")];
     for keys in [ONE, FIVE] {
         let (mut reports, log) = send_under(&pattern, keys, 200);

@@ -1,6 +1,6 @@
-//! Three voters in every order of events: any message may arrive next, be late or be lost, any time may run out, and
-//! a voter may crash and restart. There are two epochs, one record of a client, one crash and two messages in flight at
-//! most. The debug profile explores less.
+//! Three voters in every order of events: any message may arrive next, be late or be lost, any time
+//! may run out, and a voter may crash and restart. There are two epochs, one record of a client,
+//! one crash and two messages in flight at most. The debug profile explores less.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -28,16 +28,23 @@ struct Bounds {
     snapshots: u32,
     /// A leader may remove one of three voters (`kraft.version` 1).
     removes: bool,
-    /// Voter 1 already leads epoch 1, and all have its first record. This leaves out the many orders of the first
-    /// election.
+    /// Voter 1 already leads epoch 1, and all have its first record. This leaves out the many
+    /// orders of the first election.
     is_led: bool,
     /// The maximum number of messages in flight. Beyond that the oldest is lost.
     messages: usize,
 }
 
 /// One election, and nothing else.
-const ELECTION: Bounds =
-    Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 0, snapshots: 0, removes: false, is_led: false, messages: 2 };
+const ELECTION: Bounds = Bounds {
+    epoch: LeaderEpoch(1),
+    records: 0,
+    crashes: 0,
+    snapshots: 0,
+    removes: false,
+    is_led: false,
+    messages: 2,
+};
 
 #[derive(Clone)]
 struct Node {
@@ -56,7 +63,9 @@ impl Node {
         for voter in self.bench.voters.values() {
             (&voter.log, voter.snapshot, &voter.stored).hash(&mut hasher);
             let quorum = voter.quorum.as_ref();
-            quorum.map(|q| (q.election, q.high_watermark, q.state.without_times())).hash(&mut hasher);
+            quorum
+                .map(|q| (q.election, q.high_watermark, q.state.without_times()))
+                .hash(&mut hasher);
         }
         // Their order means nothing.
         self.bench.network.iter().map(key_of).fold(hasher.finish(), u64::wrapping_add)
@@ -67,21 +76,23 @@ impl Node {
         let voters = &self.bench.voters;
         let counts = |m: &Message| match &m.payload {
             Payload::Request(request) => request.epoch <= bounds.epoch,
-            Payload::Response(..) | Payload::Failure => {
-                voters[&m.to].quorum.as_ref().is_some_and(|q| q.requests.awaited().any(|known| known == (m.from, m.id)))
-            }
+            Payload::Response(..) | Payload::Failure => voters[&m.to]
+                .quorum
+                .as_ref()
+                .is_some_and(|q| q.requests.awaited().any(|known| known == (m.from, m.id))),
         };
         self.bench.network.retain(counts);
         let excess = self.bench.network.len().saturating_sub(bounds.messages);
         self.bench.network.drain(..excess);
     }
 
-    /// Its requests may still arrive. The next process uses their ids again, but has new connections and gets no
-    /// responses.
+    /// Its requests may still arrive. The next process uses their ids again, but has new
+    /// connections and gets no responses.
     fn crash(&mut self, id: BrokerId) {
         self.crashes += 1;
         self.bench.stop(id);
-        let is_its_request = |m: &&mut Message| m.from == id && matches!(m.payload, Payload::Request(_));
+        let is_its_request =
+            |m: &&mut Message| m.from == id && matches!(m.payload, Payload::Request(_));
         for request in self.bench.network.iter_mut().filter(is_its_request) {
             request.id = ORPHAN;
         }
@@ -149,7 +160,8 @@ fn key_of(message: &Message) -> u64 {
     match &message.payload {
         Payload::Request(request) => request.hash(&mut hasher),
         Payload::Response(Response { error, epoch, leader, vote_granted }, content) => {
-            (error.map(|error| error.code()), epoch, leader, vote_granted, content).hash(&mut hasher);
+            (error.map(|error| error.code()), epoch, leader, vote_granted, content)
+                .hash(&mut hasher);
         }
         Payload::Failure => {}
     }
@@ -166,7 +178,9 @@ fn first_node(bounds: Bounds, neglect: Neglect) -> Node {
     for (id, at) in [(1, Time::ZERO), (2, now), (3, now)] {
         bench.start(at, BrokerId(id));
     }
-    while bounds.is_led && (bench.committed.is_empty() || bench.voters.values().any(|voter| voter.log.is_empty())) {
+    while bounds.is_led
+        && (bench.committed.is_empty() || bench.voters.values().any(|voter| voter.log.is_empty()))
+    {
         now += Duration::from_millis(10);
         for id in 1..=3 {
             bench.settle(now, BrokerId(id));
@@ -184,14 +198,19 @@ fn explore(bounds: Bounds, neglect: Neglect) -> Result<usize, String> {
 }
 
 /// As [`explore`], and shows each state to `visit`.
-fn visit_all(bounds: Bounds, neglect: Neglect, mut visit: impl FnMut(&Node)) -> Result<usize, String> {
+fn visit_all(
+    bounds: Bounds,
+    neglect: Neglect,
+    mut visit: impl FnMut(&Node),
+) -> Result<usize, String> {
     let first = first_node(bounds, neglect);
     let mut seen = FxHashSet::from_iter([first.key()]);
     let mut open = VecDeque::from([first]);
     while let Some(node) = open.pop_front() {
         visit(&node);
         let successors = catch_unwind(AssertUnwindSafe(|| node.successors(bounds)));
-        let successors = successors.map_err(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default())?;
+        let successors = successors
+            .map_err(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default())?;
         open.extend(successors.into_iter().filter(|next| seen.insert(next.key())));
     }
     Ok(seen.len())
@@ -209,7 +228,12 @@ fn no_order_of_events_breaks_a_promise() {
 #[test]
 fn a_crash_of_any_voter_breaks_no_promise() {
     // With the election, there are some 270,000 states.
-    let bounds = Bounds { records: 1, crashes: 1, is_led: faultline_testkit::sweep(true, false), ..ELECTION };
+    let bounds = Bounds {
+        records: 1,
+        crashes: 1,
+        is_led: faultline_testkit::sweep(true, false),
+        ..ELECTION
+    };
     explore(bounds, Neglect::Nothing).expect("every promise is kept");
     explore(bounds, Neglect::Flush).expect_err("a crash loses a record");
 }
@@ -218,9 +242,12 @@ fn a_crash_of_any_voter_breaks_no_promise() {
 fn a_record_across_a_leader_change_breaks_no_promise() {
     // The larger one has some 1,200,000 states.
     let (crashes, messages) = faultline_testkit::sweep((0, 1), (1, 2));
-    let bounds = Bounds { epoch: LeaderEpoch(2), records: 1, crashes, is_led: true, messages, ..ELECTION };
+    let bounds =
+        Bounds { epoch: LeaderEpoch(2), records: 1, crashes, is_led: true, messages, ..ELECTION };
     let mut is_inherited = false;
-    let visit = |node: &Node| is_inherited |= node.bench.committed.iter().map(|record| record.epoch).eq([1, 1, 2]);
+    let visit = |node: &Node| {
+        is_inherited |= node.bench.committed.iter().map(|record| record.epoch).eq([1, 1, 2])
+    };
     visit_all(bounds, Neglect::Nothing, visit).expect("every promise is kept");
     assert!(is_inherited, "no second leader committed a log with the record of the first");
 }
@@ -229,7 +256,8 @@ fn a_record_across_a_leader_change_breaks_no_promise() {
 fn a_snapshot_in_place_of_the_log_breaks_no_promise() {
     let bounds = Bounds { snapshots: 1, ..ELECTION };
     let without = Bounds { snapshots: 0, ..bounds };
-    let [with, without] = [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
+    let [with, without] =
+        [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
     assert!(with > without, "nobody took a snapshot in {with} states");
 }
 
@@ -245,6 +273,7 @@ fn a_voter_that_forgets_its_vote_is_noticed() {
 fn the_removal_of_any_voter_breaks_no_promise() {
     let bounds = Bounds { removes: true, ..ELECTION };
     let without = Bounds { removes: false, ..bounds };
-    let [with, without] = [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
+    let [with, without] =
+        [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
     assert!(with > without, "nobody was removed in {with} states");
 }

@@ -1,16 +1,20 @@
-//! KRaft decides which controller leads and how far the metadata log is committed (KIP-595, with pre-vote from KIP-996
-//! and check-quorum from KAFKA-15489). States, requests and rules are those of `org.apache.kafka.raft`.
+//! KRaft decides which controller leads and how far the metadata log is committed (KIP-595, with
+//! pre-vote from KIP-996 and check-quorum from KAFKA-15489). States, requests and rules are those
+//! of `org.apache.kafka.raft`.
 //!
-//! Like etcd's raft, this module does no I/O. It takes a request, a response or the time, and returns responses,
-//! requests and state to store. The caller owns the log, the disk and the connections, and has these duties:
+//! Like etcd's raft, this module does no I/O. It takes a request, a response or the time, and
+//! returns responses, requests and state to store. The caller owns the log, the disk and the
+//! connections, and has these duties:
 //!
 //! 1. Write [`Quorum::election`] to disk when it has changed, before any message leaves.
-//! 2. Append a record of the new epoch as soon as this replica leads. Nothing is committed before it.
+//! 2. Append a record of the new epoch as soon as this replica leads. Nothing is committed before
+//!    it.
 //! 3. Flush what was appended before telling [`Quorum::appended`] or sending the next Fetch.
-//! 4. Append what [`Quorum::take_new_voters`] returns. Call [`Quorum::set_voters`] when the log names other voters.
+//! 4. Append what [`Quorum::take_new_voters`] returns. Call [`Quorum::set_voters`] when the log
+//!    names other voters.
 //!
-//! With `kraft.version` 0 the voters are configured. With 1 they are in the log, and other controllers are observers:
-//! they fetch, and never begin an election (KIP-853).
+//! With `kraft.version` 0 the voters are configured. With 1 they are in the log, and other
+//! controllers are observers: they fetch, and never begin an election (KIP-853).
 
 mod requests;
 mod states;
@@ -41,7 +45,8 @@ use self::states::{Leader, State, Votes};
 use self::voters::Stage;
 pub use self::voters::{Rejection, VoterChange, VoterSet};
 
-/// The epoch of a log's last record and the offset after it. The greater value is more up to date (`OffsetAndEpoch`).
+/// The epoch of a log's last record and the offset after it. The greater value is more up to date
+/// (`OffsetAndEpoch`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct LogEnd {
     pub epoch: LeaderEpoch,
@@ -79,7 +84,8 @@ pub enum RequestBody {
     Vote { log: LogEnd, is_pre_vote: bool },
     /// The sender leads.
     BeginQuorumEpoch,
-    /// The sender leads no longer. The first successor may begin an election at once, the others a little later.
+    /// The sender leads no longer. The first successor may begin an election at once, the others a
+    /// little later.
     EndQuorumEpoch { successors: Vec<BrokerId> },
     /// Asks for the records after the sender's log end.
     Fetch { log: LogEnd, high_watermark: Offset },
@@ -125,7 +131,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub struct Identity {
     pub key: ReplicaKey,
-    /// The address that the log should have for this controller. With `None`, the one in the log stays.
+    /// The address that the log should have for this controller. With `None`, the one in the log
+    /// stays.
     pub endpoint: Option<HostPort>,
     /// The controllers that it can ask for the leader (`controller.quorum.bootstrap.servers`).
     pub bootstrap: Vec<BrokerId>,
@@ -149,15 +156,16 @@ pub struct Quorum {
     rng: Rng,
     election: ElectionState,
     state: State,
-    /// The high watermark, if known. A new leader does not know it until a record of its own epoch is committed.
+    /// The high watermark, if known. A new leader does not know it until a record of its own epoch
+    /// is committed.
     high_watermark: Option<Offset>,
     requests: RequestManager,
     shut_down_by: Option<Time>,
 }
 
 impl Quorum {
-    /// Resumes from the stored election state, if any, and the log end (`QuorumState.initialize`). A sole voter becomes
-    /// the leader at once.
+    /// Resumes from the stored election state, if any, and the log end (`QuorumState.initialize`).
+    /// A sole voter becomes the leader at once.
     pub fn open(
         now: Time,
         identity: Identity,
@@ -169,7 +177,8 @@ impl Quorum {
     ) -> Quorum {
         let Identity { key: ReplicaKey { id, directory }, endpoint, mut bootstrap } = identity;
         bootstrap.retain(|other| *other != id);
-        let unknown = ElectionState { epoch: LeaderEpoch(log.epoch.0.max(0)), leader: None, voted: None };
+        let unknown =
+            ElectionState { epoch: LeaderEpoch(log.epoch.0.max(0)), leader: None, voted: None };
         let election = stored.filter(|stored| stored.epoch >= log.epoch).unwrap_or(unknown);
         let requests = RequestManager::new(&config);
         let state = State::Unattached { election_at: now };
@@ -192,10 +201,19 @@ impl Quorum {
         };
         let election_at = now + quorum.random_election_timeout();
         quorum.state = if election.leader == Some(id) {
-            // The leader may have lost unflushed records. If it kept leading, it would reuse their offsets.
-            State::Resigned { until: election_at, unacknowledged: quorum.others().collect(), successors: Vec::new() }
+            // The leader may have lost unflushed records. If it kept leading, it would reuse their
+            // offsets.
+            State::Resigned {
+                until: election_at,
+                unacknowledged: quorum.others().collect(),
+                successors: Vec::new(),
+            }
         } else if election.leader.is_some() {
-            State::Follower { fetch_by: now + quorum.config.fetch_timeout, has_fetched: false, snapshot: None }
+            State::Follower {
+                fetch_by: now + quorum.config.fetch_timeout,
+                has_fetched: false,
+                snapshot: None,
+            }
         } else if election.voted.is_some_and(|voted| voted.id == id) && quorum.is_voter() {
             State::Candidate { election_at, votes: Votes::new(id, quorum.voters.voters.len()) }
         } else {
@@ -239,7 +257,14 @@ impl Quorum {
         };
         let ElectionState { epoch, leader, voted } = self.election;
         let (voted, is_shutting_down) = (voted.map(|voted| voted.id), self.shut_down_by.is_some());
-        Standing { role, epoch, leader, voted, high_watermark: self.high_watermark, is_shutting_down }
+        Standing {
+            role,
+            epoch,
+            leader,
+            voted,
+            high_watermark: self.high_watermark,
+            is_shutting_down,
+        }
     }
 
     pub fn key(&self) -> ReplicaKey {
@@ -248,13 +273,16 @@ impl Quorum {
 
     /// The voters and observers that have fetched from this leader.
     pub fn replicas(&self) -> impl Iterator<Item = (ReplicaKey, Progress)> {
-        let replicas = if let State::Leader(leader) = &self.state { Some(&leader.replicas) } else { None };
+        let replicas =
+            if let State::Leader(leader) = &self.state { Some(&leader.replicas) } else { None };
         replicas.into_iter().flatten().map(|(replica, progress)| (*replica, *progress))
     }
 
     /// Returns the directory with which a controller fetched last, and its progress.
     pub fn progress_of(&self, voter: &Voter) -> Option<(ReplicaKey, Progress)> {
-        let own = self.replicas().filter(|(replica, _)| !replica.directory.is_nil() && voter.key().names(*replica));
+        let own = self
+            .replicas()
+            .filter(|(replica, _)| !replica.directory.is_nil() && voter.key().names(*replica));
         own.max_by_key(|(_, progress)| progress.last_fetch)
     }
 
@@ -295,7 +323,10 @@ impl Quorum {
     }
 
     fn become_follower(&mut self, now: Time, epoch: LeaderEpoch, leader: BrokerId) {
-        assert!(leader != self.id && (epoch > self.epoch() || !self.is_leader()), "one leader for each epoch");
+        assert!(
+            leader != self.id && (epoch > self.epoch() || !self.is_leader()),
+            "one leader for each epoch"
+        );
         let voted = self.election.voted.filter(|_| epoch == self.epoch());
         self.election = ElectionState { epoch, leader: Some(leader), voted };
         let fetch_by = now + self.config.fetch_timeout;
@@ -305,7 +336,10 @@ impl Quorum {
     /// Starts a pre-vote, which needs no new epoch (KIP-996).
     fn become_prospective(&mut self, now: Time, log: LogEnd) {
         let election_at = now + self.random_election_timeout();
-        self.enter(State::Prospective { election_at, votes: Votes::new(self.id, self.voters.voters.len()) });
+        self.enter(State::Prospective {
+            election_at,
+            votes: Votes::new(self.id, self.voters.voters.len()),
+        });
         self.count_votes(now, log);
     }
 
@@ -313,7 +347,10 @@ impl Quorum {
         let epoch = LeaderEpoch(self.epoch().0 + 1);
         self.election = ElectionState { epoch, leader: None, voted: Some(self.key()) };
         let election_at = now + self.random_election_timeout();
-        self.enter(State::Candidate { election_at, votes: Votes::new(self.id, self.voters.voters.len()) });
+        self.enter(State::Candidate {
+            election_at,
+            votes: Votes::new(self.id, self.voters.voters.len()),
+        });
         self.count_votes(now, log);
     }
 
@@ -321,7 +358,13 @@ impl Quorum {
         self.election = ElectionState { epoch: self.epoch(), leader: Some(self.id), voted: None };
         // The high watermark is unknown until a record of the new epoch is committed.
         self.high_watermark = None;
-        self.enter(State::Leader(Leader::new(now, self.id, &self.voters, log.offset, &self.config)));
+        self.enter(State::Leader(Leader::new(
+            now,
+            self.id,
+            &self.voters,
+            log.offset,
+            &self.config,
+        )));
     }
 
     fn resign(&mut self, now: Time) {
@@ -337,13 +380,17 @@ impl Quorum {
         self.requests.reset();
     }
 
-    /// Advances with a majority of votes. A prospective that can no longer win returns to its previous state.
+    /// Advances with a majority of votes. A prospective that can no longer win returns to its
+    /// previous state.
     fn count_votes(&mut self, now: Time, log: LogEnd) {
         match &self.state {
-            State::Prospective { votes, .. } if votes.are_granted() => self.become_candidate(now, log),
+            State::Prospective { votes, .. } if votes.are_granted() => {
+                self.become_candidate(now, log)
+            }
             State::Candidate { votes, .. } if votes.are_granted() => self.become_leader(now, log),
             State::Prospective { votes, .. } if votes.are_rejected() => self.end_pre_vote(now),
-            // A rejected candidate waits for its timeout, because another one may be elected meanwhile.
+            // A rejected candidate waits for its timeout, because another one may be elected
+            // meanwhile.
             State::Prospective { .. }
             | State::Candidate { .. }
             | State::Unattached { .. }
@@ -361,7 +408,8 @@ impl Quorum {
         }
     }
 
-    /// Handles timeouts and returns the requests to send. Call it after each step, and at [`Quorum::deadline`].
+    /// Handles timeouts and returns the requests to send. Call it after each step, and at
+    /// [`Quorum::deadline`].
     pub fn poll(&mut self, now: Time, log: LogEnd) -> Vec<Outgoing> {
         // Before a leader resigns because it was removed, the removal succeeds.
         self.follow_change(now);
@@ -382,29 +430,39 @@ impl Quorum {
                 if self.config.defects.has(Defect::NoCheckQuorum) {
                     leader.reset_check_quorum(now);
                 } else {
-                    tracing::info!("resigns, because no majority has fetched within 1.5 times the fetch timeout");
+                    tracing::info!(
+                        "resigns, because no majority has fetched within 1.5 times the fetch \
+                         timeout"
+                    );
                     self.resign(now);
                 }
             }
             // A replica that is shutting down starts no election.
             _ if is_shutting_down => return false,
             State::Unattached { .. } if !is_voter => return false,
-            // An observer may have become a voter without knowing it, so others may need its pre-vote.
+            // An observer may have become a voter without knowing it, so others may need its
+            // pre-vote.
             State::Follower { fetch_by, has_fetched, .. } if !is_voter && *fetch_by <= now => {
                 (*fetch_by, *has_fetched) = (now + self.config.fetch_timeout, false);
             }
-            State::Unattached { election_at: at } | State::Candidate { election_at: at, .. } if *at <= now => {
-                tracing::info!("asks for pre-votes, because no leader was elected within the election timeout");
+            State::Unattached { election_at: at } | State::Candidate { election_at: at, .. }
+                if *at <= now =>
+            {
+                tracing::info!(
+                    "asks for pre-votes, because no leader was elected within the election timeout"
+                );
                 self.become_prospective(now, log);
             }
             State::Follower { fetch_by, .. } if *fetch_by <= now => {
                 tracing::info!(
-                    "asks for pre-votes, because no fetch from the leader succeeded within the fetch timeout"
+                    "asks for pre-votes, because no fetch from the leader succeeded within the \
+                     fetch timeout"
                 );
                 self.become_prospective(now, log);
             }
             State::Prospective { election_at, .. } if *election_at <= now => self.end_pre_vote(now),
-            // A new epoch is needed, because others still treat this replica as the leader of the old one.
+            // A new epoch is needed, because others still treat this replica as the leader of the
+            // old one.
             State::Resigned { until, .. } if *until <= now => {
                 self.become_unattached(now, LeaderEpoch(self.epoch().0 + 1), None);
             }
@@ -425,27 +483,45 @@ impl Quorum {
             | State::Prospective { election_at: at, .. }
             | State::Candidate { election_at: at, .. }
             | State::Resigned { until: at, .. }
-            | State::Follower { fetch_by: at, .. } => Some(*at).filter(|_| self.shut_down_by.is_none()),
+            | State::Follower { fetch_by: at, .. } => {
+                Some(*at).filter(|_| self.shut_down_by.is_none())
+            }
             State::Leader(leader) => leader.deadline(),
         };
-        Time::earliest([state, self.requests.deadline(), self.shut_down_by, self.change.as_ref().map(|(_, by)| *by)])
+        Time::earliest([
+            state,
+            self.requests.deadline(),
+            self.shut_down_by,
+            self.change.as_ref().map(|(_, by)| *by),
+        ])
     }
 
     fn requests_due(&mut self, now: Time, log: LogEnd) -> Vec<Outgoing> {
         let others: Vec<BrokerId> = self.others().collect();
-        let leader_is_slow = self.leader().is_some_and(|leader| self.requests.has_failed(now, leader));
+        let leader_is_slow =
+            self.leader().is_some_and(|leader| self.requests.has_failed(now, leader));
         self.requests.expire(now);
-        let fetch = RequestBody::Fetch { log, high_watermark: self.high_watermark.unwrap_or(Offset(-1)) };
+        let fetch =
+            RequestBody::Fetch { log, high_watermark: self.high_watermark.unwrap_or(Offset(-1)) };
         let moved = self.moved().filter(|_| self.update_at <= now);
         let (targets, body) = match &mut self.state {
-            State::Prospective { votes, .. } => (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: true }),
-            State::Candidate { votes, .. } => (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: false }),
-            State::Leader(leader) => (leader.take_begin_epoch_targets(now, &others), RequestBody::BeginQuorumEpoch),
-            State::Resigned { unacknowledged, successors, .. } => {
-                (unacknowledged.clone(), RequestBody::EndQuorumEpoch { successors: successors.clone() })
+            State::Prospective { votes, .. } => {
+                (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: true })
             }
+            State::Candidate { votes, .. } => {
+                (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: false })
+            }
+            State::Leader(leader) => {
+                (leader.take_begin_epoch_targets(now, &others), RequestBody::BeginQuorumEpoch)
+            }
+            State::Resigned { unacknowledged, successors, .. } => (
+                unacknowledged.clone(),
+                RequestBody::EndQuorumEpoch { successors: successors.clone() },
+            ),
             // Only one Fetch is in flight, because two could append the same records.
-            State::Follower { .. } | State::Unattached { .. } if self.requests.has_any_in_flight() => {
+            State::Follower { .. } | State::Unattached { .. }
+                if self.requests.has_any_in_flight() =>
+            {
                 return Vec::new();
             }
             State::Follower { has_fetched: true, .. }
@@ -455,10 +531,13 @@ impl Quorum {
                 (self.election.leader.into_iter().collect(), RequestBody::UpdateVoter { endpoint })
             }
             State::Follower { snapshot, .. } if !leader_is_slow => {
-                let piece = snapshot.map(|(snapshot, position)| RequestBody::FetchSnapshot { snapshot, position });
+                let piece = snapshot
+                    .map(|(snapshot, position)| RequestBody::FetchSnapshot { snapshot, position });
                 (self.election.leader.into_iter().collect(), piece.unwrap_or(fetch))
             }
-            State::Follower { .. } | State::Unattached { .. } if self.bootstrap.is_empty() => return Vec::new(),
+            State::Follower { .. } | State::Unattached { .. } if self.bootstrap.is_empty() => {
+                return Vec::new();
+            }
             // Any other controller may know the leader.
             State::Follower { .. } | State::Unattached { .. } => {
                 let others = &self.bootstrap;
@@ -474,7 +553,11 @@ impl Quorum {
             if self.requests.is_ready(to) {
                 let to_directory = self.voters.get(to).map_or(Uuid::nil(), |voter| voter.directory);
                 let id = self.requests.sent(now, to, &body);
-                outgoing.push(Outgoing { to, id, request: Request { from, to_directory, epoch, body } });
+                outgoing.push(Outgoing {
+                    to,
+                    id,
+                    request: Request { from, to_directory, epoch, body },
+                });
             }
         }
         outgoing
@@ -508,7 +591,8 @@ impl Quorum {
                 if epoch > self.epoch() {
                     self.become_unattached(now, epoch, None);
                 }
-                // The previous disk of this node may have held committed records, and a vote in this epoch.
+                // The previous disk of this node may have held committed records, and a vote in
+                // this epoch.
                 if !is_right_directory {
                     return self.response(Some(ErrorCode::InvalidVoterKey));
                 }
@@ -523,9 +607,11 @@ impl Quorum {
                 self.response((!is_right_directory).then_some(ErrorCode::InvalidVoterKey))
             }
             RequestBody::UpdateVoter { endpoint } => {
-                let voter = Voter { id: from, directory: sender.directory, endpoint: endpoint.clone() };
-                let updated =
-                    self.check_fetch(epoch).and_then(|()| self.update_voter(now, voter).map_err(|(error, _)| error));
+                let voter =
+                    Voter { id: from, directory: sender.directory, endpoint: endpoint.clone() };
+                let updated = self
+                    .check_fetch(epoch)
+                    .and_then(|()| self.update_voter(now, voter).map_err(|(error, _)| error));
                 self.response(updated.err())
             }
             RequestBody::ApiVersions => self.response(None),
@@ -546,10 +632,16 @@ impl Quorum {
     }
 
     /// Combines `EpochState.canGrantVote` of all states.
-    fn can_grant_vote(&self, candidate: ReplicaKey, is_log_up_to_date: bool, is_pre_vote: bool) -> bool {
+    fn can_grant_vote(
+        &self,
+        candidate: ReplicaKey,
+        is_log_up_to_date: bool,
+        is_pre_vote: bool,
+    ) -> bool {
         if is_pre_vote {
             // If the leader is alive, the sender has merely lost its own connection to it.
-            let has_leader = matches!(self.state, State::Leader(_) | State::Follower { has_fetched: true, .. });
+            let has_leader =
+                matches!(self.state, State::Leader(_) | State::Follower { has_fetched: true, .. });
             return !has_leader && is_log_up_to_date;
         }
         match &self.state {
@@ -557,7 +649,10 @@ impl Quorum {
                 Some(voted) => voted.names(candidate),
                 None => self.leader().is_none() && is_log_up_to_date,
             },
-            State::Leader(_) | State::Follower { .. } | State::Candidate { .. } | State::Resigned { .. } => false,
+            State::Leader(_)
+            | State::Follower { .. }
+            | State::Candidate { .. }
+            | State::Resigned { .. } => false,
         }
     }
 
@@ -571,13 +666,17 @@ impl Quorum {
                 *election_at = again;
                 *votes = Votes::new(self.id, self.voters.voters.len());
             }
-            State::Follower { .. } | State::Candidate { .. } | State::Leader(_) | State::Resigned { .. } => {
+            State::Follower { .. }
+            | State::Candidate { .. }
+            | State::Leader(_)
+            | State::Resigned { .. } => {
                 unreachable!("only those without a leader vote")
             }
         }
     }
 
-    /// The first successor does not wait, and each later one waits twice as long (`endEpochElectionBackoff`).
+    /// The first successor does not wait, and each later one waits twice as long
+    /// (`endEpochElectionBackoff`).
     fn wait_as_successor(&self, successors: &[BrokerId]) -> Duration {
         let max = self.config.election_backoff_max;
         match successors.iter().position(|successor| *successor == self.id) {
@@ -591,11 +690,14 @@ impl Quorum {
         }
     }
 
-    /// `maybeTransition`. A contradicting leader is ignored here, whereas Kafka's process would stop.
+    /// `maybeTransition`. A contradicting leader is ignored here, whereas Kafka's process would
+    /// stop.
     fn learn_of_leader(&mut self, now: Time, epoch: LeaderEpoch, leader: Option<BrokerId>) {
         match leader {
             Some(leader) if leader == self.id => {}
-            Some(leader) if epoch > self.epoch() || epoch == self.epoch() && self.leader().is_none() => {
+            Some(leader)
+                if epoch > self.epoch() || epoch == self.epoch() && self.leader().is_none() =>
+            {
                 self.become_follower(now, epoch, leader);
             }
             None if epoch > self.epoch() => self.become_unattached(now, epoch, None),
@@ -616,8 +718,8 @@ impl Quorum {
         }
     }
 
-    /// Notes a Fetch at `offset`, which a voter sends only after flushing all earlier records. Returns whether the high
-    /// watermark advanced.
+    /// Notes a Fetch at `offset`, which a voter sends only after flushing all earlier records.
+    /// Returns whether the high watermark advanced.
     pub fn fetched_by(&mut self, now: Time, replica: ReplicaKey, offset: Offset) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         leader.fetched_by(now, replica, offset, self.voters.contains(replica));
@@ -633,7 +735,8 @@ impl Quorum {
         }
     }
 
-    /// Notes that the local log is flushed up to `log`. Returns whether the high watermark advanced.
+    /// Notes that the local log is flushed up to `log`. Returns whether the high watermark
+    /// advanced.
     pub fn appended(&mut self, log: LogEnd) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         leader.flushed(log.offset);
@@ -652,9 +755,17 @@ impl Quorum {
         is_higher
     }
 
-    /// Handles the response to request `id`, or its failure (`None`). Returns true if the caller must store the fetched
-    /// content and then call [`Quorum::fetched`] or [`Quorum::fetch_snapshot`].
-    pub fn complete(&mut self, now: Time, from: BrokerId, id: u64, response: Option<Response>, log: LogEnd) -> bool {
+    /// Handles the response to request `id`, or its failure (`None`). Returns true if the caller
+    /// must store the fetched content and then call [`Quorum::fetched`] or
+    /// [`Quorum::fetch_snapshot`].
+    pub fn complete(
+        &mut self,
+        now: Time,
+        from: BrokerId,
+        id: u64,
+        response: Option<Response>,
+        log: LogEnd,
+    ) -> bool {
         let Some(asked) = self.requests.complete(from, id) else { return false };
         if asked == RequestBody::ApiVersions {
             self.probed(from, response.is_some());
@@ -668,13 +779,17 @@ impl Quorum {
         if epoch < self.epoch() || error == Some(ErrorCode::UnknownLeaderEpoch) {
             return false;
         }
-        let is_outdated = matches!(error, Some(ErrorCode::FencedLeaderEpoch | ErrorCode::NotLeaderOrFollower));
+        let is_outdated =
+            matches!(error, Some(ErrorCode::FencedLeaderEpoch | ErrorCode::NotLeaderOrFollower));
         if epoch > self.epoch() || is_outdated || self.leader().is_none() {
             self.learn_of_leader(now, epoch, leader);
         }
         if error.is_some() {
             if let State::Follower { snapshot, .. } = &mut self.state
-                && matches!(error, Some(ErrorCode::SnapshotNotFound | ErrorCode::PositionOutOfRange))
+                && matches!(
+                    error,
+                    Some(ErrorCode::SnapshotNotFound | ErrorCode::PositionOutOfRange)
+                )
             {
                 // The leader has deleted the snapshot, and will name another one.
                 *snapshot = None;
@@ -694,9 +809,10 @@ impl Quorum {
                 unacknowledged.retain(|voter| *voter != from);
                 false
             }
-            (State::Follower { .. }, RequestBody::Fetch { .. } | RequestBody::FetchSnapshot { .. }) => {
-                epoch == self.epoch() && self.leader() == Some(from)
-            }
+            (
+                State::Follower { .. },
+                RequestBody::Fetch { .. } | RequestBody::FetchSnapshot { .. },
+            ) => epoch == self.epoch() && self.leader() == Some(from),
             _ => false,
         }
     }
@@ -709,11 +825,13 @@ impl Quorum {
         }
     }
 
-    /// Notes that the fetched records are flushed and the log ends at `log`. Returns whether the high watermark
-    /// advanced.
+    /// Notes that the fetched records are flushed and the log ends at `log`. Returns whether the
+    /// high watermark advanced.
     pub fn fetched(&mut self, now: Time, high_watermark: Offset, log: LogEnd) -> bool {
         let timeout = self.config.fetch_timeout;
-        let State::Follower { fetch_by, has_fetched, snapshot } = &mut self.state else { return false };
+        let State::Follower { fetch_by, has_fetched, snapshot } = &mut self.state else {
+            return false;
+        };
         (*fetch_by, *has_fetched, *snapshot) = (now + timeout, true, None);
         let committed = high_watermark.min(log.offset);
         committed >= Offset::ZERO && self.raise_high_watermark(committed)
@@ -728,6 +846,7 @@ impl Quorum {
     pub fn is_shut_down(&self, now: Time) -> bool {
         let has_other_leader = self.leader().is_some_and(|leader| leader != self.id);
         let is_observer = !self.is_voter() && self.leader().is_none();
-        self.shut_down_by.is_some_and(|by| by <= now || self.is_only_voter() || has_other_leader || is_observer)
+        self.shut_down_by
+            .is_some_and(|by| by <= now || self.is_only_voter() || has_other_leader || is_observer)
     }
 }

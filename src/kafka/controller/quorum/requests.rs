@@ -1,4 +1,5 @@
-//! Allows one request at a time to each voter, with a timeout and a backoff after a failure (`RequestManager`).
+//! Allows one request at a time to each voter, with a timeout and a backoff after a failure
+//! (`RequestManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,7 +75,9 @@ impl RequestManager {
 
     /// Returns the request that a response belongs to, unless that is obsolete.
     pub fn complete(&mut self, from: BrokerId, id: u64) -> Option<RequestBody> {
-        let (Busy::AwaitingResponse { id: awaited, request }, _) = self.busy.get(&from)? else { return None };
+        let (Busy::AwaitingResponse { id: awaited, request }, _) = self.busy.get(&from)? else {
+            return None;
+        };
         let request = (*awaited == id).then(|| request.clone())?;
         self.busy.remove(&from);
         Some(request)

@@ -1,8 +1,9 @@
 //! Golden scripts for three or five voters. A message arrives when the script says so.
 //!
-//! Each voter has its own clock, which stands still until `timeout 1` expires voter 1's state. `deliver 1 2` delivers
-//! voter 1's messages to voter 2, and `lose` drops them. Each command prints the voters that changed and the new
-//! messages. `exchange 1 2` delivers between these controllers until nothing changes, and prints no messages.
+//! Each voter has its own clock, which stands still until `timeout 1` expires voter 1's state.
+//! `deliver 1 2` delivers voter 1's messages to voter 2, and `lose` drops them. Each command prints
+//! the voters that changed and the new messages. `exchange 1 2` delivers between these controllers
+//! until nothing changes, and prints no messages.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -18,7 +19,8 @@ use super::{LogEnd, Quorum, RequestBody, VoterChange};
 #[test]
 fn scripts_have_their_golden_output() {
     script::check("quorum/testdata", |text| {
-        let mut stage = Stage { bench: Bench::new(3, 0, Neglect::Nothing), clocks: BTreeMap::new() };
+        let mut stage =
+            Stage { bench: Bench::new(3, 0, Neglect::Nothing), clocks: BTreeMap::new() };
         script::run(text, |args| stage.execute(args))
     });
 }
@@ -90,12 +92,15 @@ impl Stage {
             writeln!(out, "{now}").expect("a string takes everything");
         }
         for result in self.bench.results.drain(..) {
-            let said = result
-                .map_or_else(|(error, why)| format!("{error:?}: {why}"), |()| "the change is committed".to_owned());
+            let said = result.map_or_else(
+                |(error, why)| format!("{error:?}: {why}"),
+                |()| "the change is committed".to_owned(),
+            );
             writeln!(out, "{said}").expect("as above");
         }
         for message in &self.bench.network[sent - gone..] {
-            writeln!(out, "  {} -> {}: {}", message.from, message.to, describe(&message.payload)).expect("as above");
+            writeln!(out, "  {} -> {}: {}", message.from, message.to, describe(&message.payload))
+                .expect("as above");
         }
         out
     }
@@ -103,7 +108,9 @@ impl Stage {
     fn exchange(&mut self, among: &[BrokerId]) {
         // Fetches never end. An election and a change of voters need fewer rounds than this.
         for _ in 0..40 {
-            let is_among = |message: &mut Message| among.contains(&message.from) && among.contains(&message.to);
+            let is_among = |message: &mut Message| {
+                among.contains(&message.from) && among.contains(&message.to)
+            };
             for message in self.bench.network.extract_if(.., is_among).collect::<Vec<_>>() {
                 self.bench.deliver(self.now(message.to), message);
             }
@@ -112,20 +119,31 @@ impl Stage {
 
     fn describe(&self) -> Vec<String> {
         let voter = |(id, voter): (&BrokerId, &super::testing::Voter)| {
-            let Some(quorum) = &voter.quorum else { return format!("{id} is down, log {:?}", voter.log) };
+            let Some(quorum) = &voter.quorum else {
+                return format!("{id} is down, log {:?}", voter.log);
+            };
             let state = match &quorum.state {
                 State::Unattached { .. } => "unattached".to_owned(),
                 State::Prospective { .. } => "prospective".to_owned(),
                 State::Candidate { .. } => "candidate".to_owned(),
                 State::Leader(_) => "leader".to_owned(),
-                State::Follower { .. } => format!("follower of {}", quorum.leader().expect("it follows one")),
+                State::Follower { .. } => {
+                    format!("follower of {}", quorum.leader().expect("it follows one"))
+                }
                 State::Resigned { .. } => "resigned".to_owned(),
             };
-            let voted = quorum.election().voted.map(|voted| format!(", voted for {}", voted.id)).unwrap_or_default();
-            let committed = quorum.high_watermark().map_or("?".to_owned(), |offset| offset.to_string());
+            let voted = quorum
+                .election()
+                .voted
+                .map(|voted| format!(", voted for {}", voted.id))
+                .unwrap_or_default();
+            let committed =
+                quorum.high_watermark().map_or("?".to_owned(), |offset| offset.to_string());
             let (epoch, log) = (quorum.epoch(), &voter.log);
             let role = if quorum.is_voter() { "" } else { " (no voter)" };
-            format!("{id}{role} is {state} in epoch {epoch}{voted}, log {log:?}, committed {committed}")
+            format!(
+                "{id}{role} is {state} in epoch {epoch}{voted}, log {log:?}, committed {committed}"
+            )
         };
         self.bench.voters.iter().map(voter).collect()
     }
@@ -153,19 +171,26 @@ fn describe(payload: &Payload) -> String {
                 RequestBody::Vote { log, is_pre_vote: true } => {
                     format!("pre-vote in epoch {epoch}, log end {}", end(log))
                 }
-                RequestBody::Vote { log, .. } => format!("vote in epoch {epoch}, log end {}", end(log)),
+                RequestBody::Vote { log, .. } => {
+                    format!("vote in epoch {epoch}, log end {}", end(log))
+                }
                 RequestBody::UpdateVoter { .. } => format!("update voter in epoch {epoch}"),
                 RequestBody::ApiVersions => "api versions".to_owned(),
                 RequestBody::BeginQuorumEpoch => format!("begin epoch {epoch}"),
-                RequestBody::EndQuorumEpoch { successors } => format!("end epoch {epoch}, successors {successors:?}"),
-                RequestBody::Fetch { log, .. } => format!("fetch in epoch {epoch}, log end {}", end(log)),
+                RequestBody::EndQuorumEpoch { successors } => {
+                    format!("end epoch {epoch}, successors {successors:?}")
+                }
+                RequestBody::Fetch { log, .. } => {
+                    format!("fetch in epoch {epoch}, log end {}", end(log))
+                }
                 RequestBody::FetchSnapshot { snapshot, .. } => {
                     format!("fetch snapshot in epoch {epoch}, up to {}", end(snapshot))
                 }
             }
         }
         Payload::Response(response, content) => {
-            let leader = response.leader.map(|leader| format!(", leader {leader}")).unwrap_or_default();
+            let leader =
+                response.leader.map(|leader| format!(", leader {leader}")).unwrap_or_default();
             let says = match (response.error, content) {
                 (Some(error), _) => format!("{error:?}"),
                 (None, Content::Records { records, high_watermark, .. }) => {

@@ -1,5 +1,5 @@
-//! Random schedules with the scenarios of Kafka's `RaftEventSimulationTest`. After each, the voters must elect a leader
-//! and commit again.
+//! Random schedules with the scenarios of Kafka's `RaftEventSimulationTest`. After each, the voters
+//! must elect a leader and commit again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -88,8 +88,11 @@ impl Simulation {
             if done(&self.bench) {
                 return true;
             }
-            let deadline = |id: &BrokerId| self.bench.voters[id].quorum.as_ref().and_then(super::Quorum::deadline);
-            let timer = self.ids().into_iter().filter_map(|id| deadline(&id).map(|at| (at, id))).min();
+            let deadline = |id: &BrokerId| {
+                self.bench.voters[id].quorum.as_ref().and_then(super::Quorum::deadline)
+            };
+            let timer =
+                self.ids().into_iter().filter_map(|id| deadline(&id).map(|at| (at, id))).min();
             let message = self.agenda.first_key_value().map(|((at, _), _)| *at);
             let next = Time::earliest([timer.map(|(at, _)| at), message, Some(self.next_append)]);
             let next = next.expect("there is always a next record").max(self.now);
@@ -144,14 +147,16 @@ impl Simulation {
 
     fn recover(&mut self, what: &str) {
         let committed = self.bench.committed.len();
-        let is_recovered = self.run(self.now + RECOVERY_MAX, |bench| bench.committed.len() >= committed + 5);
+        let is_recovered =
+            self.run(self.now + RECOVERY_MAX, |bench| bench.committed.len() >= committed + 5);
         assert!(is_recovered, "nothing was committed after: {what}");
     }
 }
 
 /// Plays one scenario; the seed draws what is left open.
 fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
-    let mut bench = Bench::new(if kind == CHANGES { voters + 2 } else { voters }, seed * 1_000, neglect);
+    let mut bench =
+        Bench::new(if kind == CHANGES { voters + 2 } else { voters }, seed * 1_000, neglect);
     if kind > RANDOM || seed % 3 == 2 {
         bench.format(if kind == GROWTH { 1 } else { voters as usize });
     }
@@ -165,9 +170,15 @@ fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
             voter.quorum.as_mut().expect("it leads").shut_down(now);
             s.bench.settle(now, leader);
             s.run(now + RECOVERY_MAX, |bench| {
-                bench.voters[&leader].quorum.as_ref().is_some_and(|quorum| quorum.is_shut_down(Time::ZERO))
+                bench.voters[&leader]
+                    .quorum
+                    .as_ref()
+                    .is_some_and(|quorum| quorum.is_shut_down(Time::ZERO))
             });
-            assert!(s.now < now + super::SHUTDOWN_TIMEOUT, "nobody succeeded a leader that had resigned");
+            assert!(
+                s.now < now + super::SHUTDOWN_TIMEOUT,
+                "nobody succeeded a leader that had resigned"
+            );
             s.bench.stop(leader);
             s.recover("the leader has shut down");
         }
@@ -204,7 +215,10 @@ fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
             s.isolate(&half);
             s.isolate(&[other]);
             s.pass(Duration::from_secs(10));
-            assert!(voters > 3 || s.bench.leader().is_none(), "a leader without a majority resigns");
+            assert!(
+                voters > 3 || s.bench.leader().is_none(),
+                "a leader without a majority resigns"
+            );
             s.cut.clear();
             s.recover("the quorum is whole again");
         }
@@ -214,7 +228,11 @@ fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
             let follower = s.ids().into_iter().find(|id| *id != leader).expect("there are several");
             s.cut.extend([(leader, follower), (follower, leader)]);
             s.pass(Duration::from_secs(20));
-            assert_eq!(s.bench.leaders.keys().max().copied(), epoch, "a follower without its leader disturbed it");
+            assert_eq!(
+                s.bench.leaders.keys().max().copied(),
+                epoch,
+                "a follower without its leader disturbed it"
+            );
             s.cut.clear();
             s.recover("all links are back");
         }
@@ -298,7 +316,8 @@ fn each_kind_of_scenario_keeps_the_promises_over_a_thousand_seeds() {
 
 #[test]
 fn the_checks_notice_a_voter_that_does_not_flush() {
-    let breaks = |seed| catch_unwind(AssertUnwindSafe(|| play(RANDOM, 3, seed, Neglect::Flush))).is_err();
+    let breaks =
+        |seed| catch_unwind(AssertUnwindSafe(|| play(RANDOM, 3, seed, Neglect::Flush))).is_err();
     assert!((0..100).any(breaks));
 }
 

@@ -27,7 +27,8 @@ pub(super) enum State {
         votes: Votes,
     },
     Leader(Leader),
-    /// `has_fetched` says that the leader has responded in this epoch. `snapshot` is a download and its position.
+    /// `has_fetched` says that the leader has responded in this epoch. `snapshot` is a download and
+    /// its position.
     Follower {
         fetch_by: Time,
         has_fetched: bool,
@@ -73,7 +74,11 @@ impl Votes {
 
     /// Returns the voters that have not voted yet, or none once the election is lost.
     pub fn missing(&self, others: &[BrokerId]) -> Vec<BrokerId> {
-        others.iter().filter(|voter| !self.are_rejected() && !self.granted.contains_key(voter)).copied().collect()
+        others
+            .iter()
+            .filter(|voter| !self.are_rejected() && !self.granted.contains_key(voter))
+            .copied()
+            .collect()
     }
 }
 
@@ -109,7 +114,13 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    pub fn new(now: Time, id: BrokerId, voters: &VoterSet, epoch_start: Offset, config: &QuorumConfig) -> Leader {
+    pub fn new(
+        now: Time,
+        id: BrokerId,
+        voters: &VoterSet,
+        epoch_start: Offset,
+        config: &QuorumConfig,
+    ) -> Leader {
         let mut leader = Leader {
             id,
             log_end: epoch_start,
@@ -131,13 +142,16 @@ impl Leader {
         self.log_ends.retain(|id, _| voters.get(*id).is_some());
         self.fetched.retain(|id| voters.get(*id).is_some());
         for voter in &voters.voters {
-            self.log_ends.entry(voter.id).or_insert(self.replicas.get(&voter.key()).map(|progress| progress.log_end));
+            self.log_ends
+                .entry(voter.id)
+                .or_insert(self.replicas.get(&voter.key()).map(|progress| progress.log_end));
         }
         let has_others = self.log_ends.keys().any(|voter| *voter != self.id);
         self.begin_epoch_at = has_others.then(|| self.begin_epoch_at.unwrap_or(now));
-        // The leader never resigns with a single voter, even another one (`timeUntilCheckQuorumExpires`).
-        self.check_quorum_at =
-            (self.log_ends.len() > 1).then(|| self.check_quorum_at.unwrap_or(now + self.check_quorum_timeout()));
+        // The leader never resigns with a single voter, even another one
+        // (`timeUntilCheckQuorumExpires`).
+        self.check_quorum_at = (self.log_ends.len() > 1)
+            .then(|| self.check_quorum_at.unwrap_or(now + self.check_quorum_timeout()));
     }
 
     /// `CHECK_QUORUM_TIMEOUT_FACTOR`: leaves some time for the network.
@@ -154,7 +168,8 @@ impl Leader {
         self.check_quorum_at
     }
 
-    /// Returns whether no majority has fetched in time, so that another leader may exist (KAFKA-15489).
+    /// Returns whether no majority has fetched in time, so that another leader may exist
+    /// (KAFKA-15489).
     pub fn has_lost_majority(&self, now: Time) -> bool {
         self.check_quorum_at.is_some_and(|by| by <= now)
     }
@@ -172,7 +187,8 @@ impl Leader {
             Some(before) if offset >= before.leader_end => Some(before.last_fetch),
             before => before.and_then(|before| before.last_caught_up),
         };
-        let progress = Progress { log_end: offset, last_fetch: now, last_caught_up, leader_end: self.log_end };
+        let progress =
+            Progress { log_end: offset, last_fetch: now, last_caught_up, leader_end: self.log_end };
         self.replicas.insert(replica, progress);
         if is_voter {
             self.log_ends.insert(replica.id, Some(offset));
@@ -197,7 +213,8 @@ impl Leader {
         self.check_quorum_at = self.check_quorum_at.map(|_| now + self.check_quorum_timeout());
     }
 
-    /// Returns the offset that a majority has, once that includes a record of this epoch (`maybeUpdateHighWatermark`).
+    /// Returns the offset that a majority has, once that includes a record of this epoch
+    /// (`maybeUpdateHighWatermark`).
     pub fn committed(&self) -> Option<Offset> {
         let mut log_ends: Vec<Option<Offset>> = self.log_ends.values().copied().collect();
         log_ends.sort_unstable_by(|a, b| b.cmp(a));
@@ -211,13 +228,16 @@ impl Leader {
         }
         let interval = self.fetch_timeout / 2;
         self.begin_epoch_at = Some(now + interval);
-        let is_silent = |voter: &&BrokerId| self.last_fetches.get(voter).is_none_or(|last| *last + interval <= now);
+        let is_silent = |voter: &&BrokerId| {
+            self.last_fetches.get(voter).is_none_or(|last| *last + interval <= now)
+        };
         others.iter().filter(is_silent).copied().collect()
     }
 
     /// Returns the other voters, with the best successors first.
     pub fn followers_by_log_end(&self) -> Vec<BrokerId> {
-        let mut followers: Vec<_> = self.log_ends.iter().filter(|(voter, _)| **voter != self.id).collect();
+        let mut followers: Vec<_> =
+            self.log_ends.iter().filter(|(voter, _)| **voter != self.id).collect();
         followers.sort_by(|a, b| b.1.cmp(a.1));
         followers.into_iter().map(|(voter, _)| *voter).collect()
     }

@@ -1,5 +1,5 @@
-//! Voters with an in-memory log, disk and network, for this module's tests. Every change is checked against KRaft's
-//! guarantees.
+//! Voters with an in-memory log, disk and network, for this module's tests. Every change is checked
+//! against KRaft's guarantees.
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Formatter, Result as FmtResult};
@@ -11,7 +11,8 @@ use rand::SeedableRng;
 use uuid::Uuid;
 
 use super::{
-    ElectionState, Identity, LogEnd, Outgoing, Quorum, Rejection, Request, RequestBody, Response, VoterChange, VoterSet,
+    ElectionState, Identity, LogEnd, Outgoing, Quorum, Rejection, Request, RequestBody, Response,
+    VoterChange, VoterSet,
 };
 
 /// A record of the log. The first one of an epoch has the value 0.
@@ -29,10 +30,16 @@ impl Debug for BenchRecord {
         // `3'` has its second disk, and `3@1` its second address.
         let name = |voter: &faultline_protocol::Voter| {
             let disk = "'".repeat(voter.directory.as_u128() as usize - 1);
-            let port = Some(voter.endpoint.port).filter(|port| *port > 0).map(|port| format!("@{port}"));
+            let port =
+                Some(voter.endpoint.port).filter(|port| *port > 0).map(|port| format!("@{port}"));
             format!("{}{disk}{}", voter.id, port.unwrap_or_default())
         };
-        write!(f, "{}:voters({})", self.epoch, voters.iter().map(name).collect::<Vec<_>>().join(" "))
+        write!(
+            f,
+            "{}:voters({})",
+            self.epoch,
+            voters.iter().map(name).collect::<Vec<_>>().join(" ")
+        )
     }
 }
 
@@ -96,14 +103,20 @@ pub struct Voter {
 }
 
 fn voters_of(log: &[BenchRecord], initial: &[faultline_protocol::Voter]) -> VoterSet {
-    let last =
-        log.iter().enumerate().rev().find_map(|(offset, record)| Some((Offset(offset as i64), record.voters.clone()?)));
+    let last = log
+        .iter()
+        .enumerate()
+        .rev()
+        .find_map(|(offset, record)| Some((Offset(offset as i64), record.voters.clone()?)));
     let (offset, voters) = last.unzip();
     VoterSet { voters: voters.unwrap_or_else(|| initial.to_vec()), offset }
 }
 
 pub fn end_of(log: &[BenchRecord]) -> LogEnd {
-    LogEnd { epoch: LeaderEpoch(log.last().map_or(0, |last| last.epoch)), offset: Offset(log.len() as i64) }
+    LogEnd {
+        epoch: LeaderEpoch(log.last().map_or(0, |last| last.epoch)),
+        offset: Offset(log.len() as i64),
+    }
 }
 
 #[derive(Clone)]
@@ -138,14 +151,25 @@ impl Bench {
         };
         let voters = (1..=voters).map(|id| (BrokerId(id), voter(id))).collect();
         let (network, leaders, committed) = (Vec::new(), BTreeMap::new(), Vec::new());
-        Bench { voters, network, leaders, committed, results: Vec::new(), lost: Vec::new(), neglect, seed }
+        Bench {
+            voters,
+            network,
+            leaders,
+            committed,
+            results: Vec::new(),
+            lost: Vec::new(),
+            neglect,
+            seed,
+        }
     }
 
     /// `kraft.version` 1: the first `count` are voters, and the others know of none.
     pub fn format(&mut self, count: usize) {
-        let initial: Vec<_> = self.voters.values().take(count).map(|voter| voter.node.clone()).collect();
+        let initial: Vec<_> =
+            self.voters.values().take(count).map(|voter| voter.node.clone()).collect();
         for voter in self.voters.values_mut() {
-            voter.initial = if initial.contains(&voter.node) { initial.clone() } else { Vec::new() };
+            voter.initial =
+                if initial.contains(&voter.node) { initial.clone() } else { Vec::new() };
         }
     }
 
@@ -168,11 +192,16 @@ impl Bench {
     /// Asks `leader` to remove the voter with this id.
     pub fn remove(&mut self, now: Time, leader: BrokerId, id: BrokerId) {
         let known = self.voters[&leader].quorum.as_ref().and_then(|quorum| quorum.voters().get(id));
-        self.change(now, leader, VoterChange::Remove(known.unwrap_or(&self.voters[&id].node).key()));
+        self.change(
+            now,
+            leader,
+            VoterChange::Remove(known.unwrap_or(&self.voters[&id].node).key()),
+        );
     }
 
     pub fn change(&mut self, now: Time, leader: BrokerId, change: VoterChange) {
-        let quorum = self.voters.get_mut(&leader).and_then(|voter| voter.quorum.as_mut()).expect("it runs");
+        let quorum =
+            self.voters.get_mut(&leader).and_then(|voter| voter.quorum.as_mut()).expect("it runs");
         self.results.extend(quorum.change_voters(now, change).err().map(Err));
         self.settle(now, leader);
     }
@@ -183,9 +212,21 @@ impl Bench {
         let rng = Rng::seed_from_u64(self.seed);
         let voter = self.voters.get_mut(&id).expect("a voter");
         let log = end_of(&voter.log);
-        let identity = Identity { key: voter.node.key(), endpoint: Some(voter.node.endpoint.clone()), bootstrap };
+        let identity = Identity {
+            key: voter.node.key(),
+            endpoint: Some(voter.node.endpoint.clone()),
+            bootstrap,
+        };
         let voters = voters_of(&voter.log, &voter.initial);
-        voter.quorum = Some(Quorum::open(now, identity, voters, voter.stored, log, QuorumConfig::default(), rng));
+        voter.quorum = Some(Quorum::open(
+            now,
+            identity,
+            voters,
+            voter.stored,
+            log,
+            QuorumConfig::default(),
+            rng,
+        ));
         self.settle(now, id);
     }
 
@@ -203,8 +244,14 @@ impl Bench {
     }
 
     pub fn leader(&self) -> Option<BrokerId> {
-        let leaders = self.voters.iter().filter_map(|(id, voter)| voter.quorum.as_ref().map(|quorum| (quorum, *id)));
-        leaders.filter(|(quorum, _)| quorum.is_leader()).max_by_key(|(quorum, _)| quorum.epoch()).map(|(_, id)| id)
+        let leaders = self
+            .voters
+            .iter()
+            .filter_map(|(id, voter)| voter.quorum.as_ref().map(|quorum| (quorum, *id)));
+        leaders
+            .filter(|(quorum, _)| quorum.is_leader())
+            .max_by_key(|(quorum, _)| quorum.epoch())
+            .map(|(_, id)| id)
     }
 
     /// A client's record, if this voter leads.
@@ -245,7 +292,10 @@ impl Bench {
         }
         self.results.extend(quorum.take_change_result());
         let before = voter.stored.replace(quorum.election());
-        assert!(before.is_none_or(|before| before.epoch <= quorum.epoch()), "voter {id} went back to an old epoch");
+        assert!(
+            before.is_none_or(|before| before.epoch <= quorum.epoch()),
+            "voter {id} went back to an old epoch"
+        );
         let send = |Outgoing { to, id: request_id, request }| Message {
             from: id,
             to,
@@ -267,24 +317,40 @@ impl Bench {
         let length = high_watermark.0 as usize;
         assert!(length <= voter.log.len(), "voter {id} lost committed records");
         let common = length.min(self.committed.len());
-        assert_eq!(voter.log[..common], self.committed[..common], "voter {id} committed something else");
+        assert_eq!(
+            voter.log[..common],
+            self.committed[..common],
+            "voter {id} committed something else"
+        );
         if length > self.committed.len() {
             self.committed = voter.log[..length].to_vec();
             let voters = voters_of(&voter.log, &voter.initial).voters;
-            assert!(self.holders(&voters) > voters.len() / 2, "voter {id} committed without a majority");
+            assert!(
+                self.holders(&voters) > voters.len() / 2,
+                "voter {id} committed without a majority"
+            );
         }
-        // Two of four voters commit while a third is being removed, and that removal may be truncated. Every majority
-        // of the four still has one of the two.
+        // Two of four voters commit while a third is being removed, and that removal may be
+        // truncated. Every majority of the four still has one of the two.
         let voters = voters_of(&self.committed, &voter.initial).voters;
-        assert!(self.holders(&voters) * 2 >= voters.len(), "a majority of the disks lacks what is committed");
+        assert!(
+            self.holders(&voters) * 2 >= voters.len(),
+            "a majority of the disks lacks what is committed"
+        );
     }
 
     /// Counts the voters among these that have written all committed records.
     fn holders(&self, voters: &[faultline_protocol::Voter]) -> usize {
-        let disks =
-            || self.voters.values().map(|v| (&v.node, &v.log)).chain(self.lost.iter().map(|(node, log)| (node, log)));
+        let disks = || {
+            self.voters
+                .values()
+                .map(|v| (&v.node, &v.log))
+                .chain(self.lost.iter().map(|(node, log)| (node, log)))
+        };
         let holds = |voter: &&faultline_protocol::Voter| {
-            disks().any(|(node, log)| voter.key().names(node.key()) && log.starts_with(&self.committed))
+            disks().any(|(node, log)| {
+                voter.key().names(node.key()) && log.starts_with(&self.committed)
+            })
         };
         voters.iter().filter(holds).count()
     }
@@ -296,7 +362,9 @@ impl Bench {
         let answer = match (&mut voter.quorum, payload) {
             (None, Payload::Request(_)) => Some(Payload::Failure),
             (None, _) => None,
-            (Some(quorum), Payload::Request(request)) => Some(serve(now, quorum, &voter.log, voter.snapshot, &request)),
+            (Some(quorum), Payload::Request(request)) => {
+                Some(serve(now, quorum, &voter.log, voter.snapshot, &request))
+            }
             (Some(quorum), Payload::Failure) => {
                 quorum.complete(now, from, id, None, end_of(&voter.log));
                 None
@@ -324,10 +392,18 @@ impl Bench {
 }
 
 /// `snapshot` is the number of records that exist only in the snapshot.
-fn serve(now: Time, quorum: &mut Quorum, log: &[BenchRecord], snapshot: usize, request: &Request) -> Payload {
+fn serve(
+    now: Time,
+    quorum: &mut Quorum,
+    log: &[BenchRecord],
+    snapshot: usize,
+    request: &Request,
+) -> Payload {
     let mut response = quorum.receive(now, request, end_of(log));
     let in_snapshot = end_of(&log[..snapshot]);
-    if let (RequestBody::FetchSnapshot { snapshot: wanted, .. }, None) = (&request.body, response.error) {
+    if let (RequestBody::FetchSnapshot { snapshot: wanted, .. }, None) =
+        (&request.body, response.error)
+    {
         if *wanted != in_snapshot {
             response.error = Some(ErrorCode::SnapshotNotFound);
             return Payload::Response(response, Content::Nothing);
@@ -345,13 +421,19 @@ fn serve(now: Time, quorum: &mut Quorum, log: &[BenchRecord], snapshot: usize, r
     let end = log.iter().take_while(|record| record.epoch <= theirs.epoch.0).count();
     let epoch = LeaderEpoch(log[..end].last().map_or(0, |last| last.epoch));
     if theirs.offset > Offset::ZERO && (epoch != theirs.epoch || (end as i64) < theirs.offset.0) {
-        return Payload::Response(response, Content::Diverging(LogEnd { epoch, offset: Offset(end as i64) }));
+        return Payload::Response(
+            response,
+            Content::Diverging(LogEnd { epoch, offset: Offset(end as i64) }),
+        );
     }
     quorum.fetched_by(now, request.from, theirs.offset);
     response.epoch = quorum.epoch();
     let from = theirs.offset.0 as usize;
     let high_watermark = quorum.high_watermark().unwrap_or(Offset(-1));
-    Payload::Response(response, Content::Records { from, records: log[from..].to_vec(), high_watermark })
+    Payload::Response(
+        response,
+        Content::Records { from, records: log[from..].to_vec(), high_watermark },
+    )
 }
 
 /// Returns the leader's high watermark.

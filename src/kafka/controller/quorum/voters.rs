@@ -1,8 +1,8 @@
-//! Voters that are added and removed while the quorum runs (KIP-853: `AddVoterHandler`, `RemoveVoterHandler`,
-//! `UpdateVoterHandler`).
+//! Voters that are added and removed while the quorum runs (KIP-853: `AddVoterHandler`,
+//! `RemoveVoterHandler`, `UpdateVoterHandler`).
 //!
-//! A VotersRecord counts as soon as it is in a replica's log, committed or not. The leader changes one voter at a time,
-//! so every old majority overlaps every new one.
+//! A VotersRecord counts as soon as it is in a replica's log, committed or not. The leader changes
+//! one voter at a time, so every old majority overlaps every new one.
 
 use faultline_protocol::{BrokerId, ErrorCode, Offset, ReplicaKey, Voter};
 use faultline_world::Time;
@@ -22,7 +22,8 @@ pub struct VoterSet {
 pub enum VoterChange {
     Add(Voter),
     Remove(ReplicaKey),
-    /// Upgrades `kraft.version` from 0 to 1. The voters stay the same, each with its current directory id.
+    /// Upgrades `kraft.version` from 0 to 1. The voters stay the same, each with its current
+    /// directory id.
     Upgrade,
 }
 
@@ -38,12 +39,16 @@ pub(super) enum Stage {
     Appended,
 }
 
-const NOT_LEADER: Rejection = (ErrorCode::NotLeaderOrFollower, "This controller is not the leader.");
-const NOT_FOUND: Rejection = (ErrorCode::VoterNotFound, "No voter has this id and this directory id.");
-const STATIC: Rejection = (ErrorCode::UnsupportedVersion, "The voters cannot change, because kraft.version is 0.");
+const NOT_LEADER: Rejection =
+    (ErrorCode::NotLeaderOrFollower, "This controller is not the leader.");
+const NOT_FOUND: Rejection =
+    (ErrorCode::VoterNotFound, "No voter has this id and this directory id.");
+const STATIC: Rejection =
+    (ErrorCode::UnsupportedVersion, "The voters cannot change, because kraft.version is 0.");
 
 impl VoterSet {
-    /// Returns whether the voters come from the log (`kraft.version` 1) instead of the configuration.
+    /// Returns whether the voters come from the log (`kraft.version` 1) instead of the
+    /// configuration.
     pub fn is_dynamic(&self) -> bool {
         self.voters.iter().all(|voter| !voter.directory.is_nil())
     }
@@ -82,10 +87,17 @@ impl Quorum {
                     let replica = if voter.id == self.id { Some(self.key()) } else { fetched };
                     replica.map(|replica| Voter { directory: replica.directory, ..voter.clone() })
                 };
-                let unknown = (ErrorCode::InvalidUpdateVersion, "The directory id of some voter is not known yet.");
-                Stage::Decided(voters.iter().map(with_directory).collect::<Option<_>>().ok_or(unknown)?)
+                let unknown = (
+                    ErrorCode::InvalidUpdateVersion,
+                    "The directory id of some voter is not known yet.",
+                );
+                Stage::Decided(
+                    voters.iter().map(with_directory).collect::<Option<_>>().ok_or(unknown)?,
+                )
             }
-            VoterChange::Add(_) | VoterChange::Remove(_) if !self.voters.is_dynamic() => return Err(STATIC),
+            VoterChange::Add(_) | VoterChange::Remove(_) if !self.voters.is_dynamic() => {
+                return Err(STATIC);
+            }
             VoterChange::Add(voter) if self.voters.get(voter.id).is_some() => {
                 return Err((ErrorCode::DuplicateVoter, "A voter has this id already."));
             }
@@ -94,7 +106,9 @@ impl Quorum {
             VoterChange::Remove(_) if voters.len() == 1 => {
                 return Err((ErrorCode::VoterNotFound, "The last voter cannot be removed."));
             }
-            VoterChange::Remove(key) => Stage::Decided(voters.iter().filter(|v| v.id != key.id).cloned().collect()),
+            VoterChange::Remove(key) => {
+                Stage::Decided(voters.iter().filter(|v| v.id != key.id).cloned().collect())
+            }
         };
         self.change = Some((stage, now + self.config.request_timeout));
         Ok(())
@@ -117,19 +131,24 @@ impl Quorum {
         self.change_result.take()
     }
 
-    /// A new leader first commits a record of its epoch. Until then, an earlier change could still take effect.
+    /// A new leader first commits a record of its epoch. Until then, an earlier change could still
+    /// take effect.
     fn check_change(&self) -> Result<(), Rejection> {
         if !self.is_leader() {
             Err(NOT_LEADER)
         } else if self.change.is_some() || !self.are_voters_committed() {
-            Err((ErrorCode::RequestTimedOut, "The last change of the voters, or of the leader, is not committed yet."))
+            Err((
+                ErrorCode::RequestTimedOut,
+                "The last change of the voters, or of the leader, is not committed yet.",
+            ))
         } else {
             Ok(())
         }
     }
 
     pub(super) fn are_voters_committed(&self) -> bool {
-        self.high_watermark.is_some_and(|committed| self.voters.offset.is_none_or(|offset| offset < committed))
+        self.high_watermark
+            .is_some_and(|committed| self.voters.offset.is_none_or(|offset| offset < committed))
     }
 
     /// UpdateRaftVoter. The response does not wait for the commit.
@@ -139,8 +158,15 @@ impl Quorum {
             return Err(NOT_FOUND);
         }
         if self.voters.is_dynamic() && !self.voters.voters.contains(&updated) {
-            let voters = self.voters.voters.iter().map(|voter| if voter.id == updated.id { &updated } else { voter });
-            self.change = Some((Stage::Decided(voters.cloned().collect()), now + self.config.request_timeout));
+            let voters = self
+                .voters
+                .voters
+                .iter()
+                .map(|voter| if voter.id == updated.id { &updated } else { voter });
+            self.change = Some((
+                Stage::Decided(voters.cloned().collect()),
+                now + self.config.request_timeout,
+            ));
         }
         Ok(())
     }
@@ -157,8 +183,14 @@ impl Quorum {
         let Some(voter) = self.joining().filter(|voter| voter.id == id).cloned() else { return };
         if !has_responded {
             self.end_change(Err((ErrorCode::RequestTimedOut, "The new voter does not respond.")));
-        } else if self.progress_of(&voter).is_none_or(|(_, progress)| progress.last_caught_up.is_none()) {
-            self.end_change(Err((ErrorCode::RequestTimedOut, "The new voter has not caught up with the leader.")));
+        } else if self
+            .progress_of(&voter)
+            .is_none_or(|(_, progress)| progress.last_caught_up.is_none())
+        {
+            self.end_change(Err((
+                ErrorCode::RequestTimedOut,
+                "The new voter has not caught up with the leader.",
+            )));
         } else if let Some((stage, _)) = &mut self.change {
             *stage = Stage::Decided(self.voters.voters.iter().cloned().chain([voter]).collect());
         }
@@ -170,12 +202,16 @@ impl Quorum {
             Some(_) if !self.is_leader() => self.end_change(Err(NOT_LEADER)),
             Some((Stage::Appended, _)) if self.are_voters_committed() => self.end_change(Ok(())),
             Some((_, by)) if *by <= now => {
-                self.end_change(Err((ErrorCode::RequestTimedOut, "The change was not committed in time.")));
+                self.end_change(Err((
+                    ErrorCode::RequestTimedOut,
+                    "The change was not committed in time.",
+                )));
             }
             Some(_) => {}
             None => {
                 if let Some(moved) = self.moved() {
-                    // Only a leader succeeds here, and it retries until it does. Followers send a request instead.
+                    // Only a leader succeeds here, and it retries until it does. Followers send a
+                    // request instead.
                     let _ = self.update_voter(now, moved);
                 }
             }

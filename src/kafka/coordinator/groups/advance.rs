@@ -1,6 +1,7 @@
-//! The effect of a heartbeat, or of a classic member's JoinGroup, on a consumer group. There are up to three steps. A
-//! new member or a changed subscription increases the group epoch. A group epoch above that of the target assignment
-//! causes a new target. Then the member moves one step towards its target.
+//! The effect of a heartbeat, or of a classic member's JoinGroup, on a consumer group. There are up
+//! to three steps. A new member or a changed subscription increases the group epoch. A group epoch
+//! above that of the target assignment causes a new target. Then the member moves one step towards
+//! its target.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +11,12 @@ use faultline_protocol::observe::RebalanceReason;
 use kafka_protocol::protocol::StrBytes;
 
 use super::consumer::{
-    ConsumerGroup, LeftUnassigned, Member, Subscriber, Target, assign, preferred_assignor, reconcile,
+    ConsumerGroup, LeftUnassigned, Member, Subscriber, Target, assign, preferred_assignor,
+    reconcile,
 };
-use super::record::{ConsumerRecord, CurrentAssignment, GroupRecord, Partitions, TargetEpoch, TopicMetadata};
+use super::record::{
+    ConsumerRecord, CurrentAssignment, GroupRecord, Partitions, TargetEpoch, TopicMetadata,
+};
 use super::request::Refusal;
 use super::shard::Moment;
 
@@ -29,7 +33,11 @@ impl Found {
 
     /// A static member that returns under a new id and keeps its assignment (`replaceMember`).
     pub fn replacing(group: &ConsumerGroup, former: &Member, id: StrBytes) -> Found {
-        let current = CurrentAssignment { member_epoch: 0, previous_member_epoch: 0, ..former.current.clone() };
+        let current = CurrentAssignment {
+            member_epoch: 0,
+            previous_member_epoch: 0,
+            ..former.current.clone()
+        };
         let member = Member { id, metadata: former.metadata.clone(), current };
         let target = group.target.get(&former.id).cloned().unwrap_or_default();
         let mut records = Vec::from(group.member_tombstones(&former.id));
@@ -58,10 +66,11 @@ pub(super) struct Advance {
     pub rebalance: Option<RebalanceReason>,
 }
 
-/// `member` is the member as the request describes it, and `owned` has the partitions that it reports, if any.
+/// `member` is the member as the request describes it, and `owned` has the partitions that it
+/// reports, if any.
 ///
-/// Fails with the errors of [`reconcile`], with INVALID_REGULAR_EXPRESSION, or with UNKNOWN_SERVER_ERROR if the members
-/// have more partitions than we know of.
+/// Fails with the errors of [`reconcile`], with INVALID_REGULAR_EXPRESSION, or with
+/// UNKNOWN_SERVER_ERROR if the members have more partitions than we know of.
 pub(super) fn advance(
     moment: Moment<'_>,
     config: &GroupCoordinatorConfig,
@@ -105,19 +114,36 @@ pub(super) fn advance(
     let is_outdated = epoch > group.assignment_epoch;
     let may_assign = may_assign(moment, config, group);
     let (target_epoch, assigned) = if is_outdated && may_assign {
-        (epoch, Some(new_target(moment, config, group, epoch, &members, &member, topics, &mut records)?))
+        (
+            epoch,
+            Some(new_target(
+                moment,
+                config,
+                group,
+                epoch,
+                &members,
+                &member,
+                topics,
+                &mut records,
+            )?),
+        )
     } else {
         (group.assignment_epoch, group.target_of(&member).cloned())
     };
     let mut assigned = assigned.unwrap_or_default();
     // The next target may be delayed, so drop the topics that the member has unsubscribed from now.
-    let subscribed: BTreeSet<_> = group.topics_of(&member).filter_map(|name| Some(topics.get(name)?.id)).collect();
+    let subscribed: BTreeSet<_> =
+        group.topics_of(&member).filter_map(|name| Some(topics.get(name)?.id)).collect();
     assigned.retain(|id, _| subscribed.contains(id));
     let target = Target { epoch: target_epoch, partitions: &assigned };
     let (mut has_moved, mut unclaimed) = (false, Vec::new());
-    if !member.is_reconciled_to(target.epoch) || member.current.assigned.keys().any(|id| !subscribed.contains(id)) {
+    if !member.is_reconciled_to(target.epoch)
+        || member.current.assigned.keys().any(|id| !subscribed.contains(id))
+    {
         let taken = group.owned_partitions();
-        let next = reconcile(&member.current, target, owned, |topic, index| taken.contains(&(topic, index)))?;
+        let next = reconcile(&member.current, target, owned, |topic, index| {
+            taken.contains(&(topic, index))
+        })?;
         super::audit::assert_reconciled(group, &member, &next, target);
         has_moved = next != member.current;
         unclaimed = unclaimed_partitions(group, &member, &next);
@@ -139,17 +165,24 @@ pub(super) fn advance(
     })
 }
 
-/// Returns the partitions, by topic name, that the member loses in `next` without having released them. Either they
-/// were never revoked, or the member has not reported them since they were assigned. It may then have missed the
-/// revocation and be about to consume them. A classic member starts nothing while it joins, so its report is exact.
-fn unclaimed_partitions(group: &ConsumerGroup, member: &Member, next: &CurrentAssignment) -> Vec<(StrBytes, i32)> {
+/// Returns the partitions, by topic name, that the member loses in `next` without having released
+/// them. Either they were never revoked, or the member has not reported them since they were
+/// assigned. It may then have missed the revocation and be about to consume them. A classic member
+/// starts nothing while it joins, so its report is exact.
+fn unclaimed_partitions(
+    group: &ConsumerGroup,
+    member: &Member,
+    next: &CurrentAssignment,
+) -> Vec<(StrBytes, i32)> {
     let current = &member.current;
     let reported = group.reported.get(&member.id);
     let mut partitions = Vec::new();
     for (name, TopicMetadata { id, .. }) in &group.topics {
         let reported = reported.and_then(|reported| reported.get(id));
-        let may_take_up =
-            |index: &&i32| !member.uses_classic_protocol() && reported.is_none_or(|reported| !reported.contains(index));
+        let may_take_up = |index: &&i32| {
+            !member.uses_classic_protocol()
+                && reported.is_none_or(|reported| !reported.contains(index))
+        };
         let assigned = current.assigned.get(id).into_iter().flatten();
         let revoked = current.pending_revocation.get(id).into_iter().flatten().filter(may_take_up);
         let gone = assigned.chain(revoked).filter(|index| !next.holds(id, **index));
@@ -158,14 +191,17 @@ fn unclaimed_partitions(group: &ConsumerGroup, member: &Member, next: &CurrentAs
     partitions
 }
 
-/// Target assignments are at least `group.consumer.assignment.interval.ms` apart (`canComputeNextTargetAssignment`).
+/// Target assignments are at least `group.consumer.assignment.interval.ms` apart
+/// (`canComputeNextTargetAssignment`).
 fn may_assign(moment: Moment<'_>, config: &GroupCoordinatorConfig, group: &ConsumerGroup) -> bool {
-    let interval_ms = i64::try_from(config.consumer_assignment_interval.as_millis()).unwrap_or(i64::MAX);
+    let interval_ms =
+        i64::try_from(config.consumer_assignment_interval.as_millis()).unwrap_or(i64::MAX);
     let last = group.assignment_timestamp_ms;
     last == 0 || interval_ms == 0 || moment.wall_ms >= last.saturating_add(interval_ms)
 }
 
-/// Returns the records of the targets that changed, and the target of `member` (`updateTargetAssignment`).
+/// Returns the records of the targets that changed, and the target of `member`
+/// (`updateTargetAssignment`).
 ///
 /// Errors: UNKNOWN_SERVER_ERROR.
 #[allow(clippy::too_many_arguments)] // what an assignment is made from
@@ -190,11 +226,13 @@ fn new_target(
         });
     }
     let counts = topics.values().map(|topic| (topic.id, topic.partitions)).collect();
-    let assignor =
-        preferred_assignor(members.iter().copied()).unwrap_or_else(|| config.consumer_assignors.default_assignor());
+    let assignor = preferred_assignor(members.iter().copied())
+        .unwrap_or_else(|| config.consumer_assignors.default_assignor());
     let mut target = assign(assignor, &subscribers, &counts).map_err(|LeftUnassigned| {
-        let message =
-            format!("Failed to compute a new target assignment for epoch {epoch}: Partitions were left unassigned");
+        let message = format!(
+            "Failed to compute a new target assignment for epoch {epoch}: Partitions were left \
+                 unassigned"
+        );
         Refusal::new(ErrorCode::UnknownServerError, &message)
     })?;
     for (id, share) in &target {

@@ -1,9 +1,11 @@
-//! The protocol that consumers embed in the classic one (`ConsumerProtocol`). The coordinator reads it so that members
-//! of both protocols can be in one group.
+//! The protocol that consumers embed in the classic one (`ConsumerProtocol`). The coordinator reads
+//! it so that members of both protocols can be in one group.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
-use kafka_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicName};
+use kafka_protocol::messages::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicName,
+};
 use kafka_protocol::protocol::{Decodable, Encodable};
 
 use super::record::Partitions;
@@ -23,21 +25,28 @@ pub(super) fn decode_subscription(mut bytes: Bytes) -> Option<ConsumerProtocolSu
     ConsumerProtocolSubscription::decode(&mut bytes, version).ok()
 }
 
-/// Returns the assigned partitions of existing topics, or `None` if the bytes are malformed. Empty bytes assign
-/// nothing.
+/// Returns the assigned partitions of existing topics, or `None` if the bytes are malformed. Empty
+/// bytes assign nothing.
 pub(super) fn decode_assignment(mut bytes: Bytes, topics: &Topics) -> Option<Partitions> {
     if bytes.is_empty() {
         return Some(Partitions::new());
     }
     let version = bytes.try_get_i16().ok()?.clamp(0, VERSION);
     let message = ConsumerProtocolAssignment::decode(&mut bytes, version).ok()?;
-    let of_topic = |of_topic: &TopicPartition| (of_topic.topic.clone(), of_topic.partitions.clone());
+    let of_topic =
+        |of_topic: &TopicPartition| (of_topic.topic.clone(), of_topic.partitions.clone());
     Some(by_id(message.assigned_partitions.iter().map(of_topic), topics))
 }
 
 /// Returns the partitions that a subscription reports as owned.
-pub(super) fn owned_partitions(subscription: &ConsumerProtocolSubscription, topics: &Topics) -> Partitions {
-    by_id(subscription.owned_partitions.iter().map(|of| (of.topic.clone(), of.partitions.clone())), topics)
+pub(super) fn owned_partitions(
+    subscription: &ConsumerProtocolSubscription,
+    topics: &Topics,
+) -> Partitions {
+    by_id(
+        subscription.owned_partitions.iter().map(|of| (of.topic.clone(), of.partitions.clone())),
+        topics,
+    )
 }
 
 fn by_id(partitions: impl Iterator<Item = (TopicName, Vec<i32>)>, topics: &Topics) -> Partitions {
@@ -53,9 +62,14 @@ fn by_id(partitions: impl Iterator<Item = (TopicName, Vec<i32>)>, topics: &Topic
 pub(super) fn encode_assignment(partitions: &Partitions, version: i16, topics: &Topics) -> Bytes {
     let assigned = partitions.iter().filter_map(|(id, indexes)| {
         let name = TopicName(topics.name(id)?.clone());
-        Some(TopicPartition::default().with_topic(name).with_partitions(indexes.iter().copied().collect()))
+        Some(
+            TopicPartition::default()
+                .with_topic(name)
+                .with_partitions(indexes.iter().copied().collect()),
+        )
     });
-    let message = ConsumerProtocolAssignment::default().with_assigned_partitions(assigned.collect());
+    let message =
+        ConsumerProtocolAssignment::default().with_assigned_partitions(assigned.collect());
     let mut out = BytesMut::new();
     out.put_i16(version);
     message.encode(&mut out, version).expect("an assignment fits every version");

@@ -1,5 +1,6 @@
-//! Handles ConsumerGroupHeartbeat (`GroupMetadataManager`, its consumer half). Members join, change their subscription,
-//! confirm revocations and leave. They are fenced if they are silent or keep a revoked partition.
+//! Handles ConsumerGroupHeartbeat (`GroupMetadataManager`, its consumer half). Members join, change
+//! their subscription, confirm revocations and leave. They are fenced if they are silent or keep a
+//! revoked partition.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +16,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::advance::{Advance, Found, advance};
 use super::consumer::{ConsumerGroup, LEAVE_STATIC_EPOCH, Member, is_part_of};
-use super::record::{ConsumerRecord, CurrentAssignment, GroupRecord, MemberState, Partitions, TargetEpoch};
+use super::record::{
+    ConsumerRecord, CurrentAssignment, GroupRecord, MemberState, Partitions, TargetEpoch,
+};
 use super::request::Refusal;
 use super::shard::{Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
@@ -53,10 +56,11 @@ impl Shard {
         };
         refuse_if_full(group, &member_id, self.config.consumer_max_size)?;
         let owned = request.topic_partitions.as_deref().map(partitions_of);
-        let found =
-            find_member(group, request, member_id, owned.as_ref(), self.config.defects).inspect_err(|refusal| {
+        let found = find_member(group, request, member_id, owned.as_ref(), self.config.defects)
+            .inspect_err(|refusal| {
                 if joins && refusal.error == ErrorCode::FencedMemberEpoch {
-                    self.observations.push(GroupObservation::Event(group_id.clone(), GroupEvent::RefusedJoin));
+                    self.observations
+                        .push(GroupObservation::Event(group_id.clone(), GroupEvent::RefusedJoin));
                 }
             })?;
         let member = updated(&found.member, context, request);
@@ -75,7 +79,8 @@ impl Shard {
             self.abandon_classic_group(moment, group_id);
         }
         self.apply_unstored(moment, group_id, &advance);
-        if let (Some(owned), Some(Group::Consumer(group))) = (owned, self.groups.get_mut(group_id)) {
+        if let (Some(owned), Some(Group::Consumer(group))) = (owned, self.groups.get_mut(group_id))
+        {
             group.reported.insert(member.id.clone(), owned);
         }
         self.schedule_session(moment, group_id, &member.id, session_timeout);
@@ -86,10 +91,17 @@ impl Shard {
         Ok(Outcome::write(records, ticket, Response::ConsumerHeartbeat(response)))
     }
 
-    /// Applies the parts of an advance that no record stores, such as the next topic refresh and the revocation
-    /// deadline.
-    pub(super) fn apply_unstored(&mut self, moment: Moment<'_>, group_id: &StrBytes, advance: &Advance) {
-        if let (Some(epoch), Some(Group::Consumer(group))) = (advance.looked_up, self.groups.get_mut(group_id)) {
+    /// Applies the parts of an advance that no record stores, such as the next topic refresh and
+    /// the revocation deadline.
+    pub(super) fn apply_unstored(
+        &mut self,
+        moment: Moment<'_>,
+        group_id: &StrBytes,
+        advance: &Advance,
+    ) {
+        if let (Some(epoch), Some(Group::Consumer(group))) =
+            (advance.looked_up, self.groups.get_mut(group_id))
+        {
             group.set_metadata_deadline(moment.now, epoch);
         }
         if advance.refreshes_regexes {
@@ -98,12 +110,18 @@ impl Shard {
         }
         if advance.awaits_clock
             && let Some(Group::Consumer(group)) = self.groups.get_mut(group_id)
-            && group.awaits_clock_after.replace(group.assignment_epoch) != Some(group.assignment_epoch)
+            && group.awaits_clock_after.replace(group.assignment_epoch)
+                != Some(group.assignment_epoch)
         {
-            self.observations.push(GroupObservation::Event(group_id.clone(), GroupEvent::AssignmentAwaitsClock));
+            self.observations
+                .push(GroupObservation::Event(group_id.clone(), GroupEvent::AssignmentAwaitsClock));
         }
         for (topic, partition) in advance.unclaimed.iter().cloned() {
-            self.observations.push(GroupObservation::Unclaimed { group: group_id.clone(), topic, partition });
+            self.observations.push(GroupObservation::Unclaimed {
+                group: group_id.clone(),
+                topic,
+                partition,
+            });
         }
         let member = &advance.member;
         if let Some(reason) = advance.rebalance {
@@ -116,7 +134,10 @@ impl Shard {
         match member.current.state {
             MemberState::UnrevokedPartitions => self.schedule_rebalance(moment, group_id, member),
             MemberState::Stable | MemberState::UnreleasedPartitions | MemberState::Unknown => {
-                self.timers.cancel(&TimerKey::Rebalance { group: group_id.clone(), member: member.id.clone() });
+                self.timers.cancel(&TimerKey::Rebalance {
+                    group: group_id.clone(),
+                    member: member.id.clone(),
+                });
             }
         }
     }
@@ -149,7 +170,10 @@ impl Shard {
             return Err(not_a_consumer_group(&request.group_id.0));
         };
         let member = match &request.instance_id {
-            None => group.members.get(&request.member_id).ok_or_else(|| unknown_member(group, &request.member_id))?,
+            None => group
+                .members
+                .get(&request.member_id)
+                .ok_or_else(|| unknown_member(group, &request.member_id))?,
             Some(instance) => static_member(group, instance, &request.member_id)?,
         };
         let response = ConsumerGroupHeartbeatResponse::default()
@@ -162,14 +186,26 @@ impl Shard {
                 pending_revocation: Partitions::new(),
                 ..member.current.clone()
             };
-            let record = ConsumerRecord::CurrentAssignment { member: member.id.clone(), value: Some(current) };
-            return Ok(Outcome { records: vec![group.record(record)], replay: true, then, ..Outcome::default() });
+            let record = ConsumerRecord::CurrentAssignment {
+                member: member.id.clone(),
+                value: Some(current),
+            };
+            return Ok(Outcome {
+                records: vec![group.record(record)],
+                replay: true,
+                then,
+                ..Outcome::default()
+            });
         }
         let member = member.id.clone();
-        Ok(Outcome { then, ..self.fence_member(moment, &request.group_id.0, &member, RebalanceReason::Left) })
+        Ok(Outcome {
+            then,
+            ..self.fence_member(moment, &request.group_id.0, &member, RebalanceReason::Left)
+        })
     }
 
-    /// Removes a member that has left or must be fenced (`consumerGroupFenceMember`). An unknown member is ignored.
+    /// Removes a member that has left or must be fenced (`consumerGroupFenceMember`). An unknown
+    /// member is ignored.
     pub(super) fn fence_member(
         &mut self,
         moment: Moment<'_>,
@@ -177,8 +213,12 @@ impl Shard {
         member: &StrBytes,
         reason: RebalanceReason,
     ) -> Outcome {
-        let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return Outcome::default() };
-        let Some(client) = group.members.get(member).map(|member| member.metadata.client_id.clone()) else {
+        let Some(Group::Consumer(group)) = self.groups.get(group_id) else {
+            return Outcome::default();
+        };
+        let Some(client) =
+            group.members.get(member).map(|member| member.metadata.client_id.clone())
+        else {
             return Outcome::default();
         };
         self.observations.push(GroupObservation::rebalance(group_id, &client, reason));
@@ -205,7 +245,10 @@ impl Shard {
 
     /// Returns whether a member of a consumer group has yet to release its revoked partitions.
     pub(super) fn is_revoking(&self, group: &StrBytes, member: &StrBytes) -> bool {
-        matches!(self.groups.get(group), Some(Group::Consumer(of)) if of.members.get(member).is_some_and(must_revoke))
+        matches!(
+            self.groups.get(group),
+            Some(Group::Consumer(of)) if of.members.get(member).is_some_and(must_revoke)
+        )
     }
 
     /// Matches the members' regular expressions against the topics.
@@ -221,7 +264,8 @@ impl Shard {
     pub(super) fn on_consumer_group_loaded(&mut self, moment: Moment<'_>, group_id: &StrBytes) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };
         let members: Vec<Member> = group.members.values().cloned().collect();
-        let session_timeout = moment.configs.get(group_id).unwrap_or(&self.config).consumer_session_timeout;
+        let session_timeout =
+            moment.configs.get(group_id).unwrap_or(&self.config).consumer_session_timeout;
         for member in members {
             self.schedule_session(moment, group_id, &member.id, session_timeout);
             if must_revoke(&member) {
@@ -236,8 +280,13 @@ fn must_revoke(member: &Member) -> bool {
     member.current.state == MemberState::UnrevokedPartitions && member.current.member_epoch >= 0
 }
 
-/// Returns the records of the subscribed topics without those of the leaving members, and of the next group epoch.
-pub(super) fn records_without(group: &ConsumerGroup, members: &[&StrBytes], moment: Moment<'_>) -> Vec<GroupRecord> {
+/// Returns the records of the subscribed topics without those of the leaving members, and of the
+/// next group epoch.
+pub(super) fn records_without(
+    group: &ConsumerGroup,
+    members: &[&StrBytes],
+    moment: Moment<'_>,
+) -> Vec<GroupRecord> {
     let mut records = group.regex_tombstones_without(members);
     let topics = group.subscription_metadata(&group.members_with(None, members), moment);
     if topics != group.topics {
@@ -247,7 +296,10 @@ pub(super) fn records_without(group: &ConsumerGroup, members: &[&StrBytes], mome
     records.push(group.record(ConsumerRecord::Group(Some(epoch))));
     if group.members.len() == members.len() {
         // The next member does not have to wait for an assignment.
-        records.push(group.record(ConsumerRecord::TargetAssignmentEpoch(Some(TargetEpoch { epoch, timestamp_ms: 0 }))));
+        records.push(group.record(ConsumerRecord::TargetAssignmentEpoch(Some(TargetEpoch {
+            epoch,
+            timestamp_ms: 0,
+        }))));
     }
     records
 }
@@ -287,14 +339,19 @@ fn validate(
             return invalid("TopicPartitions must be empty when (re-)joining.");
         }
         if request.subscribed_topic_names.is_none() && request.subscribed_topic_regex.is_none() {
-            return invalid("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.");
+            return invalid(
+                "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when \
+                 (re-)joining.",
+            );
         }
     }
     match &request.server_assignor {
         Some(name) if !assignors.iter().any(|assignor| assignor.name() == name.as_str()) => {
             let supported: Vec<&str> = assignors.iter().map(|assignor| assignor.name()).collect();
             let supported = supported.join(", ");
-            let message = format!("ServerAssignor {name} is not supported. Supported assignors: {supported}.");
+            let message = format!(
+                "ServerAssignor {name} is not supported. Supported assignors: {supported}."
+            );
             Err(Refusal::new(ErrorCode::UnsupportedAssignor, &message))
         }
         Some(_) | None => Ok(()),
@@ -303,17 +360,23 @@ fn validate(
 
 /// A member that sends all fields expects a full response.
 fn is_full(request: &ConsumerGroupHeartbeatRequest) -> bool {
-    let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
+    let subscribes =
+        request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     request.member_epoch == 0
         || (request.rebalance_timeout_ms != -1 && subscribes && request.topic_partitions.is_some())
 }
 
 /// `throwIfConsumerGroupIsFull`
-pub(super) fn refuse_if_full(group: &ConsumerGroup, member: &StrBytes, max_size: usize) -> Result<(), Refusal> {
+pub(super) fn refuse_if_full(
+    group: &ConsumerGroup,
+    member: &StrBytes,
+    max_size: usize,
+) -> Result<(), Refusal> {
     if group.members.len() < max_size || group.members.contains_key(member) {
         return Ok(());
     }
-    let message = format!("The consumer group has reached its maximum capacity of {max_size} members.");
+    let message =
+        format!("The consumer group has reached its maximum capacity of {max_size} members.");
     Err(Refusal::new(ErrorCode::GroupMaxSizeReached, &message))
 }
 
@@ -342,12 +405,18 @@ fn find_member(
         return Ok(Found::existing(member.clone()));
     }
     match group.static_member(instance) {
-        None => Ok(Found::existing(group.members.get(&id).cloned().unwrap_or_else(|| Member::new(id)))),
-        // Its predecessor must have left: two processes with one instance id would fence each other forever.
-        Some(former) if !former.uses_classic_protocol() && former.current.member_epoch != LEAVE_STATIC_EPOCH => {
+        None => {
+            Ok(Found::existing(group.members.get(&id).cloned().unwrap_or_else(|| Member::new(id))))
+        }
+        // Its predecessor must have left: two processes with one instance id would fence each other
+        // forever.
+        Some(former)
+            if !former.uses_classic_protocol()
+                && former.current.member_epoch != LEAVE_STATIC_EPOCH =>
+        {
             let message = format!(
-                "Static member {id} with instance id {instance} cannot join the group because the instance id is owned \
-                 by {} member.",
+                "Static member {id} with instance id {instance} cannot join the group because the \
+                 instance id is owned by {} member.",
                 former.id
             );
             Err(Refusal::new(ErrorCode::UnreleasedInstanceId, &message))
@@ -356,28 +425,40 @@ fn find_member(
     }
 }
 
-/// Returns the static member with this instance id. Fails if there is none, or if it has another member id.
+/// Returns the static member with this instance id. Fails if there is none, or if it has another
+/// member id.
 pub(super) fn static_member<'a>(
     group: &'a ConsumerGroup,
     instance: &StrBytes,
     id: &StrBytes,
 ) -> Result<&'a Member, Refusal> {
-    let unknown = || Refusal::new(ErrorCode::UnknownMemberId, &format!("Instance id {instance} is unknown."));
+    let unknown =
+        || Refusal::new(ErrorCode::UnknownMemberId, &format!("Instance id {instance} is unknown."));
     let member = group.static_member(instance).ok_or_else(unknown)?;
     if member.id != *id {
-        let message = format!("Static member {id} with instance id {instance} was fenced by member {}.", member.id);
+        let message = format!(
+            "Static member {id} with instance id {instance} was fenced by member {}.",
+            member.id
+        );
         return Err(Refusal::new(ErrorCode::FencedInstanceId, &message));
     }
     Ok(member)
 }
 
-/// `throwIfConsumerGroupMemberEpochIsInvalid`. A joining member may be known already, if it was fenced or its leave was
-/// lost (KAFKA-19233). A member with its previous epoch may have missed the response with the new one. It is accepted
-/// unless it owns a partition that it was not assigned.
-fn validate_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>, defects: Defects) -> Result<(), Refusal> {
+/// `throwIfConsumerGroupMemberEpochIsInvalid`. A joining member may be known already, if it was
+/// fenced or its leave was lost (KAFKA-19233). A member with its previous epoch may have missed the
+/// response with the new one. It is accepted unless it owns a partition that it was not assigned.
+fn validate_epoch(
+    member: &Member,
+    epoch: i32,
+    owned: Option<&Partitions>,
+    defects: Defects,
+) -> Result<(), Refusal> {
     let current = &member.current;
-    let may_have_missed =
-        || epoch == current.previous_member_epoch && owned.is_some_and(|owned| is_part_of(owned, &current.assigned));
+    let may_have_missed = || {
+        epoch == current.previous_member_epoch
+            && owned.is_some_and(|owned| is_part_of(owned, &current.assigned))
+    };
     let how = match epoch.cmp(&current.member_epoch) {
         std::cmp::Ordering::Equal => return Ok(()),
         std::cmp::Ordering::Less if may_have_missed() => return Ok(()),
@@ -386,21 +467,27 @@ fn validate_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>, defec
         std::cmp::Ordering::Greater => "greater",
     };
     let message = format!(
-        "The consumer group member has a {how} member epoch ({epoch}) than the one known by the group coordinator \
-         ({}). The member must abandon all its partitions and rejoin.",
+        "The consumer group member has a {how} member epoch ({epoch}) than the one known by the \
+         group coordinator ({}). The member must abandon all its partitions and rejoin.",
         current.member_epoch
     );
     Err(Refusal::new(ErrorCode::FencedMemberEpoch, &message))
 }
 
-/// Returns the member as its heartbeat describes it. Fields that the request omits keep their values.
-fn updated(member: &Member, context: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> Member {
+/// Returns the member as its heartbeat describes it. Fields that the request omits keep their
+/// values.
+fn updated(
+    member: &Member,
+    context: &RequestContext,
+    request: &ConsumerGroupHeartbeatRequest,
+) -> Member {
     let mut updated = member.clone();
     let metadata = &mut updated.metadata;
     metadata.instance_id = request.instance_id.clone().or(metadata.instance_id.take());
     metadata.rack_id = request.rack_id.clone().or(metadata.rack_id.take());
     metadata.server_assignor = request.server_assignor.clone().or(metadata.server_assignor.take());
-    metadata.subscribed_regex = request.subscribed_topic_regex.clone().or(metadata.subscribed_regex.take());
+    metadata.subscribed_regex =
+        request.subscribed_topic_regex.clone().or(metadata.subscribed_regex.take());
     if request.rebalance_timeout_ms != -1 {
         metadata.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
@@ -425,13 +512,18 @@ pub(super) fn partitions_of(owned: &[OwnedPartitions]) -> Partitions {
 
 fn assignment_of(partitions: &Partitions) -> Assignment {
     let of_topic = |(topic, of_topic): (&uuid::Uuid, &BTreeSet<i32>)| {
-        TopicPartitions::default().with_topic_id(*topic).with_partitions(of_topic.iter().copied().collect())
+        TopicPartitions::default()
+            .with_topic_id(*topic)
+            .with_partitions(of_topic.iter().copied().collect())
     };
     Assignment::default().with_topic_partitions(partitions.iter().map(of_topic).collect())
 }
 
 pub(super) fn unknown_member(group: &ConsumerGroup, member: &StrBytes) -> Refusal {
-    Refusal::new(ErrorCode::UnknownMemberId, &format!("Member {member} is not a member of group {}.", group.id))
+    Refusal::new(
+        ErrorCode::UnknownMemberId,
+        &format!("Member {member} is not a member of group {}.", group.id),
+    )
 }
 
 pub(super) fn not_a_consumer_group(group: &StrBytes) -> Refusal {

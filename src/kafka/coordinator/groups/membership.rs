@@ -1,9 +1,10 @@
-//! Joining, syncing, heartbeats and leaving under the classic protocol, and the deadlines of a rebalance
-//! (`GroupMetadataManager`, its classic half; names are Kafka's).
+//! Joining, syncing, heartbeats and leaving under the classic protocol, and the deadlines of a
+//! rebalance (`GroupMetadataManager`, its classic half; names are Kafka's).
 //!
-//! A rebalance asks the members to rejoin (PreparingRebalance) until all have or the rebalance timeout ends. Dynamic
-//! members that did not rejoin are removed. The rest get the new generation (CompletingRebalance), and the leader sends
-//! the assignment with SyncGroup. Once its record is committed, each member gets its partitions (Stable).
+//! A rebalance asks the members to rejoin (PreparingRebalance) until all have or the rebalance
+//! timeout ends. Dynamic members that did not rejoin are removed. The rest get the new generation
+//! (CompletingRebalance), and the leader sends the assignment with SyncGroup. Once its record is
+//! committed, each member gets its partitions (Stable).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,8 +16,8 @@ use faultline_protocol::observe::{GroupEvent, RebalanceReason};
 use faultline_protocol::{ErrorCode, duration_of};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::{
-    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
-    SyncGroupRequest, SyncGroupResponse,
+    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
+    LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -27,7 +28,8 @@ use super::shard::{Assignments, Group, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
 use super::{GroupObservation, RequestContext, Response, Ticket};
 
-/// The longest wait of a new member in its first JoinGroup (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
+/// The longest wait of a new member in its first JoinGroup
+/// (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// From this version of JoinGroup on a dynamic member receives its id first (KIP-394).
 pub(super) const JOIN_REQUIRES_MEMBER_ID: i16 = 4;
@@ -54,13 +56,15 @@ impl Shard {
             Some(Group::Consumer(group)) => {
                 tombstones = group.tombstones();
                 self.groups.remove(group_id);
-                self.observations.push(GroupObservation::Event(group_id.clone(), GroupEvent::Deleted));
+                self.observations
+                    .push(GroupObservation::Event(group_id.clone(), GroupEvent::Deleted));
             }
             Some(Group::Classic(_)) | None => {}
         }
         let is_new_group = !self.groups.contains_key(group_id);
         if is_new_group && !is_unknown {
-            return self.respond_now(ticket, join_error(&request.member_id, ErrorCode::UnknownMemberId));
+            return self
+                .respond_now(ticket, join_error(&request.member_id, ErrorCode::UnknownMemberId));
         }
         if is_new_group {
             let group = ClassicGroup::new(group_id.clone(), moment.wall_ms);
@@ -70,7 +74,10 @@ impl Shard {
         let outcome = if !step.accepts(&request.member_id) {
             step.group.remove(&request.member_id);
             step.refuse_join(ticket, &StrBytes::default(), ErrorCode::GroupMaxSizeReached)
-        } else if !step.group.supports_protocols(&request.protocol_type, &super::classic::protocols_of(request)) {
+        } else if !step
+            .group
+            .supports_protocols(&request.protocol_type, &super::classic::protocols_of(request))
+        {
             step.refuse_join(ticket, &request.member_id, ErrorCode::InconsistentGroupProtocol)
         } else if is_unknown {
             let prefix = request.group_instance_id.as_ref().unwrap_or(&context.client_id);
@@ -81,7 +88,11 @@ impl Shard {
         };
         if is_new_group && outcome.is_empty() {
             tombstones.push(step.group.empty_record());
-            let then = Then::GroupCreated { ticket, group: group_id.clone(), member: request.member_id.clone() };
+            let then = Then::GroupCreated {
+                ticket,
+                group: group_id.clone(),
+                member: request.member_id.clone(),
+            };
             return Outcome { records: tombstones, then, ..Outcome::default() };
         }
         outcome
@@ -98,7 +109,8 @@ impl Shard {
         if let Some(Group::Consumer(_)) = self.groups.get(group_id) {
             return self.sync_consumer_group(moment, request, ticket);
         }
-        let found = self.step(moment, group_id).filter(|step| step.group.state != ClassicGroupState::Empty);
+        let found =
+            self.step(moment, group_id).filter(|step| step.group.state != ClassicGroupState::Empty);
         let Some(mut step) = found else {
             return Err(ErrorCode::UnknownMemberId);
         };
@@ -137,7 +149,8 @@ impl Shard {
                 step.reschedule_heartbeat(&request.member_id);
                 ErrorCode::RebalanceInProgress.code()
             }
-            // The sync timer has a key of its own: a heartbeat does not stand for SyncGroup (KAFKA-12890).
+            // The sync timer has a key of its own: a heartbeat does not stand for SyncGroup
+            // (KAFKA-12890).
             ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 step.reschedule_heartbeat(&request.member_id);
                 let is_pending = step.group.pending_sync.contains(&request.member_id);
@@ -147,7 +160,8 @@ impl Shard {
                 0
             }
         };
-        let response = Response::Heartbeat(HeartbeatResponse::default().with_error_code(error_code));
+        let response =
+            Response::Heartbeat(HeartbeatResponse::default().with_error_code(error_code));
         Ok(Outcome::respond(ticket, response))
     }
 
@@ -164,7 +178,9 @@ impl Shard {
         let mut step = self.step(moment, &request.group_id.0).ok_or(ErrorCode::UnknownMemberId)?;
         let left: Vec<_> = request.members.iter().map(|member| step.leave(member)).collect();
         let results = request.members.iter().zip(&left);
-        let members = results.map(|(member, left)| leave_result(member, left.as_ref().err().copied())).collect();
+        let members = results
+            .map(|(member, left)| leave_result(member, left.as_ref().err().copied()))
+            .collect();
         let outcome = match left.into_iter().flatten().next() {
             Some(client) if step.group.state != ClassicGroupState::Empty => {
                 step.maybe_prepare_rebalance_or_complete_join(client, RebalanceReason::Left)
@@ -186,7 +202,9 @@ impl Shard {
     ) -> Outcome {
         let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
         // Another member may have joined meanwhile.
-        if step.group.state != ClassicGroupState::CompletingRebalance || step.group.generation != generation {
+        if step.group.state != ClassicGroupState::CompletingRebalance
+            || step.group.generation != generation
+        {
             return Outcome::default();
         }
         match result {
@@ -201,7 +219,10 @@ impl Shard {
             }
             Err(error) => {
                 step.reset_and_propagate_assignment(error);
-                step.maybe_prepare_rebalance_or_complete_join(StrBytes::default(), RebalanceReason::NotStored)
+                step.maybe_prepare_rebalance_or_complete_join(
+                    StrBytes::default(),
+                    RebalanceReason::NotStored,
+                )
             }
         }
     }
@@ -213,33 +234,39 @@ impl Shard {
         replaced: StaticReplacement,
         result: Result<(), ErrorCode>,
     ) {
-        let StaticReplacement { group, instance, former, member, ticket, api_version, leader } = replaced;
+        let StaticReplacement { group, instance, former, member, ticket, api_version, leader } =
+            replaced;
         let Some(mut step) = self.step(moment, &group) else { return };
         if step.group.static_members.get(&instance) != Some(&member) {
             return;
         }
         if let Err(error) = result {
             step.group.replace_static_member(&instance, &member, &former.id);
-            step.observations.push(GroupObservation::Replaced { group: step.group.id.clone(), instance });
+            step.observations
+                .push(GroupObservation::Replaced { group: step.group.id.clone(), instance });
             let id = former.id.clone();
             step.group.members[&id] = *former;
             // A rebalance that has begun meanwhile waits for the new id, and not for this one.
             step.before.awaits_syncs = false;
             step.reschedule_heartbeat(&id);
-            let response = step.group.join_response_with(StrBytes::default(), leader).with_error_code(error.code());
+            let response = step
+                .group
+                .join_response_with(StrBytes::default(), leader)
+                .with_error_code(error.code());
             return step.respond(ticket, Response::Join(response));
         }
         let response = if api_version >= JOIN_KNOWS_SKIP_ASSIGNMENT {
             step.group.join_response(&member).with_skip_assignment(step.group.is_leader(&member))
         } else {
-            // An old client would act as the leader and assign, so it receives the former leader's id.
+            // An old client would act as the leader and assign, so it receives the former leader's
+            // id.
             step.group.join_response_with(member.clone(), leader)
         };
         step.complete_join(&member, response);
     }
 
-    /// Rejects the waiting JoinGroup and SyncGroup requests, so that the members find the new coordinator
-    /// (`onUnloaded`).
+    /// Rejects the waiting JoinGroup and SyncGroup requests, so that the members find the new
+    /// coordinator (`onUnloaded`).
     pub fn refuse_waiting_members(&mut self) {
         let classic = self.groups.values_mut().filter_map(Group::classic_mut);
         for member in classic.flat_map(|group| group.members.values_mut()) {
@@ -248,7 +275,8 @@ impl Shard {
     }
 
     /// Starts the sessions of a classic group's members, after loading or a downgrade (`onLoaded`,
-    /// `convertToClassicGroup`). `rebalances` gets the number of members, and says whether a rebalance begins.
+    /// `convertToClassicGroup`). `rebalances` gets the number of members, and says whether a
+    /// rebalance begins.
     pub fn start_sessions(
         &mut self,
         moment: Moment<'_>,
@@ -278,14 +306,23 @@ impl Shard {
 
     fn step<'a>(&'a mut self, moment: Moment<'a>, group: &StrBytes) -> Option<GroupUpdate<'a>> {
         let group = self.groups.get_mut(group)?.classic_mut()?;
-        let (timers, responses, observations) = (&mut self.timers, &mut self.responses, &mut self.observations);
+        let (timers, responses, observations) =
+            (&mut self.timers, &mut self.responses, &mut self.observations);
         let before = Phase::of(group, timers);
-        Some(GroupUpdate { before, moment, group, timers, responses, config: &self.config, observations })
+        Some(GroupUpdate {
+            before,
+            moment,
+            group,
+            timers,
+            responses,
+            config: &self.config,
+            observations,
+        })
     }
 }
 
-/// A static member that returned under a new id while the group is stable. Its JoinGroup gets a response when the
-/// record of the new id is committed.
+/// A static member that returned under a new id while the group is stable. Its JoinGroup gets a
+/// response when the record of the new id is committed.
 #[derive(Clone, Debug)]
 pub(super) struct StaticReplacement {
     group: StrBytes,
@@ -318,24 +355,31 @@ impl Drop for GroupUpdate<'_> {
             return;
         }
         let phase = Phase::of(self.group, self.timers);
-        let timeout = Duration::from_millis(self.group.rebalance_timeout_ms()).max(self.config.initial_rebalance_delay);
+        let timeout = Duration::from_millis(self.group.rebalance_timeout_ms())
+            .max(self.config.initial_rebalance_delay);
         phase.assert_follows(&self.before, self.moment.now + timeout);
         if self.before.awaits_syncs && !phase.awaits_syncs {
-            self.observations.push(GroupObservation::Event(self.group.id.clone(), GroupEvent::UnawaitedSync));
+            self.observations
+                .push(GroupObservation::Event(self.group.id.clone(), GroupEvent::UnawaitedSync));
         }
-        // A member that is rejected for the group's size is removed without waking those that waited for it
-        // (`acceptJoiningMember`).
+        // A member that is rejected for the group's size is removed without waking those that
+        // waited for it (`acceptJoiningMember`).
         let may_be_full = self.config.max_size < GroupCoordinatorConfig::default().max_size;
         let is_over = self.group.may_complete_join();
         assert!(!is_over || may_be_full, "a rebalance ends as soon as all members have joined");
-        // The session of a static member may end while its new id is being stored. It restarts only with the member's
-        // next request (`expireClassicGroupMemberHeartbeat`).
+        // The session of a static member may end while its new id is being stored. It restarts only
+        // with the member's next request (`expireClassicGroupMemberHeartbeat`).
         let may_be_unwatched = |member: &Member| member.instance_id.is_some();
         let is_heard_of = |member: &Member| {
-            member.awaiting_join.is_some() || member.awaiting_sync.is_some() || may_be_unwatched(member)
+            member.awaiting_join.is_some()
+                || member.awaiting_sync.is_some()
+                || may_be_unwatched(member)
         };
         for member in self.group.members.values().filter(|member| !is_heard_of(member)) {
-            assert!(self.timers.is_set(&self.heartbeat_key(&member.id)), "every member's session is watched");
+            assert!(
+                self.timers.is_set(&self.heartbeat_key(&member.id)),
+                "every member's session is watched"
+            );
         }
     }
 }
@@ -350,8 +394,8 @@ impl GroupUpdate<'_> {
         Outcome::default()
     }
 
-    /// Returns whether the group has room (`acceptJoiningMember`). While a rebalance is being prepared, only members
-    /// that have rejoined count, so the last ones to rejoin are rejected.
+    /// Returns whether the group has room (`acceptJoiningMember`). While a rebalance is being
+    /// prepared, only members that have rejoined count, so the last ones to rejoin are rejected.
     fn accepts(&self, member: &StrBytes) -> bool {
         let group = &self.group;
         match group.state {
@@ -375,14 +419,17 @@ impl GroupUpdate<'_> {
     ) -> Outcome {
         if let Some(instance) = &request.group_instance_id {
             return match self.group.static_members.get(instance).cloned() {
-                Some(existing) => self.update_static_member(context, request, &existing, &id, ticket),
+                Some(existing) => {
+                    self.update_static_member(context, request, &existing, &id, ticket)
+                }
                 None => self.add_member(context, request, id, ticket),
             };
         }
         if context.api_version < JOIN_REQUIRES_MEMBER_ID {
             return self.add_member(context, request, id, ticket);
         }
-        // KIP-394: a client that times out and tries again must not leave a member behind each time.
+        // KIP-394: a client that times out and tries again must not leave a member behind each
+        // time.
         self.group.pending_join.insert(id.clone());
         self.schedule_heartbeat(&id, duration_of(request.session_timeout_ms));
         self.refuse_join(ticket, &id, ErrorCode::MemberIdRequired)
@@ -405,7 +452,8 @@ impl GroupUpdate<'_> {
         if let Err(error) = self.group.validate_member(id, request.group_instance_id.as_ref()) {
             return self.refuse_join(ticket, id, error);
         }
-        let is_unchanged = self.group.members[id].protocols == super::classic::protocols_of(request);
+        let is_unchanged =
+            self.group.members[id].protocols == super::classic::protocols_of(request);
         let is_leader = self.group.is_leader(id);
         let is_repetition = match self.group.state {
             ClassicGroupState::PreparingRebalance => false,
@@ -413,10 +461,16 @@ impl GroupUpdate<'_> {
             ClassicGroupState::CompletingRebalance => is_unchanged,
             // The leader rejoins to have partitions assigned again.
             ClassicGroupState::Stable => is_unchanged && !is_leader,
-            ClassicGroupState::Empty => return self.refuse_join(ticket, id, ErrorCode::UnknownMemberId),
+            ClassicGroupState::Empty => {
+                return self.refuse_join(ticket, id, ErrorCode::UnknownMemberId);
+            }
         };
         if !is_repetition {
-            let why = if is_unchanged { RebalanceReason::Rejoined } else { RebalanceReason::Resubscribed };
+            let why = if is_unchanged {
+                RebalanceReason::Rejoined
+            } else {
+                RebalanceReason::Resubscribed
+            };
             self.group.members.get_mut(id).expect("validated above").update(request, ticket);
             return self.maybe_prepare_rebalance_or_complete_join(context.client_id.clone(), why);
         }
@@ -443,7 +497,10 @@ impl GroupUpdate<'_> {
         self.group.add(member);
         // A new member cannot send heartbeats, and its client may be gone without us knowing.
         self.schedule_heartbeat(&id, NEW_MEMBER_JOIN_TIMEOUT);
-        self.maybe_prepare_rebalance_or_complete_join(context.client_id.clone(), RebalanceReason::Joined)
+        self.maybe_prepare_rebalance_or_complete_join(
+            context.client_id.clone(),
+            RebalanceReason::Joined,
+        )
     }
 
     /// A static member comes back without its id (`updateStaticMemberThenRebalanceOrCompleteJoin`).
@@ -455,17 +512,26 @@ impl GroupUpdate<'_> {
         new: &StrBytes,
         ticket: Ticket,
     ) -> Outcome {
-        let instance = request.group_instance_id.as_ref().expect("the caller found it by its instance");
+        let instance =
+            request.group_instance_id.as_ref().expect("the caller found it by its instance");
         let leader = self.group.leader.clone();
         let mut former = self.group.replace_static_member(instance, old, new);
-        self.observations.push(GroupObservation::Replaced { group: self.group.id.clone(), instance: instance.clone() });
+        self.observations.push(GroupObservation::Replaced {
+            group: self.group.id.clone(),
+            instance: instance.clone(),
+        });
         // A request that waits under the old id is fenced.
         former.refuse_waiting(ErrorCode::FencedInstanceId, self.responses);
         self.reschedule_heartbeat(new);
         self.group.members.get_mut(new).expect("replaced just now").update(request, ticket);
         match self.group.state {
-            ClassicGroupState::Stable if self.group.protocol_name.as_ref() != Some(&self.group.select_protocol()) => {
-                self.maybe_prepare_rebalance_or_complete_join(context.client_id.clone(), RebalanceReason::Returned)
+            ClassicGroupState::Stable
+                if self.group.protocol_name.as_ref() != Some(&self.group.select_protocol()) =>
+            {
+                self.maybe_prepare_rebalance_or_complete_join(
+                    context.client_id.clone(),
+                    RebalanceReason::Returned,
+                )
             }
             // The member keeps its assignment, so there is no rebalance.
             ClassicGroupState::Stable => {
@@ -479,9 +545,15 @@ impl GroupUpdate<'_> {
                     leader,
                 };
                 let record = self.group.record(|member| member.assignment.clone());
-                Outcome { records: vec![record], then: Then::StaticMemberStored(replaced), ..Outcome::default() }
+                Outcome {
+                    records: vec![record],
+                    then: Then::StaticMemberStored(replaced),
+                    ..Outcome::default()
+                }
             }
-            ClassicGroupState::CompletingRebalance if self.config.defects.has(Defect::StaticRejoinNoRebalance) => {
+            ClassicGroupState::CompletingRebalance
+                if self.config.defects.has(Defect::StaticRejoinNoRebalance) =>
+            {
                 self.group.pending_sync.remove(old);
                 self.group.pending_sync.insert(new.clone());
                 self.complete_join(new, self.group.join_response(new));
@@ -513,19 +585,27 @@ impl GroupUpdate<'_> {
         Ok(self.remove(&id, RebalanceReason::Left))
     }
 
-    /// Removes a member, and returns its `client.id`. A member that has not joined yet is known only by its member id.
+    /// Removes a member, and returns its `client.id`. A member that has not joined yet is known
+    /// only by its member id.
     fn remove(&mut self, member: &StrBytes, reason: RebalanceReason) -> StrBytes {
-        let client = self.group.members.get(member).map_or(member, |member| &member.client_id).clone();
+        let client =
+            self.group.members.get(member).map_or(member, |member| &member.client_id).clone();
         self.group.remove(member);
         if self.group.state == ClassicGroupState::PreparingRebalance {
             let (group, client) = (self.group.id.clone(), client.clone());
-            self.observations
-                .push(GroupObservation::Event(group, GroupEvent::Removed { client: client.to_string(), reason }));
+            self.observations.push(GroupObservation::Event(
+                group,
+                GroupEvent::Removed { client: client.to_string(), reason },
+            ));
         }
         client
     }
 
-    fn maybe_prepare_rebalance_or_complete_join(&mut self, client: StrBytes, reason: RebalanceReason) -> Outcome {
+    fn maybe_prepare_rebalance_or_complete_join(
+        &mut self,
+        client: StrBytes,
+        reason: RebalanceReason,
+    ) -> Outcome {
         if self.group.can_rebalance() {
             self.prepare_rebalance(client, reason)
         } else {
@@ -543,7 +623,11 @@ impl GroupUpdate<'_> {
         let is_initial = self.group.state == ClassicGroupState::Empty;
         self.group.transition_to(ClassicGroupState::PreparingRebalance, self.moment.wall_ms);
         if !is_initial {
-            return if self.group.has_all_members_joined() { self.complete_join_phase() } else { self.await_joins() };
+            return if self.group.has_all_members_joined() {
+                self.complete_join_phase()
+            } else {
+                self.await_joins()
+            };
         }
         let delay = self.config.initial_rebalance_delay;
         let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
@@ -553,7 +637,8 @@ impl GroupUpdate<'_> {
         Outcome::default()
     }
 
-    /// The initial rebalance is extended while members keep joining (`tryCompleteInitialRebalanceElseSchedule`).
+    /// The initial rebalance is extended while members keep joining
+    /// (`tryCompleteInitialRebalanceElseSchedule`).
     pub fn on_join_timer(&mut self) -> Outcome {
         let Some(InitialDelay { delay_ms, remaining_ms }) = self.group.initial_delay.take() else {
             return self.complete_join_phase();
@@ -562,7 +647,8 @@ impl GroupUpdate<'_> {
             return self.complete_join_phase();
         }
         self.group.is_new_member_added = false;
-        let initial_ms = u64::try_from(self.config.initial_rebalance_delay.as_millis()).unwrap_or(u64::MAX);
+        let initial_ms =
+            u64::try_from(self.config.initial_rebalance_delay.as_millis()).unwrap_or(u64::MAX);
         let next_ms = initial_ms.min(remaining_ms);
         let remaining_ms = remaining_ms.saturating_sub(delay_ms);
         self.group.initial_delay = Some(InitialDelay { delay_ms: next_ms, remaining_ms });
@@ -585,19 +671,27 @@ impl GroupUpdate<'_> {
     fn complete_join_phase(&mut self) -> Outcome {
         self.timers.cancel(&self.join_key());
         self.group.initial_delay = None;
-        let is_absent = |member: &&Member| member.awaiting_join.is_none() && member.instance_id.is_none();
-        let absent: Vec<StrBytes> = self.group.members.values().filter(is_absent).map(|m| m.id.clone()).collect();
+        let is_absent =
+            |member: &&Member| member.awaiting_join.is_none() && member.instance_id.is_none();
+        let absent: Vec<StrBytes> =
+            self.group.members.values().filter(is_absent).map(|m| m.id.clone()).collect();
         for member in &absent {
             self.remove(member, RebalanceReason::JoinOverdue);
             self.cancel_heartbeat(member);
         }
         if !self.group.maybe_elect_new_joined_leader() && !self.group.members.is_empty() {
-            // Only static members are left, and none has rejoined. The group waits until their sessions end.
+            // Only static members are left, and none has rejoined. The group waits until their
+            // sessions end.
             return self.await_joins();
         }
         self.group.init_next_generation(self.moment.wall_ms);
         let group = &self.group;
-        tracing::info!("began generation {} of group {}, members: {}", group.generation, group.id, group.members.len());
+        tracing::info!(
+            "began generation {} of group {}, members: {}",
+            group.generation,
+            group.id,
+            group.members.len()
+        );
         if self.group.state == ClassicGroupState::Empty {
             let record = self.group.record(|_| Bytes::new());
             return Outcome { records: vec![record], ..Outcome::default() };
@@ -625,7 +719,8 @@ impl GroupUpdate<'_> {
             request.assignments.iter().map(|a| (&a.member_id, &a.assignment)).collect();
         // A member that the leader left out gets an empty assignment.
         let share = |id: &StrBytes| sent.get(id).map(|&share| share.clone()).unwrap_or_default();
-        let assignments: Assignments = self.group.members.keys().map(|id| (id.clone(), share(id))).collect();
+        let assignments: Assignments =
+            self.group.members.keys().map(|id| (id.clone(), share(id))).collect();
         let record = self.group.record(|member| share(&member.id));
         let (group, generation) = (self.group.id.clone(), self.group.generation);
         Outcome {
@@ -640,8 +735,9 @@ impl GroupUpdate<'_> {
         if request.generation_id != self.group.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
-        let differs =
-            |asked: &Option<StrBytes>, ours: &Option<StrBytes>| asked.is_some() && ours.is_some() && asked != ours;
+        let differs = |asked: &Option<StrBytes>, ours: &Option<StrBytes>| {
+            asked.is_some() && ours.is_some() && asked != ours
+        };
         if differs(&request.protocol_type, &self.group.protocol_type)
             || differs(&request.protocol_name, &self.group.protocol_name)
         {
@@ -669,12 +765,14 @@ impl GroupUpdate<'_> {
         self.propagate_assignment(Some(error));
     }
 
-    /// Responds to every waiting SyncGroup. Each member's session starts again, because it did not run while the member
-    /// waited.
+    /// Responds to every waiting SyncGroup. Each member's session starts again, because it did not
+    /// run while the member waited.
     fn propagate_assignment(&mut self, error: Option<ErrorCode>) {
         let members: Vec<StrBytes> = self.group.members.keys().cloned().collect();
         for id in members {
-            let Some(ticket) = self.group.members.get_mut(&id).and_then(|member| member.awaiting_sync.take()) else {
+            let Some(ticket) =
+                self.group.members.get_mut(&id).and_then(|member| member.awaiting_sync.take())
+            else {
                 continue;
             };
             let response = match error {
@@ -689,16 +787,29 @@ impl GroupUpdate<'_> {
     pub fn expire_heartbeat(&mut self, member: &StrBytes) -> Outcome {
         if self.group.pending_join.contains(member) {
             self.group.remove(member);
-        } else if self.group.members.get(member).is_some_and(|member| !member.has_satisfied_heartbeat()) {
+        } else if self
+            .group
+            .members
+            .get(member)
+            .is_some_and(|member| !member.has_satisfied_heartbeat())
+        {
             self.fail_join(member);
             let client = self.remove(member, RebalanceReason::SessionExpired);
-            if matches!(self.group.state, ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance) {
-                return self.maybe_prepare_rebalance_or_complete_join(client, RebalanceReason::SessionExpired);
+            if matches!(
+                self.group.state,
+                ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance
+            ) {
+                return self.maybe_prepare_rebalance_or_complete_join(
+                    client,
+                    RebalanceReason::SessionExpired,
+                );
             }
         } else {
             return Outcome::default();
         }
-        if self.group.state == ClassicGroupState::PreparingRebalance && self.group.has_all_members_joined() {
+        if self.group.state == ClassicGroupState::PreparingRebalance
+            && self.group.has_all_members_joined()
+        {
             return self.complete_join_phase();
         }
         Outcome::default()
@@ -706,7 +817,10 @@ impl GroupUpdate<'_> {
 
     /// Removes the members that joined but did not sync, because they block all others.
     pub fn expire_pending_sync(&mut self) -> Outcome {
-        let is_awaited = matches!(self.group.state, ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable);
+        let is_awaited = matches!(
+            self.group.state,
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable
+        );
         if !is_awaited || self.group.pending_sync.is_empty() {
             return Outcome::default();
         }
@@ -726,7 +840,8 @@ impl GroupUpdate<'_> {
     }
 
     fn complete_join(&mut self, member: &StrBytes, response: JoinGroupResponse) {
-        let ticket = self.group.members.get_mut(member).and_then(|member| member.awaiting_join.take());
+        let ticket =
+            self.group.members.get_mut(member).and_then(|member| member.awaiting_join.take());
         if let Some(ticket) = ticket {
             self.respond(ticket, Response::Join(response));
         }
@@ -734,11 +849,16 @@ impl GroupUpdate<'_> {
 
     /// Fails the waiting JoinGroup of a removed member, which may then retry as a new member.
     fn fail_join(&mut self, member: &StrBytes) {
-        self.complete_join(member, JoinGroupResponse::default().with_error_code(ErrorCode::UnknownMemberId.code()));
+        self.complete_join(
+            member,
+            JoinGroupResponse::default().with_error_code(ErrorCode::UnknownMemberId.code()),
+        );
     }
 
     fn reschedule_heartbeat(&mut self, member: &StrBytes) {
-        if let Some(timeout) = self.group.members.get(member).map(|member| duration_of(member.session_timeout_ms)) {
+        if let Some(timeout) =
+            self.group.members.get(member).map(|member| duration_of(member.session_timeout_ms))
+        {
             self.schedule_heartbeat(member, timeout);
         }
     }

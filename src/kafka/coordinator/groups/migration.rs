@@ -1,7 +1,8 @@
-//! Migration between the protocols (KIP-848, `group.consumer.migration.policy`). A classic group becomes a consumer
-//! group when the first member of the new protocol joins, and a classic one again when the last has left. In between,
-//! one consumer group has members of both protocols. A classic member reaches its target through JoinGroup requests,
-//! with the member epoch as its generation.
+//! Migration between the protocols (KIP-848, `group.consumer.migration.policy`). A classic group
+//! becomes a consumer group when the first member of the new protocol joins, and a classic one
+//! again when the last has left. In between, one consumer group has members of both protocols. A
+//! classic member reaches its target through JoinGroup requests, with the member epoch as its
+//! generation.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,18 +12,24 @@ use faultline_protocol::observe::RebalanceReason;
 use faultline_protocol::{ErrorCode, duration_of};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::{
-    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
-    SyncGroupRequest, SyncGroupResponse,
+    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
+    LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::advance::{Found, advance};
 use super::classic::{self, CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupState};
 use super::consumer::{ConsumerGroup, Member, each};
-use super::embedded::{decode_assignment, decode_subscription, encode_assignment, owned_partitions, version_of};
-use super::heartbeat::{not_a_consumer_group, records_without, refuse_if_full, static_member, unknown_member};
+use super::embedded::{
+    decode_assignment, decode_subscription, encode_assignment, owned_partitions, version_of,
+};
+use super::heartbeat::{
+    not_a_consumer_group, records_without, refuse_if_full, static_member, unknown_member,
+};
 use super::membership::JOIN_REQUIRES_MEMBER_ID;
-use super::record::{ClassicMemberMetadata, CurrentAssignment, GroupRecord, MemberState, Partitions};
+use super::record::{
+    ClassicMemberMetadata, CurrentAssignment, GroupRecord, MemberState, Partitions,
+};
 use super::request::{Refusal, join_error, leave_result};
 use super::shard::{Downgrade, Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
@@ -62,17 +69,21 @@ impl Shard {
             && group.members.len() <= self.config.consumer_max_size
     }
 
-    /// Returns whether the group can become a classic one of `size` members once `leaving` is gone. That must be its
-    /// only member of the new protocol (`allMembersUseClassicProtocolExcept`).
+    /// Returns whether the group can become a classic one of `size` members once `leaving` is gone.
+    /// That must be its only member of the new protocol (`allMembersUseClassicProtocolExcept`).
     fn may_downgrade(&self, group: &ConsumerGroup, leaving: &StrBytes, size: usize) -> bool {
-        group.members.values().all(|member| member.uses_classic_protocol() != (member.id == *leaving))
+        group
+            .members
+            .values()
+            .all(|member| member.uses_classic_protocol() != (member.id == *leaving))
             && (1..=self.config.max_size).contains(&size)
             && self.config.consumer_migration_policy.downgrades()
     }
 
-    /// Prepares a classic group for its upgrade: each waiting member must rejoin. The upgrade ignores withdrawn
-    /// assignments, although a member may consume them until it rejoins. It also ignores the partitions that members
-    /// reported as owned in JoinGroup (`ConsumerGroup.fromClassicGroup`).
+    /// Prepares a classic group for its upgrade: each waiting member must rejoin. The upgrade
+    /// ignores withdrawn assignments, although a member may consume them until it rejoins. It also
+    /// ignores the partitions that members reported as owned in JoinGroup
+    /// (`ConsumerGroup.fromClassicGroup`).
     pub(super) fn abandon_classic_group(&mut self, moment: Moment<'_>, id: &StrBytes) {
         let Some(Group::Classic(group)) = self.groups.get_mut(id) else { return };
         let mut sessions = Vec::new();
@@ -81,7 +92,11 @@ impl Shard {
             member.refuse_waiting(ErrorCode::RebalanceInProgress, &mut self.responses);
             sessions.push((member.id.clone(), duration_of(member.session_timeout_ms)));
             for (topic, partition) in held_unassigned(member, protocol.as_ref(), moment) {
-                self.observations.push(GroupObservation::Unclaimed { group: id.clone(), topic, partition });
+                self.observations.push(GroupObservation::Unclaimed {
+                    group: id.clone(),
+                    topic,
+                    partition,
+                });
             }
         }
         for (member, timeout) in sessions {
@@ -89,8 +104,8 @@ impl Shard {
         }
     }
 
-    /// Downgrades the group instead of only removing `member`, if that is the last member of the new protocol
-    /// (`validateOnlineDowngradeWithFencedMember`).
+    /// Downgrades the group instead of only removing `member`, if that is the last member of the
+    /// new protocol (`validateOnlineDowngradeWithFencedMember`).
     pub(super) fn maybe_downgrade_without(
         &self,
         moment: Moment<'_>,
@@ -117,10 +132,14 @@ impl Shard {
         new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
         ticket: Ticket,
     ) -> Outcome {
-        let id =
-            if request.member_id.is_empty() { new_member_id(&StrBytes::default()) } else { request.member_id.clone() };
-        self.try_join_consumer_group(moment, context, request, id, ticket)
-            .unwrap_or_else(|refusal| self.respond_now(ticket, join_error(&request.member_id, refusal.error)))
+        let id = if request.member_id.is_empty() {
+            new_member_id(&StrBytes::default())
+        } else {
+            request.member_id.clone()
+        };
+        self.try_join_consumer_group(moment, context, request, id, ticket).unwrap_or_else(
+            |refusal| self.respond_now(ticket, join_error(&request.member_id, refusal.error)),
+        )
     }
 
     fn try_join_consumer_group(
@@ -132,23 +151,33 @@ impl Shard {
         ticket: Ticket,
     ) -> Result<Outcome, Refusal> {
         let group_id = &request.group_id.0;
-        let Some(Group::Consumer(group)) = self.groups.get(group_id) else { unreachable!("the caller looked") };
+        let Some(Group::Consumer(group)) = self.groups.get(group_id) else {
+            unreachable!("the caller looked")
+        };
         refuse_if_full(group, &id, self.config.consumer_max_size)?;
         let protocols = classic::protocols_of(request);
         if !supports_protocols(group, &request.protocol_type, &protocols) {
             return Err(ErrorCode::InconsistentGroupProtocol.into());
         }
-        let (instance, is_unknown) = (request.group_instance_id.as_ref(), request.member_id.is_empty());
+        let (instance, is_unknown) =
+            (request.group_instance_id.as_ref(), request.member_id.is_empty());
         if instance.is_none() && is_unknown && context.api_version >= JOIN_REQUIRES_MEMBER_ID {
             return Ok(self.respond_now(ticket, join_error(&id, ErrorCode::MemberIdRequired)));
         }
         let found = match instance {
-            Some(instance) if !is_unknown => Found::existing(static_member(group, instance, &id)?.clone()),
-            Some(instance) if let Some(former) = group.static_member(instance) => Found::replacing(group, former, id),
-            Some(_) | None => Found::existing(group.members.get(&id).cloned().unwrap_or_else(|| Member::new(id))),
+            Some(instance) if !is_unknown => {
+                Found::existing(static_member(group, instance, &id)?.clone())
+            }
+            Some(instance) if let Some(former) = group.static_member(instance) => {
+                Found::replacing(group, former, id)
+            }
+            Some(_) | None => {
+                Found::existing(group.members.get(&id).cloned().unwrap_or_else(|| Member::new(id)))
+            }
         };
         let (name, metadata) = protocols.first().expect("supported ones are at least one").clone();
-        let subscription = decode_subscription(metadata).ok_or(ErrorCode::InconsistentGroupProtocol)?;
+        let subscription =
+            decode_subscription(metadata).ok_or(ErrorCode::InconsistentGroupProtocol)?;
         let owned = owned_partitions(&subscription, moment.topics);
         let mut member = found.member.clone();
         member.metadata.instance_id = instance.cloned().or(member.metadata.instance_id);
@@ -166,8 +195,8 @@ impl Shard {
         let config = moment.configs.get(&group.id).unwrap_or(&self.config);
         let mut advance = advance(moment, config, group, found, member, Some(&owned))?;
         let member = advance.member.clone();
-        // A removed member rejoins under its id as a new one, without knowing it. So it has not released its partitions
-        // (`getOrMaybeSubscribeDynamicConsumerGroupMember`).
+        // A removed member rejoins under its id as a new one, without knowing it. So it has not
+        // released its partitions (`getOrMaybeSubscribeDynamicConsumerGroupMember`).
         if is_new {
             advance.unclaimed.extend(claimed_without(group, &owned, &member));
         }
@@ -182,15 +211,16 @@ impl Shard {
             return Ok(Outcome { then, ..outcome });
         }
         self.apply_unstored(moment, group_id, &advance);
-        self.timers.cancel(&TimerKey::ClassicJoin { group: group_id.clone(), member: member.id.clone() });
+        self.timers
+            .cancel(&TimerKey::ClassicJoin { group: group_id.clone(), member: member.id.clone() });
         self.schedule_session(moment, group_id, &member.id, duration_of(session_timeout_ms));
         let syncing = TimerKey::ClassicSync { group: group_id.clone(), member: member.id.clone() };
         self.timers.set(syncing, moment.now + duration_of(request.rebalance_timeout_ms));
         Ok(Outcome { records, replay: true, then, ..Outcome::default() })
     }
 
-    /// Downgrades the group if its last member of the new protocol is static and returns with the classic protocol
-    /// (`validateOnlineDowngradeWithReplacedMemberId`).
+    /// Downgrades the group if its last member of the new protocol is static and returns with the
+    /// classic protocol (`validateOnlineDowngradeWithReplacedMemberId`).
     fn maybe_downgrade_with(
         &self,
         moment: Moment<'_>,
@@ -202,7 +232,11 @@ impl Shard {
         if !self.may_downgrade(group, leaving, group.members.len()) {
             return None;
         }
-        let others = group.members.values().filter(|member| member.id != *leaving).map(|member| (member, &member.id));
+        let others = group
+            .members
+            .values()
+            .filter(|member| member.id != *leaving)
+            .map(|member| (member, &member.id));
         let classic = downgraded(group, others.chain([(joining, leaving)]), moment)?;
         // The tombstones must cover the joining member's records as well as the group.
         let mut replayed = ConsumerGroup::new(group.id.clone());
@@ -227,8 +261,12 @@ impl Shard {
         let instance = request.group_instance_id.as_ref();
         let (group, member, classic) =
             self.classic_member(group_id, &request.member_id, instance, request.generation_id)?;
-        let (name, metadata) = classic.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
-        if request.protocol_type.as_ref().is_some_and(|kind| kind.as_str() != CONSUMER_PROTOCOL_TYPE)
+        let (name, metadata) =
+            classic.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
+        if request
+            .protocol_type
+            .as_ref()
+            .is_some_and(|kind| kind.as_str() != CONSUMER_PROTOCOL_TYPE)
             || request.protocol_name.as_ref().is_some_and(|asked| asked != name)
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -241,7 +279,11 @@ impl Shard {
             self.expect_join(moment, group_id, &id, timeout);
             return Err(ErrorCode::RebalanceInProgress);
         }
-        let assignment = encode_assignment(&member.current.assigned, version_of(metadata.clone()), moment.topics);
+        let assignment = encode_assignment(
+            &member.current.assigned,
+            version_of(metadata.clone()),
+            moment.topics,
+        );
         self.timers.cancel(&TimerKey::ClassicSync { group: group_id.clone(), member: id.clone() });
         self.schedule_session(moment, group_id, &id, session);
         let response = SyncGroupResponse::default()
@@ -299,10 +341,12 @@ impl Shard {
             });
         }
         let mut records = Vec::new();
-        if let Some(Group::Consumer(group)) = self.groups.get(group_id).filter(|_| !left.is_empty()) {
+        if let Some(Group::Consumer(group)) = self.groups.get(group_id).filter(|_| !left.is_empty())
+        {
             records.extend(left.iter().flat_map(|member| group.member_tombstones(member)));
             records.extend(records_without(group, &left.iter().collect::<Vec<_>>(), moment));
-            let (client, reason) = (group.members[&left[0]].metadata.client_id.clone(), RebalanceReason::Left);
+            let (client, reason) =
+                (group.members[&left[0]].metadata.client_id.clone(), RebalanceReason::Left);
             self.observations.push(GroupObservation::rebalance(group_id, &client, reason));
         }
         for member in &left {
@@ -312,17 +356,26 @@ impl Shard {
         Outcome::write(records, ticket, response)
     }
 
-    fn leaving_member(&self, group: &StrBytes, identity: &MemberIdentity) -> Result<StrBytes, ErrorCode> {
-        let Some(Group::Consumer(group)) = self.groups.get(group) else { return Err(ErrorCode::UnknownMemberId) };
+    fn leaving_member(
+        &self,
+        group: &StrBytes,
+        identity: &MemberIdentity,
+    ) -> Result<StrBytes, ErrorCode> {
+        let Some(Group::Consumer(group)) = self.groups.get(group) else {
+            return Err(ErrorCode::UnknownMemberId);
+        };
         let member = match &identity.group_instance_id {
             None => group.members.get(&identity.member_id),
             // An administrator removes a static member by its instance id alone.
             Some(instance) if identity.member_id.is_empty() => group.static_member(instance),
-            Some(instance) => {
-                Some(static_member(group, instance, &identity.member_id).map_err(|refusal| refusal.error)?)
-            }
+            Some(instance) => Some(
+                static_member(group, instance, &identity.member_id)
+                    .map_err(|refusal| refusal.error)?,
+            ),
         };
-        let member = member.filter(|member| member.uses_classic_protocol()).ok_or(ErrorCode::UnknownMemberId)?;
+        let member = member
+            .filter(|member| member.uses_classic_protocol())
+            .ok_or(ErrorCode::UnknownMemberId)?;
         Ok(member.id.clone())
     }
 
@@ -335,7 +388,9 @@ impl Shard {
         instance: Option<&StrBytes>,
         generation: i32,
     ) -> Result<(&ConsumerGroup, &Member, &ClassicMemberMetadata), ErrorCode> {
-        let Some(Group::Consumer(group)) = self.groups.get(group) else { return Err(ErrorCode::UnknownMemberId) };
+        let Some(Group::Consumer(group)) = self.groups.get(group) else {
+            return Err(ErrorCode::UnknownMemberId);
+        };
         let member = match instance {
             None => group.members.get(id).ok_or_else(|| unknown_member(group, id)),
             Some(instance) => static_member(group, instance, id),
@@ -348,15 +403,26 @@ impl Shard {
         Ok((group, member, classic))
     }
 
-    /// Gives a classic member its rebalance timeout to rejoin, counted from the first time it was asked.
-    fn expect_join(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes, timeout: Duration) {
+    /// Gives a classic member its rebalance timeout to rejoin, counted from the first time it was
+    /// asked.
+    fn expect_join(
+        &mut self,
+        moment: Moment<'_>,
+        group: &StrBytes,
+        member: &StrBytes,
+        timeout: Duration,
+    ) {
         let key = TimerKey::ClassicJoin { group: group.clone(), member: member.clone() };
         self.timers.set_if_absent(key, moment.now + timeout);
     }
 }
 
 /// Returns the partitions, by topic name, that a member owns but is not assigned.
-fn claimed_without(group: &ConsumerGroup, owned: &Partitions, member: &Member) -> Vec<(StrBytes, i32)> {
+fn claimed_without(
+    group: &ConsumerGroup,
+    owned: &Partitions,
+    member: &Member,
+) -> Vec<(StrBytes, i32)> {
     let mut claimed = Vec::new();
     for (name, topic) in &group.topics {
         let of_topic = owned.get(&topic.id).into_iter().flatten();
@@ -366,18 +432,28 @@ fn claimed_without(group: &ConsumerGroup, owned: &Partitions, member: &Member) -
     claimed
 }
 
-/// Returns whether all classic members support one of the protocols (`ConsumerGroup.supportsClassicProtocols`).
-fn supports_protocols(group: &ConsumerGroup, kind: &StrBytes, protocols: &classic::Protocols) -> bool {
+/// Returns whether all classic members support one of the protocols
+/// (`ConsumerGroup.supportsClassicProtocols`).
+fn supports_protocols(
+    group: &ConsumerGroup,
+    kind: &StrBytes,
+    protocols: &classic::Protocols,
+) -> bool {
     let classic = || group.members.values().filter_map(|member| member.metadata.classic.as_ref());
-    let is_known = |name: &StrBytes| classic().all(|member| member.protocols.iter().any(|(known, _)| known == name));
+    let is_known = |name: &StrBytes| {
+        classic().all(|member| member.protocols.iter().any(|(known, _)| known == name))
+    };
     kind.as_str() == CONSUMER_PROTOCOL_TYPE && protocols.iter().any(|(name, _)| is_known(name))
 }
 
-/// Returns whether another member still holds a partition of this member's target (`waitingOnUnreleasedPartition`).
+/// Returns whether another member still holds a partition of this member's target
+/// (`waitingOnUnreleasedPartition`).
 fn waits_for_others(group: &ConsumerGroup, member: &Member) -> bool {
     let Some(target) = group.target.get(&member.id) else { return false };
     let owned = group.owned_partitions();
-    each(target).any(|(topic, index)| !member.current.is_assigned(&topic, index) && owned.contains(&(topic, index)))
+    each(target).any(|(topic, index)| {
+        !member.current.is_assigned(&topic, index) && owned.contains(&(topic, index))
+    })
 }
 
 /// `ConsumerGroup.fromClassicGroup`; `None` if the embedded protocol is malformed.
@@ -385,7 +461,8 @@ fn upgraded(classic: &ClassicGroup, moment: Moment<'_>) -> Option<ConsumerGroup>
     let mut group = ConsumerGroup::new(classic.id.clone());
     group.epoch = classic.generation;
     group.assignment_epoch = classic.generation;
-    // A group that is in its first rebalance has no protocol yet, and may have lost its members already.
+    // A group that is in its first rebalance has no protocol yet, and may have lost its members
+    // already.
     let protocol = match &classic.protocol_name {
         None if classic.members.is_empty() => None,
         None => Some(classic.select_protocol()),
@@ -423,27 +500,33 @@ fn upgraded(classic: &ClassicGroup, moment: Moment<'_>) -> Option<ConsumerGroup>
     Some(group)
 }
 
-/// Returns the partitions, by topic name, that a classic member may still consume but is no longer assigned.
+/// Returns the partitions, by topic name, that a classic member may still consume but is no longer
+/// assigned.
 fn held_unassigned(
     member: &classic::Member,
     protocol: Option<&StrBytes>,
     moment: Moment<'_>,
 ) -> BTreeSet<(StrBytes, i32)> {
-    let decode = |bytes: &Bytes| decode_assignment(bytes.clone(), moment.topics).unwrap_or_default();
+    let decode =
+        |bytes: &Bytes| decode_assignment(bytes.clone(), moment.topics).unwrap_or_default();
     let assigned = decode(&member.assignment);
     let reported = decode_subscription(member.metadata_of(protocol));
-    let reported = reported.map(|subscription| owned_partitions(&subscription, moment.topics)).unwrap_or_default();
+    let reported = reported
+        .map(|subscription| owned_partitions(&subscription, moment.topics))
+        .unwrap_or_default();
     let mut held = BTreeSet::new();
     for (topic, partitions) in member.withdrawn.iter().flat_map(decode).chain(reported) {
         let Some(name) = moment.topics.name(&topic) else { continue };
-        let gone = partitions.into_iter().filter(|index| !assigned.get(&topic).is_some_and(|of| of.contains(index)));
+        let gone = partitions
+            .into_iter()
+            .filter(|index| !assigned.get(&topic).is_some_and(|of| of.contains(index)));
         held.extend(gone.map(|index| (name.clone(), index)));
     }
     held
 }
 
-/// Builds a classic group (`ClassicGroup.fromConsumerGroup`). Each member comes with the id whose target assignment it
-/// takes over. Returns `None` if a member does not use the classic protocol.
+/// Builds a classic group (`ClassicGroup.fromConsumerGroup`). Each member comes with the id whose
+/// target assignment it takes over. Returns `None` if a member does not use the classic protocol.
 fn downgraded<'a>(
     group: &ConsumerGroup,
     members: impl Iterator<Item = (&'a Member, &'a StrBytes)>,
@@ -471,7 +554,8 @@ fn downgraded<'a>(
         });
         targets.push((member, group.target.get(target).unwrap_or(&nothing)));
     }
-    let mut classic = ClassicGroup::stable(group.id.clone(), group.epoch, downgraded, moment.wall_ms);
+    let mut classic =
+        ClassicGroup::stable(group.id.clone(), group.epoch, downgraded, moment.wall_ms);
     let protocol = classic.protocol_name.clone();
     for (Member { id, current, .. }, target) in targets {
         let member = classic.members.get_mut(id).expect("added just now");

@@ -1,9 +1,11 @@
-//! The group coordinator (`GroupCoordinatorService`). It tracks the members of each group, their assignments and their
-//! offsets. Every group belongs to one partition of `__consumer_offsets`, whose leader is its coordinator.
+//! The group coordinator (`GroupCoordinatorService`). It tracks the members of each group, their
+//! assignments and their offsets. Every group belongs to one partition of `__consumer_offsets`,
+//! whose leader is its coordinator.
 //!
-//! For the classic protocol, `classic` has a group's state and `membership` the rebalance. For KIP-848, `consumer` has
-//! the state, and `heartbeat` and `advance` change it. `migration` converts between the two. `offsets` has the commits,
-//! `shard` the groups of one partition, `record` the stored format, and `runtime` dispatches requests.
+//! For the classic protocol, `classic` has a group's state and `membership` the rebalance. For
+//! KIP-848, `consumer` has the state, and `heartbeat` and `advance` change it. `migration` converts
+//! between the two. `offsets` has the commits, `shard` the groups of one partition, `record` the
+//! stored format, and `runtime` dispatches requests.
 
 mod advance;
 mod audit;
@@ -37,7 +39,9 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 use uuid::Uuid;
 
-pub use self::record::{GroupMetadataValue, GroupRecord, MemberMetadata, OffsetAndMetadata, TopicMetadata};
+pub use self::record::{
+    GroupMetadataValue, GroupRecord, MemberMetadata, OffsetAndMetadata, TopicMetadata,
+};
 pub use self::request::{GroupRequest, RequestContext, Response, transactional_commit_failed};
 use self::shard::{Moment, Shard};
 use self::topics::Topics;
@@ -49,15 +53,25 @@ use super::{CoordinatorLog, Ticket};
 pub enum GroupObservation {
     /// An event of this group that names no partition.
     Event(StrBytes, GroupEvent),
-    /// A partition is reassigned before its old owner has confirmed giving it up. There are four cases:
+    /// A partition is reassigned before its old owner has confirmed giving it up. There are four
+    /// cases:
     ///
-    /// - The member has not reported the partition since it was assigned, and may be about to start consuming it.
+    /// - The member has not reported the partition since it was assigned, and may be about to start
+    ///   consuming it.
     /// - A classic member was removed without knowing it, and rejoins with the partition.
-    /// - The group downgrades while a member still has a partition meant for another. An upgrade would forget that.
-    /// - The group upgrades during a rebalance, after the member's earlier assignment was withdrawn.
+    /// - The group downgrades while a member still has a partition meant for another. An upgrade
+    ///   would forget that.
+    /// - The group upgrades during a rebalance, after the member's earlier assignment was
+    ///   withdrawn.
     Unclaimed { group: StrBytes, topic: StrBytes, partition: i32 },
     /// A commit has been kept for `offsets.retention.minutes` and is removed.
-    OffsetExpired { group: StrBytes, topic: StrBytes, partition: i32, offset: i64, is_rebalancing: bool },
+    OffsetExpired {
+        group: StrBytes,
+        topic: StrBytes,
+        partition: i32,
+        offset: i64,
+        is_rebalancing: bool,
+    },
     /// A JoinGroup without a member id has taken the place of this static member.
     Replaced { group: StrBytes, instance: StrBytes },
     /// A classic group in the generation `current` has accepted offsets from another generation.
@@ -66,11 +80,15 @@ pub enum GroupObservation {
 
 impl GroupObservation {
     fn rebalance(group: &StrBytes, client: &str, reason: RebalanceReason) -> GroupObservation {
-        GroupObservation::Event(group.clone(), GroupEvent::Rebalance { client: client.to_owned(), reason })
+        GroupObservation::Event(
+            group.clone(),
+            GroupEvent::Rebalance { client: client.to_owned(), reason },
+        )
     }
 }
 
-/// The coordinator of one broker. Every call may yield responses: [`GroupCoordinator::take_responses`].
+/// The coordinator of one broker. Every call may yield responses:
+/// [`GroupCoordinator::take_responses`].
 pub struct GroupCoordinator {
     config: GroupCoordinatorConfig,
     runtime: Runtime<Shard>,
@@ -113,7 +131,8 @@ impl GroupCoordinator {
         log: &mut dyn CoordinatorLog,
     ) {
         let moment = self.metadata.at(now, wall_ms);
-        let (shard, load_bytes) = (Shard::new(self.config.clone()), self.config.offsets_load_buffer_size);
+        let (shard, load_bytes) =
+            (Shard::new(self.config.clone()), self.config.offsets_load_buffer_size);
         self.runtime.on_election(moment, partition, leader_epoch, shard, load_bytes, log);
     }
 
@@ -152,9 +171,18 @@ impl GroupCoordinator {
         let member_id = |prefix: &StrBytes| new_member_id(prefix, rng);
         match validate(&self.config, request).and_then(|()| self.runtime.active(partition)) {
             Ok(active) => {
-                let decided = active.shard.decide(moment, active.committed, context, request, member_id, ticket);
+                let decided = active.shard.decide(
+                    moment,
+                    active.committed,
+                    context,
+                    request,
+                    member_id,
+                    ticket,
+                );
                 let sent = active.shard.responses.last().filter(|(to, _)| *to == ticket);
-                if let Some(error) = decided.as_ref().err().copied().or_else(|| audit::error_of(&sent?.1)) {
+                if let Some(error) =
+                    decided.as_ref().err().copied().or_else(|| audit::error_of(&sent?.1))
+                {
                     active.shard.assert_fenced_rightly(request, error);
                 }
                 match decided {
@@ -180,12 +208,18 @@ impl GroupCoordinator {
     }
 
     /// Lists the groups of all partitions. Fails while a partition is being loaded.
-    pub fn list_groups(&self, states: &[StrBytes], types: &[StrBytes]) -> Result<Vec<ListedGroup>, ErrorCode> {
+    pub fn list_groups(
+        &self,
+        states: &[StrBytes],
+        types: &[StrBytes],
+    ) -> Result<Vec<ListedGroup>, ErrorCode> {
         if self.loading().next().is_some() {
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
         let all = self.runtime.all();
-        Ok(all.flat_map(|(_, context)| context.shard.list_groups(states, types, context.committed)).collect())
+        Ok(all
+            .flat_map(|(_, context)| context.shard.list_groups(states, types, context.committed))
+            .collect())
     }
 
     /// The high watermark of a partition has advanced.
@@ -251,7 +285,8 @@ impl GroupCoordinator {
         self.runtime.is_loading()
     }
 
-    /// Returns the earliest deadline of the loaded partitions, as of the last [`GroupCoordinator::take_responses`].
+    /// Returns the earliest deadline of the loaded partitions, as of the last
+    /// [`GroupCoordinator::take_responses`].
     pub fn deadline(&self) -> Option<Time> {
         self.runtime.deadline()
     }
@@ -260,15 +295,18 @@ impl GroupCoordinator {
         self.runtime.on_timer(self.metadata.at(now, wall_ms), log);
     }
 
-    /// Returns the responses since the last call. Call it after the other methods. If a ticket appears more than once,
-    /// its first response counts.
+    /// Returns the responses since the last call. Call it after the other methods. If a ticket
+    /// appears more than once, its first response counts.
     pub fn take_responses(&mut self) -> Vec<(Ticket, Response)> {
         self.runtime.take_responses()
     }
 
     /// Returns the observations since the last call.
     pub fn take_observations(&mut self) -> Vec<GroupObservation> {
-        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.observations)).collect()
+        self.runtime
+            .all_mut()
+            .flat_map(|context| std::mem::take(&mut context.shard.observations))
+            .collect()
     }
 }
 
@@ -291,7 +329,8 @@ fn validate(config: &GroupCoordinatorConfig, request: &GroupRequest) -> Result<(
         GroupRequest::ConsumerHeartbeat(_) => false,
     };
     // An id that does not fit a record cannot be stored. Kafka returns UNKNOWN_SERVER_ERROR.
-    if needs_group && request.group_id().is_empty() || request.group_id().len() > i16::MAX as usize {
+    if needs_group && request.group_id().is_empty() || request.group_id().len() > i16::MAX as usize
+    {
         return Err(ErrorCode::InvalidGroupId);
     }
     if let GroupRequest::Join(request) = request {

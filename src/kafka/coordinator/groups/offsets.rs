@@ -1,8 +1,8 @@
 //! Committed offsets (`OffsetMetadataManager`).
 //!
-//! A commit is in the state as soon as it is appended; until it is committed, readers that do not ask for stable
-//! offsets see what was there before (Kafka keeps timeline data structures for that). A commit in a transaction is
-//! pending until the transaction's marker comes.
+//! A commit is in the state as soon as it is appended; until it is committed, readers that do not
+//! ask for stable offsets see what was there before (Kafka keeps timeline data structures for
+//! that). A commit in a transaction is pending until the transaction's marker comes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,16 @@ use faultline_log::VerificationGuard;
 use faultline_log::batch::NO_PRODUCER_ID;
 use faultline_protocol::defect::Defect;
 use faultline_protocol::{ErrorCode, Offset, duration_of};
-use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
+use kafka_protocol::messages::offset_delete_response::{
+    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{
-    OffsetCommitRequest, OffsetDeleteRequest, OffsetDeleteResponse, TopicName, TxnOffsetCommitRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetDeleteResponse, TopicName,
+    TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -35,14 +38,16 @@ const NONE: (i64, i32) = (-1, -1);
 /// From this version of OffsetCommit on an unknown group is reported as such.
 const COMMIT_KNOWS_GROUP_ID_NOT_FOUND: i16 = 9;
 
-/// From this version of TxnOffsetCommit on an unknown group, and an old member epoch, are reported as such.
+/// From this version of TxnOffsetCommit on an unknown group, and an old member epoch, are reported
+/// as such.
 const TRANSACTIONAL_COMMIT_KNOWS_ERRORS: i16 = 6;
 
 /// The offsets written for one partition, in order: the last committed one and those after it.
 #[derive(Default)]
 struct Written {
     versions: Vec<(Offset, Option<OffsetAndMetadata>)>,
-    /// The log offset of the last one's record. In a transaction it lies before the marker that made it count.
+    /// The log offset of the last one's record. In a transaction it lies before the marker that
+    /// made it count.
     recorded_at: Offset,
 }
 
@@ -69,7 +74,8 @@ pub(super) struct Offsets {
     pending: BTreeMap<i64, BTreeMap<Place, (Offset, OffsetAndMetadata)>>,
     /// The producers whose open transactions have an offset for each partition.
     open: BTreeMap<Place, BTreeSet<i64>>,
-    /// The records below this offset are committed, so no request reads the values that they replaced.
+    /// The records below this offset are committed, so no request reads the values that they
+    /// replaced.
     committed: Offset,
 }
 
@@ -87,7 +93,12 @@ impl Offsets {
     /// Forgets committed tombstones.
     pub fn prune(&mut self) {
         let committed = self.committed;
-        let is_gone = |written: &Written| matches!(&written.versions[..], [(offset, None)] if *offset < committed);
+        let is_gone = |written: &Written| {
+            matches!(
+                &written.versions[..],
+                [(offset, None)] if *offset < committed
+            )
+        };
         for topics in self.by_group.values_mut() {
             for partitions in topics.values_mut() {
                 partitions.retain(|_, written| !is_gone(written));
@@ -97,7 +108,8 @@ impl Offsets {
         self.by_group.retain(|_, topics| !topics.is_empty());
     }
 
-    /// Applies the record at `offset`, where `None` is a tombstone. A transactional record waits for its marker.
+    /// Applies the record at `offset`, where `None` is a tombstone. A transactional record waits
+    /// for its marker.
     pub fn put(
         &mut self,
         offset: Offset,
@@ -121,10 +133,11 @@ impl Offsets {
         }
     }
 
-    /// Ends a producer's transaction at `offset`. Its offsets count from there on, unless a later record has replaced
-    /// them (`replayEndTransactionMarker`).
+    /// Ends a producer's transaction at `offset`. Its offsets count from there on, unless a later
+    /// record has replaced them (`replayEndTransactionMarker`).
     pub fn end_transaction(&mut self, offset: Offset, producer_id: i64, is_commit: bool) {
-        for (place, (recorded_at, value)) in self.pending.remove(&producer_id).into_iter().flatten() {
+        for (place, (recorded_at, value)) in self.pending.remove(&producer_id).into_iter().flatten()
+        {
             if let Some(producers) = self.open.get_mut(&place) {
                 producers.remove(&producer_id);
                 if producers.is_empty() {
@@ -132,7 +145,8 @@ impl Offsets {
                 }
             }
             let (group, topic, partition) = &place;
-            let existing = self.get(group, topic, *partition).filter(|written| written.latest().is_some());
+            let existing =
+                self.get(group, topic, *partition).filter(|written| written.latest().is_some());
             if is_commit && existing.is_none_or(|written| written.recorded_at < recorded_at) {
                 self.write(offset, recorded_at, (group, topic, *partition), Some(value));
             }
@@ -170,7 +184,8 @@ impl Offsets {
         written.recorded_at = recorded_at;
         let versions = &mut written.versions;
         versions.push((offset, value));
-        let committed = versions.iter().rposition(|(offset, _)| *offset < self.committed).unwrap_or(0);
+        let committed =
+            versions.iter().rposition(|(offset, _)| *offset < self.committed).unwrap_or(0);
         versions.drain(..committed);
     }
 
@@ -179,10 +194,15 @@ impl Offsets {
     }
 
     /// Returns the latest (topic, partition, offset) entries of a group, committed or not.
-    pub fn latest_of(&self, group: &StrBytes) -> impl Iterator<Item = (&StrBytes, i32, &OffsetAndMetadata)> {
+    pub fn latest_of(
+        &self,
+        group: &StrBytes,
+    ) -> impl Iterator<Item = (&StrBytes, i32, &OffsetAndMetadata)> {
         let topics = self.by_group.get(group).into_iter().flatten();
         topics.flat_map(|(topic, partitions)| {
-            partitions.iter().filter_map(move |(partition, written)| Some((topic, *partition, written.latest()?)))
+            partitions.iter().filter_map(move |(partition, written)| {
+                Some((topic, *partition, written.latest()?))
+            })
         })
     }
 
@@ -201,13 +221,32 @@ impl Shard {
         ticket: Ticket,
     ) -> Result<Outcome, ErrorCode> {
         let topics = request.topics.iter().map(|topic| {
-            (&topic.name.0, topic.partitions.iter().map(|partition| partition.partition_index).collect::<Vec<_>>())
+            (
+                &topic.name.0,
+                topic
+                    .partitions
+                    .iter()
+                    .map(|partition| partition.partition_index)
+                    .collect::<Vec<_>>(),
+            )
         });
-        let member = (&request.member_id, request.generation_id_or_member_epoch, request.group_instance_id.as_ref());
-        self.validate_offset_commit(moment, api_version, &request.group_id.0, member, topics, false)?;
+        let member = (
+            &request.member_id,
+            request.generation_id_or_member_epoch,
+            request.group_instance_id.as_ref(),
+        );
+        self.validate_offset_commit(
+            moment,
+            api_version,
+            &request.group_id.0,
+            member,
+            topics,
+            false,
+        )?;
         self.observe_commit(&request.group_id.0, request.generation_id_or_member_epoch);
         self.refresh_session(moment, &request.group_id.0, &request.member_id);
-        let expire_timestamp_ms = (request.retention_time_ms >= 0).then(|| moment.wall_ms + request.retention_time_ms);
+        let expire_timestamp_ms =
+            (request.retention_time_ms >= 0).then(|| moment.wall_ms + request.retention_time_ms);
         let mut records = Vec::new();
         let response = commit_response(request, |topic, partition| {
             let value = OffsetAndMetadata {
@@ -217,7 +256,11 @@ impl Shard {
                 commit_timestamp_ms: moment.wall_ms,
                 expire_timestamp_ms,
             };
-            self.record_commit((&request.group_id.0, topic, partition.partition_index), value, &mut records)
+            self.record_commit(
+                (&request.group_id.0, topic, partition.partition_index),
+                value,
+                &mut records,
+            )
         });
         Ok(Outcome::write(records, ticket, Response::Commit(response)))
     }
@@ -232,10 +275,25 @@ impl Shard {
         ticket: Ticket,
     ) -> Result<Outcome, ErrorCode> {
         let topics = request.topics.iter().map(|topic| {
-            (&topic.name.0, topic.partitions.iter().map(|partition| partition.partition_index).collect::<Vec<_>>())
+            (
+                &topic.name.0,
+                topic
+                    .partitions
+                    .iter()
+                    .map(|partition| partition.partition_index)
+                    .collect::<Vec<_>>(),
+            )
         });
-        let member = (&request.member_id, request.generation_id, request.group_instance_id.as_ref());
-        let valid = self.validate_offset_commit(moment, api_version, &request.group_id.0, member, topics, true);
+        let member =
+            (&request.member_id, request.generation_id, request.group_instance_id.as_ref());
+        let valid = self.validate_offset_commit(
+            moment,
+            api_version,
+            &request.group_id.0,
+            member,
+            topics,
+            true,
+        );
         valid.map_err(|error| match error {
             ErrorCode::StaleMemberEpoch | ErrorCode::GroupIdNotFound
                 if api_version < TRANSACTIONAL_COMMIT_KNOWS_ERRORS =>
@@ -254,15 +312,19 @@ impl Shard {
                 commit_timestamp_ms: moment.wall_ms,
                 expire_timestamp_ms: None,
             };
-            self.record_commit((&request.group_id.0, topic, partition.partition_index), value, &mut records)
+            self.record_commit(
+                (&request.group_id.0, topic, partition.partition_index),
+                value,
+                &mut records,
+            )
         });
         let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch, guard };
         let outcome = Outcome::write(records, ticket, Response::TransactionalCommit(response));
         Ok(Outcome { producer: Some(producer), ..outcome })
     }
 
-    /// Adds the record of one committed offset, unless its metadata are too long. Returns the error code of the
-    /// response.
+    /// Adds the record of one committed offset, unless its metadata are too long. Returns the error
+    /// code of the response.
     fn record_commit(
         &self,
         (group, topic, partition): (&StrBytes, &StrBytes, i32),
@@ -281,8 +343,8 @@ impl Shard {
         0
     }
 
-    /// `ClassicGroup.validateOffsetCommit`, and the simple group that a commit without membership makes. A
-    /// transactional commit may come without a member, from before KIP-447.
+    /// `ClassicGroup.validateOffsetCommit`, and the simple group that a commit without membership
+    /// makes. A transactional commit may come without a member, from before KIP-447.
     fn validate_offset_commit<'a>(
         &self,
         moment: Moment<'_>,
@@ -306,7 +368,12 @@ impl Shard {
                 });
                 // Any version of TxnOffsetCommit with members knows their epochs.
                 let api_version = if is_transactional { i16::MAX } else { api_version };
-                return group.validate_offset_commit(api_version, member_id, generation, partitions);
+                return group.validate_offset_commit(
+                    api_version,
+                    member_id,
+                    generation,
+                    partitions,
+                );
             }
             None => {
                 return match api_version {
@@ -348,7 +415,8 @@ impl Shard {
     /// A commit also counts as a heartbeat of a classic member.
     fn refresh_session(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) {
         let Some(Group::Classic(group)) = self.groups.get(group) else { return };
-        if !matches!(group.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance) {
+        if !matches!(group.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance)
+        {
             return;
         }
         if let Some(member) = group.members.get(member) {
@@ -358,8 +426,12 @@ impl Shard {
         }
     }
 
-    /// A member of a consumer group names itself and its epoch. An unknown group has no offsets, which is no error.
-    pub fn validate_offset_fetch(&self, request: &OffsetFetchRequestGroup) -> Result<(), ErrorCode> {
+    /// A member of a consumer group names itself and its epoch. An unknown group has no offsets,
+    /// which is no error.
+    pub fn validate_offset_fetch(
+        &self,
+        request: &OffsetFetchRequestGroup,
+    ) -> Result<(), ErrorCode> {
         match self.groups.get(&request.group_id.0) {
             Some(Group::Consumer(group)) => {
                 group.validate_offset_fetch(request.member_id.as_ref(), request.member_epoch)
@@ -368,17 +440,19 @@ impl Shard {
         }
     }
 
-    /// `fetchOffsets` and `fetchAllOffsets`. Reads the state up to `committed`, or everything written if that is
-    /// `None`.
+    /// `fetchOffsets` and `fetchAllOffsets`. Reads the state up to `committed`, or everything
+    /// written if that is `None`.
     pub fn fetch_offsets(
         &self,
         request: &OffsetFetchRequestGroup,
         committed: Option<Offset>,
     ) -> OffsetFetchResponseGroup {
         let group = &request.group_id.0;
-        // A client that wants stable offsets waits for the end of transactions that may change them.
-        let is_unstable =
-            |topic: &StrBytes, partition| committed.is_none() && self.offsets.is_pending(group, topic, partition);
+        // A client that wants stable offsets waits for the end of transactions that may change
+        // them.
+        let is_unstable = |topic: &StrBytes, partition| {
+            committed.is_none() && self.offsets.is_pending(group, topic, partition)
+        };
         let seen = |written: &'_ Written| match committed {
             Some(committed) => written.at(committed).cloned(),
             None => written.latest().cloned(),
@@ -393,16 +467,18 @@ impl Shard {
                     fetched(partition, written.and_then(seen).as_ref())
                 };
                 let topic = |name: &TopicName, partitions: &[i32]| {
-                    OffsetFetchResponseTopics::default()
-                        .with_name(name.clone())
-                        .with_partitions(partitions.iter().map(|partition| one(name, *partition)).collect())
+                    OffsetFetchResponseTopics::default().with_name(name.clone()).with_partitions(
+                        partitions.iter().map(|partition| one(name, *partition)).collect(),
+                    )
                 };
                 topics.iter().map(|asked| topic(&asked.name, &asked.partition_indexes)).collect()
             }
             None => {
                 let topics = self.offsets.by_group.get(group).into_iter().flatten();
                 let all = topics.map(|(name, partitions)| {
-                    let found = partitions.iter().filter_map(|(index, written)| Some((*index, seen(written)?)));
+                    let found = partitions
+                        .iter()
+                        .filter_map(|(index, written)| Some((*index, seen(written)?)));
                     let response = |(index, value)| match is_unstable(name, index) {
                         true => unstable(index),
                         false => fetched(index, Some(&value)),
@@ -414,11 +490,17 @@ impl Shard {
                 all.filter(|topic| !topic.partitions.is_empty()).collect()
             }
         };
-        OffsetFetchResponseGroup::default().with_group_id(request.group_id.clone()).with_topics(topics)
+        OffsetFetchResponseGroup::default()
+            .with_group_id(request.group_id.clone())
+            .with_topics(topics)
     }
 
     /// `deleteOffsets`
-    pub fn delete_offsets(&mut self, request: &OffsetDeleteRequest, ticket: Ticket) -> Result<Outcome, ErrorCode> {
+    pub fn delete_offsets(
+        &mut self,
+        request: &OffsetDeleteRequest,
+        ticket: Ticket,
+    ) -> Result<Outcome, ErrorCode> {
         let id = &request.group_id.0;
         let group = self.groups.get(id).ok_or(ErrorCode::GroupIdNotFound)?;
         if let Group::Classic(group) = group
@@ -430,11 +512,15 @@ impl Shard {
         let mut records = Vec::new();
         let mut topics = Vec::new();
         for topic in &request.topics {
-            let error = group.is_subscribed_to(&topic.name.0).then_some(ErrorCode::GroupSubscribedToTopic);
+            let error =
+                group.is_subscribed_to(&topic.name.0).then_some(ErrorCode::GroupSubscribedToTopic);
             let mut partitions = Vec::new();
             for partition in &topic.partitions {
                 let index = partition.partition_index;
-                let has_offset = self.offsets.get(id, &topic.name.0, index).is_some_and(|w| w.latest().is_some());
+                let has_offset = self
+                    .offsets
+                    .get(id, &topic.name.0, index)
+                    .is_some_and(|w| w.latest().is_some());
                 let is_pending = self.offsets.is_pending(id, &topic.name.0, index);
                 if error.is_none() && (has_offset || is_pending) {
                     records.push(offset_tombstone(id, &topic.name.0, index));
@@ -455,10 +541,14 @@ impl Shard {
         let mut records = Vec::new();
         for group in self.offsets.groups() {
             let of_topic = self.offsets.latest_of(group).filter(|(name, ..)| *name == topic);
-            records.extend(of_topic.map(|(topic, partition, _)| offset_tombstone(group, topic, partition)));
+            records.extend(
+                of_topic.map(|(topic, partition, _)| offset_tombstone(group, topic, partition)),
+            );
         }
         let pending = self.offsets.open.keys().filter(|(_, name, _)| name == topic);
-        records.extend(pending.map(|(group, topic, partition)| offset_tombstone(group, topic, *partition)));
+        records.extend(
+            pending.map(|(group, topic, partition)| offset_tombstone(group, topic, *partition)),
+        );
         Outcome { records, replay: true, ..Outcome::default() }
     }
 }

@@ -3,13 +3,15 @@
 use faultline_log::VerificationGuard;
 use faultline_protocol::ErrorCode;
 use faultline_protocol::wire::error_message;
-use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
+use kafka_protocol::messages::consumer_group_describe_response as consumer_group;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
-use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use kafka_protocol::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition;
@@ -17,10 +19,10 @@ use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, GroupId, HeartbeatRequest, HeartbeatResponse,
-    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse, SyncGroupRequest, SyncGroupResponse,
-    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, GroupId, HeartbeatRequest,
+    HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
+    SyncGroupRequest, SyncGroupResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -74,7 +76,7 @@ pub enum Response {
     Fetch(OffsetFetchResponseGroup),
     OffsetDelete(OffsetDeleteResponse),
     Describe(Vec<DescribedGroup>),
-    ConsumerDescribe(Vec<DescribedConsumerGroup>),
+    ConsumerDescribe(Vec<consumer_group::DescribedGroup>),
     Delete(Vec<DeletableGroupResult>),
 }
 
@@ -118,9 +120,9 @@ impl GroupRequest {
             GroupRequest::TransactionalCommit(request, _) => &request.group_id.0,
             GroupRequest::Fetch { group, .. } => &group.group_id.0,
             GroupRequest::OffsetDelete(request) => &request.group_id.0,
-            GroupRequest::Describe(groups) | GroupRequest::ConsumerDescribe(groups) | GroupRequest::Delete(groups) => {
-                groups.first().map_or("", |id| &id.0)
-            }
+            GroupRequest::Describe(groups)
+            | GroupRequest::ConsumerDescribe(groups)
+            | GroupRequest::Delete(groups) => groups.first().map_or("", |id| &id.0),
         }
     }
 
@@ -139,26 +141,36 @@ impl GroupRequest {
             }
             GroupRequest::ConsumerHeartbeat(_) => Refusal::from(error).into_response(),
             GroupRequest::Leave(request) => Response::Leave(leave_failed(request, error)),
-            GroupRequest::Commit(request) => Response::Commit(commit_response(request, |_, _| code)),
+            GroupRequest::Commit(request) => {
+                Response::Commit(commit_response(request, |_, _| code))
+            }
             GroupRequest::TransactionalCommit(request, _) => {
                 Response::TransactionalCommit(transactional_commit_failed(request, error))
             }
-            GroupRequest::Fetch { group, .. } => Response::Fetch(fetch_failed(group.group_id.clone(), error)),
+            GroupRequest::Fetch { group, .. } => {
+                Response::Fetch(fetch_failed(group.group_id.clone(), error))
+            }
             GroupRequest::OffsetDelete(_) => {
                 Response::OffsetDelete(OffsetDeleteResponse::default().with_error_code(code))
             }
             GroupRequest::Describe(groups) => {
-                let failed = |id: &GroupId| DescribedGroup::default().with_group_id(id.clone()).with_error_code(code);
+                let failed = |id: &GroupId| {
+                    DescribedGroup::default().with_group_id(id.clone()).with_error_code(code)
+                };
                 Response::Describe(groups.iter().map(failed).collect())
             }
             GroupRequest::ConsumerDescribe(groups) => {
-                let failed =
-                    |id: &GroupId| DescribedConsumerGroup::default().with_group_id(id.clone()).with_error_code(code);
+                let failed = |id: &GroupId| {
+                    consumer_group::DescribedGroup::default()
+                        .with_group_id(id.clone())
+                        .with_error_code(code)
+                };
                 Response::ConsumerDescribe(groups.iter().map(failed).collect())
             }
             GroupRequest::Delete(groups) => {
-                let failed =
-                    |id: &GroupId| DeletableGroupResult::default().with_group_id(id.clone()).with_error_code(code);
+                let failed = |id: &GroupId| {
+                    DeletableGroupResult::default().with_group_id(id.clone()).with_error_code(code)
+                };
                 Response::Delete(groups.iter().map(failed).collect())
             }
         }
@@ -166,7 +178,9 @@ impl GroupRequest {
 }
 
 pub(super) fn join_error(member: &StrBytes, error: ErrorCode) -> Response {
-    Response::Join(JoinGroupResponse::default().with_member_id(member.clone()).with_error_code(error.code()))
+    Response::Join(
+        JoinGroupResponse::default().with_member_id(member.clone()).with_error_code(error.code()),
+    )
 }
 
 pub(super) fn sync_error(error: ErrorCode) -> Response {
@@ -197,10 +211,13 @@ pub(super) fn commit_response(
 ) -> OffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| {
         let results = topic.partitions.iter().map(|partition| {
-            let response = OffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
+            let response = OffsetCommitResponsePartition::default()
+                .with_partition_index(partition.partition_index);
             response.with_error_code(code_of(&topic.name.0, partition))
         });
-        OffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(results.collect())
+        OffsetCommitResponseTopic::default()
+            .with_name(topic.name.clone())
+            .with_partitions(results.collect())
     });
     OffsetCommitResponse::default().with_topics(topics.collect())
 }
@@ -212,22 +229,30 @@ pub(super) fn transactional_commit_response(
 ) -> TxnOffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| {
         let results = topic.partitions.iter().map(|partition| {
-            let response = TxnOffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
+            let response = TxnOffsetCommitResponsePartition::default()
+                .with_partition_index(partition.partition_index);
             response.with_error_code(code_of(&topic.name.0, partition))
         });
-        TxnOffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(results.collect())
+        TxnOffsetCommitResponseTopic::default()
+            .with_name(topic.name.clone())
+            .with_partitions(results.collect())
     });
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
 /// `TxnOffsetCommitRequest.getErrorResponse`
-pub fn transactional_commit_failed(request: &TxnOffsetCommitRequest, error: ErrorCode) -> TxnOffsetCommitResponse {
+pub fn transactional_commit_failed(
+    request: &TxnOffsetCommitRequest,
+    error: ErrorCode,
+) -> TxnOffsetCommitResponse {
     transactional_commit_response(request, |_, _| response_error(error).code())
 }
 
-/// Consumers before 3.9 do not retry after COORDINATOR_NOT_AVAILABLE (`handleOffsetFetchException`).
+/// Consumers before 3.9 do not retry after COORDINATOR_NOT_AVAILABLE
+/// (`handleOffsetFetchException`).
 fn fetch_failed(group: GroupId, error: ErrorCode) -> OffsetFetchResponseGroup {
-    let error = if error == ErrorCode::CoordinatorNotAvailable { ErrorCode::NotCoordinator } else { error };
+    let error =
+        if error == ErrorCode::CoordinatorNotAvailable { ErrorCode::NotCoordinator } else { error };
     OffsetFetchResponseGroup::default().with_group_id(group).with_error_code(error.code())
 }
 
@@ -239,9 +264,13 @@ impl Response {
         match self {
             Response::Join(response) => Response::Join(response.with_error_code(code)),
             Response::Sync(_) => sync_error(error),
-            Response::Heartbeat(_) => Response::Heartbeat(HeartbeatResponse::default().with_error_code(code)),
+            Response::Heartbeat(_) => {
+                Response::Heartbeat(HeartbeatResponse::default().with_error_code(code))
+            }
             Response::ConsumerHeartbeat(_) => Refusal::from(error).into_response(),
-            Response::Leave(_) => Response::Leave(LeaveGroupResponse::default().with_error_code(code)),
+            Response::Leave(_) => {
+                Response::Leave(LeaveGroupResponse::default().with_error_code(code))
+            }
             Response::Commit(mut response) => {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 for partition in partitions {
@@ -257,7 +286,9 @@ impl Response {
                 Response::TransactionalCommit(response)
             }
             Response::Fetch(response) => Response::Fetch(fetch_failed(response.group_id, error)),
-            Response::OffsetDelete(_) => Response::OffsetDelete(OffsetDeleteResponse::default().with_error_code(code)),
+            Response::OffsetDelete(_) => {
+                Response::OffsetDelete(OffsetDeleteResponse::default().with_error_code(code))
+            }
             Response::Describe(mut groups) => {
                 for group in &mut groups {
                     group.error_code = code;

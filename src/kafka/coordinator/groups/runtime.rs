@@ -1,4 +1,5 @@
-//! Makes the groups of one partition a shard of the coordinator runtime, and dispatches their requests.
+//! Makes the groups of one partition a shard of the coordinator runtime, and dispatches their
+//! requests.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ use super::{GroupObservation, GroupRequest, RequestContext, Response, Ticket};
 use crate::runtime::{CoordinatorShard, PendingWrite, Producer, TIMER_RETRY_BACKOFF};
 use crate::{Stored, response_error};
 
-/// The time that a transaction's end waits in Kafka's scheduler under [`Defect::MarkersAckBeforeApply`].
+/// The time that a transaction's end waits in Kafka's scheduler under
+/// [`Defect::MarkersAckBeforeApply`].
 const BUSY_SCHEDULER: Duration = Duration::from_millis(500);
 
 impl crate::runtime::Moment for Moment<'_> {
@@ -45,11 +47,16 @@ impl CoordinatorShard for Shard {
 
     fn load(&mut self, stored: Stored, wall_ms: i64) {
         match stored {
-            Stored::Record { offset, producer_id, key, value } => match GroupRecord::decode(key, value) {
-                Ok(Some(record)) => self.replay(offset, producer_id, record, wall_ms),
-                Ok(None) => {}
-                Err(error) => tracing::warn!(%error, %offset, "a record of __consumer_offsets is not understood"),
-            },
+            Stored::Record { offset, producer_id, key, value } => {
+                match GroupRecord::decode(key, value) {
+                    Ok(Some(record)) => self.replay(offset, producer_id, record, wall_ms),
+                    Ok(None) => {}
+                    Err(error) => {
+                        tracing::warn!(%error, %offset, "a record of __consumer_offsets is not \
+                            understood")
+                    }
+                }
+            }
             Stored::End { offset, producer_id, is_commit } => {
                 self.offsets.end_transaction(offset, producer_id, is_commit)
             }
@@ -79,7 +86,13 @@ impl CoordinatorShard for Shard {
         }
     }
 
-    fn on_transaction_ended(&mut self, moment: Moment<'_>, offset: Offset, producer_id: i64, is_commit: bool) {
+    fn on_transaction_ended(
+        &mut self,
+        moment: Moment<'_>,
+        offset: Offset,
+        producer_id: i64,
+        is_commit: bool,
+    ) {
         if self.config.defects.has(Defect::MarkersAckBeforeApply) {
             let late = TimerKey::TransactionEnded { offset, producer_id, is_commit };
             return self.timers.set(late, moment.now + BUSY_SCHEDULER);
@@ -100,13 +113,16 @@ impl CoordinatorShard for Shard {
     ) -> Result<Offset, ErrorCode> {
         let PendingWrite { records, state_change, then } = step;
         let removed = self.removed_by(records);
-        let unreleased =
-            state_change.as_ref().map_or_else(Vec::new, |state_change| self.unreleased_in(&state_change.group));
+        let unreleased = state_change
+            .as_ref()
+            .map_or_else(Vec::new, |state_change| self.unreleased_in(&state_change.group));
         let appended = append(self, records);
         if let (Ok(end), Some(state_change)) = (appended, state_change) {
             if state_change.rebalances {
-                let (group, generation) = (state_change.group.id.clone(), state_change.group.generation);
-                self.observations.push(GroupObservation::Event(group, GroupEvent::Downgraded { generation }));
+                let (group, generation) =
+                    (state_change.group.id.clone(), state_change.group.generation);
+                self.observations
+                    .push(GroupObservation::Event(group, GroupEvent::Downgraded { generation }));
             }
             self.replace_group(moment, state_change, end);
             self.observations.extend(unreleased);
@@ -124,7 +140,12 @@ impl CoordinatorShard for Shard {
         appended
     }
 
-    fn complete(&mut self, moment: Moment<'_>, then: Then, result: Result<(), ErrorCode>) -> Outcome {
+    fn complete(
+        &mut self,
+        moment: Moment<'_>,
+        then: Then,
+        result: Result<(), ErrorCode>,
+    ) -> Outcome {
         let result = result.map_err(response_error);
         match then {
             Then::Nothing => {}
@@ -138,10 +159,13 @@ impl CoordinatorShard for Shard {
             Then::AssignmentStored { group, generation, assignments } => {
                 return self.on_assignment_stored(moment, &group, generation, &assignments, result);
             }
-            Then::StaticMemberStored(replaced) => self.on_static_member_stored(moment, replaced, result),
+            Then::StaticMemberStored(replaced) => {
+                self.on_static_member_stored(moment, replaced, result)
+            }
             Then::Expired(key) => {
                 if result.is_err_and(|error| error != ErrorCode::NotCoordinator) {
-                    // As in Kafka, the retry replaces the session of a member that has sent a heartbeat meanwhile.
+                    // As in Kafka, the retry replaces the session of a member that has sent a
+                    // heartbeat meanwhile.
                     if let TimerKey::Session { group, member } = &key {
                         self.forget_heartbeats(group, member);
                     }
@@ -218,33 +242,47 @@ impl Shard {
             GroupRequest::Sync(request) => self.sync_group(moment, request, ticket),
             GroupRequest::Heartbeat(request) => {
                 let accepted = self.heartbeat(moment, request, ticket);
-                accepted.inspect(|_| self.note_heartbeat(moment, &request.group_id.0, &request.member_id))
+                accepted.inspect(|_| {
+                    self.note_heartbeat(moment, &request.group_id.0, &request.member_id)
+                })
             }
             GroupRequest::ConsumerHeartbeat(request) => {
                 let new_member_id = || new_member_id(&Default::default());
-                let accepted = self.consumer_group_heartbeat(moment, context, request, new_member_id, ticket);
+                let accepted =
+                    self.consumer_group_heartbeat(moment, context, request, new_member_id, ticket);
                 if accepted.is_ok() && request.member_epoch > 0 {
                     self.note_heartbeat(moment, &request.group_id.0, &request.member_id);
                 } else if accepted.is_ok() {
                     self.forget_heartbeats(&request.group_id.0, &request.member_id);
                 }
-                Ok(accepted.unwrap_or_else(|refusal| self.respond_now(ticket, refusal.into_response())))
+                Ok(accepted
+                    .unwrap_or_else(|refusal| self.respond_now(ticket, refusal.into_response())))
             }
             GroupRequest::Leave(request) => self.leave_group(moment, request, ticket),
-            GroupRequest::Commit(request) => self.commit_offsets(moment, context.api_version, request, ticket),
-            GroupRequest::TransactionalCommit(request, guard) => {
-                self.commit_transactional_offsets(moment, context.api_version, request, *guard, ticket)
+            GroupRequest::Commit(request) => {
+                self.commit_offsets(moment, context.api_version, request, ticket)
             }
+            GroupRequest::TransactionalCommit(request, guard) => self.commit_transactional_offsets(
+                moment,
+                context.api_version,
+                request,
+                *guard,
+                ticket,
+            ),
             GroupRequest::OffsetDelete(request) => self.delete_offsets(request, ticket),
             GroupRequest::Delete(groups) => Ok(self.delete_groups(groups, ticket)),
             GroupRequest::ConsumerDescribe(groups) => {
-                let described = groups.iter().map(|id| self.describe_consumer_group(moment, &id.0, committed));
+                let described =
+                    groups.iter().map(|id| self.describe_consumer_group(moment, &id.0, committed));
                 Ok(self.respond_now(ticket, Response::ConsumerDescribe(described.collect())))
             }
-            // A request for stable offsets reads everything written, and gets its response once that is committed.
+            // A request for stable offsets reads everything written, and gets its response once
+            // that is committed.
             GroupRequest::Fetch { group, require_stable } => {
                 self.validate_offset_fetch(group)?;
-                let response = Response::Fetch(self.fetch_offsets(group, (!require_stable).then_some(committed)));
+                let response = Response::Fetch(
+                    self.fetch_offsets(group, (!require_stable).then_some(committed)),
+                );
                 Ok(if *require_stable {
                     Outcome::respond(ticket, response)
                 } else {

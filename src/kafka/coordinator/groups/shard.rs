@@ -1,5 +1,5 @@
-//! The groups and offsets of one partition of `__consumer_offsets` (`GroupCoordinatorShard`), and the replay of the
-//! partition's records.
+//! The groups and offsets of one partition of `__consumer_offsets` (`GroupCoordinatorShard`), and
+//! the replay of the partition's records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use faultline_protocol::wire::error_message;
 use faultline_protocol::{ErrorCode, Offset, duration_of};
 use faultline_world::Time;
 use kafka_protocol::messages::GroupId;
-use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
+use kafka_protocol::messages::consumer_group_describe_response as consumer_group;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
@@ -28,7 +28,8 @@ use super::topics::Topics;
 use super::{GroupObservation, Response, Ticket};
 use crate::runtime;
 
-/// The inputs of one step: the monotonic clock for deadlines, the wall clock for records, and the cluster's topics.
+/// The inputs of one step: the monotonic clock for deadlines, the wall clock for records, and the
+/// cluster's topics.
 #[derive(Clone, Copy)]
 pub(super) struct Moment<'a> {
     pub now: Time,
@@ -79,11 +80,14 @@ impl Group {
         }
     }
 
-    /// Returns whether members are joining, or wait for their assignments. A consumer group (KIP-848) always knows its
-    /// members' subscriptions.
+    /// Returns whether members are joining, or wait for their assignments. A consumer group
+    /// (KIP-848) always knows its members' subscriptions.
     fn is_rebalancing(&self) -> bool {
         use ClassicGroupState::{CompletingRebalance, PreparingRebalance};
-        matches!(self, Group::Classic(ClassicGroup { state: PreparingRebalance | CompletingRebalance, .. }))
+        matches!(
+            self,
+            Group::Classic(ClassicGroup { state: PreparingRebalance | CompletingRebalance, .. })
+        )
     }
 
     fn visible_from(&self) -> Offset {
@@ -110,7 +114,9 @@ impl Group {
     /// Returns the records that remove the group, but not its offsets.
     fn tombstones(&self, id: &StrBytes) -> Vec<GroupRecord> {
         match self {
-            Group::Classic(_) => vec![GroupRecord::GroupMetadata { group: id.clone(), value: None }],
+            Group::Classic(_) => {
+                vec![GroupRecord::GroupMetadata { group: id.clone(), value: None }]
+            }
             Group::Consumer(group) => group.tombstones(),
         }
     }
@@ -119,7 +125,8 @@ impl Group {
 /// Each member's assignment, as the leader serialized it.
 pub(super) type Assignments = BTreeMap<StrBytes, Bytes>;
 
-/// The result of one step. With `replay` its records change the state. A classic group has already changed.
+/// The result of one step. With `replay` its records change the state. A classic group has already
+/// changed.
 pub(super) type Outcome = runtime::Outcome<Shard>;
 
 /// The classic group that replaces a consumer group.
@@ -157,7 +164,12 @@ impl Outcome {
     }
 
     pub fn write(records: Vec<GroupRecord>, ticket: Ticket, response: Response) -> Outcome {
-        Outcome { records, replay: true, then: Then::Response(ticket, response), ..Outcome::default() }
+        Outcome {
+            records,
+            replay: true,
+            then: Then::Response(ticket, response),
+            ..Outcome::default()
+        }
     }
 
     /// Returns whether there is nothing to append and nothing to wait for.
@@ -174,7 +186,8 @@ pub(super) struct Shard {
     /// The responses that are ready to send.
     pub responses: Vec<(Ticket, Response)>,
     pub observations: Vec<GroupObservation>,
-    /// The earliest time at which each session may end, by group and member. It only checks the timers.
+    /// The earliest time at which each session may end, by group and member. It only checks the
+    /// timers.
     pub alive_until: BTreeMap<(StrBytes, StrBytes), Time>,
 }
 
@@ -197,8 +210,15 @@ impl Shard {
         Outcome::default()
     }
 
-    /// Applies the record at `offset`. `producer_id` identifies its transaction, and is -1 if it has none.
-    pub fn replay(&mut self, offset: Offset, producer_id: i64, record: GroupRecord, wall_clock_ms: i64) {
+    /// Applies the record at `offset`. `producer_id` identifies its transaction, and is -1 if it
+    /// has none.
+    pub fn replay(
+        &mut self,
+        offset: Offset,
+        producer_id: i64,
+        record: GroupRecord,
+        wall_clock_ms: i64,
+    ) {
         match record {
             GroupRecord::OffsetCommit { group, topic, partition, value } => {
                 // A consumer that only stores offsets has a group without members: a simple group.
@@ -239,7 +259,8 @@ impl Shard {
             group.visible_from = offset + 1;
             self.groups.insert(id.clone(), Group::Consumer(group));
         }
-        let group = self.groups.get_mut(&id).and_then(Group::consumer_mut).expect("there, or made above");
+        let group =
+            self.groups.get_mut(&id).and_then(Group::consumer_mut).expect("there, or made above");
         group.replay(record);
     }
 
@@ -253,12 +274,17 @@ impl Shard {
         assert!(follows.is_empty(), "nobody has rejoined yet");
     }
 
-    /// Returns the partitions that `classic` assigns to one member while another member still has them.
+    /// Returns the partitions that `classic` assigns to one member while another member still has
+    /// them.
     pub fn unreleased_in(&self, classic: &ClassicGroup) -> Vec<GroupObservation> {
         let Some(Group::Consumer(group)) = self.groups.get(&classic.id) else { return Vec::new() };
-        let unreleased = group.unreleased(|member| classic.members.contains_key(member)).into_iter();
-        let unclaimed =
-            |(topic, partition)| GroupObservation::Unclaimed { group: classic.id.clone(), topic, partition };
+        let unreleased =
+            group.unreleased(|member| classic.members.contains_key(member)).into_iter();
+        let unclaimed = |(topic, partition)| GroupObservation::Unclaimed {
+            group: classic.id.clone(),
+            topic,
+            partition,
+        };
         unreleased.map(unclaimed).collect()
     }
 
@@ -294,11 +320,15 @@ impl Shard {
             }
         }
         let max_size = self.config.max_size;
-        groups.iter().map(|group| self.start_sessions(moment, group, |members| members > max_size)).collect()
+        groups
+            .iter()
+            .map(|group| self.start_sessions(moment, group, |members| members > max_size))
+            .collect()
     }
 
     fn schedule_expiration(&mut self, moment: Moment<'_>) {
-        self.timers.set(TimerKey::Expiration, moment.now + self.config.offsets_retention_check_interval);
+        self.timers
+            .set(TimerKey::Expiration, moment.now + self.config.offsets_retention_check_interval);
     }
 
     /// A heartbeat of this member was accepted.
@@ -309,7 +339,12 @@ impl Shard {
     }
 
     /// Returns `None` for an unknown member.
-    fn session_timeout(&self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) -> Option<Duration> {
+    fn session_timeout(
+        &self,
+        moment: Moment<'_>,
+        group: &StrBytes,
+        member: &StrBytes,
+    ) -> Option<Duration> {
         match self.groups.get(group)? {
             Group::Classic(of) => Some(duration_of(of.members.get(member)?.session_timeout_ms)),
             Group::Consumer(of) => Some(match &of.members.get(member)?.metadata.classic {
@@ -319,7 +354,8 @@ impl Shard {
         }
     }
 
-    /// Forgets the member's earlier heartbeats, and returns the time until which they kept its session alive.
+    /// Forgets the member's earlier heartbeats, and returns the time until which they kept its
+    /// session alive.
     pub fn forget_heartbeats(&mut self, group: &StrBytes, member: &StrBytes) -> Option<Time> {
         self.alive_until.remove(&(group.clone(), member.clone()))
     }
@@ -327,11 +363,15 @@ impl Shard {
     pub fn on_deadline(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
         if let TimerKey::Heartbeat { group, member } | TimerKey::Session { group, member } = key
             // A group that has changed its protocol ignores the timers of the other one.
-            && matches!(self.groups.get(group), Some(Group::Classic(_))) == matches!(key, TimerKey::Heartbeat { .. })
+            && matches!(self.groups.get(group), Some(Group::Classic(_))) == matches!(
+                key,
+                TimerKey::Heartbeat { .. }
+            )
             && self.session_timeout(moment, group, member).is_some()
             && self.forget_heartbeats(group, member).is_some_and(|until| moment.now < until)
         {
-            self.observations.push(GroupObservation::Event(group.clone(), GroupEvent::ExpiredEarly));
+            self.observations
+                .push(GroupObservation::Event(group.clone(), GroupEvent::ExpiredEarly));
         }
         match key {
             TimerKey::Expiration => {
@@ -354,7 +394,10 @@ impl Shard {
                     TimerKey::Rebalance { .. } => RebalanceReason::RevocationOverdue,
                     _ => RebalanceReason::JoinOverdue,
                 };
-                Outcome { then: Then::Expired(key.clone()), ..self.fence_member(moment, group, member, why) }
+                Outcome {
+                    then: Then::Expired(key.clone()),
+                    ..self.fence_member(moment, group, member, why)
+                }
             }
             TimerKey::TransactionEnded { offset, producer_id, is_commit } => {
                 self.offsets.end_transaction(*offset, *producer_id, *is_commit);
@@ -364,8 +407,12 @@ impl Shard {
             TimerKey::Heartbeat { group, member } => {
                 self.update_classic(moment, group, |step| step.expire_heartbeat(member))
             }
-            TimerKey::Join { group } => self.update_classic(moment, group, |step| step.on_join_timer()),
-            TimerKey::Sync { group } => self.update_classic(moment, group, |step| step.expire_pending_sync()),
+            TimerKey::Join { group } => {
+                self.update_classic(moment, group, |step| step.on_join_timer())
+            }
+            TimerKey::Sync { group } => {
+                self.update_classic(moment, group, |step| step.expire_pending_sync())
+            }
         }
     }
 
@@ -375,7 +422,8 @@ impl Shard {
         let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
         let mut records = Vec::new();
         for (id, group) in &self.groups {
-            let is_all_expired = self.expire_offsets(id, group, wall_clock_ms, retention_ms, &mut records);
+            let is_all_expired =
+                self.expire_offsets(id, group, wall_clock_ms, retention_ms, &mut records);
             if is_all_expired && group.is_empty() {
                 records.extend(group.tombstones(id));
             }
@@ -385,7 +433,9 @@ impl Shard {
 
     fn observe_expired(&mut self, tombstones: &[GroupRecord]) {
         for record in tombstones {
-            let GroupRecord::OffsetCommit { group, topic, partition, value: None } = record else { continue };
+            let GroupRecord::OffsetCommit { group, topic, partition, value: None } = record else {
+                continue;
+            };
             let mut of_group = self.offsets.latest_of(group);
             let is_it = |(of, index, _): &(&StrBytes, i32, _)| *of == topic && index == partition;
             let Some((_, _, committed)) = of_group.find(is_it) else { continue };
@@ -420,15 +470,19 @@ impl Shard {
         let by_state = match group {
             _ if whatever_the_group_does => None,
             Group::Consumer(_) => None,
-            Group::Classic(group) if group.protocol_type.is_some() && group.state == ClassicGroupState::Empty => {
+            Group::Classic(group)
+                if group.protocol_type.is_some() && group.state == ClassicGroupState::Empty =>
+            {
                 group.state_timestamp_ms
             }
             Group::Classic(group) => {
-                let is_consumer = group.uses_consumer_protocol() && group.subscribed_topics.is_some();
+                let is_consumer =
+                    group.uses_consumer_protocol() && group.subscribed_topics.is_some();
                 if group.protocol_type.is_some() && !is_consumer {
                     return false;
                 }
-                is_settled = group.protocol_type.is_none() || group.state == ClassicGroupState::Stable;
+                is_settled =
+                    group.protocol_type.is_none() || group.state == ClassicGroupState::Stable;
                 None
             }
         };
@@ -441,14 +495,18 @@ impl Shard {
                 None => now_ms.saturating_sub(since) >= retention_ms,
             };
             let is_pending = self.offsets.is_pending(id, topic, partition);
-            if is_over && !is_pending && (whatever_the_group_does || !group.is_subscribed_to(topic)) {
+            if is_over && !is_pending && (whatever_the_group_does || !group.is_subscribed_to(topic))
+            {
                 records.push(offset_tombstone(id, topic, partition));
             } else {
                 is_all = false;
             }
         }
         // While members join, their subscriptions are unknown (KAFKA-13636).
-        if records.len() > before && !is_settled && !self.config.defects.has(Defect::ExpireDuringRebalance) {
+        if records.len() > before
+            && !is_settled
+            && !self.config.defects.has(Defect::ExpireDuringRebalance)
+        {
             records.truncate(before);
             return false;
         }
@@ -458,15 +516,20 @@ impl Shard {
     /// Describes the committed state of a group (`describeGroups`).
     pub fn describe_group(&self, id: &StrBytes, committed: Offset) -> DescribedGroup {
         let described = DescribedGroup::default().with_group_id(GroupId(id.clone()));
-        let Some(Group::Classic(group)) = self.groups.get(id).filter(|group| group.visible_from() <= committed) else {
+        let Some(Group::Classic(group)) =
+            self.groups.get(id).filter(|group| group.visible_from() <= committed)
+        else {
             return described.with_group_state(StrBytes::from_static_str("Dead"));
         };
-        let protocol = group.protocol_name.as_ref().filter(|_| group.state == ClassicGroupState::Stable);
+        let protocol =
+            group.protocol_name.as_ref().filter(|_| group.state == ClassicGroupState::Stable);
         described
             .with_group_state(StrBytes::from_static_str(group.state.name()))
             .with_protocol_type(group.protocol_type.clone().unwrap_or_default())
             .with_protocol_data(protocol.cloned().unwrap_or_default())
-            .with_members(group.members.values().map(|member: &Member| member.describe(protocol)).collect())
+            .with_members(
+                group.members.values().map(|member: &Member| member.describe(protocol)).collect(),
+            )
     }
 
     /// Describes a group whose first record is committed (`consumerGroupDescribe`).
@@ -475,7 +538,7 @@ impl Shard {
         moment: Moment<'_>,
         id: &StrBytes,
         committed: Offset,
-    ) -> DescribedConsumerGroup {
+    ) -> consumer_group::DescribedGroup {
         match self.groups.get(id).filter(|group| group.visible_from() <= committed) {
             Some(Group::Consumer(group)) => {
                 group.describe(self.config.consumer_assignors.default_assignor(), moment.topics)
@@ -485,7 +548,7 @@ impl Shard {
                     Some(_) => format!("Group {id} is not a consumer group."),
                     None => format!("Group {id} not found."),
                 };
-                DescribedConsumerGroup::default()
+                consumer_group::DescribedGroup::default()
                     .with_group_id(GroupId(id.clone()))
                     .with_error_code(ErrorCode::GroupIdNotFound.code())
                     .with_error_message(Some(error_message(message)))
@@ -493,14 +556,22 @@ impl Shard {
         }
     }
 
-    /// Lists the committed groups (`listGroups`). An empty filter matches all groups, and filters ignore case.
-    pub fn list_groups(&self, states: &[StrBytes], types: &[StrBytes], committed: Offset) -> Vec<ListedGroup> {
+    /// Lists the committed groups (`listGroups`). An empty filter matches all groups, and filters
+    /// ignore case.
+    pub fn list_groups(
+        &self,
+        states: &[StrBytes],
+        types: &[StrBytes],
+        committed: Offset,
+    ) -> Vec<ListedGroup> {
         let is_wanted = |filter: &[StrBytes], value: &str| {
-            filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(value))
+            filter.is_empty()
+                || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(value))
         };
         let visible = self.groups.iter().filter(|(_, group)| group.visible_from() <= committed);
-        let wanted =
-            visible.filter(|(_, group)| is_wanted(states, group.state_name()) && is_wanted(types, group.type_name()));
+        let wanted = visible.filter(|(_, group)| {
+            is_wanted(states, group.state_name()) && is_wanted(types, group.type_name())
+        });
         let listed = |(id, group): (&StrBytes, &Group)| {
             let protocol_type = match group {
                 Group::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
@@ -524,17 +595,23 @@ impl Shard {
                 None => ErrorCode::GroupIdNotFound.code(),
                 Some(group) if !group.is_empty() => ErrorCode::NonEmptyGroup.code(),
                 Some(group) => {
-                    let of_group = self.offsets.latest_of(id).map(|(topic, partition, _)| (topic, partition));
+                    let of_group =
+                        self.offsets.latest_of(id).map(|(topic, partition, _)| (topic, partition));
                     let pending = self.offsets.pending_only_of(id);
                     records.extend(
-                        of_group.chain(pending).map(|(topic, partition)| offset_tombstone(id, topic, partition)),
+                        of_group
+                            .chain(pending)
+                            .map(|(topic, partition)| offset_tombstone(id, topic, partition)),
                     );
                     records.extend(group.tombstones(id));
                     0
                 }
             };
-            results
-                .push(DeletableGroupResult::default().with_group_id(GroupId(id.clone())).with_error_code(error_code));
+            results.push(
+                DeletableGroupResult::default()
+                    .with_group_id(GroupId(id.clone()))
+                    .with_error_code(error_code),
+            );
         }
         Outcome::write(records, ticket, Response::Delete(results))
     }

@@ -1,8 +1,9 @@
-//! Golden scripts for the group `g` and its coordinator, over a log that commits at once but after `commits off`.
+//! Golden scripts for the group `g` and its coordinator, over a log that commits at once but after
+//! `commits off`.
 //!
-//! Members have names. Those of the classic protocol `join`, `sync` and `heartbeat`, those of KIP-848 `beat`. They keep
-//! what a response says, and send it with their next request. The output shows each response, and the group after each
-//! change. Time stands still except for `advance`.
+//! Members have names. Those of the classic protocol `join`, `sync` and `heartbeat`, those of
+//! KIP-848 `beat`. They keep what a response says, and send it with their next request. The output
+//! shows each response, and the group after each change. Time stands still except for `advance`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -19,13 +20,20 @@ use kafka_protocol::messages::consumer_protocol_subscription::TopicPartition as 
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_delete_request::{
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerProtocolAssignment, ConsumerProtocolSubscription, GroupId, HeartbeatRequest,
-    JoinGroupRequest, LeaveGroupRequest, OffsetCommitRequest, OffsetDeleteRequest, SyncGroupRequest, TopicName,
+    ConsumerGroupHeartbeatRequest, ConsumerProtocolAssignment, ConsumerProtocolSubscription,
+    GroupId, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, OffsetCommitRequest,
+    OffsetDeleteRequest, SyncGroupRequest, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use rand::SeedableRng;
@@ -120,7 +128,11 @@ fn topic_of(id: Uuid) -> String {
 fn of_orders(partitions: &str) -> Share {
     let partitions: BTreeSet<i32> =
         partitions.split(',').filter(|p| !p.is_empty()).map(|p| p.parse().unwrap()).collect();
-    if partitions.is_empty() { Share::new() } else { Share::from([("orders".to_owned(), partitions)]) }
+    if partitions.is_empty() {
+        Share::new()
+    } else {
+        Share::from([("orders".to_owned(), partitions)])
+    }
 }
 
 fn shown(share: &Share) -> String {
@@ -128,12 +140,18 @@ fn shown(share: &Share) -> String {
         let partitions: Vec<String> = partitions.iter().map(i32::to_string).collect();
         format!("{topic} {}", partitions.join(","))
     };
-    if share.is_empty() { "nothing".to_owned() } else { share.iter().map(of_topic).collect::<Vec<_>>().join(" ") }
+    if share.is_empty() {
+        "nothing".to_owned()
+    } else {
+        share.iter().map(of_topic).collect::<Vec<_>>().join(" ")
+    }
 }
 
 fn described(assignment: &Assignment) -> Share {
     let of_topic = assignment.topic_partitions.iter();
-    of_topic.map(|of| (of.topic_name.to_string(), of.partitions.iter().copied().collect())).collect()
+    of_topic
+        .map(|of| (of.topic_name.to_string(), of.partitions.iter().copied().collect()))
+        .collect()
 }
 
 fn error_name(code: i16) -> String {
@@ -180,7 +198,10 @@ impl Bench {
             }
             "advance" => self.advance(args),
             "commits" => self.commits_at_once = args.has("on"),
-            "refuse" => self.log.refuses = Some(name).filter(|name| *name != "nothing").map(script::error_named),
+            "refuse" => {
+                self.log.refuses =
+                    Some(name).filter(|name| *name != "nothing").map(script::error_named)
+            }
             "corrupt" => self.log.batches.last_mut().unwrap().1 = Bytes::from_static(&[0; 100]),
             "fail-over" => self.fail_over(args),
             "resign" => self.coordinator.on_resignation(self.clock(), 0),
@@ -209,7 +230,9 @@ impl Bench {
                 GroupObservation::Event(_, GroupEvent::Removed { client, reason }) => {
                     self.say(format_args!("removed: {}", reason.text(&client)));
                 }
-                GroupObservation::Event(group, event) => self.say(format_args!("{event:?} in {group:?}")),
+                GroupObservation::Event(group, event) => {
+                    self.say(format_args!("{event:?} in {group:?}"))
+                }
                 news => self.say(format_args!("{news:?}")),
             }
         }
@@ -235,22 +258,32 @@ impl Bench {
         for (key, value) in args.named.iter().filter(|(key, _)| key.contains('.')) {
             config.set(key, value).unwrap();
         }
-        config.groups.defects = args.list::<Defect>("defects").unwrap_or_default().into_iter().collect();
+        config.groups.defects =
+            args.list::<Defect>("defects").unwrap_or_default().into_iter().collect();
         *self = Bench::new(config.groups);
     }
 
     fn elect(&mut self) {
         self.leader_epoch += 1;
-        self.coordinator.on_election(self.clock(), 0, LeaderEpoch(self.leader_epoch), &mut self.log);
+        self.coordinator.on_election(
+            self.clock(),
+            0,
+            LeaderEpoch(self.leader_epoch),
+            &mut self.log,
+        );
         self.deliver();
         self.coordinator.on_topics(known(&self.topics));
     }
 
-    /// `fail-over [disk-ms=0]`: another broker takes over, which has nothing but the log; its disk takes that long to
-    /// read it.
+    /// `fail-over [disk-ms=0]`: another broker takes over, which has nothing but the log; its disk
+    /// takes that long to read it.
     fn fail_over(&mut self, args: &Args<'_>) {
         let disk = args.get("disk-ms").map(Duration::from_millis);
-        self.log.wait = disk.map(|time| IoWait { until: self.now + time, healthy_until: self.now, is_stalled: false });
+        self.log.wait = disk.map(|time| IoWait {
+            until: self.now + time,
+            healthy_until: self.now,
+            is_stalled: false,
+        });
         let rng = Rng::seed_from_u64(self.leader_epoch as u64);
         self.coordinator = GroupCoordinator::new(self.coordinator.config().clone(), rng);
         self.waiting.clear();
@@ -258,14 +291,23 @@ impl Bench {
     }
 
     fn topics(&mut self, args: &Args<'_>) {
-        self.topics = args.named.iter().map(|(name, count)| ((*name).to_owned(), count.parse().unwrap())).collect();
+        self.topics = args
+            .named
+            .iter()
+            .map(|(name, count)| ((*name).to_owned(), count.parse().unwrap()))
+            .collect();
         self.coordinator.on_topics(known(&self.topics));
     }
 
     fn deliver(&mut self) {
         while self.commits_at_once && self.log.high_watermark < self.log.end {
             self.log.high_watermark = self.log.end;
-            self.coordinator.on_high_watermark(self.clock(), 0, Offset(self.log.end), &mut self.log);
+            self.coordinator.on_high_watermark(
+                self.clock(),
+                0,
+                Offset(self.log.end),
+                &mut self.log,
+            );
         }
         for (ticket, response) in self.coordinator.take_responses() {
             if let Some(who) = self.waiting.remove(&ticket) {
@@ -274,7 +316,8 @@ impl Bench {
         }
     }
 
-    /// `advance MS [alive=one,two]`: these send a heartbeat every five seconds, of which only news are shown.
+    /// `advance MS [alive=one,two]`: these send a heartbeat every five seconds, of which only news
+    /// are shown.
     fn advance(&mut self, args: &Args<'_>) {
         let until = self.now + Duration::from_millis(args.at(1));
         let alive: Vec<String> = args.list("alive").unwrap_or_default();
@@ -286,7 +329,8 @@ impl Bench {
                     false => self.beat(name, &Args::default()),
                 }
             }
-            let step = if alive.is_empty() { until } else { until.min(self.now + Duration::from_secs(5)) };
+            let step =
+                if alive.is_empty() { until } else { until.min(self.now + Duration::from_secs(5)) };
             self.advance_to(step);
         }
         self.is_quiet = false;
@@ -311,7 +355,11 @@ impl Bench {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
         self.waiting.insert(ticket, who.to_owned());
-        let context = RequestContext { api_version, client_id: text("client"), client_host: text("/127.0.0.1") };
+        let context = RequestContext {
+            api_version,
+            client_id: text("client"),
+            client_host: text("/127.0.0.1"),
+        };
         self.coordinator.handle(self.clock(), 0, &context, request, ticket, &mut self.log);
         self.deliver();
     }
@@ -334,19 +382,25 @@ impl Bench {
         let heartbeat = match response {
             Response::Heartbeat(response) => error_name(response.error_code),
             Response::ConsumerHeartbeat(response) if response.error_code != 0 => {
-                let reason = response.error_message.map_or(String::new(), |reason| format!(": {reason}"));
+                let reason =
+                    response.error_message.map_or(String::new(), |reason| format!(": {reason}"));
                 error_name(response.error_code) + &reason
             }
             Response::ConsumerHeartbeat(response) => {
-                assert_eq!(response.heartbeat_interval_ms, if response.member_epoch > 0 { 5_000 } else { 0 });
+                assert_eq!(
+                    response.heartbeat_interval_ms,
+                    if response.member_epoch > 0 { 5_000 } else { 0 }
+                );
                 let member = self.member(who);
                 member.epoch = response.member_epoch;
                 member.has_news = false;
-                member.id = response.member_id.map_or_else(|| member.id.clone(), |id| id.to_string());
+                member.id =
+                    response.member_id.map_or_else(|| member.id.clone(), |id| id.to_string());
                 let told = response.assignment.map(|assignment| {
                     let of_topic = assignment.topic_partitions.into_iter();
-                    member.assigned =
-                        of_topic.map(|of| (topic_of(of.topic_id), of.partitions.into_iter().collect())).collect();
+                    member.assigned = of_topic
+                        .map(|of| (topic_of(of.topic_id), of.partitions.into_iter().collect()))
+                        .collect();
                     format!(", shall have {}", shown(&member.assigned))
                 });
                 format!("epoch {}{}", response.member_epoch, told.unwrap_or_default())
@@ -369,13 +423,18 @@ impl Bench {
 
     fn take_in_other(&mut self, who: &str, response: Response) -> String {
         match response {
-            Response::Join(joined) if joined.error_code != 0 => format!("joins: {}", error_name(joined.error_code)),
+            Response::Join(joined) if joined.error_code != 0 => {
+                format!("joins: {}", error_name(joined.error_code))
+            }
             Response::Join(joined) => {
                 let member = self.member(who);
-                assert!(!member.id.is_empty() || member.instance.is_some(), "it is told its id first (KIP-394)");
+                assert!(
+                    !member.id.is_empty() || member.instance.is_some(),
+                    "it is told its id first (KIP-394)"
+                );
                 (member.id, member.epoch) = (joined.member_id.to_string(), joined.generation_id);
-                // A member that has come back with another id, which we have not heard of yet, is known by its
-                // instance.
+                // A member that has come back with another id, which we have not heard of yet, is
+                // known by its instance.
                 let name = |m: &JoinGroupResponseMember| match self.name_of(&m.member_id) {
                     Some(name) => name.to_owned(),
                     None => m.group_instance_id.as_deref().unwrap_or("?").to_owned(),
@@ -389,33 +448,48 @@ impl Bench {
                 let goes_on = if joined.skip_assignment { ", which goes on" } else { "" };
                 format!("joins: generation {}{leads}{goes_on}", joined.generation_id)
             }
-            Response::Sync(synced) if synced.error_code != 0 => format!("syncs: {}", error_name(synced.error_code)),
+            Response::Sync(synced) if synced.error_code != 0 => {
+                format!("syncs: {}", error_name(synced.error_code))
+            }
             Response::Sync(synced) if synced.assignment.is_empty() => "syncs: nothing".to_owned(),
             Response::Sync(mut synced) => {
                 let version = synced.assignment.split_to(2);
-                let assignment = ConsumerProtocolAssignment::decode(&mut synced.assignment, version[1].into()).unwrap();
+                let assignment =
+                    ConsumerProtocolAssignment::decode(&mut synced.assignment, version[1].into())
+                        .unwrap();
                 let of_topic = assignment.assigned_partitions.into_iter();
-                let owned: Share =
-                    of_topic.map(|of| (of.topic.to_string(), of.partitions.into_iter().collect())).collect();
+                let owned: Share = of_topic
+                    .map(|of| (of.topic.to_string(), of.partitions.into_iter().collect()))
+                    .collect();
                 self.member(who).owned.clone_from(&owned);
                 format!("syncs: {}", shown(&owned))
             }
             Response::Leave(left) => {
                 let of_member = left.members.first().map_or(0, |member| member.error_code);
-                format!("leaves: {}", error_name(if left.error_code == 0 { of_member } else { left.error_code }))
+                format!(
+                    "leaves: {}",
+                    error_name(if left.error_code == 0 { of_member } else { left.error_code })
+                )
             }
             Response::Commit(committed) => {
                 format!("commits: {}", error_name(committed.topics[0].partitions[0].error_code))
             }
-            Response::Fetch(fetched) if fetched.error_code != 0 => format!("reads: {}", error_name(fetched.error_code)),
+            Response::Fetch(fetched) if fetched.error_code != 0 => {
+                format!("reads: {}", error_name(fetched.error_code))
+            }
             Response::Fetch(fetched) => {
                 let topic = &fetched.topics[0];
                 format!("reads: {} {}", topic.name.0, topic.partitions[0].committed_offset)
             }
             Response::OffsetDelete(deleted) => {
-                format!("offset is deleted: {}", error_name(deleted.topics[0].partitions[0].error_code))
+                format!(
+                    "offset is deleted: {}",
+                    error_name(deleted.topics[0].partitions[0].error_code)
+                )
             }
-            Response::Delete(deleted) => format!("is deleted: {}", error_name(deleted[0].error_code)),
+            Response::Delete(deleted) => {
+                format!("is deleted: {}", error_name(deleted[0].error_code))
+            }
             response => panic!("{response:?}"),
         }
     }
@@ -423,13 +497,14 @@ impl Bench {
     fn group(&mut self) -> String {
         let Some(group) = describe(self.clock(), &mut self.coordinator, &mut self.log) else {
             let listed = self.coordinator.list_groups(&[], &[]).unwrap_or_default();
-            return listed
-                .first()
-                .map_or("no group".to_owned(), |group| format!("classic group: {}", &*group.group_state));
+            return listed.first().map_or("no group".to_owned(), |group| {
+                format!("classic group: {}", &*group.group_state)
+            });
         };
         if self.commits_at_once && self.log.refuses.is_none() {
             // A new coordinator loads the same group, from a compacted log too.
-            let mut next = GroupCoordinator::new(self.coordinator.config().clone(), Rng::seed_from_u64(0));
+            let mut next =
+                GroupCoordinator::new(self.coordinator.config().clone(), Rng::seed_from_u64(0));
             let mut compacted = self.log.compacted();
             next.on_election(self.clock(), 0, LeaderEpoch(1), &mut compacted);
             next.on_topics(known(&self.topics));
@@ -444,7 +519,8 @@ impl Bench {
             write!(line, ", {}", &*group.assignor_name).unwrap();
         }
         for member in &group.members {
-            let (has, target) = (described(&member.assignment), described(&member.target_assignment));
+            let (has, target) =
+                (described(&member.assignment), described(&member.target_assignment));
             let name = self.name_of(&member.member_id).unwrap_or("?");
             write!(line, "; {name} in {} has {}", member.member_epoch, shown(&has)).unwrap();
             if has != target {
@@ -457,9 +533,11 @@ impl Bench {
     /// `join NAME [instance=ID] [owns=0,1]`: a new member receives its id first (KIP-394).
     fn join(&mut self, name: &str, args: &Args<'_>) {
         let member = self.member(name);
-        (member.is_classic, member.instance) = (true, args.get("instance").or(member.instance.take()));
+        (member.is_classic, member.instance) =
+            (true, args.get("instance").or(member.instance.take()));
         let is_new = member.id.is_empty();
-        let subscription = ConsumerProtocolSubscription::default().with_topics(vec![text("orders")]);
+        let subscription =
+            ConsumerProtocolSubscription::default().with_topics(vec![text("orders")]);
         let metadata = match args.named.get("owns") {
             Some(owned) => {
                 let owned = of_orders(owned).into_iter().map(|(topic, partitions)| {
@@ -470,7 +548,8 @@ impl Bench {
             }
             None => embedded(0, &subscription),
         };
-        let protocol = JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(metadata);
+        let protocol =
+            JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(metadata);
         let request = JoinGroupRequest::default()
             .with_group_id(args.named.get("group").map_or_else(group_id, |id| GroupId(text(id))))
             .with_session_timeout_ms(args.get("session-ms").unwrap_or(10_000))
@@ -493,7 +572,8 @@ impl Bench {
                 let assigned = AssignedPartitions::default().with_topic(topic_name(&topic));
                 assigned.with_partitions(partitions.into_iter().collect())
             });
-            let assignment = ConsumerProtocolAssignment::default().with_assigned_partitions(assigned.collect());
+            let assignment =
+                ConsumerProtocolAssignment::default().with_assigned_partitions(assigned.collect());
             SyncGroupRequestAssignment::default()
                 .with_member_id(self.id_of(name))
                 .with_assignment(embedded(0, &assignment))
@@ -518,10 +598,14 @@ impl Bench {
         self.ask(name, 9, &GroupRequest::Heartbeat(request));
     }
 
-    /// `beat NAME [epoch=N] [instance=ID] [topics=a,b] [regex=R] [assignor=A] [owns=0,1] [silent|again]`. Who is
-    /// `silent` does not say what it consumes. `again`: the response is lost.
+    /// `beat NAME [epoch=N] [instance=ID] [topics=a,b] [regex=R] [assignor=A] [owns=0,1]
+    /// [silent|again]`. Who is `silent` does not say what it consumes. `again`: the response is
+    /// lost.
     fn beat(&mut self, name: &str, args: &Args<'_>) {
-        let id = args.named.get("id").map_or_else(|| self.id_of(name).to_string(), |id| (*id).to_owned());
+        let id = args
+            .named
+            .get("id")
+            .map_or_else(|| self.id_of(name).to_string(), |id| (*id).to_owned());
         let member = self.member(name);
         let before = member.clone();
         (member.id, member.instance) = (id, args.get("instance").or(member.instance.take()));
@@ -529,22 +613,31 @@ impl Bench {
         if member.epoch == 0 {
             member.owned.clear();
         }
-        member.owned = args.named.get("owns").map_or_else(|| member.owned.clone(), |owned| of_orders(owned));
-        let says_it = (member.has_news || member.epoch == 0 || args.named.contains_key("owns")) && !args.has("silent");
+        member.owned =
+            args.named.get("owns").map_or_else(|| member.owned.clone(), |owned| of_orders(owned));
+        let says_it = (member.has_news || member.epoch == 0 || args.named.contains_key("owns"))
+            && !args.has("silent");
         let owned = member.owned.iter().map(|(topic, partitions)| {
             let owned = TopicPartitions::default().with_topic_id(topic_id(topic));
             owned.with_partitions(partitions.iter().copied().collect())
         });
-        let default = (member.epoch == 0 && !args.named.contains_key("regex")).then(|| vec!["orders".to_owned()]);
+        let default = (member.epoch == 0 && !args.named.contains_key("regex"))
+            .then(|| vec!["orders".to_owned()]);
         let topics = args.list::<String>("topics").or(default).filter(|_| !args.has("no-topics"));
         let request = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(args.named.get("group").map_or_else(group_id, |id| GroupId(text(id))))
             .with_member_id(text(&member.id))
             .with_member_epoch(member.epoch)
             .with_instance_id(member.instance.as_deref().map(text))
-            .with_rebalance_timeout_ms(args.get("rebalance-ms").unwrap_or(if member.epoch == 0 { 20_000 } else { -1 }))
+            .with_rebalance_timeout_ms(args.get("rebalance-ms").unwrap_or(if member.epoch == 0 {
+                20_000
+            } else {
+                -1
+            }))
             .with_topic_partitions(says_it.then(|| owned.collect()))
-            .with_subscribed_topic_names(topics.map(|topics| topics.iter().map(|topic| topic_name(topic)).collect()))
+            .with_subscribed_topic_names(
+                topics.map(|topics| topics.iter().map(|topic| topic_name(topic)).collect()),
+            )
             .with_subscribed_topic_regex(args.named.get("regex").map(|regex| text(regex)))
             .with_server_assignor(args.named.get("assignor").map(|assignor| text(assignor)));
         self.ask(name, args.get("version").unwrap_or(1), &GroupRequest::ConsumerHeartbeat(request));
@@ -582,7 +675,8 @@ impl Bench {
         let member = self.member(name).clone();
         if member.is_classic || args.has("classic") {
             let member = MemberIdentity::default().with_member_id(self.id_of(name));
-            let request = LeaveGroupRequest::default().with_group_id(group_id()).with_members(vec![member]);
+            let request =
+                LeaveGroupRequest::default().with_group_id(group_id()).with_members(vec![member]);
             return self.ask(name, 9, &GroupRequest::Leave(request));
         }
         let request = ConsumerGroupHeartbeatRequest::default()
@@ -611,15 +705,22 @@ impl Bench {
 
     /// `offset TOPIC [stable] [as=NAME] [epoch=N]`
     fn offset(&mut self, topic: &str, args: &Args<'_>) {
-        let topics = OffsetFetchRequestTopics::default().with_name(topic_name(topic)).with_partition_indexes(vec![0]);
+        let topics = OffsetFetchRequestTopics::default()
+            .with_name(topic_name(topic))
+            .with_partition_indexes(vec![0]);
         let reader = args.named.get("as").copied();
-        let epoch = reader.map_or(-1, |name| self.members.get(name).map_or(1, |member| member.epoch));
+        let epoch =
+            reader.map_or(-1, |name| self.members.get(name).map_or(1, |member| member.epoch));
         let group = OffsetFetchRequestGroup::default()
             .with_group_id(group_id())
             .with_member_id(reader.map(|name| self.id_of(name)))
             .with_member_epoch(args.get("epoch").unwrap_or(epoch))
             .with_topics(Some(vec![topics]));
-        self.ask(reader.unwrap_or("nobody"), 9, &GroupRequest::Fetch { group, require_stable: args.has("stable") });
+        self.ask(
+            reader.unwrap_or("nobody"),
+            9,
+            &GroupRequest::Fetch { group, require_stable: args.has("stable") },
+        );
     }
 
     fn delete_offset(&mut self, topic: &str) {
@@ -631,11 +732,17 @@ impl Bench {
 
     /// `list [states=A] [types=B]`
     fn list(&mut self, args: &Args<'_>) {
-        let filter =
-            |name| args.list::<String>(name).unwrap_or_default().iter().map(|word| text(word)).collect::<Vec<_>>();
+        let filter = |name| {
+            args.list::<String>(name)
+                .unwrap_or_default()
+                .iter()
+                .map(|word| text(word))
+                .collect::<Vec<_>>()
+        };
         match self.coordinator.list_groups(&filter("states"), &filter("types")) {
             Ok(groups) => {
-                let line = |group: &ListedGroup| format!("{} {}", &*group.group_type, &*group.group_state);
+                let line =
+                    |group: &ListedGroup| format!("{} {}", &*group.group_type, &*group.group_state);
                 self.say(format_args!("{:?}", groups.iter().map(line).collect::<Vec<_>>()));
             }
             Err(error) => self.say(format_args!("{error:?}")),
@@ -644,16 +751,28 @@ impl Bench {
 }
 
 /// What the coordinator tells of the group, if it is one of KIP-848.
-fn describe(clock: (Time, i64), coordinator: &mut GroupCoordinator, log: &mut TestLog) -> Option<DescribedGroup> {
+fn describe(
+    clock: (Time, i64),
+    coordinator: &mut GroupCoordinator,
+    log: &mut TestLog,
+) -> Option<DescribedGroup> {
     let request = GroupRequest::ConsumerDescribe(vec![group_id()]);
-    let context = RequestContext { api_version: 1, client_id: text("admin"), client_host: text("/127.0.0.1") };
+    let context = RequestContext {
+        api_version: 1,
+        client_id: text("admin"),
+        client_host: text("/127.0.0.1"),
+    };
     coordinator.handle(clock, 0, &context, &request, Ticket(0), log);
     match coordinator.take_responses().pop() {
-        Some((Ticket(0), Response::ConsumerDescribe(groups))) => groups.into_iter().find(|group| group.error_code == 0),
+        Some((Ticket(0), Response::ConsumerDescribe(groups))) => {
+            groups.into_iter().find(|group| group.error_code == 0)
+        }
         response => panic!("{response:?}"),
     }
 }
 
 fn known(topics: &BTreeMap<String, i32>) -> impl Iterator<Item = (StrBytes, TopicMetadata)> {
-    topics.iter().map(|(name, count)| (text(name), TopicMetadata { id: topic_id(name), partitions: *count }))
+    topics
+        .iter()
+        .map(|(name, count)| (text(name), TopicMetadata { id: topic_id(name), partitions: *count }))
 }

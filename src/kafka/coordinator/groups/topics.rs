@@ -24,7 +24,8 @@ impl Topics {
         self.by_name.keys()
     }
 
-    /// A regular expression that was resolved at a lower version may lack topics (`lastMetadataImageWithNewTopics`).
+    /// A regular expression that was resolved at a lower version may lack topics
+    /// (`lastMetadataImageWithNewTopics`).
     pub fn version(&self) -> i64 {
         self.version
     }

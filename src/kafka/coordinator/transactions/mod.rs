@@ -1,9 +1,9 @@
-//! The transaction coordinator (`TransactionCoordinator`, `TransactionStateManager`). It tracks the producer of each
-//! transactional id, the partitions of its transaction, and the outcome. Every transactional id belongs to one
-//! partition of `__transaction_state`.
+//! The transaction coordinator (`TransactionCoordinator`, `TransactionStateManager`). It tracks the
+//! producer of each transactional id, the partitions of its transaction, and the outcome. Every
+//! transactional id belongs to one partition of `__transaction_state`.
 //!
-//! `state` has one transactional id, `shard` handles requests and timeouts, and `record` has the stored format. The
-//! broker writes the markers and reports which are written.
+//! `state` has one transactional id, `shard` handles requests and timeouts, and `record` has the
+//! stored format. The broker writes the markers and reports which are written.
 
 mod record;
 mod shard;
@@ -18,7 +18,9 @@ use faultline_config::TransactionCoordinatorConfig;
 use faultline_protocol::observe::EndedBy;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
 use faultline_world::{IoWait, Time};
-use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState as DescribedTransaction};
+use kafka_protocol::messages::describe_transactions_response::{
+    TopicData, TransactionState as DescribedTransaction,
+};
 use kafka_protocol::messages::list_transactions_response::TransactionState as ListedTransaction;
 use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
@@ -34,7 +36,8 @@ use super::{CoordinatorLog, Ticket};
 /// A producer's request about its transactional id. A producer is identified by its id and epoch.
 #[derive(Clone, Debug)]
 pub enum TransactionRequest {
-    /// InitProducerId. `expected` is the producer's id and epoch, if it only wants a new epoch (KIP-360).
+    /// InitProducerId. `expected` is the producer's id and epoch, if it only wants a new epoch
+    /// (KIP-360).
     Begin { transactional_id: StrBytes, timeout_ms: i32, expected: Option<(i64, i16)> },
     /// AddPartitionsToTxn and AddOffsetsToTxn.
     Add {
@@ -91,7 +94,8 @@ pub enum TransactionStep {
         partitions: Vec<TopicAndPartition>,
         begins: bool,
     },
-    /// The wall clock was set back to before the transaction began. The timeout still counts from that start.
+    /// The wall clock was set back to before the transaction began. The timeout still counts from
+    /// that start.
     AwaitsClock {
         partitions: Vec<TopicAndPartition>,
     },
@@ -109,13 +113,15 @@ pub enum TransactionStep {
     Fencing {
         producer: (i64, i16),
     },
-    /// The coordinator begins to store a new epoch for a producer that has named its old one (KIP-360).
+    /// The coordinator begins to store a new epoch for a producer that has named its old one
+    /// (KIP-360).
     EpochBump,
     /// The coordinator responds with PRODUCER_FENCED or INVALID_TXN_STATE.
     Rejected,
 }
 
-/// The transaction coordinator of one broker. Every call may yield responses, markers and observations.
+/// The transaction coordinator of one broker. Every call may yield responses, markers and
+/// observations.
 pub struct TransactionCoordinator {
     config: TransactionCoordinatorConfig,
     runtime: Runtime<Shard>,
@@ -130,8 +136,8 @@ impl TransactionCoordinator {
         &self.config
     }
 
-    /// The feature `transaction.version` has this level from now on. It decides the format of records, and how a
-    /// producer is fenced.
+    /// The feature `transaction.version` has this level from now on. It decides the format of
+    /// records, and how a producer is fenced.
     pub fn set_transaction_version(&mut self, level: i16) {
         self.config.transaction_version = level;
         for context in self.runtime.all_mut() {
@@ -148,7 +154,14 @@ impl TransactionCoordinator {
         log: &mut dyn CoordinatorLog,
     ) {
         let shard = Shard::new(self.config.clone(), partition, leader_epoch);
-        self.runtime.on_election(moment, partition, leader_epoch, shard, self.config.load_buffer_size, log);
+        self.runtime.on_election(
+            moment,
+            partition,
+            leader_epoch,
+            shard,
+            self.config.load_buffer_size,
+            log,
+        );
     }
 
     pub fn on_resignation(&mut self, moment: Moment<'_>, partition: i32) {
@@ -192,8 +205,11 @@ impl TransactionCoordinator {
             if let Err(ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch) = outcome {
                 context.shard.assert_fenced_rightly(request);
             }
-            if let Err(ErrorCode::ProducerFenced | ErrorCode::InvalidTxnState | ErrorCode::InvalidProducerIdMapping) =
-                outcome
+            if let Err(
+                ErrorCode::ProducerFenced
+                | ErrorCode::InvalidTxnState
+                | ErrorCode::InvalidProducerIdMapping,
+            ) = outcome
             {
                 context.shard.observe(request.transactional_id(), TransactionStep::Rejected);
             }
@@ -207,12 +223,15 @@ impl TransactionCoordinator {
 
     fn validate(&self, request: &TransactionRequest) -> Result<(), ErrorCode> {
         // An id that does not fit a record cannot be stored. Kafka returns UNKNOWN_SERVER_ERROR.
-        if request.transactional_id().is_empty() || request.transactional_id().len() > i16::MAX as usize {
+        if request.transactional_id().is_empty()
+            || request.transactional_id().len() > i16::MAX as usize
+        {
             return Err(ErrorCode::InvalidRequest);
         }
         match request {
             TransactionRequest::Begin { timeout_ms, .. } => {
-                let timeout = u64::try_from(*timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+                let timeout =
+                    u64::try_from(*timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
                 let is_valid = timeout.is_some_and(|timeout| timeout <= self.config.timeout_max);
                 if is_valid { Ok(()) } else { Err(ErrorCode::InvalidTransactionTimeout) }
             }
@@ -220,7 +239,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Whether a producer's transaction has each of these partitions (`handleVerifyPartitionsInTransaction`, KIP-890).
+    /// Whether a producer's transaction has each of these partitions
+    /// (`handleVerifyPartitionsInTransaction`, KIP-890).
     pub fn verify(
         &mut self,
         partition: i32,
@@ -232,8 +252,10 @@ impl TransactionCoordinator {
         let known = context.shard.get(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping);
         let verified = known.and_then(|transaction| {
             check_producer(transaction, producer)?;
-            let response =
-                |partition| (!transaction.partitions.contains(partition)).then_some(ErrorCode::TransactionAbortable);
+            let response = |partition| {
+                (!transaction.partitions.contains(partition))
+                    .then_some(ErrorCode::TransactionAbortable)
+            };
             Ok(partitions.iter().map(response).collect())
         });
         if verified.is_err() {
@@ -287,33 +309,54 @@ impl TransactionCoordinator {
 
     /// Returns the markers to write since the last call.
     pub fn take_markers(&mut self) -> Vec<Markers> {
-        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.markers)).collect()
+        self.runtime
+            .all_mut()
+            .flat_map(|context| std::mem::take(&mut context.shard.markers))
+            .collect()
     }
 
     /// Returns the observations since the last call.
     pub fn take_observations(&mut self) -> Vec<TransactionObservation> {
-        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.observations)).collect()
+        self.runtime
+            .all_mut()
+            .flat_map(|context| std::mem::take(&mut context.shard.observations))
+            .collect()
     }
 
     /// `listTransactionStates`
-    pub fn list(&self, request: &ListTransactionsRequest, wall_ms: i64) -> ListTransactionsResponse {
+    pub fn list(
+        &self,
+        request: &ListTransactionsRequest,
+        wall_ms: i64,
+    ) -> ListTransactionsResponse {
         let response = ListTransactionsResponse::default();
         if self.loading().next().is_some() {
             return response.with_error_code(ErrorCode::CoordinatorLoadInProgress.code());
         }
-        let pattern = request.transactional_id_pattern.as_ref().filter(|pattern| !pattern.is_empty());
-        let pattern = pattern.map(|pattern| Regex::new(&format!("^(?:{})$", pattern.as_str()))).transpose();
+        let pattern =
+            request.transactional_id_pattern.as_ref().filter(|pattern| !pattern.is_empty());
+        let pattern =
+            pattern.map(|pattern| Regex::new(&format!("^(?:{})$", pattern.as_str()))).transpose();
         let Ok(pattern) = pattern else {
             return response.with_error_code(ErrorCode::InvalidRegularExpression.code());
         };
-        let unknown = request.state_filters.iter().filter(|name| !TxnLogState::is_name(name)).cloned().collect();
+        let unknown = request
+            .state_filters
+            .iter()
+            .filter(|name| !TxnLogState::is_name(name))
+            .cloned()
+            .collect();
         let mut listed = Vec::new();
-        for (id, transaction) in self.runtime.all().flat_map(|(_, context)| context.shard.transactions()) {
+        for (id, transaction) in
+            self.runtime.all().flat_map(|(_, context)| context.shard.transactions())
+        {
             let (producer_ids, states) = (&request.producer_id_filters, &request.state_filters);
             let state = transaction.state.name();
-            let is_wanted = (producer_ids.is_empty() || producer_ids.iter().any(|id| id.0 == transaction.producer_id))
+            let is_wanted = (producer_ids.is_empty()
+                || producer_ids.iter().any(|id| id.0 == transaction.producer_id))
                 && (states.is_empty() || states.iter().any(|name| name.as_str() == state))
-                && (request.duration_filter < 0 || wall_ms - transaction.start_ms > request.duration_filter)
+                && (request.duration_filter < 0
+                    || wall_ms - transaction.start_ms > request.duration_filter)
                 && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id));
             if is_wanted {
                 let one = ListedTransaction::default().with_transactional_id(id.clone().into());
@@ -325,14 +368,22 @@ impl TransactionCoordinator {
     }
 
     /// `handleDescribeTransactions`
-    pub fn describe(&mut self, partition: i32, transactional_id: &StrBytes) -> DescribedTransaction {
-        let described = DescribedTransaction::default().with_transactional_id(transactional_id.clone().into());
+    pub fn describe(
+        &mut self,
+        partition: i32,
+        transactional_id: &StrBytes,
+    ) -> DescribedTransaction {
+        let described =
+            DescribedTransaction::default().with_transactional_id(transactional_id.clone().into());
         if transactional_id.is_empty() {
             return described.with_error_code(ErrorCode::InvalidRequest.code());
         }
         let context = self.runtime.active(partition);
         let found = context.and_then(|context| {
-            context.shard.get_with_unmarked(transactional_id).ok_or(ErrorCode::TransactionalIdNotFound)
+            context
+                .shard
+                .get_with_unmarked(transactional_id)
+                .ok_or(ErrorCode::TransactionalIdNotFound)
         });
         let (transaction, partitions) = match found {
             Ok(found) => found,

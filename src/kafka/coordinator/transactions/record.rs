@@ -1,5 +1,5 @@
-//! The records of `__transaction_state` in Kafka's layout (`TransactionLog`; the schemas TransactionLogKey and
-//! TransactionLogValue).
+//! The records of `__transaction_state` in Kafka's layout (`TransactionLog`; the schemas
+//! TransactionLogKey and TransactionLogValue).
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,8 @@ impl TransactionRecord {
             epoch: transaction.epoch,
             timeout_ms: transaction.timeout_ms,
             state: transaction.state.id(),
-            partitions: (transaction.state != TxnLogState::Empty).then(|| by_topic.into_iter().collect()),
+            partitions: (transaction.state != TxnLogState::Empty)
+                .then(|| by_topic.into_iter().collect()),
             last_update_ms: transaction.last_update_ms,
             start_ms: transaction.start_ms,
             client_version: transaction.client_version,
@@ -69,7 +70,10 @@ impl TransactionRecord {
     }
 
     /// Returns `None` for a record of an unknown type.
-    pub fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<TransactionRecord>, DecodeError> {
+    pub fn decode(
+        key: Bytes,
+        value: Option<Bytes>,
+    ) -> Result<Option<TransactionRecord>, DecodeError> {
         if version_of(&key)? != KEY {
             return Ok(None);
         }
@@ -93,7 +97,9 @@ fn decode_transaction(bytes: &Bytes) -> Result<Transaction, DecodeError> {
         last_epoch: NO_PRODUCER_EPOCH,
         timeout_ms: value.timeout_ms,
         state: TxnLogState::of_id(value.state).ok_or(DecodeError::Invalid("transaction state"))?,
-        partitions: topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index))).collect(),
+        partitions: topics
+            .flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index)))
+            .collect(),
         start_ms: value.start_ms,
         last_update_ms: value.last_update_ms,
         client_version: value.client_version,
@@ -117,10 +123,14 @@ mod tests {
             ..Transaction::new(7, 60_000, 99)
         };
         for version in [0, 2] {
-            let record =
-                TransactionRecord { transactional_id: text("payments"), value: Some(transaction.clone()), version };
-            let read =
-                TransactionRecord::decode(record.key(), record.value()).expect("our own record").expect("a known type");
+            let record = TransactionRecord {
+                transactional_id: text("payments"),
+                value: Some(transaction.clone()),
+                version,
+            };
+            let read = TransactionRecord::decode(record.key(), record.value())
+                .expect("our own record")
+                .expect("a known type");
             let mut expected = transaction.clone();
             if version == 0 {
                 (expected.previous_producer_id, expected.client_version) = (NO_PRODUCER_ID, 0);
@@ -132,10 +142,14 @@ mod tests {
     #[test]
     fn the_layout_is_kafkas() {
         let value = Some(Transaction { epoch: 0, ..Transaction::new(7, 5, 9) });
-        let record = TransactionRecord { transactional_id: StrBytes::from_static_str("t"), value, version: 2 };
+        let record = TransactionRecord {
+            transactional_id: StrBytes::from_static_str("t"),
+            value,
+            version: 2,
+        };
         assert_eq!(&record.key()[..], b"\0\0\0\x01t");
-        let expected =
-            b"\0\x01\0\0\0\0\0\0\0\x07\0\0\0\0\0\x05\0\0\0\0\0\0\0\0\0\x09\xff\xff\xff\xff\xff\xff\xff\xff\0";
+        let expected = b"\0\x01\0\0\0\0\0\0\0\x07\0\0\0\0\0\x05\0\0\0\0\0\0\0\0\0\x09\
+              \xff\xff\xff\xff\xff\xff\xff\xff\0";
         assert_eq!(&record.value().expect("no tombstone")[..], expected);
     }
 }

@@ -1,5 +1,6 @@
-//! The transactional ids of one partition of `__transaction_state`, and the requests that change them
-//! (`TransactionCoordinator`). The state changes when its record is committed. Until then the id is busy.
+//! The transactional ids of one partition of `__transaction_state`, and the requests that change
+//! them (`TransactionCoordinator`). The state changes when its record is committed. Until then the
+//! id is busy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +15,10 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::record::TransactionRecord;
 use super::state::{TopicAndPartition, Transaction, TxnLogState, is_exhausted};
-use super::{EndedBy, Markers, TransactionObservation, TransactionRequest, TransactionResponse, TransactionStep};
+use super::{
+    EndedBy, Markers, TransactionObservation, TransactionRequest, TransactionResponse,
+    TransactionStep,
+};
 use crate::runtime::{self, CoordinatorShard};
 use crate::timers::Timers;
 use crate::{Stored, Ticket, response_error};
@@ -29,7 +33,8 @@ pub(super) type Outcome = runtime::Outcome<Shard>;
 pub struct Moment<'a> {
     pub now: Time,
     pub wall_ms: i64,
-    /// Allocates a producer id. Fails with COORDINATOR_LOAD_IN_PROGRESS while the broker waits for a block of ids.
+    /// Allocates a producer id. Fails with COORDINATOR_LOAD_IN_PROGRESS while the broker waits for
+    /// a block of ids.
     pub new_producer_id: &'a dyn Fn() -> Result<i64, ErrorCode>,
 }
 
@@ -57,11 +62,13 @@ struct Entry {
     transaction: Transaction,
     /// A record about this id is not committed yet.
     is_busy: bool,
-    /// The epoch was bumped to fence a producer, but the record could not be stored (`hasFailedEpochFence`).
+    /// The epoch was bumped to fence a producer, but the record could not be stored
+    /// (`hasFailedEpochFence`).
     has_failed_fence: bool,
     /// Partitions that have yet to get the marker.
     unmarked: BTreeSet<TopicAndPartition>,
-    /// The producer id and epoch that were given out last, until a rival or a timeout ends them. No decision reads it.
+    /// The producer id and epoch that were given out last, until a rival or a timeout ends them. No
+    /// decision reads it.
     holder: Option<(i64, i16)>,
 }
 
@@ -120,19 +127,31 @@ pub(super) struct Shard {
 
 impl Entry {
     fn new(transaction: Transaction) -> Entry {
-        let holder = (!transaction.state.is_ending()).then_some((transaction.producer_id, transaction.epoch));
-        Entry { transaction, holder, is_busy: false, has_failed_fence: false, unmarked: BTreeSet::new() }
+        let holder = (!transaction.state.is_ending())
+            .then_some((transaction.producer_id, transaction.epoch));
+        Entry {
+            transaction,
+            holder,
+            is_busy: false,
+            has_failed_fence: false,
+            unmarked: BTreeSet::new(),
+        }
     }
 
-    /// Kafka prepares the completion before it sends the markers, so that transition is pending until they are written
-    /// (`pendingTransitionInProgress`). A request must then be retried, whatever its epoch is (KAFKA-18464).
+    /// Kafka prepares the completion before it sends the markers, so that transition is pending
+    /// until they are written (`pendingTransitionInProgress`). A request must then be retried,
+    /// whatever its epoch is (KAFKA-18464).
     fn has_pending_transition(&self) -> bool {
         self.is_busy || self.transaction.state.is_ending()
     }
 }
 
 impl Shard {
-    pub fn new(config: TransactionCoordinatorConfig, partition: i32, coordinator_epoch: LeaderEpoch) -> Shard {
+    pub fn new(
+        config: TransactionCoordinatorConfig,
+        partition: i32,
+        coordinator_epoch: LeaderEpoch,
+    ) -> Shard {
         let (entries, timers) = (BTreeMap::new(), Timers::default());
         Shard {
             config,
@@ -155,10 +174,17 @@ impl Shard {
         self.entries.get(id).map(|entry| &entry.transaction)
     }
 
-    /// Returns a transaction and the partitions that still need its marker. Before it ends, all of them do.
-    pub fn get_with_unmarked(&self, id: &StrBytes) -> Option<(&Transaction, &BTreeSet<TopicAndPartition>)> {
+    /// Returns a transaction and the partitions that still need its marker. Before it ends, all of
+    /// them do.
+    pub fn get_with_unmarked(
+        &self,
+        id: &StrBytes,
+    ) -> Option<(&Transaction, &BTreeSet<TopicAndPartition>)> {
         let Entry { transaction, unmarked, .. } = self.entries.get(id)?;
-        Some((transaction, if transaction.state.is_ending() { unmarked } else { &transaction.partitions }))
+        Some((
+            transaction,
+            if transaction.state.is_ending() { unmarked } else { &transaction.partitions },
+        ))
     }
 
     pub fn observe(&mut self, id: &StrBytes, step: TransactionStep) {
@@ -166,7 +192,11 @@ impl Shard {
     }
 
     fn record(&self, id: &StrBytes, value: Option<Transaction>) -> TransactionRecord {
-        TransactionRecord { transactional_id: id.clone(), value, version: self.config.transaction_version }
+        TransactionRecord {
+            transactional_id: id.clone(),
+            value,
+            version: self.config.transaction_version,
+        }
     }
 
     /// The id is busy until `next` is committed.
@@ -175,7 +205,11 @@ impl Shard {
         assert!(!entry.is_busy, "one transition at a time");
         entry.is_busy = true;
         let records = vec![self.record(id, Some(next.clone()))];
-        Outcome { records, then: Then::Transition(id.clone(), Box::new(next), cause), ..Outcome::default() }
+        Outcome {
+            records,
+            then: Then::Transition(id.clone(), Box::new(next), cause),
+            ..Outcome::default()
+        }
     }
 
     pub fn handle(
@@ -189,13 +223,18 @@ impl Shard {
                 self.begin(moment, transactional_id, *timeout_ms, *expected, ticket)
             }
             TransactionRequest::Add { transactional_id, producer, partitions, client_version } => {
-                let entry = self.entries.get(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+                let entry = self
+                    .entries
+                    .get(transactional_id)
+                    .ok_or(ErrorCode::InvalidProducerIdMapping)?;
                 if entry.has_pending_transition() {
                     return Err(ErrorCode::ConcurrentTransactions);
                 }
                 let transaction = &entry.transaction;
                 check_producer(transaction, *producer)?;
-                if transaction.state == TxnLogState::Ongoing && partitions.is_subset(&transaction.partitions) {
+                if transaction.state == TxnLogState::Ongoing
+                    && partitions.is_subset(&transaction.partitions)
+                {
                     self.responses.push((ticket, Ok(*producer)));
                     return Ok(Outcome::default());
                 }
@@ -209,8 +248,8 @@ impl Shard {
         }
     }
 
-    /// Handles InitProducerId (`prepareInitProducerIdTransit`). `expected` is the id and epoch that the producer wants
-    /// to continue from (KIP-360).
+    /// Handles InitProducerId (`prepareInitProducerIdTransit`). `expected` is the id and epoch that
+    /// the producer wants to continue from (KIP-360).
     fn begin(
         &mut self,
         moment: Moment<'_>,
@@ -220,9 +259,11 @@ impl Shard {
         ticket: Ticket,
     ) -> Result<Outcome, ErrorCode> {
         if !self.entries.contains_key(id) {
-            let transaction = Transaction::new((moment.new_producer_id)()?, timeout_ms, moment.wall_ms);
+            let transaction =
+                Transaction::new((moment.new_producer_id)()?, timeout_ms, moment.wall_ms);
             self.entries.insert(id.clone(), Entry::new(transaction));
-            self.timers.set_if_absent(TimerKey::Expiration, moment.now + self.config.expiration_interval);
+            self.timers
+                .set_if_absent(TimerKey::Expiration, moment.now + self.config.expiration_interval);
         }
         let entry @ Entry { transaction, .. } = &self.entries[id];
         if entry.has_pending_transition() {
@@ -237,7 +278,9 @@ impl Shard {
             return Err(ErrorCode::ProducerFenced);
         }
         match transaction.state {
-            TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => unreachable!("its completion is pending"),
+            TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => {
+                unreachable!("its completion is pending")
+            }
             TxnLogState::Ongoing => self.fence(moment, id, Ending::Successor(ticket)),
             TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => {
                 let is_current = expected.is_none_or(|(_, epoch)| epoch == transaction.epoch);
@@ -248,15 +291,26 @@ impl Shard {
                     let expected = expected.map(|(_, epoch)| epoch);
                     transaction.increment_epoch(timeout_ms, expected, moment.wall_ms)?
                 };
-                let fencing = TransactionStep::Fencing { producer: (transaction.producer_id, transaction.epoch) };
-                self.observe(id, if expected.is_none() { fencing } else { TransactionStep::EpochBump });
+                let fencing = TransactionStep::Fencing {
+                    producer: (transaction.producer_id, transaction.epoch),
+                };
+                self.observe(
+                    id,
+                    if expected.is_none() { fencing } else { TransactionStep::EpochBump },
+                );
                 Ok(self.transition(id, next, Cause::Begin(ticket)))
             }
         }
     }
 
-    /// Aborts an open transaction in an epoch that its producer does not have (`prepareFenceProducerEpoch`).
-    fn fence(&mut self, moment: Moment<'_>, id: &StrBytes, ending: Ending) -> Result<Outcome, ErrorCode> {
+    /// Aborts an open transaction in an epoch that its producer does not have
+    /// (`prepareFenceProducerEpoch`).
+    fn fence(
+        &mut self,
+        moment: Moment<'_>,
+        id: &StrBytes,
+        ending: Ending,
+    ) -> Result<Outcome, ErrorCode> {
         let version = self.config.transaction_version;
         let Transaction { producer_id, epoch, .. } = self.entries[id].transaction;
         self.observe(id, TransactionStep::Fencing { producer: (producer_id, epoch) });
@@ -270,8 +324,9 @@ impl Shard {
         self.end(moment, id, producer, false, version, ending)
     }
 
-    /// Ends a transaction (`endTransaction`, `endTransactionWithTV1`). Under `transaction.version` 2 the response has a
-    /// new epoch, so a producer that missed the response may retry with the old epoch.
+    /// Ends a transaction (`endTransaction`, `endTransactionWithTV1`). Under `transaction.version`
+    /// 2 the response has a new epoch, so a producer that missed the response may retry with the
+    /// old epoch.
     fn end(
         &mut self,
         moment: Moment<'_>,
@@ -281,13 +336,15 @@ impl Shard {
         client_version: i16,
         ending: Ending,
     ) -> Result<Outcome, ErrorCode> {
-        let entry @ Entry { transaction, .. } = self.entries.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        let entry @ Entry { transaction, .. } =
+            self.entries.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
         let bumps_epoch = client_version >= BUMPS_EPOCH;
         let is_after_rotation = bumps_epoch
             && producer_id == transaction.previous_producer_id
             && is_exhausted(epoch)
             && transaction.epoch == 0;
-        let is_repeated = is_after_rotation || (bumps_epoch && transaction.epoch == epoch.saturating_add(1));
+        let is_repeated =
+            is_after_rotation || (bumps_epoch && transaction.epoch == epoch.saturating_add(1));
         if !bumps_epoch {
             check_epoch(transaction, (producer_id, epoch))?;
         }
@@ -295,7 +352,10 @@ impl Shard {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         if bumps_epoch {
-            let is_complete = matches!(transaction.state, TxnLogState::CompleteCommit | TxnLogState::CompleteAbort);
+            let is_complete = matches!(
+                transaction.state,
+                TxnLogState::CompleteCommit | TxnLogState::CompleteAbort
+            );
             let is_valid = epoch == transaction.epoch || (is_complete && is_repeated);
             if transaction.producer_id != producer_id && !is_after_rotation {
                 return Err(ErrorCode::InvalidProducerIdMapping);
@@ -304,26 +364,34 @@ impl Shard {
                 return Err(ErrorCode::ProducerFenced);
             }
         }
-        // Under version 2 an abort without a transaction is allowed: the producer cannot tell whether it has begun one.
+        // Under version 2 an abort without a transaction is allowed: the producer cannot tell
+        // whether it has begun one.
         let may_abort_nothing = bumps_epoch && !is_commit && !is_repeated;
         match (transaction.state, is_commit) {
             (TxnLogState::Ongoing, _) => {}
             (TxnLogState::CompleteCommit, true) | (TxnLogState::CompleteAbort, false)
                 if is_repeated || !bumps_epoch =>
             {
-                let response = if bumps_epoch { (transaction.producer_id, transaction.epoch) } else { NO_PRODUCER };
+                let response = if bumps_epoch {
+                    (transaction.producer_id, transaction.epoch)
+                } else {
+                    NO_PRODUCER
+                };
                 self.respond(ending, Ok(response));
                 return Ok(Outcome::default());
             }
-            (TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort, false)
-                if may_abort_nothing => {}
+            (
+                TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort,
+                false,
+            ) if may_abort_nothing => {}
             _ => return Err(ErrorCode::InvalidTxnState),
         }
         let next_producer_id = match bumps_epoch && is_exhausted(transaction.epoch) {
             true => Some((moment.new_producer_id)()?),
             false => None,
         };
-        let next = transaction.prepare_end(is_commit, client_version, next_producer_id, moment.wall_ms);
+        let next =
+            transaction.prepare_end(is_commit, client_version, next_producer_id, moment.wall_ms);
         Ok(self.transition(id, next, Cause::Prepare(ending)))
     }
 
@@ -358,11 +426,18 @@ impl Shard {
     }
 
     /// These partitions have the marker, or need none any more.
-    pub fn on_marked(&mut self, moment: Moment<'_>, id: &StrBytes, marked: &[TopicAndPartition]) -> Outcome {
-        let Some(entry) = self.entries.get_mut(id).filter(|entry| !entry.unmarked.is_empty()) else {
+    pub fn on_marked(
+        &mut self,
+        moment: Moment<'_>,
+        id: &StrBytes,
+        marked: &[TopicAndPartition],
+    ) -> Outcome {
+        let Some(entry) = self.entries.get_mut(id).filter(|entry| !entry.unmarked.is_empty())
+        else {
             return Outcome::default();
         };
-        let partitions = entry.unmarked.iter().filter(|partition| marked.contains(partition)).cloned().collect();
+        let partitions =
+            entry.unmarked.iter().filter(|partition| marked.contains(partition)).cloned().collect();
         entry.unmarked.retain(|partition| !marked.contains(partition));
         let is_over = entry.unmarked.is_empty();
         self.observe(id, TransactionStep::Marked { partitions });
@@ -374,36 +449,58 @@ impl Shard {
         self.transition(id, next, Cause::Complete)
     }
 
-    /// Aborts the transactions that are open for longer than their timeout (`abortTimedOutTransactions`).
+    /// Aborts the transactions that are open for longer than their timeout
+    /// (`abortTimedOutTransactions`).
     fn abort_timed_out(&mut self, moment: Moment<'_>) -> Outcome {
         let is_over = |entry: &Entry| {
             let Transaction { state, start_ms, timeout_ms, .. } = entry.transaction;
-            !entry.is_busy && state == TxnLogState::Ongoing && start_ms + i64::from(timeout_ms) < moment.wall_ms
+            !entry.is_busy
+                && state == TxnLogState::Ongoing
+                && start_ms + i64::from(timeout_ms) < moment.wall_ms
         };
         let is_ahead = |id: &StrBytes| self.last_timed_out.as_ref().is_none_or(|last| id > last);
-        let over = self.entries.iter().find(|(id, entry)| is_ahead(id) && is_over(entry)).map(|(id, _)| id.clone());
+        let over = self
+            .entries
+            .iter()
+            .find(|(id, entry)| is_ahead(id) && is_over(entry))
+            .map(|(id, _)| id.clone());
         self.last_timed_out.clone_from(&over);
         let aborted = over.and_then(|id| self.fence(moment, &id, Ending::Timeout).ok());
-        let open = self.entries.iter().filter(|(_, entry)| entry.transaction.state == TxnLogState::Ongoing);
+        let open = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.transaction.state == TxnLogState::Ongoing);
         let is_any_open = open.clone().next().is_some();
-        for (id, Entry { transaction, .. }) in open.filter(|(_, entry)| entry.transaction.start_ms > moment.wall_ms) {
-            let step = TransactionStep::AwaitsClock { partitions: transaction.partitions.iter().cloned().collect() };
+        for (id, Entry { transaction, .. }) in
+            open.filter(|(_, entry)| entry.transaction.start_ms > moment.wall_ms)
+        {
+            let step = TransactionStep::AwaitsClock {
+                partitions: transaction.partitions.iter().cloned().collect(),
+            };
             self.observations.push(TransactionObservation { transactional_id: id.clone(), step });
         }
-        // Each abort is a separate record, so they run one by one. A rejected one waits for the next check.
-        let wait = if self.last_timed_out.is_some() { Duration::ZERO } else { self.config.timeout_interval };
+        // Each abort is a separate record, so they run one by one. A rejected one waits for the
+        // next check.
+        let wait = if self.last_timed_out.is_some() {
+            Duration::ZERO
+        } else {
+            self.config.timeout_interval
+        };
         if is_any_open {
             self.timers.set(TimerKey::Timeouts, moment.now + wait);
         }
         aborted.unwrap_or_default()
     }
 
-    /// Forgets ids that have not been used for `transactional.id.expiration.ms` (`removeExpiredTransactionalIds`).
+    /// Forgets ids that have not been used for `transactional.id.expiration.ms`
+    /// (`removeExpiredTransactionalIds`).
     fn expire(&mut self, moment: Moment<'_>) -> Outcome {
         let expiration_ms = self.config.id_expiration.as_millis() as i64;
         let is_over = |entry: &Entry| {
             let Transaction { state, last_update_ms, .. } = entry.transaction;
-            !entry.is_busy && state.is_idle() && last_update_ms <= moment.wall_ms.saturating_sub(expiration_ms)
+            !entry.is_busy
+                && state.is_idle()
+                && last_update_ms <= moment.wall_ms.saturating_sub(expiration_ms)
         };
         let mut expired = Vec::new();
         for (id, entry) in self.entries.iter_mut().filter(|(_, entry)| is_over(entry)) {
@@ -427,7 +524,13 @@ impl Shard {
     }
 
     /// Applies a transition whose record is committed.
-    fn apply(&mut self, moment: Moment<'_>, id: &StrBytes, next: Transaction, cause: Cause) -> Outcome {
+    fn apply(
+        &mut self,
+        moment: Moment<'_>,
+        id: &StrBytes,
+        next: Transaction,
+        cause: Cause,
+    ) -> Outcome {
         let entry = self.entries.get_mut(id).expect("a busy id is not forgotten");
         assert!(entry.is_busy, "its record was on its way");
         entry.is_busy = false;
@@ -441,19 +544,27 @@ impl Shard {
                 self.observe(id, TransactionStep::Initialized { producer });
             }
             Cause::Add(ticket) => {
-                self.timers.set_if_absent(TimerKey::Timeouts, moment.now + self.config.timeout_interval);
+                self.timers
+                    .set_if_absent(TimerKey::Timeouts, moment.now + self.config.timeout_interval);
                 self.responses.push((ticket, Ok(producer)));
                 let partitions = next.partitions.difference(&before.partitions).cloned().collect();
-                self.observe(id, TransactionStep::Added { producer, partitions, begins: before.state.is_idle() });
+                self.observe(
+                    id,
+                    TransactionStep::Added { producer, partitions, begins: before.state.is_idle() },
+                );
             }
             Cause::Prepare(ending) => {
                 entry.has_failed_fence = false;
                 let is_commit = next.state == TxnLogState::PrepareCommit;
-                let completed = (next.client_version >= BUMPS_EPOCH).then(|| next.complete(moment.wall_ms));
+                let completed =
+                    (next.client_version >= BUMPS_EPOCH).then(|| next.complete(moment.wall_ms));
                 if let Some(next) = &completed {
                     entry.holder = entry.holder.and(Some((next.producer_id, next.epoch)));
                 }
-                self.respond(ending, Ok(completed.map_or(NO_PRODUCER, |next| (next.producer_id, next.epoch))));
+                self.respond(
+                    ending,
+                    Ok(completed.map_or(NO_PRODUCER, |next| (next.producer_id, next.epoch))),
+                );
                 self.observe(id, TransactionStep::Decided { is_commit, by: ending.by() });
                 return self.write_markers(moment, id);
             }
@@ -472,14 +583,19 @@ impl Shard {
                 self.respond(ending, Err(error));
             }
             Cause::Complete if error == ErrorCode::NotCoordinator => {}
-            Cause::Complete => self.timers.set(TimerKey::Completion(id), moment.now + COMPLETION_RETRY_BACKOFF),
+            Cause::Complete => {
+                self.timers.set(TimerKey::Completion(id), moment.now + COMPLETION_RETRY_BACKOFF)
+            }
         }
     }
 }
 
 const NO_PRODUCER: (i64, i16) = (NO_PRODUCER_ID, NO_PRODUCER_EPOCH);
 
-fn check_epoch(transaction: &Transaction, (producer_id, epoch): (i64, i16)) -> Result<(), ErrorCode> {
+fn check_epoch(
+    transaction: &Transaction,
+    (producer_id, epoch): (i64, i16),
+) -> Result<(), ErrorCode> {
     if transaction.producer_id != producer_id {
         return Err(ErrorCode::InvalidProducerIdMapping);
     }
@@ -490,7 +606,10 @@ fn check_epoch(transaction: &Transaction, (producer_id, epoch): (i64, i16)) -> R
 }
 
 /// Whether this producer may write in the transaction.
-pub(super) fn check_producer(transaction: &Transaction, producer: (i64, i16)) -> Result<(), ErrorCode> {
+pub(super) fn check_producer(
+    transaction: &Transaction,
+    producer: (i64, i16),
+) -> Result<(), ErrorCode> {
     check_epoch(transaction, producer)?;
     if transaction.state.is_ending() { Err(ErrorCode::ConcurrentTransactions) } else { Ok(()) }
 }
@@ -511,15 +630,20 @@ impl CoordinatorShard for Shard {
         let Stored::Record { offset, key, value, .. } = stored else { return };
         match TransactionRecord::decode(key, value) {
             Ok(Some(TransactionRecord { transactional_id, value, .. })) => match value {
-                Some(transaction) => drop(self.entries.insert(transactional_id, Entry::new(transaction))),
+                Some(transaction) => {
+                    drop(self.entries.insert(transactional_id, Entry::new(transaction)))
+                }
                 None => drop(self.entries.remove(&transactional_id)),
             },
             Ok(None) => {}
-            Err(error) => tracing::warn!(%error, %offset, "a record of __transaction_state is not understood"),
+            Err(error) => {
+                tracing::warn!(%error, %offset, "a record of __transaction_state is not understood")
+            }
         }
     }
 
-    /// Writes the markers of decided transactions again, because the last coordinator may not have finished.
+    /// Writes the markers of decided transactions again, because the last coordinator may not have
+    /// finished.
     fn on_loaded(&mut self, moment: Moment<'_>) -> Vec<Outcome> {
         if !self.entries.is_empty() {
             self.timers.set(TimerKey::Expiration, moment.now + self.config.expiration_interval);
@@ -536,7 +660,15 @@ impl CoordinatorShard for Shard {
 
     fn on_unloaded(&mut self) {}
 
-    fn on_written(&mut self, _: Offset, _: &TransactionRecord, _: Option<runtime::Producer>, _: bool, _: i64) {}
+    fn on_written(
+        &mut self,
+        _: Offset,
+        _: &TransactionRecord,
+        _: Option<runtime::Producer>,
+        _: bool,
+        _: i64,
+    ) {
+    }
 
     fn on_transaction_ended(&mut self, _: Moment<'_>, _: Offset, _: i64, _: bool) {
         unreachable!("nobody writes to __transaction_state in a transaction");
@@ -544,7 +676,12 @@ impl CoordinatorShard for Shard {
 
     fn on_committed(&mut self, _: Offset) {}
 
-    fn complete(&mut self, moment: Moment<'_>, then: Then, result: Result<(), ErrorCode>) -> Outcome {
+    fn complete(
+        &mut self,
+        moment: Moment<'_>,
+        then: Then,
+        result: Result<(), ErrorCode>,
+    ) -> Outcome {
         match (then, result.map_err(response_error)) {
             (Then::Nothing, _) => {}
             (Then::Transition(id, next, cause), Ok(())) => {
@@ -605,13 +742,22 @@ impl CoordinatorShard for Shard {
 impl Shard {
     fn assert_will_end(&self, Entry { transaction, is_busy, unmarked, .. }: &Entry) {
         let is_open = transaction.state == TxnLogState::Ongoing;
-        assert!(!is_open || self.timers.is_set(&TimerKey::Timeouts), "an open transaction has a timeout");
-        assert!(!transaction.state.is_ending() || *is_busy || !unmarked.is_empty(), "a decision gets its markers");
+        assert!(
+            !is_open || self.timers.is_set(&TimerKey::Timeouts),
+            "an open transaction has a timeout"
+        );
+        assert!(
+            !transaction.state.is_ending() || *is_busy || !unmarked.is_empty(),
+            "a decision gets its markers"
+        );
     }
 
-    /// A request is fenced only for a rival or a timeout. A retry still has the epoch before its own bump.
+    /// A request is fenced only for a rival or a timeout. A retry still has the epoch before its
+    /// own bump.
     pub fn assert_fenced_rightly(&self, request: &TransactionRequest) {
-        let Some(Entry { transaction, holder: Some(holder), .. }) = self.entries.get(request.transactional_id()) else {
+        let Some(Entry { transaction, holder: Some(holder), .. }) =
+            self.entries.get(request.transactional_id())
+        else {
             return;
         };
         let (sender, may_repeat) = match *request {
@@ -620,12 +766,18 @@ impl Shard {
             }
             TransactionRequest::Add { producer, .. } => (Some(producer), false),
             TransactionRequest::End { producer, client_version, .. } => {
-                let has_ended = matches!(transaction.state, TxnLogState::CompleteCommit | TxnLogState::CompleteAbort);
+                let has_ended = matches!(
+                    transaction.state,
+                    TxnLogState::CompleteCommit | TxnLogState::CompleteAbort
+                );
                 (Some(producer), has_ended && client_version >= BUMPS_EPOCH)
             }
         };
         let (id, epoch) = sender.expect("a new producer is never fenced");
         assert!((id, epoch) != *holder, "a producer is fenced only for a rival or a timeout");
-        assert!(!may_repeat || (id, epoch.saturating_add(1)) != *holder, "a retry is not fenced by its first attempt");
+        assert!(
+            !may_repeat || (id, epoch.saturating_add(1)) != *holder,
+            "a retry is not fenced by its first attempt"
+        );
     }
 }

@@ -7,9 +7,18 @@ use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::BUMPS_EPOCH;
 use kafka_protocol::protocol::StrBytes;
 
-/// `TransactionState`. Kafka's other two, Dead and PrepareEpochFence, are never written: a transaction is in them only
-/// while Kafka has released its lock.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr, strum::FromRepr, strum::EnumString)]
+/// `TransactionState`. Kafka's other two, Dead and PrepareEpochFence, are never written: a
+/// transaction is in them only while Kafka has released its lock.
+#[derive(
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    Debug,
+    strum::IntoStaticStr,
+    strum::FromRepr,
+    strum::EnumString
+)]
 pub enum TxnLogState {
     Empty,
     Ongoing,
@@ -40,7 +49,10 @@ impl TxnLogState {
 
     /// No transaction is open or about to end.
     pub fn is_idle(self) -> bool {
-        matches!(self, TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort)
+        matches!(
+            self,
+            TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort
+        )
     }
 
     /// The outcome is decided, and markers are being written.
@@ -61,7 +73,8 @@ pub struct Transaction {
     /// The producer id of the next transaction, if the epochs of this one are exhausted.
     pub next_producer_id: i64,
     pub epoch: i16,
-    /// The epoch before the last bump, which identifies a retried request (KIP-360). It is not stored.
+    /// The epoch before the last bump, which identifies a retried request (KIP-360). It is not
+    /// stored.
     pub last_epoch: i16,
     pub timeout_ms: i32,
     pub state: TxnLogState,
@@ -97,11 +110,16 @@ impl Transaction {
 
     /// Returns a copy in another state (`prepareTransitionTo`).
     fn next(&self, state: TxnLogState, now_ms: i64) -> Transaction {
-        Transaction { state, previous_producer_id: self.producer_id, last_update_ms: now_ms, ..self.clone() }
+        Transaction {
+            state,
+            previous_producer_id: self.producer_id,
+            last_update_ms: now_ms,
+            ..self.clone()
+        }
     }
 
-    /// Gives a starting producer a higher epoch, or the same one on a retry (`prepareIncrementProducerEpoch`).
-    /// `expected` is the epoch that the producer had.
+    /// Gives a starting producer a higher epoch, or the same one on a retry
+    /// (`prepareIncrementProducerEpoch`). `expected` is the epoch that the producer had.
     pub fn increment_epoch(
         &self,
         timeout_ms: i32,
@@ -113,30 +131,65 @@ impl Transaction {
         }
         let (epoch, last_epoch) = match expected {
             None => (self.epoch + 1, NO_PRODUCER_EPOCH),
-            Some(expected) if self.epoch == NO_PRODUCER_EPOCH || expected == self.epoch => (self.epoch + 1, self.epoch),
+            Some(expected) if self.epoch == NO_PRODUCER_EPOCH || expected == self.epoch => {
+                (self.epoch + 1, self.epoch)
+            }
             Some(expected) if expected == self.last_epoch => (self.epoch, self.last_epoch),
             Some(_) => return Err(ErrorCode::ProducerFenced),
         };
         let next = self.next(TxnLogState::Empty, now_ms);
-        Ok(Transaction { epoch, last_epoch, timeout_ms, partitions: BTreeSet::new(), start_ms: -1, ..next })
+        Ok(Transaction {
+            epoch,
+            last_epoch,
+            timeout_ms,
+            partitions: BTreeSet::new(),
+            start_ms: -1,
+            ..next
+        })
     }
 
-    /// Gives a starting producer a new id, because the epochs are exhausted (`prepareProducerIdRotation`).
-    pub fn rotate(&self, producer_id: i64, timeout_ms: i32, keeps_last_epoch: bool, now_ms: i64) -> Transaction {
+    /// Gives a starting producer a new id, because the epochs are exhausted
+    /// (`prepareProducerIdRotation`).
+    pub fn rotate(
+        &self,
+        producer_id: i64,
+        timeout_ms: i32,
+        keeps_last_epoch: bool,
+        now_ms: i64,
+    ) -> Transaction {
         let last_epoch = if keeps_last_epoch { self.epoch } else { NO_PRODUCER_EPOCH };
         let next = self.next(TxnLogState::Empty, now_ms);
         let partitions = BTreeSet::new();
-        Transaction { producer_id, epoch: 0, last_epoch, timeout_ms, partitions, start_ms: -1, ..next }
+        Transaction {
+            producer_id,
+            epoch: 0,
+            last_epoch,
+            timeout_ms,
+            partitions,
+            start_ms: -1,
+            ..next
+        }
     }
 
     /// `prepareAddPartitions`
-    pub fn add(&self, added: &BTreeSet<TopicAndPartition>, client_version: i16, now_ms: i64) -> Transaction {
+    pub fn add(
+        &self,
+        added: &BTreeSet<TopicAndPartition>,
+        client_version: i16,
+        now_ms: i64,
+    ) -> Transaction {
         let start_ms = if self.state.is_idle() { now_ms } else { self.start_ms };
         let partitions = self.partitions.union(added).cloned().collect();
-        Transaction { partitions, start_ms, client_version, ..self.next(TxnLogState::Ongoing, now_ms) }
+        Transaction {
+            partitions,
+            start_ms,
+            client_version,
+            ..self.next(TxnLogState::Ongoing, now_ms)
+        }
     }
 
-    /// Decides the outcome (`prepareAbortOrCommit`). `next_producer_id` is used if the epochs are exhausted.
+    /// Decides the outcome (`prepareAbortOrCommit`). `next_producer_id` is used if the epochs are
+    /// exhausted.
     pub fn prepare_end(
         &self,
         is_commit: bool,
@@ -144,7 +197,10 @@ impl Transaction {
         next_producer_id: Option<i64>,
         now_ms: i64,
     ) -> Transaction {
-        let next = self.next(if is_commit { TxnLogState::PrepareCommit } else { TxnLogState::PrepareAbort }, now_ms);
+        let next = self.next(
+            if is_commit { TxnLogState::PrepareCommit } else { TxnLogState::PrepareAbort },
+            now_ms,
+        );
         let (epoch, last_epoch) = match client_version {
             BUMPS_EPOCH.. => (self.epoch.saturating_add(1), self.epoch),
             _ => (self.epoch, self.last_epoch),
@@ -158,11 +214,22 @@ impl Transaction {
     /// Every partition has its marker (`prepareComplete`).
     pub fn complete(&self, now_ms: i64) -> Transaction {
         let is_commit = self.state == TxnLogState::PrepareCommit;
-        let next = self.next(if is_commit { TxnLogState::CompleteCommit } else { TxnLogState::CompleteAbort }, now_ms);
+        let next = self.next(
+            if is_commit { TxnLogState::CompleteCommit } else { TxnLogState::CompleteAbort },
+            now_ms,
+        );
         let (producer_id, epoch) = match self.next_producer_id {
-            rotated if rotated != NO_PRODUCER_ID && self.client_version >= BUMPS_EPOCH => (rotated, 0),
+            rotated if rotated != NO_PRODUCER_ID && self.client_version >= BUMPS_EPOCH => {
+                (rotated, 0)
+            }
             _ => (self.producer_id, self.epoch),
         };
-        Transaction { producer_id, epoch, next_producer_id: NO_PRODUCER_ID, partitions: BTreeSet::new(), ..next }
+        Transaction {
+            producer_id,
+            epoch,
+            next_producer_id: NO_PRODUCER_ID,
+            partitions: BTreeSet::new(),
+            ..next
+        }
     }
 }

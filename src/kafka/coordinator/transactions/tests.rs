@@ -1,7 +1,9 @@
-//! Golden scripts for the coordinator of transactions, over a log that commits at once but after `commits off`.
+//! Golden scripts for the coordinator of transactions, over a log that commits at once but after
+//! `commits off`.
 //!
-//! Producers have names and remember their ids and epochs. Their transactional id is `t` unless `id=` says otherwise.
-//! The output shows every response, every marker and every change of `t`. Time stands still except for `advance`.
+//! Producers have names and remember their ids and epochs. Their transactional id is `t` unless
+//! `id=` says otherwise. The output shows every response, every marker and every change of `t`.
+//! Time stands still except for `advance`.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -91,19 +93,43 @@ impl Bench {
             "begin" => {
                 let timeout_ms = args.get("timeout").unwrap_or(60_000);
                 let expected = args.has("again").then_some(producer);
-                self.ask(name, &TransactionRequest::Begin { transactional_id, timeout_ms, expected });
+                self.ask(
+                    name,
+                    &TransactionRequest::Begin { transactional_id, timeout_ms, expected },
+                );
             }
             "add" => {
                 let partitions = partitions(args.words[2]).into_iter().collect();
-                self.ask(name, &TransactionRequest::Add { transactional_id, producer, partitions, client_version });
+                self.ask(
+                    name,
+                    &TransactionRequest::Add {
+                        transactional_id,
+                        producer,
+                        partitions,
+                        client_version,
+                    },
+                );
             }
             "verify" => {
-                let verified = self.coordinator.verify(0, &transactional_id, producer, &partitions(args.words[2]));
+                let verified = self.coordinator.verify(
+                    0,
+                    &transactional_id,
+                    producer,
+                    &partitions(args.words[2]),
+                );
                 self.say(format_args!("{name} verifies: {verified:?}"));
             }
             "end" => {
                 let is_commit = args.words[2] == "commit";
-                self.ask(name, &TransactionRequest::End { transactional_id, producer, is_commit, client_version });
+                self.ask(
+                    name,
+                    &TransactionRequest::End {
+                        transactional_id,
+                        producer,
+                        is_commit,
+                        client_version,
+                    },
+                );
             }
             // What the producer believes to have.
             "set" => drop(self.producers.insert(name.to_owned(), (args.at(2), args.at(3)))),
@@ -111,7 +137,10 @@ impl Bench {
             "mark" => self.mark(name),
             "advance" => self.advance(args.at(1)),
             "commits" => self.commits_at_once = args.has("on"),
-            "refuse" => self.log.refuses = Some(name).filter(|name| *name != "nothing").map(script::error_named),
+            "refuse" => {
+                self.log.refuses =
+                    Some(name).filter(|name| *name != "nothing").map(script::error_named)
+            }
             "fail-over" => {
                 self.coordinator = TransactionCoordinator::new(self.coordinator.config().clone());
                 self.waiting.clear();
@@ -171,7 +200,9 @@ impl Bench {
             let (id, epoch) = markers.producer;
             let kind = if markers.is_commit { "commit" } else { "abort" };
             let partitions = shown(&markers.partitions);
-            self.say(format_args!("{kind} markers of producer {id}, epoch {epoch}, for {partitions}"));
+            self.say(format_args!(
+                "{kind} markers of producer {id}, epoch {epoch}, for {partitions}"
+            ));
             self.markers.push(markers);
         }
     }
@@ -183,12 +214,15 @@ impl Bench {
         self.act(|coordinator, moment, log| coordinator.handle(moment, 0, request, ticket, log));
     }
 
-    /// `mark [PARTITIONS]`: the leaders of these partitions have written their markers; of all without any.
+    /// `mark [PARTITIONS]`: the leaders of these partitions have written their markers; of all
+    /// without any.
     fn mark(&mut self, list: &str) {
         for markers in self.markers.clone() {
             let marked = if list.is_empty() { markers.partitions } else { partitions(list) };
             let (of, id) = (markers.coordinator, markers.transactional_id);
-            self.act(|coordinator, moment, log| coordinator.on_marked(moment, of, &id, &marked, log));
+            self.act(|coordinator, moment, log| {
+                coordinator.on_marked(moment, of, &id, &marked, log)
+            });
         }
     }
 
@@ -208,9 +242,11 @@ impl Bench {
             return format!("t: {error:?}");
         }
         let topics = described.topics.iter();
-        let of_topic = topics.flat_map(|of| of.partitions.iter().map(|index| (of.topic.0.clone(), *index)));
+        let of_topic =
+            topics.flat_map(|of| of.partitions.iter().map(|index| (of.topic.0.clone(), *index)));
         let partitions = shown(&of_topic.collect::<Vec<_>>());
-        let with = if partitions.is_empty() { String::new() } else { format!(" with {partitions}") };
+        let with =
+            if partitions.is_empty() { String::new() } else { format!(" with {partitions}") };
         let (producer, epoch) = (described.producer_id.0, described.producer_epoch);
         format!("t: {}{with}, producer {producer}, epoch {epoch}", described.transaction_state)
     }

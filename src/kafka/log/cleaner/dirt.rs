@@ -1,4 +1,5 @@
-//! Decides whether a log is worth cleaning, and how far (Kafka's `LogCleanerManager.cleanableOffsets`, `LogToClean`).
+//! Decides whether a log is worth cleaning, and how far (Kafka's
+//! `LogCleanerManager.cleanableOffsets`, `LogToClean`).
 
 use std::cmp::Ordering;
 
@@ -29,8 +30,9 @@ impl LogToClean {
 
     /// Orders by dirty ratio.
     pub fn cmp_ratio(&self, other: &LogToClean) -> Ordering {
-        let cross =
-            |part: &LogToClean, whole: &LogToClean| u128::from(part.cleanable_bytes) * u128::from(whole.total_bytes());
+        let cross = |part: &LogToClean, whole: &LogToClean| {
+            u128::from(part.cleanable_bytes) * u128::from(whole.total_bytes())
+        };
         cross(self, other).cmp(&cross(other, self))
     }
 }
@@ -43,9 +45,12 @@ impl Log {
         let first_dirty = if checkpoint_was_invalid { self.log_start } else { checkpoint };
         let uncleanable = self.uncleanable_from(first_dirty, wall_clock_ms).max(first_dirty);
         // A segment is cleaned as a whole or not at all.
-        let first_uncleanable = self.sealed_from(uncleanable).next().map_or(self.active_base(), Segment::base_offset);
-        let bytes = |segments: &mut dyn Iterator<Item = &Segment>| segments.map(Segment::size_bytes).sum();
-        let mut clean = self.segments.iter().take_while(|segment| segment.base_offset() < first_dirty);
+        let first_uncleanable =
+            self.sealed_from(uncleanable).next().map_or(self.active_base(), Segment::base_offset);
+        let bytes =
+            |segments: &mut dyn Iterator<Item = &Segment>| segments.map(Segment::size_bytes).sum();
+        let mut clean =
+            self.segments.iter().take_while(|segment| segment.base_offset() < first_dirty);
         let mut dirty = self
             .sealed_from(first_dirty.min(first_uncleanable))
             .take_while(|segment| segment.base_offset() < first_uncleanable);
@@ -59,28 +64,33 @@ impl Log {
         }
     }
 
-    /// Whether the log should be cleaned now, because it is dirty enough or has been dirty for too long.
+    /// Whether the log should be cleaned now, because it is dirty enough or has been dirty for too
+    /// long.
     pub fn is_worth_cleaning(&self, dirt: &LogToClean) -> bool {
         let ratio = self.config.compaction.min_cleanable_dirty_ratio;
-        dirt.cleanable_bytes > 0 && (dirt.is_overdue || ratio.is_exceeded(dirt.cleanable_bytes, dirt.total_bytes()))
+        dirt.cleanable_bytes > 0
+            && (dirt.is_overdue || ratio.is_exceeded(dirt.cleanable_bytes, dirt.total_bytes()))
     }
 
-    /// The limit of a cleaning: the active segment, the last stable offset, or the first segment that is younger than
-    /// `min.compaction.lag.ms`, whichever comes first.
+    /// The limit of a cleaning: the active segment, the last stable offset, or the first segment
+    /// that is younger than `min.compaction.lag.ms`, whichever comes first.
     fn uncleanable_from(&self, first_dirty: Offset, wall_clock_ms: i64) -> Offset {
         let bound = self.active_base().min(self.last_stable_offset());
         let lag_ms = self.config.compaction.min_compaction_lag.as_millis() as i64;
         if lag_ms == 0 {
             return bound;
         }
-        let is_young = |segment: &&Segment| segment.max_timestamp() > wall_clock_ms.saturating_sub(lag_ms);
+        let is_young =
+            |segment: &&Segment| segment.max_timestamp() > wall_clock_ms.saturating_sub(lag_ms);
         let young = self.sealed_from(first_dirty).find(is_young);
         young.map_or(bound, |segment| bound.min(segment.base_offset()))
     }
 
     /// `maxCompactionDelay`.
     fn is_overdue(&self, first_dirty: Offset, wall_clock_ms: i64) -> bool {
-        let Ok(lag_ms) = i64::try_from(self.config.compaction.max_compaction_lag_ms) else { return false };
+        let Ok(lag_ms) = i64::try_from(self.config.compaction.max_compaction_lag_ms) else {
+            return false;
+        };
         let first_timestamps = self
             .sealed_from(first_dirty)
             .filter_map(|segment| segment.batches().first())
@@ -93,10 +103,14 @@ impl Log {
         self.segments.last().expect("a log always has an active segment").base_offset()
     }
 
-    /// The segments below the active one, from the one that holds `from` (`nonActiveLogSegmentsFrom`).
+    /// The segments below the active one, from the one that holds `from`
+    /// (`nonActiveLogSegmentsFrom`).
     fn sealed_from(&self, from: Offset) -> impl Iterator<Item = &Segment> {
         let active = self.segments.len() - 1;
-        let first = self.segments.partition_point(|segment| segment.base_offset() <= from).saturating_sub(1);
+        let first = self
+            .segments
+            .partition_point(|segment| segment.base_offset() <= from)
+            .saturating_sub(1);
         self.segments[first.min(active)..active].iter()
     }
 }

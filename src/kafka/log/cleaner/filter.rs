@@ -1,4 +1,5 @@
-//! Decides which records of a batch survive a cleaning (Kafka's `Cleaner.cleanInto`, `MemoryRecords.filterTo`).
+//! Decides which records of a batch survive a cleaning (Kafka's `Cleaner.cleanInto`,
+//! `MemoryRecords.filterTo`).
 
 use std::collections::BTreeMap;
 
@@ -18,12 +19,13 @@ pub(super) struct Filter {
     pub map: OffsetMap,
     pub wall_clock_ms: i64,
     pub delete_retention_ms: i64,
-    /// If set, tombstones are removed from segments last modified by this time, whatever their horizon.
+    /// If set, tombstones are removed from segments last modified by this time, whatever their
+    /// horizon.
     pub horizon_by_mtime: Option<i64>,
     /// The modification time of the current segment.
     pub modified_ms: i64,
-    /// The end of the cleaning. The last batch before it is kept even if it is empty, so that a restart still finds the
-    /// log's end.
+    /// The end of the cleaning. The last batch before it is kept even if it is empty, so that a
+    /// restart still finds the log's end.
     pub round_end: Offset,
     /// The last record of each known producer.
     pub last_records: BTreeMap<i64, LastRecord>,
@@ -60,23 +62,34 @@ impl Filter {
         if retained.is_empty() {
             return Ok(self.is_needed_empty(header).then(|| record::empty(header)));
         }
-        let begins_horizon = has_tombstones && header.delete_horizon_ms().is_none() && self.horizon_by_mtime.is_none();
+        let begins_horizon = has_tombstones
+            && header.delete_horizon_ms().is_none()
+            && self.horizon_by_mtime.is_none();
         if retained.len() == count && !begins_horizon {
             return Ok(Some(batch.clone()));
         }
         let horizon_ms = self.wall_clock_ms.saturating_add(self.delete_retention_ms);
         let rewrite = Rewrite {
             compression: compression::of_attributes(header.attributes)?,
-            delete_horizon_ms: if begins_horizon { Some(horizon_ms) } else { header.delete_horizon_ms() },
+            delete_horizon_ms: if begins_horizon {
+                Some(horizon_ms)
+            } else {
+                header.delete_horizon_ms()
+            },
             renumber: false,
         };
         Ok(Some(record::rewrite(header, &opened, &retained, rewrite)))
     }
 
-    /// Keeps a marker for `delete.retention.ms` after its transaction's last record was cleaned, like a tombstone. A
-    /// consumer may have read those records and still need the marker.
-    fn filter_marker(&mut self, header: &Header, batch: &Bytes) -> Result<Option<Bytes>, BatchError> {
-        let is_obsolete = self.transactions.is_marker_obsolete(header, EndMarker::read(header, batch));
+    /// Keeps a marker for `delete.retention.ms` after its transaction's last record was cleaned,
+    /// like a tombstone. A consumer may have read those records and still need the marker.
+    fn filter_marker(
+        &mut self,
+        header: &Header,
+        batch: &Bytes,
+    ) -> Result<Option<Bytes>, BatchError> {
+        let is_obsolete =
+            self.transactions.is_marker_obsolete(header, EndMarker::read(header, batch));
         match header.delete_horizon_ms() {
             Some(horizon_ms) if is_obsolete && horizon_ms <= self.wall_clock_ms => {
                 Ok(self.is_needed_empty(header).then(|| record::empty(header)))
@@ -88,12 +101,16 @@ impl Filter {
                 }
                 let rewrite = Rewrite {
                     compression: compression::of_attributes(header.attributes)?,
-                    delete_horizon_ms: Some(self.wall_clock_ms.saturating_add(self.delete_retention_ms)),
+                    delete_horizon_ms: Some(
+                        self.wall_clock_ms.saturating_add(self.delete_retention_ms),
+                    ),
                     renumber: false,
                 };
                 Ok(Some(record::rewrite(header, &opened, &records, rewrite)))
             }
-            None if header.records_count == 0 => Ok(self.is_needed_empty(header).then(|| batch.clone())),
+            None if header.records_count == 0 => {
+                Ok(self.is_needed_empty(header).then(|| batch.clone()))
+            }
             Some(_) | None => Ok(Some(batch.clone())),
         }
     }
@@ -105,7 +122,8 @@ impl Filter {
             return true;
         }
         let Some(key) = record.key.clone() else { return false };
-        let is_latest = self.map.latest_of.get(&records.bytes()[key]).is_none_or(|latest| offset >= *latest);
+        let is_latest =
+            self.map.latest_of.get(&records.bytes()[key]).is_none_or(|latest| offset >= *latest);
         if !is_latest || record.value.is_some() || self.retains_tombstones(header) {
             return is_latest;
         }
@@ -121,11 +139,14 @@ impl Filter {
         header.delete_horizon_ms().is_none_or(|horizon_ms| self.wall_clock_ms < horizon_ms)
     }
 
-    /// Whether an empty batch must be kept, because it holds a producer's last sequence or the last cleaned offset.
+    /// Whether an empty batch must be kept, because it holds a producer's last sequence or the last
+    /// cleaned offset.
     fn is_needed_empty(&self, header: &Header) -> bool {
         let is_last_of_producer = match self.last_records.get(&header.producer_id) {
             Some(LastRecord { data_offset: Some(offset), .. }) => header.last_offset() == *offset,
-            Some(LastRecord { data_offset: None, epoch }) => header.is_control() && header.producer_epoch == *epoch,
+            Some(LastRecord { data_offset: None, epoch }) => {
+                header.is_control() && header.producer_epoch == *epoch
+            }
             None => false,
         };
         is_last_of_producer || header.last_offset() + 1 == self.round_end

@@ -1,8 +1,9 @@
-//! Log compaction (Kafka's `Cleaner`), which keeps only the latest record of each key. Offsets, order and batch
-//! boundaries do not change, so a consumer only sees gaps.
+//! Log compaction (Kafka's `Cleaner`), which keeps only the latest record of each key. Offsets,
+//! order and batch boundaries do not change, so a consumer only sees gaps.
 //!
-//! This module builds the offset map and cleans groups of segments. `dirt` decides how far to clean, `filter` handles
-//! one batch, and `swap` replaces the originals in a crash-safe way. The broker decides when to clean which log.
+//! This module builds the offset map and cleans groups of segments. `dirt` decides how far to
+//! clean, `filter` handles one batch, and `swap` replaces the originals in a crash-safe way. The
+//! broker decides when to clean which log.
 
 mod audit;
 mod dirt;
@@ -32,8 +33,9 @@ use super::record::Records;
 use super::segment::{Segment, Stored};
 use super::transactions::EndMarker;
 
-/// The capacity of the offset map: `log.cleaner.dedupe.buffer.size` (128 MiB) in entries of 24 bytes, nine tenths full
-/// (`log.cleaner.io.buffer.load.factor`). Further keys wait for the next cleaning.
+/// The capacity of the offset map: `log.cleaner.dedupe.buffer.size` (128 MiB) in entries of 24
+/// bytes, nine tenths full (`log.cleaner.io.buffer.load.factor`). Further keys wait for the next
+/// cleaning.
 pub const OFFSET_MAP_KEYS: usize = (128 << 20) / 24 * 9 / 10;
 
 /// The result of a cleaning.
@@ -44,7 +46,8 @@ pub struct Cleaned {
     pub rewritten: Rewritten,
     pub records_before: u64,
     pub records_after: u64,
-    /// The offsets of expired tombstones that were removed although they were the latest records of their keys.
+    /// The offsets of expired tombstones that were removed although they were the latest records of
+    /// their keys.
     pub tombstones: Vec<Offset>,
 }
 
@@ -69,7 +72,8 @@ pub enum CleanError {
     Io(#[from] io::Error),
 }
 
-/// The latest offset of each key (`OffsetMap`). Kafka stores hashes of the keys, but this map stores whole keys.
+/// The latest offset of each key (`OffsetMap`). Kafka stores hashes of the keys, but this map
+/// stores whole keys.
 #[derive(Default)]
 struct OffsetMap {
     latest_of: FxHashMap<Vec<u8>, Offset>,
@@ -78,15 +82,26 @@ struct OffsetMap {
 }
 
 impl Log {
-    /// Compacts the log up to `dirt.first_uncleanable`, or until `keys_max` keys are mapped (`Cleaner.doClean`). Delete
-    /// horizons are set and checked against `wall_clock_ms`. The result is durable.
+    /// Compacts the log up to `dirt.first_uncleanable`, or until `keys_max` keys are mapped
+    /// (`Cleaner.doClean`). Delete horizons are set and checked against `wall_clock_ms`. The result
+    /// is durable.
     ///
-    /// As in Kafka, CRCs are not checked, so a corrupted batch gets a valid CRC when it is rewritten.
-    pub fn clean(&mut self, dirt: &LogToClean, wall_clock_ms: i64, keys_max: usize) -> Result<Cleaned, CleanError> {
+    /// As in Kafka, CRCs are not checked, so a corrupted batch gets a valid CRC when it is
+    /// rewritten.
+    pub fn clean(
+        &mut self,
+        dirt: &LogToClean,
+        wall_clock_ms: i64,
+        keys_max: usize,
+    ) -> Result<Cleaned, CleanError> {
         let map = self.build_offset_map(dirt, keys_max)?;
         let end = map.latest.map_or(dirt.first_dirty, |latest| latest + 1);
-        assert!(end <= self.last_stable_offset().max(dirt.first_dirty), "the cleaner stays below open transactions");
-        let mut audit = Audit::new(&map, self.aborted_transactions(dirt.first_dirty, dirt.first_uncleanable));
+        assert!(
+            end <= self.last_stable_offset().max(dirt.first_dirty),
+            "the cleaner stays below open transactions"
+        );
+        let mut audit =
+            Audit::new(&map, self.aborted_transactions(dirt.first_dirty, dirt.first_uncleanable));
         let mut filter = Filter {
             map,
             wall_clock_ms,
@@ -112,32 +127,49 @@ impl Log {
         Ok(Cleaned { end, rewritten, records_before, records_after, tombstones })
     }
 
-    /// With [`Defect::DeleteHorizonByMtime`], tombstones are removed from segments modified no later than this
-    /// (`legacyDeleteHorizonMs`, which Kafka keeps for batches older than v2).
+    /// With [`Defect::DeleteHorizonByMtime`], tombstones are removed from segments modified no
+    /// later than this (`legacyDeleteHorizonMs`, which Kafka keeps for batches older than v2).
     fn horizon_by_mtime(&self, first_dirty: Offset, wall_clock_ms: i64) -> Option<i64> {
         if !self.config.defects.has(Defect::DeleteHorizonByMtime) {
             return None;
         }
         let retention_ms = self.config.compaction.delete_retention.as_millis() as i64;
-        let clean = self.segments.iter().take_while(|segment| segment.base_offset() < first_dirty).last();
-        Some(clean.map_or(0, |segment| segment.modified_ms(wall_clock_ms).saturating_sub(retention_ms)))
+        let clean =
+            self.segments.iter().take_while(|segment| segment.base_offset() < first_dirty).last();
+        Some(
+            clean.map_or(0, |segment| {
+                segment.modified_ms(wall_clock_ms).saturating_sub(retention_ms)
+            }),
+        )
     }
 
     /// The first `count` segments, as they are now.
     fn rewritten(&self, count: usize) -> Rewritten {
         let segments = &self.segments[..count];
-        let batches = segments.iter().flat_map(|segment| segment.batches().iter().map(|batch| batch.info)).collect();
+        let batches = segments
+            .iter()
+            .flat_map(|segment| segment.batches().iter().map(|batch| batch.info))
+            .collect();
         let to = self.segments.get(count).map_or(self.log_end, Segment::base_offset);
         Rewritten { from: self.segments[0].base_offset(), to, batches }
     }
 
-    /// Latest offset of each key in the dirty part (`Cleaner.buildOffsetMap`). Stops when the map is full.
-    fn build_offset_map(&self, dirt: &LogToClean, keys_max: usize) -> Result<OffsetMap, CleanError> {
+    /// Latest offset of each key in the dirty part (`Cleaner.buildOffsetMap`). Stops when the map
+    /// is full.
+    fn build_offset_map(
+        &self,
+        dirt: &LogToClean,
+        keys_max: usize,
+    ) -> Result<OffsetMap, CleanError> {
         let mut map = OffsetMap::default();
         let mut transactions = CleanedTransactions::default();
         transactions.expect(self.aborted_transactions(dirt.first_dirty, dirt.first_uncleanable));
         for (index, segment) in self.segments_between(dirt.first_dirty, dirt.first_uncleanable) {
-            for stored in segment.batches().iter().filter(|stored| stored.info.last_offset >= dirt.first_dirty) {
+            for stored in segment
+                .batches()
+                .iter()
+                .filter(|stored| stored.info.last_offset >= dirt.first_dirty)
+            {
                 let (header, bytes) = read(segment, stored)?;
                 // Records of an aborted transaction do not supersede older ones.
                 let is_skipped = if header.is_control() {
@@ -159,8 +191,15 @@ impl Log {
     }
 
     /// Segments with offsets in [from, to), and their indexes (`LogSegments.values`).
-    fn segments_between(&self, from: Offset, to: Offset) -> impl Iterator<Item = (usize, &Segment)> {
-        let first = self.segments.partition_point(|segment| segment.base_offset() <= from).saturating_sub(1);
+    fn segments_between(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> impl Iterator<Item = (usize, &Segment)> {
+        let first = self
+            .segments
+            .partition_point(|segment| segment.base_offset() <= from)
+            .saturating_sub(1);
         let indexed = self.segments.iter().enumerate().skip(first);
         indexed.take_while(move |(_, segment)| segment.base_offset() < to)
     }
@@ -181,7 +220,8 @@ impl Log {
                 let last_offset = after.map_or(first_uncleanable, Segment::base_offset) + -1;
                 let fits = log_bytes <= self.config.segment_bytes
                     && index_bytes <= self.config.segment_index_bytes
-                    && (next.size_bytes() == 0 || last_offset - first.base_offset() <= i64::from(i32::MAX));
+                    && (next.size_bytes() == 0
+                        || last_offset - first.base_offset() <= i64::from(i32::MAX));
                 if !fits {
                     break;
                 }
@@ -205,7 +245,9 @@ impl Log {
         let mut cleaned = Segment::create_cleaned(&self.disk, &self.dir, base_offset)?;
         for segment in group {
             filter.modified_ms = segment.modified_ms(filter.wall_clock_ms);
-            filter.transactions.expect(self.aborted_transactions(segment.base_offset(), segment.next_offset()));
+            filter
+                .transactions
+                .expect(self.aborted_transactions(segment.base_offset(), segment.next_offset()));
             for stored in segment.batches() {
                 let (header, bytes) = read(segment, stored)?;
                 let kept = match filter.filter(&header, &bytes) {
@@ -215,7 +257,9 @@ impl Log {
                         return Err(CleanError::Corrupt { at: header.base_offset, error });
                     }
                 };
-                let left = kept.as_ref().map(|kept| Header::parse(kept).expect("it was kept or has just been encoded"));
+                let left = kept
+                    .as_ref()
+                    .map(|kept| Header::parse(kept).expect("it was kept or has just been encoded"));
                 audit.check(&self.producers, &header, &bytes, left.as_ref());
                 let Some((kept, header)) = kept.zip(left) else { continue };
                 cleaned.append(
@@ -238,14 +282,20 @@ impl Log {
 
 fn read(segment: &Segment, stored: &Stored) -> Result<(Header, Bytes), CleanError> {
     let bytes = segment.read_batch(stored)?;
-    let header =
-        batch::checked(&bytes, false).map_err(|error| CleanError::Corrupt { at: stored.info.base_offset, error })?;
+    let header = batch::checked(&bytes, false)
+        .map_err(|error| CleanError::Corrupt { at: stored.info.base_offset, error })?;
     Ok((header, bytes))
 }
 
 impl OffsetMap {
     /// Adds a batch's keys from offset `from` on. Returns false once the map is full.
-    fn put_batch(&mut self, header: &Header, batch: &Bytes, from: Offset, keys_max: usize) -> Result<bool, CleanError> {
+    fn put_batch(
+        &mut self,
+        header: &Header,
+        batch: &Bytes,
+        from: Offset,
+        keys_max: usize,
+    ) -> Result<bool, CleanError> {
         let corrupt = |error| CleanError::Corrupt { at: header.base_offset, error };
         let mut records = Records::open(header, batch).map_err(corrupt)?;
         while let Some(record) = records.next() {

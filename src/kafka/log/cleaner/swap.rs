@@ -1,12 +1,15 @@
-//! Replaces segments with their cleaned copy (Kafka's `LocalLog.replaceSegments`). After a crash, the next start
-//! completes or rolls back the swap (`LogLoader.removeTempFilesAndCollectSwapFiles`).
+//! Replaces segments with their cleaned copy (Kafka's `LocalLog.replaceSegments`). After a crash,
+//! the next start completes or rolls back the swap
+//! (`LogLoader.removeTempFilesAndCollectSwapFiles`).
 //!
 //! 1. The cleaned segment is written and synced with the suffix `.cleaned`. A crash rolls back.
-//! 2. Its files are renamed to `.swap`, the `.log` first. A crash rolls back while any `.cleaned` file is left.
+//! 2. Its files are renamed to `.swap`, the `.log` first. A crash rolls back while any `.cleaned`
+//!    file is left.
 //! 3. The originals are removed. From here on, recovery completes the swap.
 //! 4. The suffix is removed.
 //!
-//! The directory is synced between the steps. Kafka relies on the order of the file system's journal instead.
+//! The directory is synced between the steps. Kafka relies on the order of the file system's
+//! journal instead.
 
 use std::io;
 use std::ops::Range;
@@ -41,16 +44,23 @@ impl SwapStep {
 
 /// Lists steps 2 to 4 for replacing `originals` with `cleaned` in the log directory `dir`.
 pub(super) fn steps(dir: &str, cleaned: &Segment, originals: &[Segment]) -> Vec<SwapStep> {
-    let file =
-        |base_offset, extension: &str, suffix: &str| format!("{}{suffix}", segment::file(dir, base_offset, extension));
+    let file = |base_offset, extension: &str, suffix: &str| {
+        format!("{}{suffix}", segment::file(dir, base_offset, extension))
+    };
     let path = |extension: &str, suffix| file(cleaned.base_offset(), extension, suffix);
     let rename = |from: &'static str, to: &'static str| {
-        let one = move |extension: &&str| SwapStep::Rename { from: path(extension, from), to: path(extension, to) };
+        let one = move |extension: &&str| SwapStep::Rename {
+            from: path(extension, from),
+            to: path(extension, to),
+        };
         cleaned.extensions().iter().map(one)
     };
     let remove = |original: &Segment| {
         let base_offset = original.base_offset();
-        original.extensions().iter().map(move |extension| SwapStep::Remove(file(base_offset, extension, "")))
+        original
+            .extensions()
+            .iter()
+            .map(move |extension| SwapStep::Remove(file(base_offset, extension, "")))
     };
     let sync = || SwapStep::SyncDir(dir.to_owned());
     let mut steps: Vec<SwapStep> = rename(CLEANED_SUFFIX, SWAP_SUFFIX).collect();
@@ -63,7 +73,11 @@ pub(super) fn steps(dir: &str, cleaned: &Segment, originals: &[Segment]) -> Vec<
 }
 
 impl Log {
-    pub(super) fn replace_segments(&mut self, originals: Range<usize>, cleaned: Segment) -> io::Result<()> {
+    pub(super) fn replace_segments(
+        &mut self,
+        originals: Range<usize>,
+        cleaned: Segment,
+    ) -> io::Result<()> {
         let replaced = &self.segments[originals.clone()];
         assert!(
             replaced[0].base_offset() == cleaned.base_offset(),
@@ -78,17 +92,20 @@ impl Log {
     }
 }
 
-/// Completes or rolls back an interrupted swap in `dir`, before the log is loaded. Returns the replaced range.
+/// Completes or rolls back an interrupted swap in `dir`, before the log is loaded. Returns the
+/// replaced range.
 pub fn finish_interrupted(disk: &Disk, dir: &str) -> io::Result<Option<Rewritten>> {
     let names = disk.read_dir(dir)?;
-    let with_suffix = |suffix: &str| names.iter().filter_map(|name| temporary(name, suffix)).collect::<Vec<_>>();
+    let with_suffix =
+        |suffix: &str| names.iter().filter_map(|name| temporary(name, suffix)).collect::<Vec<_>>();
     let (cleaned, swaps) = (with_suffix(CLEANED_SUFFIX), with_suffix(SWAP_SUFFIX));
     if cleaned.is_empty() && swaps.is_empty() {
         return Ok(None);
     }
     let first_cleaned = cleaned.iter().map(|file| file.base_offset).min();
-    let (rolled_back, kept): (Vec<_>, Vec<_>) =
-        swaps.into_iter().partition(|file| first_cleaned.is_some_and(|cleaned| file.base_offset >= cleaned));
+    let (rolled_back, kept): (Vec<_>, Vec<_>) = swaps
+        .into_iter()
+        .partition(|file| first_cleaned.is_some_and(|cleaned| file.base_offset >= cleaned));
     for file in rolled_back.iter().chain(&cleaned) {
         disk.remove_file(&format!("{dir}/{}", file.name))?;
     }
@@ -116,9 +133,15 @@ pub fn finish_interrupted(disk: &Disk, dir: &str) -> io::Result<Option<Rewritten
 }
 
 /// Removes the remaining files of the original segments in `offsets`.
-fn remove_originals(disk: &Disk, dir: &str, names: &[String], offsets: Range<Offset>) -> io::Result<()> {
+fn remove_originals(
+    disk: &Disk,
+    dir: &str,
+    names: &[String],
+    offsets: Range<Offset>,
+) -> io::Result<()> {
     for name in names {
-        let base_offset = EXTENSIONS.iter().find_map(|extension| segment::base_offset(name, extension));
+        let base_offset =
+            EXTENSIONS.iter().find_map(|extension| segment::base_offset(name, extension));
         if base_offset.is_some_and(|base_offset| offsets.contains(&base_offset)) {
             disk.remove_file(&format!("{dir}/{name}"))?;
         }

@@ -10,7 +10,9 @@ use super::swap::{self, SwapStep};
 use super::*;
 use crate::compression::{self, ALL, Compression};
 use crate::testing::{Machine, TOPIC_ID, batch_of, keyed_batch, open_directory, orders};
-use crate::{AppendError, CleanupPolicy, CompactionConfig, LogConfig, LogDirectory, Ratio, StoredCompression};
+use crate::{
+    AppendError, CleanupPolicy, CompactionConfig, LogConfig, LogDirectory, Ratio, StoredCompression,
+};
 
 const RETENTION_MS: i64 = 1_000;
 const EPOCH: LeaderEpoch = LeaderEpoch(3);
@@ -53,7 +55,8 @@ impl Compacted {
         self.log.set_high_watermark(self.log.log_end());
     }
 
-    /// One batch per letter pair: `a1 b2 a-` are the records a=1, b=2 and a tombstone for a, each in a batch.
+    /// One batch per letter pair: `a1 b2 a-` are the records a=1, b=2 and a tombstone for a, each
+    /// in a batch.
     fn append_each(&mut self, records: &str, timestamp: i64) {
         for record in records.split(' ') {
             let (key, value) = record.split_at(1);
@@ -82,7 +85,8 @@ impl Compacted {
         while at < self.log.log_end() {
             let read = self.log.read(at, self.log.log_end(), 1 << 20, true).unwrap().into_bytes();
             let read = batch::split(&read, true).unwrap();
-            at = read.last().expect("a read below the log end makes progress").info().last_offset + 1;
+            at = read.last().expect("a read below the log end makes progress").info().last_offset
+                + 1;
             batches.extend(read.into_iter().map(|batch| batch.bytes));
         }
         batches
@@ -95,7 +99,9 @@ impl Compacted {
     /// `0a1 1b2 2a-`: offset, key and value of every record.
     fn text(&self) -> String {
         let records = self.content().into_iter();
-        let text = records.map(|(offset, _, key, value)| format!("{offset}{key}{}", value.as_deref().unwrap_or("-")));
+        let text = records.map(|(offset, _, key, value)| {
+            format!("{offset}{key}{}", value.as_deref().unwrap_or("-"))
+        });
         text.collect::<Vec<_>>().join(" ")
     }
 }
@@ -141,7 +147,11 @@ fn a_second_cleaning_goes_on_where_the_first_ended() {
         log.append_each("c2 x1 x2 x3 x4", 11);
         log.clean(101);
         assert_eq!(log.text(), "4a3 5b2 8d3 9c2 11x2 12x3 13x4");
-        assert_eq!(log.log.segments.len(), segments, "one was added, and two small ones became one");
+        assert_eq!(
+            log.log.segments.len(),
+            segments,
+            "one was added, and two small ones became one"
+        );
     });
 }
 
@@ -154,7 +164,11 @@ fn a_tombstone_stays_until_the_horizon_that_the_first_cleaning_sets() {
         assert_eq!(log.text(), "1a- 3b2 7x4 8x5");
         let header = Header::parse(&log.batches()[0]).unwrap();
         assert_eq!(header.delete_horizon_ms(), Some(5_000 + RETENTION_MS));
-        assert_eq!((log.content()[0].1, header.max_timestamp), (10, 10), "timestamps are what they were");
+        assert_eq!(
+            (log.content()[0].1, header.max_timestamp),
+            (10, 10),
+            "timestamps are what they were"
+        );
         log.append_each("y1 y2 y3 y4 y5", 20);
         assert_eq!(log.clean(5_000 + RETENTION_MS - 1).tombstones, []);
         assert!(log.text().starts_with("1a- "), "{}", log.text());
@@ -178,7 +192,11 @@ fn nothing_is_cleaned_beyond_the_high_watermark_or_younger_than_the_lag() {
         assert_eq!(log.log.dirt(None, 150).first_uncleanable, Offset(4));
         assert_eq!(log.log.dirt(None, 1_000).first_uncleanable, Offset(8));
         log.log.set_high_watermark(Offset(7));
-        assert_eq!(log.log.dirt(None, 1_000).first_uncleanable, Offset(4), "the high watermark is in the second");
+        assert_eq!(
+            log.log.dirt(None, 1_000).first_uncleanable,
+            Offset(4),
+            "the high watermark is in the second"
+        );
     });
 }
 
@@ -199,7 +217,10 @@ fn a_log_is_worth_cleaning_when_dirty_enough_or_for_too_long() {
         assert_eq!((half(0).clean_bytes, half(0).is_overdue), (half(0).cleanable_bytes, false));
         assert!(!log.log.is_worth_cleaning(&half(1_100)));
         assert!(half(1_101).is_overdue && log.log.is_worth_cleaning(&half(1_101)));
-        assert!(!log.log.is_worth_cleaning(&log.log.dirt(Some(Offset(8)), 9_999)), "nothing is left to clean");
+        assert!(
+            !log.log.is_worth_cleaning(&log.log.dirt(Some(Offset(8)), 9_999)),
+            "nothing is left to clean"
+        );
         assert_eq!(half(0).cmp_ratio(&log.log.dirt(None, 0)), std::cmp::Ordering::Less);
     });
 }
@@ -220,11 +241,17 @@ fn the_last_batch_of_a_round_and_of_a_producer_stay_even_if_they_are_empty() {
     Machine::run(|machine| async {
         let mut log = Compacted::new(machine, config());
         let of_producer = |batch: &Bytes, base_sequence| {
-            let header = Header { producer_id: 7, producer_epoch: 1, base_sequence, ..Header::parse(batch).unwrap() };
+            let header = Header {
+                producer_id: 7,
+                producer_epoch: 1,
+                base_sequence,
+                ..Header::parse(batch).unwrap()
+            };
             batch::encode(&header, &batch[batch::HEADER_BYTES..])
         };
         for (value, sequence) in [("1", 5), ("2", 7)] {
-            let batch = of_producer(&keyed_batch(&[("a", Some(value)), ("b", Some(value))], 10), sequence);
+            let batch =
+                of_producer(&keyed_batch(&[("a", Some(value)), ("b", Some(value))], 10), sequence);
             log.log.append_from_client(&batch, EPOCH, 0).unwrap();
         }
         log.append_each("a3 b3 c1 c2", 10);
@@ -233,8 +260,12 @@ fn the_last_batch_of_a_round_and_of_a_producer_stay_even_if_they_are_empty() {
         log.clean(100);
         log.append_each("c4 c5 c6 c7 c8", 10);
         log.clean(200);
-        let empty: Vec<Header> =
-            log.batches().iter().map(|batch| Header::parse(batch).unwrap()).filter(|h| h.records_count == 0).collect();
+        let empty: Vec<Header> = log
+            .batches()
+            .iter()
+            .map(|batch| Header::parse(batch).unwrap())
+            .filter(|h| h.records_count == 0)
+            .collect();
         let of = |offset| empty.iter().find(|header| header.last_offset() == Offset(offset));
         let last_of_producer = of(3).expect("the producer's last batch");
         assert_eq!((last_of_producer.producer_id, last_of_producer.base_sequence), (7, 7));
@@ -248,12 +279,16 @@ fn a_compressed_batch_stays_compressed() {
     for compression in ALL {
         Machine::run(|machine| async move {
             let compression_type = StoredCompression::Fixed(compression);
-            let mut log = Compacted::new(machine, LogConfig { compression: compression_type, ..config() });
+            let mut log =
+                Compacted::new(machine, LogConfig { compression: compression_type, ..config() });
             for value in ["1", "2", "3", "4", "5"] {
                 log.append(&[("a", Some(value)), (value, Some("x"))], 10);
             }
             log.clean(100);
-            let sealed = log.content().into_iter().filter(|(offset, ..)| *offset < log.checkpoint.unwrap().0);
+            let sealed = log
+                .content()
+                .into_iter()
+                .filter(|(offset, ..)| *offset < log.checkpoint.unwrap().0);
             let keys: Vec<String> = sealed.map(|(_, _, key, _)| key).collect();
             assert_eq!(keys.iter().filter(|key| *key == "a").count(), 1, "{keys:?}");
             for batch in log.batches() {
@@ -269,23 +304,37 @@ fn a_compacted_log_takes_no_record_without_a_key() {
     Machine::run(|machine| async {
         let mut log = Compacted::new(machine, config());
         let refused = log.log.append_from_client(&batch_of(1, 10, 0), EPOCH, 0).unwrap_err();
-        assert!(matches!(refused, AppendError::Batch(error) if error.error_code() == ErrorCode::InvalidRecord));
+        assert!(matches!(
+            refused,
+            AppendError::Batch(error) if error.error_code() == ErrorCode::InvalidRecord
+        ));
     });
 }
 
 #[test]
 fn a_batch_that_cannot_be_read_stops_the_cleaning_and_changes_nothing() {
     Machine::run(|machine| async {
-        let mut log =
-            Compacted::new(machine, LogConfig { compression: StoredCompression::Fixed(Compression::Gzip), ..config() });
+        let mut log = Compacted::new(
+            machine,
+            LogConfig { compression: StoredCompression::Fixed(Compression::Gzip), ..config() },
+        );
         log.append_each("a1 a2 a3 a4 a5 a6", 10);
         let path = "data/orders-0/00000000000000000000.log";
         crate::testing::flip_bit(&log.machine.disk(), path, batch::HEADER_BYTES as u64);
         let dirt = log.log.dirt(None, 100);
         let error = log.log.clean(&dirt, 100, OFFSET_MAP_KEYS).unwrap_err();
-        assert!(matches!(error, CleanError::Corrupt { at: Offset(0), error: BatchError::Decompression }), "{error}");
+        assert!(
+            matches!(
+                error,
+                CleanError::Corrupt { at: Offset(0), error: BatchError::Decompression }
+            ),
+            "{error}"
+        );
         let names = log.machine.disk().read_dir("data/orders-0").unwrap();
-        assert!(names.iter().all(|name| !name.contains("cleaned") && !name.contains("swap")), "{names:?}");
+        assert!(
+            names.iter().all(|name| !name.contains("cleaned") && !name.contains("swap")),
+            "{names:?}"
+        );
     });
 }
 
@@ -302,7 +351,8 @@ fn what_was_cleaned_survives_a_power_loss() {
     });
 }
 
-/// If the checkpoint were trusted, the tombstone would be removed without its value, and the key would reappear.
+/// If the checkpoint were trusted, the tombstone would be removed without its value, and the key
+/// would reappear.
 #[test]
 fn what_is_appended_after_recovery_cut_the_log_is_dirty_whatever_was_clean_before() {
     Machine::run(|machine| async {
@@ -368,10 +418,17 @@ fn a_compaction_interrupted_between_any_two_disk_calls_happened_or_did_not() {
             for step in &steps[..done.min(steps.len())] {
                 step.run(&log.machine.disk()).unwrap();
             }
-            let disk = if is_power_loss { log.machine.lose_power().await } else { log.machine.kill().await };
+            let disk = if is_power_loss {
+                log.machine.lose_power().await
+            } else {
+                log.machine.kill().await
+            };
             let finished = log.reopen(&disk);
             let names = disk.read_dir("data/orders-0").unwrap();
-            assert!(names.iter().all(|name| !name.contains("cleaned") && !name.contains("swap")), "{names:?}");
+            assert!(
+                names.iter().all(|name| !name.contains("cleaned") && !name.contains("swap")),
+                "{names:?}"
+            );
             let once = log.text();
             // Recovery repeats the renames that the power loss undoes.
             let disk = log.machine.lose_power().await;
@@ -387,7 +444,11 @@ fn a_compaction_interrupted_between_any_two_disk_calls_happened_or_did_not() {
         assert_eq!(killed, if done < 3 { BEFORE } else { AFTER }, "killed after {done} disk calls");
         assert_eq!(finished, (3..=11).contains(&done), "{done}");
         let (lost_power, _, _) = crash(done, true);
-        assert_eq!(lost_power, if done < 4 { BEFORE } else { AFTER }, "power lost after {done} disk calls");
+        assert_eq!(
+            lost_power,
+            if done < 4 { BEFORE } else { AFTER },
+            "power lost after {done} disk calls"
+        );
     }
 }
 
@@ -403,11 +464,20 @@ fn a_compaction_that_dies_at_any_disk_call_can_be_done_again() {
             log.machine.crash_after_disk_calls(calls);
             let dirt = log.log.dirt(None, 100);
             let cleaned = log.log.clean(&dirt, 100, OFFSET_MAP_KEYS);
-            let is_done = cleaned.is_ok_and(|cleaned| log.directory.checkpoint_cleaned(orders(), cleaned.end).is_ok());
-            let disk = if is_power_loss { log.machine.lose_power().await } else { log.machine.kill().await };
+            let is_done = cleaned.is_ok_and(|cleaned| {
+                log.directory.checkpoint_cleaned(orders(), cleaned.end).is_ok()
+            });
+            let disk = if is_power_loss {
+                log.machine.lose_power().await
+            } else {
+                log.machine.kill().await
+            };
             log.reopen(&disk);
             let mut rest = before.iter();
-            assert!(log.content().iter().all(|record| rest.any(|other| other == record)), "as it was, in order");
+            assert!(
+                log.content().iter().all(|record| rest.any(|other| other == record)),
+                "as it was, in order"
+            );
             log.log.set_high_watermark(log.log.log_end());
             if log.directory.cleaned_to(&orders()).is_none() {
                 log.clean(100);
@@ -460,16 +530,21 @@ impl Model {
         self.batches.iter().flat_map(|(_, records)| records.clone()).collect()
     }
 
-    /// Cleans below `end` at `now`. It removes records that a later one below `end` supersedes, and expired tombstones.
+    /// Cleans below `end` at `now`. It removes records that a later one below `end` supersedes, and
+    /// expired tombstones.
     fn clean(&mut self, end: i64, now: i64) {
-        let below: Content = self.content().into_iter().filter(|(offset, ..)| *offset < end).collect();
-        let latest: BTreeMap<String, i64> = below.into_iter().map(|(offset, _, key, _)| (key, offset)).collect();
+        let below: Content =
+            self.content().into_iter().filter(|(offset, ..)| *offset < end).collect();
+        let latest: BTreeMap<String, i64> =
+            below.into_iter().map(|(offset, _, key, _)| (key, offset)).collect();
         for (horizon, records) in &mut self.batches {
             let is_over = horizon.is_some_and(|horizon| horizon <= now);
             records.retain(|(offset, _, key, value)| {
                 *offset >= end || (latest[key] == *offset && (value.is_some() || !is_over))
             });
-            if horizon.is_none() && records.iter().any(|(offset, _, _, value)| *offset < end && value.is_none()) {
+            if horizon.is_none()
+                && records.iter().any(|(offset, _, _, value)| *offset < end && value.is_none())
+            {
                 *horizon = Some(now + RETENTION_MS);
             }
         }
@@ -477,7 +552,10 @@ impl Model {
 }
 
 fn compression() -> impl Strategy<Value = StoredCompression> {
-    prop_oneof![Just(StoredCompression::Producer), (0..5usize).prop_map(|code| StoredCompression::Fixed(ALL[code]))]
+    prop_oneof![
+        Just(StoredCompression::Producer),
+        (0..5usize).prop_map(|code| StoredCompression::Fixed(ALL[code]))
+    ]
 }
 
 proptest! {
@@ -485,11 +563,13 @@ proptest! {
 
     #[test]
     fn compaction_is_what_a_plain_model_says(
-        ops in proptest::collection::vec(op(), 1..60), segment_bytes in 150..900u64, compression in compression(),
+        ops in proptest::collection::vec(op(), 1..60), segment_bytes in 150..900u64,
+            compression in compression(),
     ) {
         let config = LogConfig { segment_bytes, compression, flush_messages: 1, ..config() };
         Machine::run(|machine| async move {
-            let (mut log, mut model, mut now) = (Compacted::new(machine, config), Model::default(), 10_000);
+            let (mut log, mut model, mut now) =
+                (Compacted::new(machine, config), Model::default(), 10_000);
             for op in &ops {
                 match op {
                     Op::Append(records) => {
@@ -500,7 +580,8 @@ proptest! {
                             batch.push((model.end + index, now + index, key.to_string(), value));
                         }
                         let keyed: Vec<_> =
-                            batch.iter().map(|(_, _, key, value)| (&key[..], value.as_deref())).collect();
+                            batch.iter().map(|(_, _, key, value)| (&key[..], value.as_deref()))
+                                .collect();
                         let high_watermark = log.log.high_watermark();
                         log.append(&keyed, now);
                         log.log.set_high_watermark(high_watermark);
@@ -518,7 +599,8 @@ proptest! {
                             let cleaned = log.clean(now);
                             assert_eq!(cleaned.end, dirt.first_uncleanable);
                             model.clean(cleaned.end.0, now);
-                            assert_eq!(cleaned.rewritten.batches, log.log.batches()[..cleaned.rewritten.batches.len()]);
+                            assert_eq!(cleaned.rewritten.batches,
+                                log.log.batches()[..cleaned.rewritten.batches.len()]);
                         }
                     }
                     Op::LosePower | Op::Kill => {
@@ -554,7 +636,8 @@ proptest! {
                 let dirt = log.log.dirt(log.checkpoint, 100);
                 let cleaned = log.log.clean(&dirt, 100, keys_max).unwrap();
                 assert!(cleaned.end <= dirt.first_uncleanable);
-                assert!(cleaned.end > dirt.first_dirty || dirt.cleanable_bytes == 0, "a round makes progress");
+                assert!(cleaned.end > dirt.first_dirty
+                    || dirt.cleanable_bytes == 0, "a round makes progress");
                 log.checkpoint = Some(cleaned.end);
             }
             let kept = log.content();
@@ -563,7 +646,8 @@ proptest! {
             };
             assert_eq!(latest(&kept), latest(&all));
             let mut rest = all.iter();
-            assert!(kept.iter().all(|record| rest.any(|other| other == record)), "what is kept is as it was, in order");
+            assert!(kept.iter().all(|record| rest.any(|other| other == record)),
+                "what is kept is as it was, in order");
         });
     }
 }

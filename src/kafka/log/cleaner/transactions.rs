@@ -1,5 +1,6 @@
-//! Tracks the transactions that a cleaning encounters (Kafka's `CleanedTransactionMetadata`). Aborted records are
-//! removed, and a marker is removed some time after the last record of its transaction.
+//! Tracks the transactions that a cleaning encounters (Kafka's `CleanedTransactionMetadata`).
+//! Aborted records are removed, and a marker is removed some time after the last record of its
+//! transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,8 @@ pub(super) struct CleanedTransactions {
 impl CleanedTransactions {
     /// Announces the aborted transactions of the range that is read next.
     pub fn expect(&mut self, aborted: impl IntoIterator<Item = AbortedTransaction>) {
-        self.ahead.extend(aborted.into_iter().map(|transaction| (transaction.first_offset, transaction)));
+        self.ahead
+            .extend(aborted.into_iter().map(|transaction| (transaction.first_offset, transaction)));
     }
 
     fn begin_up_to(&mut self, offset: Offset) {
@@ -38,13 +40,15 @@ impl CleanedTransactions {
         self.begin_up_to(header.last_offset());
         match marker {
             Some(EndMarker { is_commit: true, .. }) => !self.committed.remove(&header.producer_id),
-            Some(EndMarker { is_commit: false, .. }) => match self.aborted.remove(&header.producer_id) {
-                Some((transaction, true)) => {
-                    self.indexed.push(transaction);
-                    false
+            Some(EndMarker { is_commit: false, .. }) => {
+                match self.aborted.remove(&header.producer_id) {
+                    Some((transaction, true)) => {
+                        self.indexed.push(transaction);
+                        false
+                    }
+                    Some((_, false)) | None => true,
                 }
-                Some((_, false)) | None => true,
-            },
+            }
             None => header.records_count == 0,
         }
     }

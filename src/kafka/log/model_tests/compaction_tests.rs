@@ -1,5 +1,5 @@
-//! Compaction in the model. Each key keeps its latest value, an offset never gets another record, and a consumer that
-//! reads to the end gets the same table as before.
+//! Compaction in the model. Each key keeps its latest value, an offset never gets another record,
+//! and a consumer that reads to the end gets the same table as before.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,11 @@ impl Held {
     }
 
     /// The rows that a batch of these records holds, from `base_offset` on.
-    pub fn rows(records: &[(String, Option<String>)], base_offset: Offset, timestamp: i64) -> Vec<Row> {
+    pub fn rows(
+        records: &[(String, Option<String>)],
+        base_offset: Offset,
+        timestamp: i64,
+    ) -> Vec<Row> {
         let row = |(at, (key, value)): (i64, &(String, Option<String>))| Row {
             offset: base_offset + at,
             timestamp: timestamp + at,
@@ -71,12 +75,16 @@ impl Held {
 /// Every batch of the log, as it is stored.
 pub(super) fn held_by(log: &Log) -> Vec<Held> {
     let segments = log.segments.iter();
-    let batches = segments.flat_map(|segment| segment.batches().iter().map(|stored| segment.read_batch(stored)));
+    let batches = segments
+        .flat_map(|segment| segment.batches().iter().map(|stored| segment.read_batch(stored)));
     batches.map(|bytes| Held::parse(&bytes.unwrap())).collect()
 }
 
 /// The offset of each key's latest value, as a consumer that starts at `from` sees it.
-pub(super) fn table<'a>(batches: impl Iterator<Item = &'a Held>, from: Offset) -> BTreeMap<&'a Bytes, Offset> {
+pub(super) fn table<'a>(
+    batches: impl Iterator<Item = &'a Held>,
+    from: Offset,
+) -> BTreeMap<&'a Bytes, Offset> {
     let mut table = BTreeMap::new();
     for row in batches.flat_map(|batch| &batch.rows).filter(|row| row.offset >= from) {
         match row.value {
@@ -100,7 +108,11 @@ pub(super) struct Cleaning {
 
 impl Cleaning {
     pub fn new(model: &Model, dirt: &LogToClean, config: &LogConfig) -> Cleaning {
-        let rows = model.batches.iter().flat_map(|batch| &batch.rows).filter(|row| row.offset < dirt.first_uncleanable);
+        let rows = model
+            .batches
+            .iter()
+            .flat_map(|batch| &batch.rows)
+            .filter(|row| row.offset < dirt.first_uncleanable);
         Cleaning {
             first_dirty: dirt.first_dirty,
             to: dirt.first_uncleanable,
@@ -112,7 +124,8 @@ impl Cleaning {
 
     /// Whether the record is superseded or an expired tombstone.
     fn may_remove(&self, batch: &Held, row: &Row) -> bool {
-        let is_expired = row.value.is_none() && batch.horizon_ms.is_some_and(|horizon| horizon <= self.wall_clock_ms);
+        let is_expired = row.value.is_none()
+            && batch.horizon_ms.is_some_and(|horizon| horizon <= self.wall_clock_ms);
         row.offset < self.to && (is_expired || row.offset < self.latest[&row.key])
     }
 
@@ -121,12 +134,14 @@ impl Cleaning {
         batch.rows.iter().all(|row| self.may_remove(batch, row))
     }
 
-    /// Asserts that a cleaned batch keeps its offsets, and that its remaining records are unchanged.
+    /// Asserts that a cleaned batch keeps its offsets, and that its remaining records are
+    /// unchanged.
     pub fn assert_reduced(&self, before: &Held, after: &Held) {
         if before == after {
             return;
         }
-        let place = |held: &Held| (held.info.base_offset, held.info.last_offset, held.info.leader_epoch);
+        let place =
+            |held: &Held| (held.info.base_offset, held.info.last_offset, held.info.leader_epoch);
         assert_eq!(place(after), place(before));
         assert!(before.info.base_offset < self.to, "{before:?} was not to be cleaned");
         let mut rest = after.rows.iter().peekable();
@@ -153,15 +168,24 @@ impl Cleaning {
             latest.insert(&row.key, row.offset);
         }
         for batch in &before.batches {
-            let Some(left) = found.next_if(|left| left.info.base_offset == batch.info.base_offset) else {
+            let Some(left) = found.next_if(|left| left.info.base_offset == batch.info.base_offset)
+            else {
                 assert!(self.may_vanish(batch), "{batch:?} is gone");
-                assert_ne!(batch.info.last_offset + 1, self.to, "the last batch of what is clean stays");
+                assert_ne!(
+                    batch.info.last_offset + 1,
+                    self.to,
+                    "the last batch of what is clean stays"
+                );
                 continue;
             };
             self.assert_reduced(batch, left);
             for row in left.rows.iter().filter(|row| row.offset < end) {
-                assert!(latest.get(&row.key).is_none_or(|latest| row.offset >= *latest), "{row:?} is superseded");
-                let is_dated = row.value.is_some() || left.horizon_ms.is_some_and(|at| at > self.wall_clock_ms);
+                assert!(
+                    latest.get(&row.key).is_none_or(|latest| row.offset >= *latest),
+                    "{row:?} is superseded"
+                );
+                let is_dated = row.value.is_some()
+                    || left.horizon_ms.is_some_and(|at| at > self.wall_clock_ms);
                 assert!(is_dated || self.delete_retention_ms == 0, "{row:?} is to go one day");
             }
         }
@@ -183,15 +207,17 @@ impl Run {
         }
         let cleaning = Cleaning::new(&self.model, &dirt, &self.config);
         let cleaned = self.log.clean(&dirt, self.model.wall_clock_ms, keys_max).unwrap();
-        assert!(cleaned.end > dirt.first_dirty && cleaned.end <= dirt.first_uncleanable, "a round gets somewhere");
+        assert!(
+            cleaned.end > dirt.first_dirty && cleaned.end <= dirt.first_uncleanable,
+            "a round gets somewhere"
+        );
         self.directory.checkpoint_cleaned(orders(), cleaned.end).unwrap();
         let after = held_by(&self.log);
         cleaning.assert_done(&self.model, &after, cleaned.end);
-        let rewritten = cleaned
-            .rewritten
-            .batches
+        let rewritten = cleaned.rewritten.batches.iter().eq(after
             .iter()
-            .eq(after.iter().map(|held| &held.info).take_while(|info| info.base_offset < cleaned.rewritten.to));
+            .map(|held| &held.info)
+            .take_while(|info| info.base_offset < cleaned.rewritten.to));
         assert!(rewritten, "the observer is told what is there now");
         self.model.batches = after;
         self.check_reads();
@@ -200,6 +226,7 @@ impl Run {
     /// The dirty part of the log, if the topic is compacted.
     pub(super) fn dirt(&self) -> Option<LogToClean> {
         let compacts = self.config.cleanup_policy.compacts();
-        compacts.then(|| self.log.dirt(self.directory.cleaned_to(&orders()), self.model.wall_clock_ms))
+        compacts
+            .then(|| self.log.dirt(self.directory.cleaned_to(&orders()), self.model.wall_clock_ms))
     }
 }

@@ -1,4 +1,5 @@
-//! A crash within an operation: between any two changes that it makes to the disk. Recovery is an operation too.
+//! A crash within an operation: between any two changes that it makes to the disk. Recovery is an
+//! operation too.
 
 use std::io;
 
@@ -19,8 +20,8 @@ struct Reach {
 }
 
 impl Run {
-    /// Runs `op` and kills the process after `calls` changes to the disk, with a power loss if `loss` is set. Flushed
-    /// data must remain, unless the operation was meant to remove it.
+    /// Runs `op` and kills the process after `calls` changes to the disk, with a power loss if
+    /// `loss` is set. Flushed data must remain, unless the operation was meant to remove it.
     pub(super) async fn cut_short(&mut self, op: &Op, calls: u64, loss: Option<&Loss>) {
         if let Op::LosePower(first) = op {
             // The crash interrupts the recovery that follows.
@@ -36,7 +37,9 @@ impl Run {
             Some(loss) => {
                 reach.kept_to = reach.kept_to.min(self.model.flushed);
                 let mut rng = Rng::seed_from_u64(loss.seed);
-                self.machine.lose_power_choosing(&mut |pending| loss.choose(pending, &mut rng)).await
+                self.machine
+                    .lose_power_choosing(&mut |pending| loss.choose(pending, &mut rng))
+                    .await
             }
         };
         let (directory, mut logs) = open_directory(&disk, &self.config);
@@ -46,19 +49,21 @@ impl Run {
         self.directory.checkpoint_log_starts([(&orders(), &self.log)].into_iter()).unwrap();
         self.model.start_checkpointed();
         if loss.is_none() {
-            // Without this flush, a later power loss could undo the operation's unsynced removals, as it can after any
-            // truncation in Kafka.
+            // Without this flush, a later power loss could undo the operation's unsynced removals,
+            // as it can after any truncation in Kafka.
             self.model.flushed = self.log.flush().unwrap();
         }
         self.check_reads();
     }
 
     fn reach(&self, op: &Op) -> Reach {
-        let mut reach = Reach { deletable: 0, kept_to: self.model.end, appended: Vec::new(), cleaning: None };
+        let mut reach =
+            Reach { deletable: 0, kept_to: self.model.end, appended: Vec::new(), cleaning: None };
         match *op {
             Op::Retention => reach.deletable = self.model.batches.len(),
             Op::Clean { .. } => {
-                reach.cleaning = self.dirt().map(|dirt| Cleaning::new(&self.model, &dirt, &self.config));
+                reach.cleaning =
+                    self.dirt().map(|dirt| Cleaning::new(&self.model, &dirt, &self.config));
             }
             Op::StartAnew(_) => reach.kept_to = Offset::ZERO,
             Op::Truncate(thousandths) => reach.kept_to = self.at_thousandths(thousandths),
@@ -76,7 +81,11 @@ impl Run {
             Op::AppendAsLeader(ref records) => {
                 let batch = self.batch_of(&records_of(records));
                 reach.append(&stored(&batch, self.model.end.0, self.model.epoch));
-                written(self.log.append_from_client(&batch, LeaderEpoch(self.model.epoch), wall_clock_ms))
+                written(self.log.append_from_client(
+                    &batch,
+                    LeaderEpoch(self.model.epoch),
+                    wall_clock_ms,
+                ))
             }
             Op::AppendAsFollower { batches, ref records, gap } => {
                 let set = self.sent_by_leader(batches, &records_of(records), gap);
@@ -90,7 +99,8 @@ impl Run {
                 self.log.assign_epoch_start(LeaderEpoch(self.model.epoch))
             }
             Op::DeleteRecords(thousandths) => {
-                let to = self.model.start + (self.log.high_watermark() - self.model.start) * thousandths / 1000;
+                let to = self.model.start
+                    + (self.log.high_watermark() - self.model.start) * thousandths / 1000;
                 self.log.increment_log_start(to, LogStartReason::DeleteRecords).map(drop)
             }
             Op::Wait(ms) => {
@@ -105,7 +115,9 @@ impl Run {
                 Ok(())
             }
             Op::Clean { keys_max } => {
-                let Some(dirt) = self.dirt().filter(|dirt| self.log.is_worth_cleaning(dirt)) else { return Ok(()) };
+                let Some(dirt) = self.dirt().filter(|dirt| self.log.is_worth_cleaning(dirt)) else {
+                    return Ok(());
+                };
                 match self.log.clean(&dirt, wall_clock_ms, keys_max) {
                     Ok(cleaned) => self.directory.checkpoint_cleaned(orders(), cleaned.end),
                     Err(CleanError::Io(error)) => Err(error),
@@ -114,9 +126,13 @@ impl Run {
             }
             Op::Flush => self.log.flush().map(drop),
             Op::FlushIfDue => self.log.flush_if_due(wall_clock_ms).map(drop),
-            Op::CheckpointRecoveryPoints => self.directory.checkpoint_recovery_points(logs(&self.log)),
+            Op::CheckpointRecoveryPoints => {
+                self.directory.checkpoint_recovery_points(logs(&self.log))
+            }
             Op::CheckpointLogStarts => self.directory.checkpoint_log_starts(logs(&self.log)),
-            Op::CheckpointHighWatermarks => self.directory.checkpoint_high_watermarks(logs(&self.log)),
+            Op::CheckpointHighWatermarks => {
+                self.directory.checkpoint_high_watermarks(logs(&self.log))
+            }
             Op::Truncate(thousandths) => {
                 self.log.truncate_to(self.at_thousandths(thousandths))?;
                 self.directory.checkpoint_truncation(logs(&self.log))
@@ -125,7 +141,9 @@ impl Run {
                 self.log.truncate_fully_and_start_at(Offset(offset))?;
                 self.directory.checkpoint_truncation(logs(&self.log))
             }
-            Op::Stop => self.directory.close([(&*ORDERS, &mut self.log)].into_iter(), BrokerEpoch(3)),
+            Op::Stop => {
+                self.directory.close([(&*ORDERS, &mut self.log)].into_iter(), BrokerEpoch(3))
+            }
             Op::LosePower(_) => try_open_directory(&self.machine.disk(), &self.config).map(drop),
             Op::HighWatermark(_) | Op::Kill | Op::FlipBit { .. } | Op::CutShort { .. } => Ok(()),
         }
@@ -160,16 +178,23 @@ impl Model {
     /// Checks that the recovered log is a permitted state, and adopts it as the model.
     fn cut_short(&mut self, recovery: &RecoveryReport, log: &Log, mut reach: Reach) {
         let appended = std::mem::take(&mut reach.appended);
-        let before: Vec<Held> = std::mem::take(&mut self.batches).into_iter().chain(appended).collect();
+        let before: Vec<Held> =
+            std::mem::take(&mut self.batches).into_iter().chain(appended).collect();
         let held = held_by(log);
-        assert!(held.iter().map(|batch| &batch.info).eq(&recovery.batches), "recovery tells what is there");
-        // An interrupted recovery may have dropped a log that ended below its start, and then no report says so.
-        let began_anew =
-            held.is_empty() || recovery.dropped.iter().any(|dropped| dropped.reason == DropReason::BelowLogStart);
+        assert!(
+            held.iter().map(|batch| &batch.info).eq(&recovery.batches),
+            "recovery tells what is there"
+        );
+        // An interrupted recovery may have dropped a log that ended below its start, and then no
+        // report says so.
+        let began_anew = held.is_empty()
+            || recovery.dropped.iter().any(|dropped| dropped.reason == DropReason::BelowLogStart);
         let mut found = held.iter().peekable();
         let (mut is_over, mut has_begun) = (false, false);
         for (at, batch) in before.iter().enumerate() {
-            if let Some(found) = found.next_if(|found| found.info.base_offset == batch.info.base_offset) {
+            if let Some(found) =
+                found.next_if(|found| found.info.base_offset == batch.info.base_offset)
+            {
                 assert!(!is_over, "{batch:?} is there and one before it is not");
                 match &reach.cleaning {
                     Some(cleaning) => cleaning.assert_reduced(batch, found),
@@ -193,9 +218,15 @@ impl Model {
         self.segments_start = log.segments[0].base_offset();
         self.start = log.log_start();
         self.end = log.log_end();
-        let ends = self.batches.last().map_or(self.segments_start, |batch| batch.info.last_offset + 1);
+        let ends =
+            self.batches.last().map_or(self.segments_start, |batch| batch.info.last_offset + 1);
         assert_eq!(self.end, ends.max(active(log)));
-        // The log's recovery point is binding from now on, because a clean shutdown may have flushed that far.
-        self.flushed = if recovery.clean { self.end } else { self.flushed.min(self.end).max(log.recovery_point()) };
+        // The log's recovery point is binding from now on, because a clean shutdown may have
+        // flushed that far.
+        self.flushed = if recovery.clean {
+            self.end
+        } else {
+            self.flushed.min(self.end).max(log.recovery_point())
+        };
     }
 }

@@ -1,7 +1,9 @@
-//! Kafka's binary encoding, for the messages and records that the `kafka-protocol` crate lacks or handles too slowly.
+//! Kafka's binary encoding, for the messages and records that the `kafka-protocol` crate lacks or
+//! handles too slowly.
 //!
-//! [`message!`](crate::message) declares a message or a record from a list of fields. The type of each field implements
-//! [`Field`], which reads from a [`Reader`] and writes to a [`Writer`]. Those two know the version of the message.
+//! [`message!`](crate::message) declares a message or a record from a list of fields. The type of
+//! each field implements [`Field`], which reads from a [`Reader`] and writes to a [`Writer`]. Those
+//! two know the version of the message.
 
 mod message;
 mod reader;
@@ -20,7 +22,8 @@ pub use self::reader::Reader;
 pub use self::writer::{Writer, put_fixed};
 use crate::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
 
-/// The encoding of `T`. Most types encode themselves. A type that implements `Field` for another type is a codec.
+/// The encoding of `T`. Most types encode themselves. A type that implements `Field` for another
+/// type is a codec.
 ///
 /// `Option` means nullable. A pair is a struct of two fields, and a map is an array of such pairs.
 pub trait Field<T = Self> {
@@ -76,7 +79,8 @@ scalars! {
     PartitionEpoch: |r| PartitionEpoch(r.get()), |v, w| w.put(&v.0);
     Option<ErrorCode>: |r| error_of(r.get()), |v, w| w.put(&code_of(*v));
     Option<StrBytes>: |r| r.string(), |v, w| w.string(v.as_deref());
-    Option<String>: |r| r.string().map(|text| text.as_str().to_owned()), |v, w| w.string(v.as_deref());
+    Option<String>: |r| r.string()
+        .map(|text| text.as_str().to_owned()), |v, w| w.string(v.as_deref());
     StrBytes: |r| r.string().unwrap_or_else(|| r.invalid("null string")), |v, w| w.string(Some(v));
     String: |r| r.get::<StrBytes>().as_str().to_owned(), |v, w| w.string(Some(v));
     TopicName: |r| TopicName(r.get()), |v, w| w.put(&v.0);
@@ -193,7 +197,9 @@ impl<T: Decodable + Encodable + Default> Field<T> for Library {
 
     fn write(value: &T, writer: &mut Writer<'_>) {
         let version = writer.version();
-        value.encode(writer.buffer, version).expect("our own structs fit the version that they are built for");
+        value
+            .encode(writer.buffer, version)
+            .expect("our own structs fit the version that they are built for");
     }
 }
 
@@ -224,7 +230,11 @@ mod tests {
         buffer.into()
     }
 
-    fn read<T>(bytes: &[u8], version: i16, get: impl FnOnce(&mut Reader<'_>) -> T) -> Result<T, DecodeError> {
+    fn read<T>(
+        bytes: &[u8],
+        version: i16,
+        get: impl FnOnce(&mut Reader<'_>) -> T,
+    ) -> Result<T, DecodeError> {
         let bytes = Bytes::copy_from_slice(bytes);
         let mut reader = Reader::new(&bytes, 0, version, 1);
         let value = get(&mut reader);
@@ -248,13 +258,18 @@ mod tests {
     #[test]
     fn an_unsigned_varint_beyond_32_bits_is_refused() {
         for bytes in [&[0xff, 0xff, 0xff, 0xff, 0x1f][..], &[0x80, 0x80, 0x80, 0x80, 0x80, 0x00]] {
-            assert_eq!(read(bytes, 1, |reader| reader.unsigned_varint()), Err(DecodeError::Invalid("unsigned varint")));
+            assert_eq!(
+                read(bytes, 1, |reader| reader.unsigned_varint()),
+                Err(DecodeError::Invalid("unsigned varint"))
+            );
         }
     }
 
     #[test]
     fn null_and_empty_strings_differ() {
-        for (value, bytes) in [(None, &[0x00][..]), (Some(""), &[0x01]), (Some("ab"), &[0x03, b'a', b'b'])] {
+        for (value, bytes) in
+            [(None, &[0x00][..]), (Some(""), &[0x01]), (Some("ab"), &[0x03, b'a', b'b'])]
+        {
             let value = value.map(str::to_owned);
             assert_eq!(written(1, |out| out.put(&value)), bytes);
             assert_eq!(read(bytes, 1, |reader| reader.get()), Ok(value));
@@ -265,7 +280,10 @@ mod tests {
     #[test]
     fn an_array_longer_than_its_bytes_is_refused_without_allocating() {
         let lie = [0xff, 0xff, 0xff, 0xff, 0x0f, 1, 2];
-        assert_eq!(read(&lie, 1, |reader| reader.get::<Vec<i8>>()), Err(DecodeError::Truncated("an array")));
+        assert_eq!(
+            read(&lie, 1, |reader| reader.get::<Vec<i8>>()),
+            Err(DecodeError::Truncated("an array"))
+        );
     }
 
     #[test]

@@ -7,8 +7,8 @@ use super::{DecodeError, Field};
 
 /// Reads the fields of one message in order.
 ///
-/// After an error every field reads as zero or empty, and [`Reader::end`] returns the first error. A `Result` for each
-/// field would double the cost of reading.
+/// After an error every field reads as zero or empty, and [`Reader::end`] returns the first error.
+/// A `Result` for each field would double the cost of reading.
 pub struct Reader<'a> {
     /// The whole message. Strings and records are slices of it, not copies.
     frame: &'a Bytes,
@@ -49,7 +49,8 @@ impl<'a> Reader<'a> {
         self.end(message)
     }
 
-    /// Returns `read`, or the first error so far. Bytes after the last field are ignored, as in Kafka.
+    /// Returns `read`, or the first error so far. Bytes after the last field are ignored, as in
+    /// Kafka.
     #[inline]
     pub fn end<T>(&mut self, read: T) -> Result<T, DecodeError> {
         match self.error.take() {
@@ -147,7 +148,11 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn string(&mut self) -> Option<StrBytes> {
-        let length = if self.is_flexible { self.length()? } else { usize::try_from(self.get::<i16>()).ok()? };
+        let length = if self.is_flexible {
+            self.length()?
+        } else {
+            usize::try_from(self.get::<i16>()).ok()?
+        };
         if length == 0 {
             return Some(StrBytes::default());
         }
@@ -161,7 +166,10 @@ impl<'a> Reader<'a> {
         self.nullable_array(read).unwrap_or_else(|| self.invalid("null array"))
     }
 
-    pub(crate) fn nullable_array<T, A: Array<T>>(&mut self, mut read: impl FnMut(&mut Reader<'a>) -> T) -> Option<A> {
+    pub(crate) fn nullable_array<T, A: Array<T>>(
+        &mut self,
+        mut read: impl FnMut(&mut Reader<'a>) -> T,
+    ) -> Option<A> {
         // Nearly all arrays have at most one element.
         match self.length()? {
             0 => Some(A::default()),
@@ -171,8 +179,13 @@ impl<'a> Reader<'a> {
     }
 
     #[inline(never)]
-    fn long_array<T, A: Array<T>>(&mut self, length: usize, mut read: impl FnMut(&mut Reader<'a>) -> T) -> A {
-        // Every element takes at least one byte, so a greater length is false and must not allocate.
+    fn long_array<T, A: Array<T>>(
+        &mut self,
+        length: usize,
+        mut read: impl FnMut(&mut Reader<'a>) -> T,
+    ) -> A {
+        // Every element takes at least one byte, so a greater length is false and must not
+        // allocate.
         if length > self.left.len() {
             self.fail(DecodeError::Truncated("an array"));
             return A::default();
@@ -197,7 +210,8 @@ impl<'a> Reader<'a> {
         read
     }
 
-    /// Calls `read` with the tag and the bytes of each tagged field. `read` ignores tags that it does not know.
+    /// Calls `read` with the tag and the bytes of each tagged field. `read` ignores tags that it
+    /// does not know.
     #[inline]
     pub fn tagged_fields(&mut self, read: impl FnMut(u32, &mut Reader<'a>)) {
         match (self.is_flexible, self.left) {

@@ -12,7 +12,8 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// `flexible_from` is the message's first version with compact lengths and tagged fields (KIP-482).
+    /// `flexible_from` is the message's first version with compact lengths and tagged fields
+    /// (KIP-482).
     #[inline]
     pub fn new(buffer: &'a mut Vec<u8>, version: i16, flexible_from: i16) -> Writer<'a> {
         Writer { buffer, version, is_flexible: version >= flexible_from }
@@ -48,7 +49,8 @@ impl<'a> Writer<'a> {
         self.buffer.push(value as u8);
     }
 
-    /// Writes a string or null. Versions that are not flexible truncate it to 32,767 bytes, the most they can hold.
+    /// Writes a string or null. Versions that are not flexible truncate it to 32,767 bytes, the
+    /// most they can hold.
     #[inline]
     pub(crate) fn string(&mut self, text: Option<&str>) {
         let Some(mut bytes) = text.map(str::as_bytes) else {
@@ -81,7 +83,11 @@ impl<'a> Writer<'a> {
     }
 
     #[inline]
-    pub(crate) fn array<I: ExactSizeIterator>(&mut self, items: I, mut write: impl FnMut(I::Item, &mut Writer<'_>)) {
+    pub(crate) fn array<I: ExactSizeIterator>(
+        &mut self,
+        items: I,
+        mut write: impl FnMut(I::Item, &mut Writer<'_>),
+    ) {
         self.length(items.len());
         for item in items {
             write(item, self);
@@ -95,7 +101,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Writes one tagged field: the tag, the size and the value. The caller has written the number of tagged fields.
+    /// Writes one tagged field: the tag, the size and the value. The caller has written the number
+    /// of tagged fields.
     pub fn tagged_field(&mut self, tag: u32, write: impl FnOnce(&mut Writer<'_>)) {
         self.unsigned_varint(tag);
         let start = self.buffer.len();

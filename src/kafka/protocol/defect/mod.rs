@@ -1,9 +1,10 @@
-//! Known defects that can be switched on (`[cluster] defects = ["truncate-to-hw"]`): bugs that Kafka has fixed, and
-//! single guards that we removed. None is on unless a scenario says so.
+//! Known defects that can be switched on (`[cluster] defects = ["truncate-to-hw"]`): bugs that
+//! Kafka has fixed, and single guards that we removed. None is on unless a scenario says so.
 //!
-//! Each is one visible branch, `if defects.has(Defect::X)`, at the decision that it breaks. The code without the branch
-//! is the rule. `catalogue` lists the defects with their descriptions and sources. This module knows nothing of the
-//! code that it breaks; configurations carry the set there.
+//! Each is one visible branch, `if defects.has(Defect::X)`, at the decision that it breaks. The
+//! code without the branch is the rule. `catalogue` lists the defects with their descriptions and
+//! sources. This module knows nothing of the code that it breaks; configurations carry the set
+//! there.
 
 mod catalogue;
 mod release;
@@ -51,8 +52,8 @@ thread_local! {
     static ASKED: [Cell<u32>; Defect::ALL.len()] = const { [const { Cell::new(0) }; _] };
 }
 
-/// Counts how often decisions have reached each defect, whether it was on or not. A defect that no decision has reached
-/// cannot have changed the run.
+/// Counts how often decisions have reached each defect, whether it was on or not. A defect that no
+/// decision has reached cannot have changed the run.
 #[derive(Clone, Debug, Default)]
 pub struct Asked(Vec<(Defect, u32)>);
 
@@ -68,7 +69,9 @@ impl Asked {
 
 /// The defects that the decisions made on this thread have reached.
 pub fn asked() -> Asked {
-    let all = Defect::ALL.iter().map(|defect| (*defect, ASKED.with(|times| times[*defect as usize].get())));
+    let all = Defect::ALL
+        .iter()
+        .map(|defect| (*defect, ASKED.with(|times| times[*defect as usize].get())));
     Asked(all.filter(|(_, times)| *times > 0).collect())
 }
 
@@ -80,8 +83,8 @@ pub struct Defects(u64);
 impl Defects {
     pub const NONE: Defects = Defects(0);
 
-    /// Returns whether the defect is on, and counts the call for [`asked`]. Call it last in a condition, so that it
-    /// counts only where the result matters.
+    /// Returns whether the defect is on, and counts the call for [`asked`]. Call it last in a
+    /// condition, so that it counts only where the result matters.
     #[inline]
     pub fn has(self, defect: Defect) -> bool {
         ASKED.with(|times| times[defect as usize].update(|times| times.saturating_add(1)));
@@ -162,9 +165,16 @@ mod tests {
     #[test]
     fn a_name_means_one_defect_and_every_defect_fits_into_the_set() {
         for (i, defect) in Defect::ALL.iter().enumerate() {
-            assert_eq!(Defect::named(defect.name()), Some(*defect), "two defects are called {defect}");
+            assert_eq!(
+                Defect::named(defect.name()),
+                Some(*defect),
+                "two defects are called {defect}"
+            );
             assert_eq!(*defect as usize, i);
-            let is_kebab = defect.name().chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+            let is_kebab = defect
+                .name()
+                .chars()
+                .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
             assert!(is_kebab && defect.name() != NONE, "{defect}");
         }
         assert!(Defect::ALL.len() <= 64, "a set has 64 bits");
@@ -182,10 +192,13 @@ mod tests {
     #[test]
     fn a_release_has_the_defects_of_its_time() {
         let of = |major, minor| Defects::of(Release(major, minor));
-        assert!(of(0, 10).contains(Defect::TruncateToHw) && !of(0, 11).contains(Defect::TruncateToHw));
-        let still: Defects = [Defect::EqualEpochDropsPending, Defect::TrustTimeindexTail, Defect::TruncationNoFsync]
-            .into_iter()
-            .collect();
+        assert!(
+            of(0, 10).contains(Defect::TruncateToHw) && !of(0, 11).contains(Defect::TruncateToHw)
+        );
+        let still: Defects =
+            [Defect::EqualEpochDropsPending, Defect::TrustTimeindexTail, Defect::TruncationNoFsync]
+                .into_iter()
+                .collect();
         assert_eq!(of(4, 4), still);
     }
 
@@ -193,11 +206,16 @@ mod tests {
     fn the_scenario_of_a_defect_shows_it_with_and_without() {
         for defect in Defect::ALL {
             let Some(name) = defect.scenario() else { continue };
-            let text =
-                std::fs::read_to_string(format!("{}/../../../scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR")))
-                    .expect(name);
+            let text = std::fs::read_to_string(format!(
+                "{}/../../../scenarios/{name}.toml",
+                env!("CARGO_MANIFEST_DIR")
+            ))
+            .expect(name);
             let axis = text.lines().find(|line| line.starts_with("defects = ")).unwrap_or_default();
-            assert!(axis.contains("\"none\"") && axis.contains(&format!("\"{defect}\"")), "{name} lacks {defect}");
+            assert!(
+                axis.contains("\"none\"") && axis.contains(&format!("\"{defect}\"")),
+                "{name} lacks {defect}"
+            );
         }
     }
 

@@ -8,7 +8,8 @@ use std::str::FromStr;
 pub struct Release(pub u8, pub u8);
 
 impl Release {
-    /// The release lines that a scenario can name. Kafka went from 0.11 to 1.0, and from 2.8 to 3.0.
+    /// The release lines that a scenario can name. Kafka went from 0.11 to 1.0, and from 2.8 to
+    /// 3.0.
     pub const ALL: [Release; 28] = {
         const fn of(major: u8, minor: u8) -> Release {
             Release(major, minor)
@@ -75,7 +76,8 @@ pub struct Releases {
     fixed: Option<Release>,
 }
 
-/// No release has the defect. Either we removed a rule to show its purpose, or Kafka fixed the bug within its line.
+/// No release has the defect. Either we removed a rule to show its purpose, or Kafka fixed the bug
+/// within its line.
 pub(super) const NEVER: Releases = Releases { first: None, fixed: None };
 
 pub(super) const fn since(major: u8, minor: u8) -> Releases {
@@ -88,7 +90,8 @@ impl Releases {
     }
 
     pub fn contain(self, release: Release) -> bool {
-        self.first.is_some_and(|first| first <= release) && self.fixed.is_none_or(|fixed| release < fixed)
+        self.first.is_some_and(|first| first <= release)
+            && self.fixed.is_none_or(|fixed| release < fixed)
     }
 }
 
@@ -124,8 +127,14 @@ mod tests {
     fn releases_end_before_the_one_that_mended_it() {
         let three = since(2, 7).until(3, 0);
         assert_eq!(Release::ALL.into_iter().filter(|r| three.contain(*r)).count(), 2);
-        assert_eq!((three.to_string().as_str(), since(3, 3).to_string().as_str()), ("2.7 to 2.8", "since 3.3"));
-        assert_eq!((since(0, 8).until(2, 1).to_string().as_str(), NEVER.to_string().as_str()), ("until 2.0", ""));
+        assert_eq!(
+            (three.to_string().as_str(), since(3, 3).to_string().as_str()),
+            ("2.7 to 2.8", "since 3.3")
+        );
+        assert_eq!(
+            (since(0, 8).until(2, 1).to_string().as_str(), NEVER.to_string().as_str()),
+            ("until 2.0", "")
+        );
         assert!(!NEVER.contain(Release(4, 4)));
     }
 }

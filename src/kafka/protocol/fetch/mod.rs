@@ -1,8 +1,9 @@
 //! The Fetch request and response, which are the most frequent messages of a cluster.
 //!
-//! They are encoded by hand for speed: records are not copied into a response, all partitions are in one list, and
-//! fixed-size fields share a bounds check. Tests compare their bytes with those of `kafka-protocol` in every version.
-//! Consumers and the metadata fetcher use the types of that crate.
+//! They are encoded by hand for speed: records are not copied into a response, all partitions are
+//! in one list, and fixed-size fields share a bounds check. Tests compare their bytes with those of
+//! `kafka-protocol` in every version. Consumers and the metadata fetcher use the types of that
+//! crate.
 
 mod request;
 mod response;
@@ -19,7 +20,8 @@ const VERSIONS: std::ops::RangeInclusive<i16> = 4..=18;
 /// Versions from here on have compact lengths and tagged fields (KIP-482).
 const FLEXIBLE: i16 = 12;
 
-/// A topic of a message. Its partitions are in one list with those of the others, in the order of the topics.
+/// A topic of a message. Its partitions are in one list with those of the others, in the order of
+/// the topics.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FetchedTopic {
     /// Up to version 12.
@@ -47,5 +49,9 @@ impl FetchedTopic {
 /// Reads a topic's name up to version 12, and its id from then on (KIP-516).
 #[inline]
 fn read_topic(reader: &mut Reader<'_>) -> (TopicName, Uuid) {
-    if reader.version() <= 12 { (reader.get(), Uuid::nil()) } else { (TopicName::default(), reader.get()) }
+    if reader.version() <= 12 {
+        (reader.get(), Uuid::nil())
+    } else {
+        (TopicName::default(), reader.get())
+    }
 }

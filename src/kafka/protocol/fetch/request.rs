@@ -61,8 +61,9 @@ impl FetchRequest {
         let session_id = if version >= 7 { reader.get() } else { 0 };
         let session_epoch = if version >= 7 { reader.get() } else { -1 };
         let mut partitions = Few::new();
-        let topics = reader
-            .array(|reader| FetchedTopic::decode(reader, |reader| partitions.push(PartitionRequest::decode(reader))));
+        let topics = reader.array(|reader| {
+            FetchedTopic::decode(reader, |reader| partitions.push(PartitionRequest::decode(reader)))
+        });
         let mut forgotten = Vec::new();
         if version >= 7 {
             reader.for_each(|reader| {
@@ -172,11 +173,25 @@ impl PartitionRequest {
         let offset = reader.get();
         let log_start = Offset(if version >= 5 { reader.get() } else { -1 });
         let (last_fetched_epoch, bytes_max) = (LeaderEpoch::NONE, reader.get());
-        PartitionRequest { index, current_leader_epoch, offset, last_fetched_epoch, log_start, bytes_max }
+        PartitionRequest {
+            index,
+            current_leader_epoch,
+            offset,
+            last_fetched_epoch,
+            log_start,
+            bytes_max,
+        }
     }
 
     fn encode_v16(&self, out: &mut Vec<u8>) {
-        let PartitionRequest { index, current_leader_epoch, offset, last_fetched_epoch, log_start, bytes_max } = self;
+        let PartitionRequest {
+            index,
+            current_leader_epoch,
+            offset,
+            last_fetched_epoch,
+            log_start,
+            bytes_max,
+        } = self;
         put_fixed::<33>(out, |out| {
             out.put_i32(*index);
             out.put_i32(current_leader_epoch.0);
@@ -192,7 +207,9 @@ impl PartitionRequest {
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::FetchRequest as LibraryFetchRequest;
-    use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
+    use kafka_protocol::messages::fetch_request::{
+        FetchPartition, FetchTopic, ForgottenTopic, ReplicaState,
+    };
     use kafka_protocol::protocol::Encodable;
     use proptest::prelude::*;
 
@@ -200,22 +217,29 @@ mod tests {
 
     fn request() -> impl Strategy<Value = FetchRequest> {
         let epochs = || (-1..5i32).prop_map(LeaderEpoch);
-        let partition = (any::<i32>(), epochs(), any::<i64>(), epochs(), any::<i64>(), any::<i32>()).prop_map(
-            |(index, current_leader_epoch, offset, last_fetched_epoch, log_start, bytes_max)| PartitionRequest {
-                index,
-                current_leader_epoch,
-                offset: Offset(offset),
-                last_fetched_epoch,
-                log_start: Offset(log_start),
-                bytes_max,
-            },
-        );
-        let topic = ("[a-z]{1,200}", any::<u128>(), proptest::collection::vec(partition, 0..3)).prop_map(
-            |(name, id, partitions)| {
+        let partition =
+            (any::<i32>(), epochs(), any::<i64>(), epochs(), any::<i64>(), any::<i32>()).prop_map(
+                |(
+                    index,
+                    current_leader_epoch,
+                    offset,
+                    last_fetched_epoch,
+                    log_start,
+                    bytes_max,
+                )| PartitionRequest {
+                    index,
+                    current_leader_epoch,
+                    offset: Offset(offset),
+                    last_fetched_epoch,
+                    log_start: Offset(log_start),
+                    bytes_max,
+                },
+            );
+        let topic = ("[a-z]{1,200}", any::<u128>(), proptest::collection::vec(partition, 0..3))
+            .prop_map(|(name, id, partitions)| {
                 let (name, id) = (TopicName(StrBytes::from_string(name)), Uuid::from_u128(id));
                 (FetchedTopic { name, id, partitions: partitions.len() }, partitions)
-            },
-        );
+            });
         let numbers = (0..9i32, 0..9i64, any::<i32>(), any::<i32>(), any::<i32>());
         (numbers, proptest::collection::vec(topic, 0..3)).prop_map(
             |((replica, epoch, max_wait_ms, bytes_min, bytes_max), topics)| FetchRequest {
@@ -262,7 +286,9 @@ mod tests {
             .with_rack_id(fetch.rack_id.clone());
         let (id, epoch) = (fetch.replica.0.into(), fetch.replica_epoch.0);
         match version {
-            15.. => request.with_replica_state(ReplicaState::default().with_replica_id(id).with_replica_epoch(epoch)),
+            15.. => request.with_replica_state(
+                ReplicaState::default().with_replica_id(id).with_replica_epoch(epoch),
+            ),
             _ => request.with_replica_id(id),
         }
     }
@@ -277,11 +303,14 @@ mod tests {
         #[test]
         fn the_bytes_are_those_of_the_library(mut request in request()) {
             request.topics.retain(|topic| topic.partitions > 0);
-            let FetchRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max, .. } = request;
-            let ids = request.topics.iter().flat_map(|topic| std::iter::repeat_n(topic.id, topic.partitions));
+            let FetchRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max, .. } =
+                request;
+            let ids = request.topics.iter()
+                .flat_map(|topic| std::iter::repeat_n(topic.id, topic.partitions));
             let partitions = ids.zip(request.partitions.iter().copied()).collect();
             let mut bytes = Vec::new();
-            FollowerRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max, partitions }
+            FollowerRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max,
+                partitions }
                 .write(&mut bytes, 16);
             prop_assert_eq!(Bytes::from(bytes), encoded(&in_library(&request, 16), 16));
         }
@@ -290,7 +319,8 @@ mod tests {
         fn what_the_library_writes_is_read(fetch in request(), version in 4..=18i16) {
             let mut request = in_library(&fetch, version);
             if version >= 7 {
-                request.forgotten_topics_data = vec![ForgottenTopic::default().with_partitions(vec![1, 2])];
+                request.forgotten_topics_data =
+                    vec![ForgottenTopic::default().with_partitions(vec![1, 2])];
             }
             if version >= 11 {
                 request.rack_id = StrBytes::from_static_str("a");

@@ -1,12 +1,14 @@
-//! The Fetch response. Only the envelope is written to a buffer. Records are not copied unless they are small
-//! (`MultiRecordsSend`).
+//! The Fetch response. Only the envelope is written to a buffer. Records are not copied unless they
+//! are small (`MultiRecordsSend`).
 
 use bytes::{Buf, BufMut, Bytes};
 use faultline_world::{BytesList, encode_pooled};
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, NodeEndpoint};
 
 use super::{FLEXIBLE, FetchedTopic, VERSIONS};
-use crate::codec::{DecodeError, Few, Field, Library, Reader, Writer, code_of, error_of, put_fixed};
+use crate::codec::{
+    DecodeError, Few, Field, Library, Reader, Writer, code_of, error_of, put_fixed,
+};
 use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 
 /// A Fetch response as a broker writes it and a follower reads it.
@@ -31,7 +33,8 @@ pub struct PartitionResponse {
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start: Offset,
-    /// The epoch and offset at which the fetcher's log diverges from ours (KIP-595). From version 12 on.
+    /// The epoch and offset at which the fetcher's log diverges from ours (KIP-595). From version
+    /// 12 on.
     pub diverging_epoch: Option<(LeaderEpoch, Offset)>,
     /// From version 12 on.
     pub current_leader: Option<(BrokerId, LeaderEpoch)>,
@@ -108,7 +111,9 @@ impl FetchResponse {
         }
         response.partitions.reserve_exact(1);
         response.topics = reader.array(|reader| {
-            FetchedTopic::decode(reader, |reader| response.partitions.push(PartitionResponse::decode(reader)))
+            FetchedTopic::decode(reader, |reader| {
+                response.partitions.push(PartitionResponse::decode(reader))
+            })
         });
         reader.tagged_fields(|tag, field| {
             if tag == 0 && version >= 16 {
@@ -144,7 +149,8 @@ impl PartitionResponse {
             diverging_epoch,
             current_leader,
             aborted_transactions,
-            preferred_read_replica: (preferred_read_replica != BrokerId::NONE).then_some(preferred_read_replica),
+            preferred_read_replica: (preferred_read_replica != BrokerId::NONE)
+                .then_some(preferred_read_replica),
             records,
         }
     }
@@ -172,7 +178,9 @@ impl PartitionResponse {
             uncopied.push((out.buffer.len(), self.records));
         }
         if out.version() >= FLEXIBLE {
-            out.buffer.push(u8::from(self.diverging_epoch.is_some()) + u8::from(self.current_leader.is_some()));
+            out.buffer.push(
+                u8::from(self.diverging_epoch.is_some()) + u8::from(self.current_leader.is_some()),
+            );
             if let Some(diverging_epoch) = &self.diverging_epoch {
                 out.tagged_field(0, |out| out.put(diverging_epoch));
             }
@@ -209,7 +217,8 @@ fn fill(envelope: Bytes, uncopied: Uncopied) -> BytesList {
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::fetch_response::{
-        EpochEndOffset, FetchResponse as LibraryFetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, PartitionData,
+        EpochEndOffset, FetchResponse as LibraryFetchResponse, FetchableTopicResponse,
+        LeaderIdAndEpoch, PartitionData,
     };
     use kafka_protocol::messages::{FetchRequest as LibraryFetchRequest, TopicName};
     use kafka_protocol::protocol::StrBytes;
@@ -223,8 +232,10 @@ mod tests {
         let piece = proptest::collection::vec(any::<u8>(), 0..2 * COPIED_BYTES_MAX);
         let records = proptest::collection::vec(piece, 0..4);
         let offsets = (any::<i64>(), any::<i64>(), any::<i64>());
-        let epochs = (proptest::option::of((0..9i32, 0..9i64)), proptest::option::of((0..9i32, 0..9i32)));
-        let aborted = proptest::option::of(proptest::collection::vec((any::<i64>(), any::<i64>()), 0..2));
+        let epochs =
+            (proptest::option::of((0..9i32, 0..9i64)), proptest::option::of((0..9i32, 0..9i32)));
+        let aborted =
+            proptest::option::of(proptest::collection::vec((any::<i64>(), any::<i64>()), 0..2));
         let preferred = proptest::option::of(0..9i32);
         (any::<i32>(), any::<bool>(), offsets, epochs, aborted, preferred, records).prop_map(
             |(
@@ -241,7 +252,9 @@ mod tests {
                     records.push(piece.into());
                 }
                 let transaction = |(id, first): (i64, i64)| {
-                    AbortedTransaction::default().with_producer_id(id.into()).with_first_offset(first)
+                    AbortedTransaction::default()
+                        .with_producer_id(id.into())
+                        .with_first_offset(first)
                 };
                 PartitionResponse {
                     index,
@@ -249,9 +262,11 @@ mod tests {
                     high_watermark: Offset(high_watermark),
                     last_stable_offset: Offset(last_stable_offset),
                     log_start: Offset(log_start),
-                    diverging_epoch: diverging.map(|(epoch, end)| (LeaderEpoch(epoch), Offset(end))),
+                    diverging_epoch: diverging
+                        .map(|(epoch, end)| (LeaderEpoch(epoch), Offset(end))),
                     current_leader: leader.map(|(id, epoch)| (BrokerId(id), LeaderEpoch(epoch))),
-                    aborted_transactions: aborted.map(|aborted| aborted.into_iter().map(transaction).collect()),
+                    aborted_transactions: aborted
+                        .map(|aborted| aborted.into_iter().map(transaction).collect()),
                     preferred_read_replica: preferred.map(BrokerId),
                     records,
                 }
@@ -260,25 +275,30 @@ mod tests {
     }
 
     fn response() -> impl Strategy<Value = FetchResponse> {
-        let topic = ("[a-z]{1,20}", any::<u128>(), proptest::collection::vec(partition(), 0..3)).prop_map(
-            |(name, id, partitions)| {
+        let topic = ("[a-z]{1,20}", any::<u128>(), proptest::collection::vec(partition(), 0..3))
+            .prop_map(|(name, id, partitions)| {
                 let (name, id) = (TopicName(StrBytes::from_string(name)), Uuid::from_u128(id));
                 (FetchedTopic { name, id, partitions: partitions.len() }, partitions)
-            },
-        );
+            });
         let endpoint = (0..9i32, "[a-z]{1,200}").prop_map(|(id, host)| {
-            NodeEndpoint::default().with_node_id(id.into()).with_host(StrBytes::from_string(host)).with_port(9092)
+            NodeEndpoint::default()
+                .with_node_id(id.into())
+                .with_host(StrBytes::from_string(host))
+                .with_port(9092)
         });
-        (any::<bool>(), proptest::collection::vec(topic, 0..3), proptest::collection::vec(endpoint, 0..3)).prop_map(
-            |(is_error, topics, node_endpoints)| FetchResponse {
+        (
+            any::<bool>(),
+            proptest::collection::vec(topic, 0..3),
+            proptest::collection::vec(endpoint, 0..3),
+        )
+            .prop_map(|(is_error, topics, node_endpoints)| FetchResponse {
                 throttle_ms: 0,
                 session_id: 0,
                 error: is_error.then_some(ErrorCode::FetchSessionIdNotFound),
                 topics: topics.iter().map(|(topic, _)| topic.clone()).collect(),
                 partitions: topics.into_iter().flat_map(|(_, partitions)| partitions).collect(),
                 node_endpoints,
-            },
-        )
+            })
     }
 
     /// Converts the response to the library's type, without the fields that the version lacks.
@@ -297,11 +317,13 @@ mod tests {
                 data.preferred_read_replica = id.0.into();
             }
             if let Some((epoch, end)) = p.diverging_epoch {
-                data.diverging_epoch = EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0);
+                data.diverging_epoch =
+                    EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0);
             }
             if let Some((id, epoch)) = p.current_leader {
-                data.current_leader =
-                    LeaderIdAndEpoch::default().with_leader_id(id.0.into()).with_leader_epoch(epoch.0);
+                data.current_leader = LeaderIdAndEpoch::default()
+                    .with_leader_id(id.0.into())
+                    .with_leader_epoch(epoch.0);
             }
             data
         };
@@ -315,14 +337,23 @@ mod tests {
         LibraryFetchResponse::default()
             .with_error_code(code(response.error))
             .with_responses(topics.collect())
-            .with_node_endpoints(if version >= 16 { response.node_endpoints.clone() } else { Vec::new() })
+            .with_node_endpoints(if version >= 16 {
+                response.node_endpoints.clone()
+            } else {
+                Vec::new()
+            })
     }
 
     proptest! {
         #[test]
-        fn the_bytes_are_those_of_the_library(response in response(), version in 4..=18i16, correlation_id: i32) {
+        fn the_bytes_are_those_of_the_library(
+            response in response(),
+            version in 4..=18i16,
+            correlation_id: i32
+        ) {
             let expected =
-                wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version), version, correlation_id)
+                wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version),
+                    version, correlation_id)
                     .unwrap();
             prop_assert_eq!(response.encode(version, correlation_id).into_bytes(), expected);
         }
@@ -332,9 +363,11 @@ mod tests {
         #[test]
         fn what_the_library_writes_is_read(response in response(), version in 4..=18i16) {
             let frame =
-                wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version), version, 7).unwrap();
+                wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version),
+                    version, 7).unwrap();
             let read = FetchResponse::decode(&frame, version).unwrap();
-            let again = wire::encode_response::<LibraryFetchRequest>(&in_library(&read, version), version, 7).unwrap();
+            let again = wire::encode_response::<LibraryFetchRequest>(&in_library(&read, version),
+                version, 7).unwrap();
             // Offsets that are not in old versions read as unknown.
             if version >= 5 {
                 prop_assert_eq!(again, frame);
@@ -362,13 +395,21 @@ mod tests {
         let stored = Bytes::from(vec![7; 10_000]);
         let mut records = BytesList::from(stored.slice(100..5_000));
         records.push(stored.slice(8_000..));
-        let partition =
-            PartitionResponse { error: None, records, ..PartitionResponse::error(0, ErrorCode::UnknownServerError) };
-        let topics = Few::from_buf([FetchedTopic { name: TopicName::default(), id: Uuid::nil(), partitions: 2 }]);
+        let partition = PartitionResponse {
+            error: None,
+            records,
+            ..PartitionResponse::error(0, ErrorCode::UnknownServerError)
+        };
+        let topics = Few::from_buf([FetchedTopic {
+            name: TopicName::default(),
+            id: Uuid::nil(),
+            partitions: 2,
+        }]);
         let partitions = vec![partition.clone(), partition];
         let frame = FetchResponse { topics, partitions, ..FetchResponse::default() }.encode(16, 1);
         let memory = stored.as_ptr_range();
-        let stored_bytes: usize = frame.pieces().filter(|p| memory.contains(&p.as_ptr())).map(Bytes::len).sum();
+        let stored_bytes: usize =
+            frame.pieces().filter(|p| memory.contains(&p.as_ptr())).map(Bytes::len).sum();
         assert_eq!(stored_bytes, 2 * (4_900 + 2_000));
         assert!(frame.len() - stored_bytes < 200, "the rest is the envelope");
     }

@@ -1,5 +1,5 @@
-//! Records of KRaft itself (`ControlRecordType`), in batches of their own. They say nothing about the cluster's
-//! metadata.
+//! Records of KRaft itself (`ControlRecordType`), in batches of their own. They say nothing about
+//! the cluster's metadata.
 
 use bytes::Bytes;
 use faultline_protocol::codec::{Reader, Writer};
@@ -11,7 +11,8 @@ use super::records::MetadataRecord;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControlRecord {
-    /// SnapshotHeaderRecord (3) begins a snapshot. The timestamp is that of the last record in the snapshot.
+    /// SnapshotHeaderRecord (3) begins a snapshot. The timestamp is that of the last record in the
+    /// snapshot.
     SnapshotHeader { last_timestamp_ms: i64 },
     /// SnapshotFooterRecord (4): the snapshot is complete.
     SnapshotFooter,
@@ -73,7 +74,8 @@ impl ControlRecord {
 
     pub(super) fn decode(key: Bytes, value: Bytes) -> Result<MetadataRecord, String> {
         // The key and the value both begin with two bytes of version.
-        let kind: i16 = Reader::new(&key, 2, VERSION, 0).decode().map_err(|error| error.to_string())?;
+        let kind: i16 =
+            Reader::new(&key, 2, VERSION, 0).decode().map_err(|error| error.to_string())?;
         let mut reader = Reader::new(&value, 2, VERSION, 0);
         let record = match kind {
             LEADER_CHANGE => return Ok(MetadataRecord::NoOp),
@@ -81,8 +83,11 @@ impl ControlRecord {
             SNAPSHOT_FOOTER => ControlRecord::SnapshotFooter,
             KRAFT_VERSION => ControlRecord::KRaftVersion(reader.get()),
             KRAFT_VOTERS => {
-                let voters: Option<_> = reader.get::<Vec<StoredVoter>>().into_iter().map(load_voter).collect();
-                ControlRecord::Voters(voters.unwrap_or_else(|| reader.invalid("voter: it has no endpoint")))
+                let voters: Option<_> =
+                    reader.get::<Vec<StoredVoter>>().into_iter().map(load_voter).collect();
+                ControlRecord::Voters(
+                    voters.unwrap_or_else(|| reader.invalid("voter: it has no endpoint")),
+                )
             }
             _ => return Err(format!("control record type {kind} is not modelled")),
         };
@@ -93,7 +98,11 @@ impl ControlRecord {
 
 fn store_voter(voter: &Voter) -> StoredVoter {
     let Voter { id, directory, endpoint: HostPort { host, port } } = voter.clone();
-    StoredVoter { id, directory, endpoints: vec![Endpoint { listener: Voter::LISTENER.to_owned(), host, port }] }
+    StoredVoter {
+        id,
+        directory,
+        endpoints: vec![Endpoint { listener: Voter::LISTENER.to_owned(), host, port }],
+    }
 }
 
 fn load_voter(StoredVoter { id, directory, endpoints }: StoredVoter) -> Option<Voter> {

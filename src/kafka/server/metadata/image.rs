@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_config::BrokerConfig;
 use faultline_config::features::{
-    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, TRANSACTION_VERSION,
+    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
+    TRANSACTION_VERSION,
 };
-use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, Voter, message};
+use faultline_protocol::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, Voter, message,
+};
 use uuid::Uuid;
 
 use super::control::ControlRecord;
@@ -14,7 +17,8 @@ use super::records::{BrokerRegistration, MetadataRecord, NullAsEmpty, PartitionC
 use super::snapshot::Snapshot;
 
 message! {
-    /// The replicas and the leader of a partition (`PartitionRegistration`), as a PartitionRecord stores them.
+    /// The replicas and the leader of a partition (`PartitionRegistration`), as a PartitionRecord
+    /// stores them.
     #[derive(Clone, Debug, PartialEq)]
     pub struct PartitionState {
         /// The replicas in assignment order. The first is the preferred one.
@@ -32,8 +36,9 @@ message! {
         leader_recovering: bool [tag 0],
         /// Each replica's log directory, in the order of `replicas` (KIP-858). See [`directory`].
         directories: Vec<Uuid> [versions 1..],
-        /// The eligible leader replicas in ascending order (KIP-966). They left the ISR while it was smaller than
-        /// `min.insync.replicas`. Nothing was committed since then, so they have every committed record.
+        /// The eligible leader replicas in ascending order (KIP-966). They left the ISR while it
+        /// was smaller than `min.insync.replicas`. Nothing was committed since then, so they have
+        /// every committed record.
         elr: Vec<BrokerId> as NullAsEmpty [tag 1],
         /// The last leader, while the partition has none (`useLastKnownLeaderInBalancedRecovery`).
         last_known_elr: Vec<BrokerId> as NullAsEmpty [tag 2],
@@ -53,7 +58,8 @@ pub mod directory {
     /// Ids below this one are reserved.
     pub const RESERVED_END: u128 = 100;
 
-    /// Whether a replica in `directory` is available, given the broker's online directories (`DirectoryId.isOnline`).
+    /// Whether a replica in `directory` is available, given the broker's online directories
+    /// (`DirectoryId.isOnline`).
     pub fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
         match directory {
             UNASSIGNED | MIGRATING => true,
@@ -65,8 +71,9 @@ pub mod directory {
 }
 
 impl PartitionState {
-    /// The state after a [`MetadataRecord::PartitionChange`] (`PartitionRegistration.merge`): a leader in the record
-    /// raises the leader epoch, even if it is the same leader; every change raises the partition epoch.
+    /// The state after a [`MetadataRecord::PartitionChange`] (`PartitionRegistration.merge`): a
+    /// leader in the record raises the leader epoch, even if it is the same leader; every change
+    /// raises the partition epoch.
     pub fn merge(&mut self, change: &PartitionChange) {
         update(&mut self.replicas, &change.replicas);
         update(&mut self.isr, &change.isr);
@@ -132,8 +139,8 @@ pub const BROKER_RESOURCE: i8 = 4;
 /// The id of every cluster that we format.
 pub const CLUSTER_ID: &str = "ZmF1bHRsaW5lLXRlc3QtMQ";
 
-/// The subject of a quota (`ClientQuotaEntity`). It maps `user`, `client-id` or `ip` to a name, or to `None` for the
-/// default.
+/// The subject of a quota (`ClientQuotaEntity`). It maps `user`, `client-id` or `ip` to a name, or
+/// to `None` for the default.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 /// The changes since the caller last took them.
@@ -154,8 +161,10 @@ pub struct ImageChanges {
 impl ImageChanges {
     /// Returns everything that may differ after a snapshot has replaced `old` with `new`.
     pub fn between(old: &MetadataImage, new: &MetadataImage) -> ImageChanges {
-        let partitions =
-            new.topics.values().flat_map(|topic| topic.partitions.keys().map(move |index| (topic.id, *index)));
+        let partitions = new
+            .topics
+            .values()
+            .flat_map(|topic| topic.partitions.keys().map(move |index| (topic.id, *index)));
         let removed = old.topics.values().filter(|topic| !new.topics.contains_key(&topic.id));
         ImageChanges {
             brokers: old.brokers.keys().chain(new.brokers.keys()).copied().collect(),
@@ -174,11 +183,13 @@ pub struct MetadataImage {
     pub brokers: BTreeMap<BrokerId, BrokerRegistration>,
     pub topics: BTreeMap<Uuid, TopicImage>,
     pub topic_ids: BTreeMap<String, Uuid>,
-    /// Finalized levels of features. Unlike Kafka's, it keeps a level of 0, which overrides the configuration.
+    /// Finalized levels of features. Unlike Kafka's, it keeps a level of 0, which overrides the
+    /// configuration.
     pub features: BTreeMap<String, i16>,
     /// `None` with `kraft.version` 0, where the voters are configured.
     pub voters: Option<Vec<Voter>>,
-    /// The dynamic broker configs by broker id, which override the brokers' files. The empty name means all brokers.
+    /// The dynamic broker configs by broker id, which override the brokers' files. The empty name
+    /// means all brokers.
     pub broker_configs: BTreeMap<String, BTreeMap<String, String>>,
     /// The configs that are set for each group.
     pub group_configs: BTreeMap<String, BTreeMap<String, String>>,
@@ -197,17 +208,27 @@ pub struct MetadataImage {
 impl MetadataImage {
     /// Applies one record and notes what it changed (`MetadataDelta.replay`).
     ///
-    /// Panics if the record names a broker, topic or partition that does not exist. That takes a bug in the controller,
-    /// or a gap in the records that the caller replays.
-    pub fn apply(&mut self, offset: Offset, epoch: LeaderEpoch, record: &MetadataRecord, changes: &mut ImageChanges) {
+    /// Panics if the record names a broker, topic or partition that does not exist. That takes a
+    /// bug in the controller, or a gap in the records that the caller replays.
+    pub fn apply(
+        &mut self,
+        offset: Offset,
+        epoch: LeaderEpoch,
+        record: &MetadataRecord,
+        changes: &mut ImageChanges,
+    ) {
         match record {
             MetadataRecord::RegisterBroker { registration } => {
                 self.brokers.insert(registration.id, registration.clone());
                 changes.brokers.insert(registration.id);
             }
             MetadataRecord::UnregisterBroker { broker, broker_epoch } => {
-                let removed = self.brokers.remove(broker).expect("only a registered broker is unregistered");
-                assert_eq!(removed.epoch, *broker_epoch, "epoch of the broker that is unregistered");
+                let removed =
+                    self.brokers.remove(broker).expect("only a registered broker is unregistered");
+                assert_eq!(
+                    removed.epoch, *broker_epoch,
+                    "epoch of the broker that is unregistered"
+                );
                 changes.brokers.insert(*broker);
             }
             MetadataRecord::BrokerRegistrationChange {
@@ -217,7 +238,8 @@ impl MetadataImage {
                 in_controlled_shutdown,
                 log_dirs,
             } => {
-                let registration = self.brokers.get_mut(broker).expect("only a registered broker changes");
+                let registration =
+                    self.brokers.get_mut(broker).expect("only a registered broker changes");
                 assert_eq!(registration.epoch, *broker_epoch, "epoch of the broker that changes");
                 update(&mut registration.fenced, fenced);
                 update(&mut registration.in_controlled_shutdown, in_controlled_shutdown);
@@ -232,16 +254,28 @@ impl MetadataImage {
                 changes.partitions.insert((*topic_id, *partition));
             }
             MetadataRecord::PartitionChange { topic_id, partition, change } => {
-                let topic = self.topics.get_mut(topic_id).expect("only partitions of a topic that exists change");
-                topic.partitions.get_mut(partition).expect("only a partition that exists changes").merge(change);
+                let topic = self
+                    .topics
+                    .get_mut(topic_id)
+                    .expect("only partitions of a topic that exists change");
+                topic
+                    .partitions
+                    .get_mut(partition)
+                    .expect("only a partition that exists changes")
+                    .merge(change);
                 changes.partitions.insert((*topic_id, *partition));
             }
             MetadataRecord::Config { .. } => self.set_config(record, changes),
             MetadataRecord::ProducerIds { next_producer_id, .. } => {
-                assert!(*next_producer_id > self.next_producer_id, "producer ids are given out once");
+                assert!(
+                    *next_producer_id > self.next_producer_id,
+                    "producer ids are given out once"
+                );
                 self.next_producer_id = *next_producer_id;
             }
-            MetadataRecord::FeatureLevel { name, level } => drop(self.features.insert(name.clone(), *level)),
+            MetadataRecord::FeatureLevel { name, level } => {
+                self.features.insert(name.clone(), *level);
+            }
             MetadataRecord::ClientQuota { entity, key, value: Some(value) } => {
                 self.client_quotas.entry(entity.clone()).or_default().insert(key.clone(), *value);
             }
@@ -252,7 +286,9 @@ impl MetadataImage {
                 self.client_quotas.retain(|_, quotas| !quotas.is_empty());
             }
             MetadataRecord::ClearElr { topic } => self.clear_elr(topic, changes),
-            MetadataRecord::Control(ControlRecord::Voters(voters)) => self.voters = Some(voters.clone()),
+            MetadataRecord::Control(ControlRecord::Voters(voters)) => {
+                self.voters = Some(voters.clone())
+            }
             MetadataRecord::NoOp | MetadataRecord::Control(_) => {}
         }
         self.next_offset = offset.0 + 1;
@@ -272,27 +308,38 @@ impl MetadataImage {
 
     /// Returns the records that rebuild this image, in the order of `MetadataImage.write`.
     pub fn records(&self) -> Vec<MetadataRecord> {
-        let level = |name: &String, level: i16| MetadataRecord::FeatureLevel { name: name.clone(), level };
+        let level =
+            |name: &String, level: i16| MetadataRecord::FeatureLevel { name: name.clone(), level };
         // `metadata.version` comes first, because it determines how the later records are read.
-        let (first, others): (Vec<_>, Vec<_>) = self.features.iter().partition(|(name, _)| *name == METADATA_VERSION);
+        let (first, others): (Vec<_>, Vec<_>) =
+            self.features.iter().partition(|(name, _)| *name == METADATA_VERSION);
         let mut records: Vec<MetadataRecord> =
             first.into_iter().chain(others).map(|(name, of)| level(name, *of)).collect();
         let registrations = self.brokers.values().cloned();
-        records.extend(registrations.map(|registration| MetadataRecord::RegisterBroker { registration }));
+        records.extend(
+            registrations.map(|registration| MetadataRecord::RegisterBroker { registration }),
+        );
         for topic in self.topics.values() {
             records.push(MetadataRecord::Topic { name: topic.name.clone(), id: topic.id });
-            let partitions = topic.partitions.iter().map(|(partition, state)| MetadataRecord::Partition {
-                topic_id: topic.id,
-                partition: *partition,
-                state: state.clone(),
-            });
+            let partitions =
+                topic.partitions.iter().map(|(partition, state)| MetadataRecord::Partition {
+                    topic_id: topic.id,
+                    partition: *partition,
+                    state: state.clone(),
+                });
             records.extend(partitions);
         }
-        let of_topics = self.topics.values().map(|topic| (TOPIC_RESOURCE, &topic.name, &topic.config));
-        let of_brokers = self.broker_configs.iter().map(|(name, configs)| (BROKER_RESOURCE, name, configs));
-        let of_groups = self.group_configs.iter().map(|(name, configs)| (GROUP_RESOURCE, name, configs));
-        let of_others = self.other_configs.iter().map(|((kind, name), configs)| (*kind, name, configs));
-        for (resource_type, resource_name, configs) in of_topics.chain(of_brokers).chain(of_groups).chain(of_others) {
+        let of_topics =
+            self.topics.values().map(|topic| (TOPIC_RESOURCE, &topic.name, &topic.config));
+        let of_brokers =
+            self.broker_configs.iter().map(|(name, configs)| (BROKER_RESOURCE, name, configs));
+        let of_groups =
+            self.group_configs.iter().map(|(name, configs)| (GROUP_RESOURCE, name, configs));
+        let of_others =
+            self.other_configs.iter().map(|((kind, name), configs)| (*kind, name, configs));
+        for (resource_type, resource_name, configs) in
+            of_topics.chain(of_brokers).chain(of_groups).chain(of_others)
+        {
             records.extend(configs.iter().map(|(name, value)| MetadataRecord::Config {
                 resource_type,
                 resource_name: resource_name.clone(),
@@ -316,7 +363,12 @@ impl MetadataImage {
     }
 
     fn create_topic(&mut self, name: &str, id: Uuid) {
-        let topic = TopicImage { id, name: name.to_owned(), partitions: BTreeMap::new(), config: BTreeMap::new() };
+        let topic = TopicImage {
+            id,
+            name: name.to_owned(),
+            partitions: BTreeMap::new(),
+            config: BTreeMap::new(),
+        };
         self.topics.insert(id, topic);
         self.topic_ids.insert(name.to_owned(), id);
     }
@@ -338,14 +390,19 @@ impl MetadataImage {
             for (index, partition) in &mut topic.partitions {
                 if !partition.elr.is_empty() || !partition.last_known_elr.is_empty() {
                     let (elr, last_known_elr) = (Some(Vec::new()), Some(Vec::new()));
-                    partition.merge(&PartitionChange { elr, last_known_elr, ..PartitionChange::default() });
+                    partition.merge(&PartitionChange {
+                        elr,
+                        last_known_elr,
+                        ..PartitionChange::default()
+                    });
                     changes.partitions.insert((topic.id, *index));
                 }
             }
         }
     }
 
-    /// Sets a config of a topic, of one broker, or of all (`kafka-configs --entity-type brokers --entity-default`).
+    /// Sets a config of a topic, of one broker, or of all (`kafka-configs --entity-type brokers
+    /// --entity-default`).
     fn set_config(&mut self, record: &MetadataRecord, changes: &mut ImageChanges) {
         let MetadataRecord::Config { resource_type, resource_name, name, value } = record else {
             unreachable!("called for Config")
@@ -357,7 +414,10 @@ impl MetadataImage {
                 self.broker_configs.entry(resource_name.clone()).or_default()
             }
             TOPIC_RESOURCE => {
-                let id = *self.topic_ids.get(resource_name).expect("a topic's configuration follows the topic");
+                let id = *self
+                    .topic_ids
+                    .get(resource_name)
+                    .expect("a topic's configuration follows the topic");
                 changes.configs.insert(id);
                 &mut self.topics.get_mut(&id).expect("every name leads to a topic").config
             }
@@ -377,11 +437,13 @@ impl MetadataImage {
     }
 
     pub fn metadata_version(&self) -> MetadataVersion {
-        self.features.get(METADATA_VERSION).map_or(MetadataVersion::NEWEST, |level| MetadataVersion(*level))
+        self.features
+            .get(METADATA_VERSION)
+            .map_or(MetadataVersion::NEWEST, |level| MetadataVersion(*level))
     }
 
-    /// The level of a feature. A simulated cluster is not formatted, so its coordinators start with the configured
-    /// levels.
+    /// The level of a feature. A simulated cluster is not formatted, so its coordinators start with
+    /// the configured levels.
     pub fn level_of(&self, feature: &str, config: &BrokerConfig) -> i16 {
         let finalized = self.features.get(feature).copied();
         match feature {
@@ -460,8 +522,11 @@ mod tests {
     }
 
     fn change(isr: Option<&[i32]>, leader: Option<i32>) -> MetadataRecord {
-        let change =
-            PartitionChange { isr: isr.map(brokers), leader: leader.map(BrokerId), ..PartitionChange::default() };
+        let change = PartitionChange {
+            isr: isr.map(brokers),
+            leader: leader.map(BrokerId),
+            ..PartitionChange::default()
+        };
         MetadataRecord::PartitionChange { topic_id: TOPIC, partition: 0, change }
     }
 
@@ -493,13 +558,17 @@ mod tests {
         assert_eq!(epochs_after(&[]), (1, 0, 0));
         assert_eq!(epochs_after(&[change(Some(&[1, 2]), None)]), (1, 0, 1));
         assert_eq!(epochs_after(&[change(None, Some(1))]), (1, 1, 1));
-        assert_eq!(epochs_after(&[change(Some(&[2]), Some(2)), change(None, Some(-1))]), (-1, 2, 2));
+        assert_eq!(
+            epochs_after(&[change(Some(&[2]), Some(2)), change(None, Some(-1))]),
+            (-1, 2, 2)
+        );
     }
 
     #[test]
     fn eligible_leaders_are_cleared_for_one_topic_or_for_all() {
         let eligible = PartitionChange { elr: Some(brokers(&[2])), ..PartitionChange::default() };
-        let eligible = MetadataRecord::PartitionChange { topic_id: TOPIC, partition: 0, change: eligible };
+        let eligible =
+            MetadataRecord::PartitionChange { topic_id: TOPIC, partition: 0, change: eligible };
         for (named, left) in [("orders", 0), ("", 0), ("others", 1)] {
             let clear = MetadataRecord::ClearElr { topic: named.to_owned() };
             let (image, _) = replayed(&[topic(), vec![eligible.clone(), clear]].concat());
@@ -522,7 +591,8 @@ mod tests {
             },
         };
         let level = |name: &str| MetadataRecord::FeatureLevel { name: name.to_owned(), level: 1 };
-        let mut history = vec![level(ELR_VERSION), level(METADATA_VERSION), register(1), register(2)];
+        let mut history =
+            vec![level(ELR_VERSION), level(METADATA_VERSION), register(1), register(2)];
         history.extend(topic());
         history.extend([
             change(Some(&[2]), Some(2)),
@@ -536,7 +606,11 @@ mod tests {
                 key: "producer_byte_rate".to_owned(),
                 value: Some(0.5),
             },
-            MetadataRecord::ProducerIds { broker: BrokerId(1), broker_epoch: BrokerEpoch(7), next_producer_id: 1_000 },
+            MetadataRecord::ProducerIds {
+                broker: BrokerId(1),
+                broker_epoch: BrokerEpoch(7),
+                next_producer_id: 1_000,
+            },
         ]);
         let (image, _) = replayed(&history);
         let records = image.records();
@@ -561,7 +635,8 @@ mod tests {
     #[test]
     fn a_removed_topic_leaves_no_other_change() {
         let remove = MetadataRecord::RemoveTopic { id: TOPIC };
-        let (image, changes) = replayed(&[topic(), vec![config(TOPIC_RESOURCE, Some("1")), remove]].concat());
+        let (image, changes) =
+            replayed(&[topic(), vec![config(TOPIC_RESOURCE, Some("1")), remove]].concat());
         assert!(image.topics.is_empty() && image.topic("orders").is_none());
         let removed_topics = BTreeMap::from([(TOPIC, "orders".to_owned())]);
         assert_eq!(changes, ImageChanges { removed_topics, ..ImageChanges::default() });
@@ -577,7 +652,11 @@ mod tests {
         let set = config(TOPIC_RESOURCE, Some("1"));
         assert_eq!(value(std::slice::from_ref(&set)), (Some("1".to_owned()), true));
         assert_eq!(value(&[set, config(TOPIC_RESOURCE, None)]), (None, true));
-        assert_eq!(value(&[config(BROKER_RESOURCE, Some("1"))]), (None, true), "topics inherit from brokers");
+        assert_eq!(
+            value(&[config(BROKER_RESOURCE, Some("1"))]),
+            (None, true),
+            "topics inherit from brokers"
+        );
         assert_eq!(value(&[config(16, Some("1"))]), (None, false));
     }
 

@@ -1,5 +1,6 @@
-//! The cluster's metadata: the records of `__cluster_metadata` in Kafka's layout, and the image that replaying them
-//! yields. The controller writes the records, and brokers fetch them. Both replay them with this code.
+//! The cluster's metadata: the records of `__cluster_metadata` in Kafka's layout, and the image
+//! that replaying them yields. The controller writes the records, and brokers fetch them. Both
+//! replay them with this code.
 
 mod control;
 mod image;
@@ -8,11 +9,11 @@ mod snapshot;
 
 pub use control::ControlRecord;
 pub use image::{
-    BROKER_RESOURCE, CLUSTER_ID, GROUP_RESOURCE, ImageChanges, MetadataImage, PartitionState, QuotaEntity,
-    TOPIC_RESOURCE, TopicImage, directory,
+    BROKER_RESOURCE, CLUSTER_ID, GROUP_RESOURCE, ImageChanges, MetadataImage, PartitionState,
+    QuotaEntity, TOPIC_RESOURCE, TopicImage, directory,
 };
 pub use records::{
-    BrokerRegistration, ForeignRecord, MetadataRecord, PartitionChange, decode_foreign_records, decode_records,
-    encode_records, split_batch,
+    BrokerRegistration, ForeignRecord, MetadataRecord, PartitionChange, decode_foreign_records,
+    decode_records, encode_records, split_batch,
 };
 pub use snapshot::Snapshot;

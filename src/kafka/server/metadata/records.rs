@@ -1,12 +1,13 @@
-//! Metadata records and their batches. The schemas are Kafka's, in `metadata/src/main/resources/common/metadata`.
+//! Metadata records and their batches. The schemas are Kafka's, in
+//! `metadata/src/main/resources/common/metadata`.
 
 use bytes::{Buf, Bytes, BytesMut};
 use faultline_protocol::codec::{Field, Reader, Writer};
 use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, message};
 use faultline_world::HostPort;
 use kafka_protocol::records::{
-    Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record, RecordBatchDecoder, RecordBatchEncoder,
-    RecordEncodeOptions, TimestampType,
+    Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record, RecordBatchDecoder,
+    RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 use uuid::Uuid;
 
@@ -14,8 +15,8 @@ use super::control::ControlRecord;
 use super::image::{PartitionState, QuotaEntity};
 
 message! {
-    /// One metadata record. Kafka calls each variant `<Variant>Record`, and the number is its API key.
-    /// In a change record, `None` leaves a field unchanged.
+    /// One metadata record. Kafka calls each variant `<Variant>Record`, and the number is its API
+    /// key. In a change record, `None` leaves a field unchanged.
     #[derive(Clone, Debug, PartialEq)]
     pub enum MetadataRecord {
         RegisterBroker = 0 { registration: BrokerRegistration [flatten], },
@@ -25,7 +26,8 @@ message! {
             broker_epoch: BrokerEpoch,
             fenced: Option<bool> as FlagChange<0, -1> [tag 0],
             /// Only a new registration ends a controlled shutdown, so `Some(false)` is not written.
-            in_controlled_shutdown: Option<bool> as FlagChange<0, 0> [tag 1, if *in_controlled_shutdown == Some(true)],
+            in_controlled_shutdown: Option<bool> as FlagChange<0, 0>
+                [tag 1, if *in_controlled_shutdown == Some(true)],
             /// The log directories that are still online (KIP-858).
             log_dirs: Option<Vec<Uuid>> [tag 2],
         },
@@ -33,10 +35,13 @@ message! {
         RemoveTopic = 9 { id: Uuid, },
         Partition = 3 { partition: i32, topic_id: Uuid, state: PartitionState [flatten], },
         PartitionChange = 5 { partition: i32, topic_id: Uuid, change: PartitionChange [flatten], },
-        /// Clears the eligible leader replicas after `min.insync.replicas` changed. An empty name means all topics.
+        /// Clears the eligible leader replicas after `min.insync.replicas` changed. An empty name
+        /// means all topics.
         ClearElr = 28 { topic: String, },
-        /// Sets a config, or removes it if there is no value. An empty broker name means the cluster's default.
-        Config = 4 { resource_type: i8, resource_name: String, name: String, value: Option<String>, },
+        /// Sets a config, or removes it if there is no value. An empty broker name means the
+        /// cluster's default.
+        Config = 4 { resource_type: i8, resource_name: String, name: String, value: Option<String>,
+            },
         /// Gives a broker a block of producer ids. The next block begins at `next_producer_id`.
         ProducerIds = 15 { broker: BrokerId, broker_epoch: BrokerEpoch, next_producer_id: i64, },
         NoOp = 20,
@@ -65,11 +70,13 @@ message! {
         log_dirs: Vec<Uuid> [tag 0],
     }
 
-    /// A change to a partition. Every change increases the partition epoch (`PartitionRegistration.merge`).
+    /// A change to a partition. Every change increases the partition epoch
+    /// (`PartitionRegistration.merge`).
     #[derive(Clone, Debug, Default, PartialEq)]
     pub struct PartitionChange {
         isr: Option<Vec<BrokerId>> [tag 0],
-        /// Any leader increases the leader epoch, even the same one. [`BrokerId::NONE`] removes the leader.
+        /// Any leader increases the leader epoch, even the same one. [`BrokerId::NONE`] removes the
+        /// leader.
         leader: Option<BrokerId> as LeaderChange [tag 1],
         replicas: Option<Vec<BrokerId>> [tag 2],
         removing: Option<Vec<BrokerId>> [tag 3],
@@ -105,8 +112,14 @@ impl PartitionChange {
 /// Frame version of every metadata record (`AbstractApiMessageSerde`).
 const FRAME_VERSION: u32 = 1;
 
-/// Encodes `records` as one batch of format v2, with offsets from `base_offset`. There must be at least one record.
-pub fn encode_records(records: &[MetadataRecord], base_offset: Offset, epoch: LeaderEpoch, timestamp_ms: i64) -> Bytes {
+/// Encodes `records` as one batch of format v2, with offsets from `base_offset`. There must be at
+/// least one record.
+pub fn encode_records(
+    records: &[MetadataRecord],
+    base_offset: Offset,
+    epoch: LeaderEpoch,
+    timestamp_ms: i64,
+) -> Bytes {
     assert!(!records.is_empty(), "a batch holds at least one record");
     let records: Vec<Record> = (0..)
         .zip(records)
@@ -130,14 +143,16 @@ pub fn encode_records(records: &[MetadataRecord], base_offset: Offset, epoch: Le
         .collect();
     let mut out = BytesMut::with_capacity(64 + 64 * records.len());
     let options = RecordEncodeOptions { version: 2, compression: Compression::None };
-    RecordBatchEncoder::encode(&mut out, &records, &options).expect("metadata records are small and well formed");
+    RecordBatchEncoder::encode(&mut out, &records, &options)
+        .expect("metadata records are small and well formed");
     out.freeze()
 }
 
 /// Bytes before the part of a batch that its length field counts.
 const LOG_OVERHEAD: usize = 12;
 
-/// Decodes every whole batch in `bytes`: (offset, leader epoch, record). An incomplete batch at the end is skipped.
+/// Decodes every whole batch in `bytes`: (offset, leader epoch, record). An incomplete batch at the
+/// end is skipped.
 pub fn decode_records(bytes: &Bytes) -> Result<Vec<(Offset, LeaderEpoch, MetadataRecord)>, String> {
     let mut decoded = Vec::new();
     for_each_record(bytes, |record| {
@@ -157,12 +172,13 @@ pub fn decode_records(bytes: &Bytes) -> Result<Vec<(Offset, LeaderEpoch, Metadat
 /// A record of another program's metadata log.
 pub type ForeignRecord = (Offset, LeaderEpoch, Option<MetadataRecord>);
 
-/// Decodes the log of another program, and says how many bytes of whole batches there are. A record that is not
-/// modelled is `None`, and so is a control record.
+/// Decodes the log of another program, and says how many bytes of whole batches there are. A record
+/// that is not modelled is `None`, and so is a control record.
 pub fn decode_foreign_records(bytes: &Bytes) -> Result<(Vec<ForeignRecord>, usize), String> {
     let mut decoded = Vec::new();
     let length = for_each_record(bytes, |record| {
-        let value = record.value.filter(|_| !record.control).and_then(|value| decode_value(value).ok());
+        let value =
+            record.value.filter(|_| !record.control).and_then(|value| decode_value(value).ok());
         decoded.push((Offset(record.offset), LeaderEpoch(record.partition_leader_epoch), value));
         Ok(())
     })?;
@@ -170,7 +186,10 @@ pub fn decode_foreign_records(bytes: &Bytes) -> Result<(Vec<ForeignRecord>, usiz
 }
 
 /// Calls `take` with the records of every whole batch, and returns the length of these batches.
-fn for_each_record(bytes: &Bytes, mut take: impl FnMut(Record) -> Result<(), String>) -> Result<usize, String> {
+fn for_each_record(
+    bytes: &Bytes,
+    mut take: impl FnMut(Record) -> Result<(), String>,
+) -> Result<usize, String> {
     let mut rest = bytes.clone();
     while let Some(mut batch) = split_batch(&mut rest)? {
         let batch = RecordBatchDecoder::decode(&mut batch).map_err(|e| e.to_string())?;
@@ -189,13 +208,22 @@ pub fn split_batch(bytes: &mut Bytes) -> Result<Option<Bytes>, String> {
     Ok((bytes.len() - LOG_OVERHEAD >= length).then(|| bytes.split_to(LOG_OVERHEAD + length)))
 }
 
-/// Returns the version in which a record is written. That is the oldest one that holds its fields, as under Kafka's
-/// `MetadataVersion` 4.0-IV1. Partitions got directories in version 1 (KIP-858) and ELRs in version 2 (KIP-966).
+/// Returns the version in which a record is written. That is the oldest one that holds its fields,
+/// as under Kafka's `MetadataVersion` 4.0-IV1. Partitions got directories in version 1 (KIP-858)
+/// and ELRs in version 2 (KIP-966).
 fn version_of(record: &MetadataRecord) -> i16 {
     match record {
         MetadataRecord::RegisterBroker { .. } => 3,
-        MetadataRecord::Partition { state, .. } if !state.elr.is_empty() || !state.last_known_elr.is_empty() => 2,
-        MetadataRecord::PartitionChange { change, .. } if change.elr.is_some() || change.last_known_elr.is_some() => 2,
+        MetadataRecord::Partition { state, .. }
+            if !state.elr.is_empty() || !state.last_known_elr.is_empty() =>
+        {
+            2
+        }
+        MetadataRecord::PartitionChange { change, .. }
+            if change.elr.is_some() || change.last_known_elr.is_some() =>
+        {
+            2
+        }
         MetadataRecord::Partition { .. } | MetadataRecord::PartitionChange { .. } => 1,
         MetadataRecord::BrokerRegistrationChange { log_dirs: Some(_), .. } => 2,
         MetadataRecord::BrokerRegistrationChange { in_controlled_shutdown: Some(_), .. } => 1,
@@ -225,8 +253,9 @@ fn encode_value(record: &MetadataRecord) -> Bytes {
     buffer.into()
 }
 
-/// The API keys of records that Kafka writes and we ignore: the migration from ZooKeeper (21), metadata transactions
-/// (23, 24, 25), and the registrations of controllers (27, 29), which register again when they start.
+/// The API keys of records that Kafka writes and we ignore: the migration from ZooKeeper (21),
+/// metadata transactions (23, 24, 25), and the registrations of controllers (27, 29), which
+/// register again when they start.
 const IGNORED: [u32; 6] = [21, 23, 24, 25, 27, 29];
 
 /// Reads a record's value.
@@ -240,7 +269,8 @@ fn decode_value(value: Bytes) -> Result<MetadataRecord, String> {
     if IGNORED.contains(&key) {
         return Ok(MetadataRecord::NoOp);
     }
-    // The newest versions of keys 0 and 17 only add a tagged field, for cordoned directories (KIP-1066).
+    // The newest versions of keys 0 and 17 only add a tagged field, for cordoned directories
+    // (KIP-1066).
     let version_max = match key {
         0 => 4,
         17 => 3,
@@ -248,25 +278,32 @@ fn decode_value(value: Bytes) -> Result<MetadataRecord, String> {
         _ => 0,
     };
     reader.set_version(version.min(version_max) as i16, 0);
-    let record =
-        MetadataRecord::read_body(key, &mut reader).ok_or_else(|| format!("record type {key} is not modelled"))?;
+    let record = MetadataRecord::read_body(key, &mut reader)
+        .ok_or_else(|| format!("record type {key} is not modelled"))?;
     if version > version_max {
         return Err(format!("unknown version {version} of record type {key}"));
     }
     reader.finish(record).map_err(|error| error.to_string())
 }
 
-/// Our brokers register one PLAINTEXT listener. Of a broker with several listeners, only the first is read.
+/// Our brokers register one PLAINTEXT listener. Of a broker with several listeners, only the first
+/// is read.
 impl Field<HostPort> for Endpoint {
     fn read(reader: &mut Reader<'_>) -> HostPort {
-        let first = reader.get::<Vec<Endpoint>>().into_iter().next().map(|first| (first.host, first.port));
+        let first =
+            reader.get::<Vec<Endpoint>>().into_iter().next().map(|first| (first.host, first.port));
         let (host, port) = first.unwrap_or_else(|| reader.invalid("broker: it has no endpoint"));
         HostPort { host, port }
     }
 
     fn write(address: &HostPort, writer: &mut Writer<'_>) {
         let HostPort { host, port } = address.clone();
-        writer.put(&vec![Endpoint { listener: "PLAINTEXT".to_owned(), host, port, security_protocol: 0 }]);
+        writer.put(&vec![Endpoint {
+            listener: "PLAINTEXT".to_owned(),
+            host,
+            port,
+            security_protocol: 0,
+        }]);
     }
 }
 
@@ -276,7 +313,11 @@ struct NotMigrating;
 
 impl Field for NotMigrating {
     fn read(reader: &mut Reader<'_>) -> NotMigrating {
-        if reader.get() { reader.invalid("broker: it migrates from ZooKeeper") } else { NotMigrating }
+        if reader.get() {
+            reader.invalid("broker: it migrates from ZooKeeper")
+        } else {
+            NotMigrating
+        }
     }
 
     fn write(_: &NotMigrating, writer: &mut Writer<'_>) {
@@ -284,7 +325,8 @@ impl Field for NotMigrating {
     }
 }
 
-/// A change to a flag as an int8. Kafka's schemas all use 1 for true, but differ in the other two codes.
+/// A change to a flag as an int8. Kafka's schemas all use 1 for true, but differ in the other two
+/// codes.
 struct FlagChange<const UNCHANGED: i8, const FALSE: i8>;
 
 impl<const UNCHANGED: i8, const FALSE: i8> Field<Option<bool>> for FlagChange<UNCHANGED, FALSE> {
@@ -378,7 +420,11 @@ mod tests {
     fn samples() -> Vec<MetadataRecord> {
         vec![
             MetadataRecord::FeatureLevel { name: "metadata.version".to_owned(), level: 22 },
-            MetadataRecord::ProducerIds { broker: BrokerId(2), broker_epoch: BrokerEpoch(7), next_producer_id: 3_000 },
+            MetadataRecord::ProducerIds {
+                broker: BrokerId(2),
+                broker_epoch: BrokerEpoch(7),
+                next_producer_id: 3_000,
+            },
             MetadataRecord::RegisterBroker {
                 registration: BrokerRegistration {
                     id: BrokerId(1),
@@ -435,9 +481,17 @@ mod tests {
             MetadataRecord::Partition {
                 topic_id: uuid(1),
                 partition: 4,
-                state: PartitionState { elr: brokers(&[3]), last_known_elr: brokers(&[2]), ..partition() },
+                state: PartitionState {
+                    elr: brokers(&[3]),
+                    last_known_elr: brokers(&[2]),
+                    ..partition()
+                },
             },
-            MetadataRecord::PartitionChange { topic_id: uuid(1), partition: 3, change: PartitionChange::default() },
+            MetadataRecord::PartitionChange {
+                topic_id: uuid(1),
+                partition: 3,
+                change: PartitionChange::default(),
+            },
             MetadataRecord::PartitionChange {
                 topic_id: uuid(1),
                 partition: 3,
@@ -465,8 +519,10 @@ mod tests {
         let samples = samples();
         let batch = encode_records(&samples, Offset(40), LeaderEpoch(2), 1_700_000_000_000);
         let decoded = decode_records(&batch).expect("our own bytes");
-        let expected: Vec<_> =
-            (40..).zip(samples).map(|(offset, record)| (Offset(offset), LeaderEpoch(2), record)).collect();
+        let expected: Vec<_> = (40..)
+            .zip(samples)
+            .map(|(offset, record)| (Offset(offset), LeaderEpoch(2), record))
+            .collect();
         assert_eq!(decoded, expected);
     }
 
@@ -486,8 +542,10 @@ mod tests {
         let whole = bytes.len();
         bytes.put(encode_records(&[MetadataRecord::NoOp], Offset(2), LeaderEpoch(2), 0));
         let decoded = |len: usize| decode_records(&bytes.clone().freeze().slice(..len));
-        let two =
-            vec![(Offset(0), LeaderEpoch(1), MetadataRecord::NoOp), (Offset(1), LeaderEpoch(2), MetadataRecord::NoOp)];
+        let two = vec![
+            (Offset(0), LeaderEpoch(1), MetadataRecord::NoOp),
+            (Offset(1), LeaderEpoch(2), MetadataRecord::NoOp),
+        ];
         for cut in [whole, whole + 1, whole + 12, bytes.len() - 1] {
             assert_eq!(decoded(cut), Ok(two.clone()), "cut at {cut}");
         }
@@ -501,8 +559,8 @@ mod tests {
         assert!(decode_records(&Bytes::from(bytes)).is_err());
     }
 
-    /// PartitionChangeRecord.json, version 1: int32 partition, uuid topic id, then the tagged fields
-    /// 0 Isr (compact array of int32), 1 Leader (int32), 5 LeaderRecoveryState (int8).
+    /// PartitionChangeRecord.json, version 1: int32 partition, uuid topic id, then the tagged
+    /// fields 0 Isr (compact array of int32), 1 Leader (int32), 5 LeaderRecoveryState (int8).
     #[test]
     fn partition_change_has_the_layout_of_its_schema() {
         let change = PartitionChange {
@@ -522,9 +580,9 @@ mod tests {
         assert_eq!(encode_value(&record), expected);
     }
 
-    /// RegisterBrokerRecord.json, version 3: int32 id, bool migrating, uuid incarnation, int64 epoch, endpoints
-    /// (name, host, uint16 port, int16 security protocol), features, nullable rack, bool fenced, bool in controlled
-    /// shutdown, tag 0 LogDirs.
+    /// RegisterBrokerRecord.json, version 3: int32 id, bool migrating, uuid incarnation, int64
+    /// epoch, endpoints (name, host, uint16 port, int16 security protocol), features, nullable
+    /// rack, bool fenced, bool in controlled shutdown, tag 0 LogDirs.
     #[test]
     fn register_broker_has_the_layout_of_its_schema() {
         let record = MetadataRecord::RegisterBroker {
@@ -565,7 +623,10 @@ mod tests {
             in_controlled_shutdown: None,
             log_dirs: None,
         };
-        assert_eq!(encode_value(&record), vec![1, 17, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 9, 1, 0, 1, 0xff]);
+        assert_eq!(
+            encode_value(&record),
+            vec![1, 17, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 9, 1, 0, 1, 0xff]
+        );
     }
 
     #[test]

@@ -58,7 +58,8 @@ impl RealDisk {
     pub fn create(&self, path: &str) -> io::Result<RealFile> {
         let path = self.resolve_entry(path)?;
         self.disk.apply_faults(Operation::Write { bytes: 0 }, &path)?;
-        let file = self.open_with(OpenOptions::new().write(true).create(true).truncate(true), path)?;
+        let file =
+            self.open_with(OpenOptions::new().write(true).create(true).truncate(true), path)?;
         self.disk.before_write(file.inode, 0, true);
         Ok(file)
     }
@@ -88,12 +89,16 @@ impl RealDisk {
         fs::create_dir_all(self.resolve(path)?)
     }
 
-    /// See [`Disk::read_dir`](super::super::Disk::read_dir). A name that is not UTF-8 is `InvalidData`.
+    /// See [`Disk::read_dir`](super::super::Disk::read_dir). A name that is not UTF-8 is
+    /// `InvalidData`.
     pub fn read_dir(&self, path: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(self.resolve(path)?)? {
             let name = entry?.file_name().into_string().map_err(|name| {
-                io::Error::new(io::ErrorKind::InvalidData, format!("the name {name:?} is not UTF-8"))
+                io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    format!("the name {name:?} is not UTF-8"),
+                )
             })?;
             names.push(name);
         }
@@ -148,22 +153,32 @@ impl Mapped {
         let skip = (position % rustix::param::page_size() as u64) as usize;
         let mapped_bytes = skip + bytes;
         // SAFETY: the kernel chooses an unused address.
-        let start =
-            unsafe { mmap(null_mut(), mapped_bytes, ProtFlags::READ, MapFlags::SHARED, file, position - skip as u64) }?;
+        let start = unsafe {
+            mmap(
+                null_mut(),
+                mapped_bytes,
+                ProtFlags::READ,
+                MapFlags::SHARED,
+                file,
+                position - skip as u64,
+            )
+        }?;
         Ok(Mapped { start, mapped_bytes, skip })
     }
 }
 
 impl AsRef<[u8]> for Mapped {
     fn as_ref(&self) -> &[u8] {
-        // SAFETY: the pages stay mapped as long as `self`. Logs are appended to, and never overwritten.
+        // SAFETY: the pages stay mapped as long as `self`. Logs are appended to, and never
+        // overwritten.
         unsafe { &slice::from_raw_parts(self.start.cast::<u8>(), self.mapped_bytes)[self.skip..] }
     }
 }
 
 impl Drop for Mapped {
     fn drop(&mut self) {
-        // SAFETY: `self` owns the mapping. The call can only fail for an address that `mmap` did not return.
+        // SAFETY: `self` owns the mapping. The call can only fail for an address that `mmap` did
+        // not return.
         let _ = unsafe { munmap(self.start, self.mapped_bytes) };
     }
 }
@@ -207,8 +222,8 @@ impl RealFile {
         Ok(bytes.into())
     }
 
-    /// See [`File::read_pieces`](super::super::File::read_pieces). A response to a slow reader uses only the page
-    /// cache, as with Kafka's sendfile.
+    /// See [`File::read_pieces`](super::super::File::read_pieces). A response to a slow reader uses
+    /// only the page cache, as with Kafka's sendfile.
     pub fn read_pieces(&self, position: u64, bytes_max: usize) -> io::Result<Bytes> {
         let available = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
         match available.min(bytes_max) {
@@ -232,7 +247,10 @@ impl RealFile {
     /// See [`File::write_at`](super::super::File::write_at). `InvalidInput` beyond the end.
     pub fn write_at(&mut self, position: u64, data: &[u8]) -> io::Result<()> {
         if position > self.len() {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "the position is beyond the end of the file"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the position is beyond the end of the file",
+            ));
         }
         self.disk.apply_faults(Operation::Write { bytes: data.len() as u64 }, &self.path)?;
         self.disk.before_write(self.inode, self.len(), false);

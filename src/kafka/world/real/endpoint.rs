@@ -1,17 +1,17 @@
 //! TCP with length-prefixed frames, on tokio.
 //!
-//! | task | owns | ends |
-//! |---|---|---|
-//! | acceptor | the listener | with the endpoint |
-//! | connector, one per outgoing connection | the attempt | when it is established, fails or is closed |
-//! | `run_connection`, one per connection | both halves of the socket | when either side closes or fails |
+//! - The acceptor task owns the listener, and ends with the endpoint.
+//! - A connector task owns one outgoing attempt, until it is established, fails or is closed.
+//! - A `run_connection` task owns both halves of one socket, until either side closes or fails.
 //!
-//! All of them feed the endpoint's one inbox and wait while it is full, so a process that lags behind makes its peers'
-//! sockets fill up. A connection's socket is handed over through the inbox, so nothing of it overtakes its `Accepted`.
+//! All of them feed the endpoint's one inbox and wait while it is full, so a process that lags
+//! behind makes its peers' sockets fill up. A connection's socket is handed over through the inbox,
+//! so nothing of it overtakes its `Accepted`.
 //!
-//! An accepted connection is muted from each of its frames until the process has called [`RealEndpoint::unmute`] and
-//! all that it sent before is written, as in Kafka's `SocketServer`. So a peer has one request and one response in
-//! memory, and one that does not read its responses gets no other request served.
+//! An accepted connection is muted from each of its frames until the process has called
+//! [`RealEndpoint::unmute`] and all that it sent before is written, as in Kafka's `SocketServer`.
+//! So a peer has one request and one response in memory, and one that does not read its responses
+//! gets no other request served.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
@@ -35,8 +35,8 @@ use crate::{BytesList, ConnId, Event, HostPort, Time};
 /// The capacity of the inbox: a few arrivals per connection of a small cluster.
 const INBOX_LEN_MAX: usize = 256;
 
-/// The most frames queued for one socket before its connection is closed. A client has five requests in flight by
-/// default, so only a peer that does not read reaches this.
+/// The most frames queued for one socket before its connection is closed. A client has five
+/// requests in flight by default, so only a peer that does not read reaches this.
 const OUTBOX_LEN_MAX: usize = 1_024;
 
 /// The longest time that a peer may accept no bytes (`connections.max.idle.ms`).
@@ -85,7 +85,8 @@ pub type Dial = Arc<dyn Fn(HostPort) -> Dialing + Send + Sync>;
 /// Resolves when a frame may pass. An error closes the connection instead.
 pub type Passing<'a> = Pin<Box<dyn Future<Output = io::Result<()>> + Send + 'a>>;
 
-/// Delays, drops or replaces the frames of one accepted connection. `None`: the frame passes at once.
+/// Delays, drops or replaces the frames of one accepted connection. `None`: the frame passes at
+/// once.
 pub trait Gate: Send + Sync {
     fn request(&self, frame: &mut BytesList) -> Option<Passing<'_>>;
     /// Decides on the response to the last request.
@@ -95,8 +96,8 @@ pub trait Gate: Send + Sync {
 /// Makes the gate for a connection from this address.
 pub type Gates = Box<dyn Fn(ConnId, SocketAddr) -> Box<dyn Gate> + Send + Sync>;
 
-/// The real network as one process sees it. Dropping it closes everything; frames already sent are still written as
-/// long as the runtime lives.
+/// The real network as one process sees it. Dropping it closes everything; frames already sent are
+/// still written as long as the runtime lives.
 pub struct RealEndpoint {
     conns: BTreeMap<ConnId, Conn>,
     arrivals: mpsc::Receiver<Arrival>,
@@ -116,7 +117,8 @@ pub struct TerminateHandle {
 }
 
 impl TerminateHandle {
-    /// Delivers [`Event::Terminate`] ahead of all that waits. Calls before it is delivered count once.
+    /// Delivers [`Event::Terminate`] ahead of all that waits. Calls before it is delivered count
+    /// once.
     pub fn terminate(&self) {
         self.terminate.notify_one();
     }
@@ -139,13 +141,28 @@ impl RealEndpoint {
         let (inbox, arrivals) = mpsc::channel(INBOX_LEN_MAX);
         let (conns, terminate, limits) = (BTreeMap::new(), Arc::default(), Arc::new(limits));
         let (gates, conversations) = (None, TaskTracker::new());
-        let dial: Dial = Arc::new(|to| Box::pin(async move { TcpStream::connect((to.host.as_str(), to.port)).await }));
-        RealEndpoint { conns, arrivals, inbox, terminate, acceptor: None, limits, gates, conversations, dial }
+        let dial: Dial = Arc::new(|to| {
+            Box::pin(async move { TcpStream::connect((to.host.as_str(), to.port)).await })
+        });
+        RealEndpoint {
+            conns,
+            arrivals,
+            inbox,
+            terminate,
+            acceptor: None,
+            limits,
+            gates,
+            conversations,
+            dial,
+        }
     }
 
-    /// An endpoint that also accepts connections at `listen` (port 0: any free one), within `limits`. Fails if the
-    /// address cannot be bound.
-    pub async fn bind(HostPort { host, port }: &HostPort, limits: RequestLimits) -> io::Result<RealEndpoint> {
+    /// An endpoint that also accepts connections at `listen` (port 0: any free one), within
+    /// `limits`. Fails if the address cannot be bound.
+    pub async fn bind(
+        HostPort { host, port }: &HostPort,
+        limits: RequestLimits,
+    ) -> io::Result<RealEndpoint> {
         let mut endpoint = RealEndpoint::with(limits);
         let listener = TcpListener::bind((host.as_str(), *port)).await?;
         let address = listener.local_addr()?;
@@ -177,7 +194,8 @@ impl RealEndpoint {
         TerminateHandle { terminate: self.terminate.clone() }
     }
 
-    /// Tracks the connection tasks. After the endpoint is dropped, they end once everything is written.
+    /// Tracks the connection tasks. After the endpoint is dropped, they end once everything is
+    /// written.
     pub fn conversations(&self) -> TaskTracker {
         self.conversations.clone()
     }
@@ -188,7 +206,15 @@ impl RealEndpoint {
         let dialing = (self.dial)(to.clone());
         let connector = tokio::spawn(connect(id, dialing, self.inbox.clone())).abort_handle();
         let (outbox, queued) = mpsc::channel(OUTBOX_LEN_MAX);
-        self.conns.insert(id, Conn { outbox, queued: Some(queued), connector: Some(connector), host: to.host.clone() });
+        self.conns.insert(
+            id,
+            Conn {
+                outbox,
+                queued: Some(queued),
+                connector: Some(connector),
+                host: to.host.clone(),
+            },
+        );
         id
     }
 
@@ -207,8 +233,9 @@ impl RealEndpoint {
         match conn.outbox.try_send(outgoing) {
             // The connection's task has ended, and its `Closed` is on its way.
             Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => {}
-            // Dropping our sender ends the connection's task once the socket has taken the rest. A new task reports
-            // `Closed`, because the process would deadlock waiting for room in its own inbox.
+            // Dropping our sender ends the connection's task once the socket has taken the rest. A
+            // new task reports `Closed`, because the process would deadlock waiting for room in its
+            // own inbox.
             Err(mpsc::error::TrySendError::Full(_)) => {
                 let (closed, _) = mpsc::channel(1);
                 conn.outbox = closed;
@@ -246,7 +273,9 @@ impl RealEndpoint {
                 let arrival = pin!(self.arrivals.recv());
                 match select(terminate, arrival).await {
                     Either::Left(((), _)) => return Event::Terminate,
-                    Either::Right((arrival, _)) => arrival.expect("the endpoint holds a sender of its inbox"),
+                    Either::Right((arrival, _)) => {
+                        arrival.expect("the endpoint holds a sender of its inbox")
+                    }
                 }
             };
             if let Some(event) = self.admit(arrival) {
@@ -260,7 +289,9 @@ impl RealEndpoint {
         match arrival {
             Arrival::Accepted(id, stream) => {
                 let (outbox, queued) = mpsc::channel(OUTBOX_LEN_MAX);
-                let host = stream.peer_addr().map_or_else(|_| String::new(), |address| address.ip().to_string());
+                let host = stream
+                    .peer_addr()
+                    .map_or_else(|_| String::new(), |address| address.ip().to_string());
                 self.conns.insert(id, Conn { outbox, queued: None, connector: None, host });
                 self.run_connection(id, stream, queued, Some(self.limits.clone()));
                 Some(Event::Accepted(id))
@@ -272,7 +303,9 @@ impl RealEndpoint {
                 self.run_connection(id, stream, queued, None);
                 Some(Event::Connected(id))
             }
-            Arrival::Frame(id, frame) => self.conns.contains_key(&id).then_some(Event::Frame(id, frame)),
+            Arrival::Frame(id, frame) => {
+                self.conns.contains_key(&id).then_some(Event::Frame(id, frame))
+            }
             Arrival::Closed(id) => self.conns.remove(&id).map(|_| Event::Closed(id)),
         }
     }
@@ -286,7 +319,14 @@ impl RealEndpoint {
     ) {
         let gates = self.gates.as_ref().filter(|_| limits.is_some());
         let gate = gates.zip(stream.peer_addr().ok()).map(|(gates, peer)| gates(id, peer));
-        self.conversations.spawn(run_connection(id, stream, outbox, self.inbox.clone(), limits, gate));
+        self.conversations.spawn(run_connection(
+            id,
+            stream,
+            outbox,
+            self.inbox.clone(),
+            limits,
+            gate,
+        ));
     }
 }
 
@@ -301,7 +341,8 @@ impl Drop for RealEndpoint {
     }
 }
 
-/// Accepts connections while fewer than `files_max` files are open, so idle clients cannot starve the logs of files.
+/// Accepts connections while fewer than `files_max` files are open, so idle clients cannot starve
+/// the logs of files.
 async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: i32) {
     let mut warned_at: Option<tokio::time::Instant> = None;
     let mut warn = |reason: &dyn std::fmt::Display| {
@@ -314,7 +355,9 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: 
         match listener.accept().await {
             // The system assigns the lowest free descriptor, so all lower ones are open.
             Ok((stream, _)) if stream.as_raw_fd() >= files_max => {
-                warn(&format_args!("{files_max} files are open, and the rest of `ulimit -n` is reserved for logs"));
+                warn(&format_args!(
+                    "{files_max} files are open, and the rest of `ulimit -n` is reserved for logs"
+                ));
             }
             Ok((stream, _)) => {
                 if inbox.send(Arrival::Accepted(next_id(), stream)).await.is_err() {
@@ -341,8 +384,8 @@ async fn connect(id: ConnId, dialing: Dialing, inbox: mpsc::Sender<Arrival>) {
     let _ = inbox.send(arrival).await;
 }
 
-/// Moves frames both ways until the peer closes, either direction fails, or our side has closed and all is written.
-/// Only accepted connections have `limits`.
+/// Moves frames both ways until the peer closes, either direction fails, or our side has closed and
+/// all is written. Only accepted connections have `limits`.
 async fn run_connection(
     id: ConnId,
     stream: TcpStream,
@@ -380,7 +423,8 @@ async fn run_connection(
     }
 }
 
-/// Ends with `Ok` when the peer has closed its side. `muted`: after each frame, wait for the notification.
+/// Ends with `Ok` when the peer has closed its side. `muted`: after each frame, wait for the
+/// notification.
 async fn read_frames(
     id: ConnId,
     reader: impl AsyncRead + Unpin,
@@ -405,8 +449,9 @@ async fn read_frames(
     Ok(())
 }
 
-/// Ends with `Ok` when our side has closed and everything is written. Pieces go to the socket uncopied (`writev`),
-/// because they may be mapped from a file, and only the kernel can safely detect that it was truncated.
+/// Ends with `Ok` when our side has closed and everything is written. Pieces go to the socket
+/// uncopied (`writev`), because they may be mapped from a file, and only the kernel can safely
+/// detect that it was truncated.
 async fn write_frames(
     mut writer: impl AsyncWrite + Unpin,
     mut outbox: mpsc::Receiver<Outgoing>,
@@ -419,12 +464,16 @@ async fn write_frames(
             continue;
         };
         if frame.len() > FRAME_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "the frame is too long to send"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the frame is too long to send",
+            ));
         }
         if let Some(passing) = gate.and_then(|gate| gate.response(&mut frame)) {
             passing.await?;
         }
-        let length = u32::try_from(frame.len()).expect("FRAME_BYTES_MAX fits 32 bits").to_be_bytes();
+        let length =
+            u32::try_from(frame.len()).expect("FRAME_BYTES_MAX fits 32 bits").to_be_bytes();
         write_all(&mut writer, &length, &frame).await?;
     }
     bounded(writer.shutdown()).await
@@ -433,10 +482,15 @@ async fn write_frames(
 /// The most pieces that Linux accepts in one call (`IOV_MAX`).
 const PIECES_MAX: usize = 1_024;
 
-async fn write_all(writer: &mut (impl AsyncWrite + Unpin), length: &[u8], frame: &BytesList) -> io::Result<()> {
+async fn write_all(
+    writer: &mut (impl AsyncWrite + Unpin),
+    length: &[u8],
+    frame: &BytesList,
+) -> io::Result<()> {
     let mut pieces = std::iter::once(length).chain(frame.pieces().map(|piece| &piece[..]));
     loop {
-        let mut slices: Vec<IoSlice<'_>> = pieces.by_ref().take(PIECES_MAX).map(IoSlice::new).collect();
+        let mut slices: Vec<IoSlice<'_>> =
+            pieces.by_ref().take(PIECES_MAX).map(IoSlice::new).collect();
         if slices.is_empty() {
             return Ok(());
         }
@@ -480,7 +534,11 @@ mod tests {
     const TAKES: usize = 5_000;
 
     impl AsyncWrite for Socket {
-        fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        fn poll_write(
+            self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            bytes: &[u8],
+        ) -> Poll<io::Result<usize>> {
             self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
         }
 
@@ -529,6 +587,9 @@ mod tests {
         let length = |len: usize| (len as u32).to_be_bytes();
         let expected = [&length(frame.len())[..], &frame.to_bytes(), &length(5), b"small"].concat();
         assert_eq!(socket.taken, expected);
-        assert!(pieces.iter().all(|piece| socket.from.contains(&piece.as_ptr())), "a piece was copied first");
+        assert!(
+            pieces.iter().all(|piece| socket.from.contains(&piece.as_ptr())),
+            "a piece was copied first"
+        );
     }
 }

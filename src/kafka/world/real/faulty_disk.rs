@@ -1,4 +1,5 @@
-//! A real directory that fails on purpose, by the rules of the simulated disk. It outlives the processes that use it.
+//! A real directory that fails on purpose, by the rules of the simulated disk. It outlives the
+//! processes that use it.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -37,14 +38,16 @@ pub(super) struct Unsynced {
 impl Unsynced {
     /// Returns the durable length at `now` of a file that has `len` bytes.
     fn advance(&mut self, flusher: &Flusher, now: Time, len: u64) -> u64 {
-        self.durable_bytes = self.dirty.advance(flusher, now, len).unwrap_or(self.durable_bytes).min(len);
+        self.durable_bytes =
+            self.dirty.advance(flusher, now, len).unwrap_or(self.durable_bytes).min(len);
         self.durable_bytes
     }
 }
 
 impl FaultyDisk {
     pub fn new(root: PathBuf, log_dirs: Vec<PathBuf>) -> Arc<FaultyDisk> {
-        let mut rng = streams::fork(super::now().as_nanos(), &["writeback", &root.to_string_lossy()]);
+        let mut rng =
+            streams::fork(super::now().as_nanos(), &["writeback", &root.to_string_lossy()]);
         let flusher = Flusher::new(Writeback::LINUX, &mut rng);
         Arc::new(FaultyDisk { root, log_dirs, flusher, condition: Mutex::default() })
     }
@@ -53,9 +56,16 @@ impl FaultyDisk {
         &self.root
     }
 
-    /// Whether [`FaultyDisk::begin`] supports this fault. The others need a simulated page cache or clock.
+    /// Whether [`FaultyDisk::begin`] supports this fault. The others need a simulated page cache or
+    /// clock.
     pub fn supports(fault: &DiskFault) -> bool {
-        !matches!(fault, DiskFault::ReadShort | DiskFault::WriteLost | DiskFault::WriteMisdirected | DiskFault::Stall)
+        !matches!(
+            fault,
+            DiskFault::ReadShort
+                | DiskFault::WriteLost
+                | DiskFault::WriteMisdirected
+                | DiskFault::Stall
+        )
     }
 
     /// Begins a fault and returns the id for [`FaultyDisk::end`].
@@ -82,12 +92,14 @@ impl FaultyDisk {
         self.condition().has_failed
     }
 
-    /// Truncates every file to the length that was synced, or that Linux would have written back by `at`. No process
-    /// may have used the disk since then.
+    /// Truncates every file to the length that was synced, or that Linux would have written back by
+    /// `at`. No process may have used the disk since then.
     pub fn lose_power(&self, at: Time) -> io::Result<()> {
         let mut unsynced = std::mem::take(&mut self.condition().unsynced);
         for (path, file) in self.files() {
-            let durable = unsynced.get_mut(&file.ino()).map(|known| known.advance(&self.flusher, at, file.len()));
+            let durable = unsynced
+                .get_mut(&file.ino())
+                .map(|known| known.advance(&self.flusher, at, file.len()));
             if let Some(bytes) = durable.filter(|bytes| *bytes < file.len()) {
                 fs::File::options().write(true).open(path)?.set_len(bytes)?;
             }
@@ -95,10 +107,14 @@ impl FaultyDisk {
         Ok(())
     }
 
-    /// Notes that a file of `len` bytes is about to be written to. `is_cut` says that it was just truncated to them.
+    /// Notes that a file of `len` bytes is about to be written to. `is_cut` says that it was just
+    /// truncated to them.
     pub(super) fn before_write(&self, inode: u64, len: u64, is_cut: bool) {
         let (now, mut condition) = (super::now(), self.condition());
-        let file = condition.unsynced.entry(inode).or_insert(Unsynced { durable_bytes: len, ..Unsynced::default() });
+        let file = condition
+            .unsynced
+            .entry(inode)
+            .or_insert(Unsynced { durable_bytes: len, ..Unsynced::default() });
         if is_cut {
             file.durable_bytes = file.dirty.commit_now().unwrap_or(file.durable_bytes);
         }
@@ -111,19 +127,30 @@ impl FaultyDisk {
     }
 
     /// Applies the faults to an operation that is about to happen.
-    pub(super) fn apply_faults(&self, operation: Operation, path: &Path) -> io::Result<FaultEffects> {
+    pub(super) fn apply_faults(
+        &self,
+        operation: Operation,
+        path: &Path,
+    ) -> io::Result<FaultEffects> {
         let mut condition = self.condition();
         if condition.faults.is_empty() {
             return Ok(FaultEffects::default());
         }
         let (faults, path) = (&mut condition.faults, self.name_of(path));
-        let result = faults.apply_faults(super::now(), operation, &path).and_then(|effects| match operation {
-            Operation::Write { bytes } if !faults.has_space(&path, bytes, |counts| self.used_bytes(counts)) => {
-                Err(no_space())
-            }
-            Operation::Sync if effects.sync_failed => Err(eio()),
-            Operation::Read { .. } | Operation::Write { .. } | Operation::Sync => Ok(effects),
-        });
+        let result =
+            faults.apply_faults(super::now(), operation, &path).and_then(
+                |effects| match operation {
+                    Operation::Write { bytes }
+                        if !faults.has_space(&path, bytes, |counts| self.used_bytes(counts)) =>
+                    {
+                        Err(no_space())
+                    }
+                    Operation::Sync if effects.sync_failed => Err(eio()),
+                    Operation::Read { .. } | Operation::Write { .. } | Operation::Sync => {
+                        Ok(effects)
+                    }
+                },
+            );
         condition.has_failed |= result.is_err();
         result
     }
@@ -139,7 +166,11 @@ impl FaultyDisk {
     }
 
     fn used_bytes(&self, counts: &Counts<'_>) -> u64 {
-        self.files().iter().filter(|(path, _)| counts(&self.name_of(path))).map(|(_, file)| file.len()).sum()
+        self.files()
+            .iter()
+            .filter(|(path, _)| counts(&self.name_of(path)))
+            .map(|(_, file)| file.len())
+            .sum()
     }
 }
 
@@ -147,5 +178,7 @@ impl FaultyDisk {
 fn files(directory: &Path) -> Vec<(PathBuf, fs::Metadata)> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let entries = entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
-    entries.flat_map(|(path, entry)| if entry.is_dir() { files(&path) } else { vec![(path, entry)] }).collect()
+    entries
+        .flat_map(|(path, entry)| if entry.is_dir() { files(&path) } else { vec![(path, entry)] })
+        .collect()
 }

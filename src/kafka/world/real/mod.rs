@@ -1,7 +1,8 @@
-//! The real world: tokio's sockets and timers, `std::fs`, the operating system's clock and randomness.
+//! The real world: tokio's sockets and timers, `std::fs`, the operating system's clock and
+//! randomness.
 //!
-//! [`RealEndpoint`] needs a tokio runtime with I/O and time enabled around it, of any flavour: all of its tasks are
-//! `Send`. A process over it is run with `block_on` or on a `LocalSet`.
+//! [`RealEndpoint`] needs a tokio runtime with I/O and time enabled around it, of any flavour: all
+//! of its tasks are `Send`. A process over it is run with `block_on` or on a `LocalSet`.
 
 mod disk;
 mod endpoint;
@@ -25,7 +26,8 @@ use super::{Rng, Time, streams};
 #[expect(clippy::disallowed_types, reason = "here is where world::World::now gets its time")]
 type OsInstant = std::time::Instant;
 
-/// The origin of monotonic time. All worlds and endpoints of a process share it, so their `Time`s are comparable.
+/// The origin of monotonic time. All worlds and endpoints of a process share it, so their `Time`s
+/// are comparable.
 fn epoch() -> OsInstant {
     static EPOCH: OnceLock<OsInstant> = OnceLock::new();
     *EPOCH.get_or_init(OsInstant::now)
@@ -47,7 +49,8 @@ pub struct RealWorld {
 }
 
 impl RealWorld {
-    /// A world whose disk is `data_dir`. Fails if the directory cannot be created or `/dev/urandom` cannot be read.
+    /// A world whose disk is `data_dir`. Fails if the directory cannot be created or `/dev/urandom`
+    /// cannot be read.
     pub fn new(data_dir: PathBuf) -> io::Result<RealWorld> {
         RealWorld::on(FaultyDisk::new(data_dir, Vec::new()))
     }
@@ -68,7 +71,10 @@ impl RealWorld {
     }
 
     pub fn wall_clock_ms(&self) -> i64 {
-        #[expect(clippy::disallowed_types, reason = "here is where world::World::wall_clock_ms gets its time")]
+        #[expect(
+            clippy::disallowed_types,
+            reason = "here is where world::World::wall_clock_ms gets its time"
+        )]
         let since_1970 = std::time::SystemTime::UNIX_EPOCH.elapsed();
         match since_1970 {
             Ok(elapsed) => elapsed.as_millis() as i64,
@@ -90,13 +96,16 @@ impl RealWorld {
         RealDisk::new(self.disk.clone())
     }
 
-    /// Locks the data directory's `.lock` file while this world lives, like Kafka's `LogManager.lockLogDirs`.
-    /// `ResourceBusy` if another process, including a Kafka broker, holds the lock.
+    /// Locks the data directory's `.lock` file while this world lives, like Kafka's
+    /// `LogManager.lockLogDirs`. `ResourceBusy` if another process, including a Kafka broker, holds
+    /// the lock.
     pub fn lock(mut self) -> io::Result<RealWorld> {
         let path = self.disk.root().join(".lock");
-        let file = fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
-            .map_err(|_| io::Error::new(io::ErrorKind::ResourceBusy, "another process has locked the file .lock"))?;
+        let file =
+            fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| {
+            io::Error::new(io::ErrorKind::ResourceBusy, "another process has locked the file .lock")
+        })?;
         self.lock = Some(file.into());
         Ok(self)
     }

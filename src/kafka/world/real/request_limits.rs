@@ -1,5 +1,5 @@
-//! Memory limits for incoming requests: Kafka's `socket.request.max.bytes` and `queued.max.request.bytes`
-//! (`NetworkReceive`, `SimpleMemoryPool`).
+//! Memory limits for incoming requests: Kafka's `socket.request.max.bytes` and
+//! `queued.max.request.bytes` (`NetworkReceive`, `SimpleMemoryPool`).
 
 use std::io;
 use std::sync::Arc;
@@ -13,13 +13,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// The upper bound of `socket.request.max.bytes`. A longer frame closes its connection.
 pub(super) const FRAME_BYTES_MAX: usize = 100 << 20;
 
-/// Frames up to this size bypass the pools, so heartbeats, fetches and small batches never wait for large requests.
+/// Frames up to this size bypass the pools, so heartbeats, fetches and small batches never wait for
+/// large requests.
 const FREE_BYTES: usize = 16 << 10;
 
 /// Frames up to this size have their own pool. Most requests are no longer than `max.request.size`.
 const MEDIUM_BYTES: usize = 2 << 20;
 
-/// A peer that stalls this long in the middle of a frame loses its connection, if others wait for the memory.
+/// A peer that stalls this long in the middle of a frame loses its connection, if others wait for
+/// the memory.
 const STALL_MAX: Duration = Duration::from_secs(1);
 
 /// Limits on the size and total memory of an endpoint's requests. Clones share their memory pools.
@@ -39,17 +41,24 @@ impl Default for RequestLimits {
 }
 
 impl RequestLimits {
-    /// Limits one frame to `request_bytes_max` and all frames together to `queued_bytes_max`. Up to a quarter of the
-    /// total is reserved for medium frames, provided that the longest frame fits into the rest.
+    /// Limits one frame to `request_bytes_max` and all frames together to `queued_bytes_max`. Up to
+    /// a quarter of the total is reserved for medium frames, provided that the longest frame fits
+    /// into the rest.
     pub fn new(request_bytes_max: usize, queued_bytes_max: usize) -> RequestLimits {
         let request_bytes_max = request_bytes_max.min(FRAME_BYTES_MAX);
         let large = (queued_bytes_max - queued_bytes_max / 4).max(request_bytes_max);
         let (medium, large) = (Pool::new(queued_bytes_max.saturating_sub(large)), Pool::new(large));
-        RequestLimits { frame_bytes_max: |_| usize::MAX, request_bytes_max, files_max: i32::MAX, medium, large }
+        RequestLimits {
+            frame_bytes_max: |_| usize::MAX,
+            request_bytes_max,
+            files_max: i32::MAX,
+            medium,
+            large,
+        }
     }
 
-    /// Adds two limits. `frame_bytes_max` maps the first two bytes of a frame to its maximum length. Connections are
-    /// refused while `files_max` files are open.
+    /// Adds two limits. `frame_bytes_max` maps the first two bytes of a frame to its maximum
+    /// length. Connections are refused while `files_max` files are open.
     #[must_use]
     pub fn limited(self, frame_bytes_max: fn([u8; 2]) -> usize, files_max: i32) -> RequestLimits {
         RequestLimits { frame_bytes_max, files_max, ..self }
@@ -74,7 +83,11 @@ struct Pool {
 
 impl Pool {
     fn new(bytes: usize) -> Pool {
-        Pool { bytes, free: Arc::new(Semaphore::new(bytes.div_ceil(1 << 10))), waiting: Arc::default() }
+        Pool {
+            bytes,
+            free: Arc::new(Semaphore::new(bytes.div_ceil(1 << 10))),
+            waiting: Arc::default(),
+        }
     }
 
     async fn take(&self, bytes: usize) -> OwnedSemaphorePermit {
@@ -112,7 +125,8 @@ impl AsRef<[u8]> for Counted {
     }
 }
 
-/// Reads the next frame without its length prefix, or `None` if the peer has closed. `InvalidData` if it is too long.
+/// Reads the next frame without its length prefix, or `None` if the peer has closed. `InvalidData`
+/// if it is too long.
 pub async fn read_frame(
     reader: &mut (impl AsyncBufRead + Unpin),
     limits: Option<&RequestLimits>,
@@ -126,8 +140,15 @@ pub async fn read_frame(
     if length <= FRAME_BYTES_MAX {
         reader.read_exact(&mut first[..first_bytes]).await?;
     }
-    if length > limits.map_or(FRAME_BYTES_MAX, |limits| (limits.frame_bytes_max)(first).min(limits.request_bytes_max)) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a frame of {length} bytes")));
+    if length
+        > limits.map_or(FRAME_BYTES_MAX, |limits| {
+            (limits.frame_bytes_max)(first).min(limits.request_bytes_max)
+        })
+    {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("a frame of {length} bytes"),
+        ));
     }
     let pool = limits.and_then(|limits| limits.pool(length));
     let memory = match pool {
@@ -172,7 +193,10 @@ mod tests {
     fn peer(limits: &Arc<RequestLimits>) -> (DuplexStream, JoinHandle<io::Result<Option<Bytes>>>) {
         let (peer, ours) = duplex(1 << 20);
         let limits = limits.clone();
-        (peer, tokio::spawn(async move { read_frame(&mut BufReader::new(ours), Some(&limits)).await }))
+        (
+            peer,
+            tokio::spawn(async move { read_frame(&mut BufReader::new(ours), Some(&limits)).await }),
+        )
     }
 
     #[tokio::test]
@@ -201,20 +225,31 @@ mod tests {
         assert!(limits.large.free.available_permits() < FRAME_BYTES_MAX >> 10);
         let part = frame.slice(..1);
         drop(frame);
-        assert!(limits.large.free.available_permits() < FRAME_BYTES_MAX >> 10, "a part keeps all of it");
+        assert!(
+            limits.large.free.available_permits() < FRAME_BYTES_MAX >> 10,
+            "a part keeps all of it"
+        );
         drop(part);
         assert_eq!(limits.large.free.available_permits(), FRAME_BYTES_MAX >> 10);
     }
 
     #[tokio::test]
     async fn the_first_bytes_decide_how_long_a_frame_may_be() {
-        let limits = Arc::new(RequestLimits::default().limited(|first| if first == [0, 7] { 10 } else { 3 }, i32::MAX));
-        for (frame, is_read) in [(&b"\0\x0734567891"[..], true), (b"\0\x01345", false), (b"\0\x013", true), (b"", true)]
+        let limits = Arc::new(
+            RequestLimits::default()
+                .limited(|first| if first == [0, 7] { 10 } else { 3 }, i32::MAX),
+        );
+        for (frame, is_read) in
+            [(&b"\0\x0734567891"[..], true), (b"\0\x01345", false), (b"\0\x013", true), (b"", true)]
         {
             let (mut peer, read) = peer(&limits);
             peer.write_u32(frame.len() as u32).await.unwrap();
             peer.write_all(frame).await.unwrap();
-            assert_eq!(read.await.unwrap().is_ok_and(|read| read.unwrap() == frame), is_read, "{frame:?}");
+            assert_eq!(
+                read.await.unwrap().is_ok_and(|read| read.unwrap() == frame),
+                is_read,
+                "{frame:?}"
+            );
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Runs a simulated world on madsim.
 //!
-//! The world is one madsim task. It sleeps on madsim's timer until our next event is due, which keeps both clocks in
-//! step. Our scheduler still decides the order of events, so a run has the same digest as on our own loop.
+//! The world is one madsim task. It sleeps on madsim's timer until our next event is due, which
+//! keeps both clocks in step. Our scheduler still decides the order of events, so a run has the
+//! same digest as on our own loop.
 //!
-//! While its runtime runs, madsim replaces libc's clock and entropy, and refuses new threads. So code that asks the
-//! host by mistake still gets a function of the seed.
+//! While its runtime runs, madsim replaces libc's clock and entropy, and refuses new threads. So
+//! code that asks the host by mistake still gets a function of the seed.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -25,8 +26,9 @@ use super::wall_clock::WALL_CLOCK_EPOCH_MS;
 use super::{ProcessFuture, SimConfig, Simulation, WakeFlag, programs};
 use crate::Time;
 
-/// A shorter wait only advances madsim's clock, unless a program has tasks that could be due earlier. Most waits are
-/// that short, and a sleep for each of them would make a run a tenth slower.
+/// A shorter wait only advances madsim's clock, unless a program has tasks that could be due
+/// earlier. Most waits are that short, and a sleep for each of them would make a run a tenth
+/// slower.
 const SLEEP_MIN: Duration = Duration::from_millis(10);
 
 /// The state of the simulation loop. A user's program that blocks runs this loop too.
@@ -60,7 +62,9 @@ pub(super) fn block_on<T: 'static, F: Future<Output = T> + 'static>(
     };
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     // A panic must go around madsim, which would print lines of its own for it.
-    runtime.block_on(AssertUnwindSafe(run).catch_unwind()).unwrap_or_else(|panic| resume_unwind(panic))
+    runtime
+        .block_on(AssertUnwindSafe(run).catch_unwind())
+        .unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 impl Bridge {
@@ -68,7 +72,9 @@ impl Bridge {
     fn new(loop_waker: Waker) -> Bridge {
         let madsim = TimeHandle::current();
         let date = madsim.now_time().duration_since(UNIX_EPOCH).expect("it is later");
-        madsim.advance(Duration::from_millis(WALL_CLOCK_EPOCH_MS.unsigned_abs()).saturating_sub(date));
+        madsim.advance(
+            Duration::from_millis(WALL_CLOCK_EPOCH_MS.unsigned_abs()).saturating_sub(date),
+        );
         let (offset, is_main_woken) = (madsim.elapsed(), Arc::new(WakeFlag(AtomicBool::new(true))));
         let main_waker = Waker::from(is_main_woken.clone());
         Bridge { madsim, offset, main: RefCell::default(), is_main_woken, main_waker, loop_waker }
@@ -122,7 +128,10 @@ impl Bridge {
             false => simulation.core.network().scheduler.advance(limit),
         };
         let Some(task) = next else { return false };
-        if simulation.step(task, Pin::new(supervisor), &self.is_main_woken, &self.main_waker).is_ready() {
+        if simulation
+            .step(task, Pin::new(supervisor), &self.is_main_woken, &self.main_waker)
+            .is_ready()
+        {
             *main = None;
         } else if task == Task::Supervisor {
             programs::follow_pauses();
@@ -140,7 +149,8 @@ mod tests {
     use super::super::Executor;
     use super::*;
 
-    /// The digest of a run in which a process waits, and then writes what `ask` returns to its disk.
+    /// The digest of a run in which a process waits, and then writes what `ask` returns to its
+    /// disk.
     fn digest(executor: Executor, seed: u64, ask: fn() -> String) -> u64 {
         let main = async move |simulation: Simulation| {
             simulation.add_machine("careless", false, move |world, mut net| {
@@ -152,8 +162,11 @@ mod tests {
             simulation.sleep_until(Time::from_nanos(2_000_000_000)).await;
             simulation.digest()
         };
-        // The keys of hash maps are drawn once for each thread, and each run of the testbed has its own.
-        std::thread::spawn(move || executor.block_on(seed, SimConfig::default(), main)).join().unwrap()
+        // The keys of hash maps are drawn once for each thread, and each run of the testbed has its
+        // own.
+        std::thread::spawn(move || executor.block_on(seed, SimConfig::default(), main))
+            .join()
+            .unwrap()
     }
 
     #[test]
@@ -164,8 +177,18 @@ mod tests {
             || format!("{:?}", HashSet::<u8>::from_iter(0..40)),
         ];
         for ask in mistakes {
-            assert_eq!(digest(Executor::Madsim, 1, ask), digest(Executor::Madsim, 1, ask), "{}", ask());
-            assert_ne!(digest(Executor::OwnLoop, 1, ask), digest(Executor::OwnLoop, 1, ask), "{}", ask());
+            assert_eq!(
+                digest(Executor::Madsim, 1, ask),
+                digest(Executor::Madsim, 1, ask),
+                "{}",
+                ask()
+            );
+            assert_ne!(
+                digest(Executor::OwnLoop, 1, ask),
+                digest(Executor::OwnLoop, 1, ask),
+                "{}",
+                ask()
+            );
         }
     }
 
@@ -180,7 +203,11 @@ mod tests {
 
     #[test]
     fn a_run_cannot_start_a_thread() {
-        let spawn = || block_on(1, SimConfig::default(), async |_| std::thread::Builder::new().spawn(|| ()).is_ok());
+        let spawn = || {
+            block_on(1, SimConfig::default(), async |_| {
+                std::thread::Builder::new().spawn(|| ()).is_ok()
+            })
+        };
         assert!(!std::panic::catch_unwind(spawn).unwrap_or(false));
     }
 }

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use super::net::MachineId;
 use crate::BytesList;
 
-/// A rolling 64-bit digest over everything that happens, in order. Only values that are a function of the seed may
-/// enter: no pointer, no hash-map order, no wall time.
+/// A rolling 64-bit digest over everything that happens, in order. Only values that are a function
+/// of the seed may enter: no pointer, no hash-map order, no wall time.
 #[derive(Debug, Default)]
 pub(super) struct Digest(Cell<u64>);
 
@@ -52,15 +52,17 @@ pub(super) enum Kind {
     IoReady,
 }
 
-/// Hashes a frame, a write or a name. Most are short, so small code matters more than throughput (see
-/// docs/internals.md, "What a run costs").
+/// Hashes a frame, a write or a name. Most are short, so small code matters more than throughput
+/// (see docs/internals.md, "What a run costs").
 ///
-/// This is the 64-bit hash of rustc-hash 2. That crate hashes differently on 32-bit targets, but a run must have the
-/// same digest everywhere.
+/// This is the 64-bit hash of rustc-hash 2. That crate hashes differently on 32-bit targets, but a
+/// run must have the same digest everywhere.
 #[inline(never)]
 pub(super) fn fingerprint(bytes: &[u8]) -> u64 {
     let word = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
-    let half = |at: usize| u64::from(u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes")));
+    let half = |at: usize| {
+        u64::from(u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes")))
+    };
     let len = bytes.len();
     let (mut a, mut b) = (0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7344);
     match len {
@@ -83,7 +85,9 @@ pub(super) fn fingerprint(bytes: &[u8]) -> u64 {
 
 /// Hashes the bytes of a list and its piece boundaries.
 pub(super) fn fingerprint_of(list: &BytesList) -> u64 {
-    list.rest().iter().fold(fingerprint(list.front()), |state, piece| fold(state, fingerprint(piece)))
+    list.rest()
+        .iter()
+        .fold(fingerprint(list.front()), |state, piece| fold(state, fingerprint(piece)))
 }
 
 /// The multiply-fold step of wyhash, with two secret words of xxh3.
@@ -106,7 +110,8 @@ mod tests {
     #[cfg(target_pointer_width = "64")]
     #[test]
     fn fingerprints_are_those_of_rustc_hash() {
-        let bytes: Vec<u8> = (0_u32..300).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+        let bytes: Vec<u8> =
+            (0_u32..300).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
         for from in 0..20 {
             for to in from..bytes.len() {
                 let mut hasher = rustc_hash::FxHasher::default();

@@ -8,8 +8,8 @@ use super::Core;
 use super::net::{Incarnation, MachineId};
 use crate::{BytesList, ConnId, Event, HostPort, Time};
 
-/// The endpoint of one process incarnation. Dropping it closes nothing: the machine closes the connections when the
-/// process ends, and a killed process must not act while its state is dropped.
+/// The endpoint of one process incarnation. Dropping it closes nothing: the machine closes the
+/// connections when the process ends, and a killed process must not act while its state is dropped.
 pub struct SimEndpoint {
     pub(super) core: Rc<Core>,
     pub(super) machine: MachineId,
@@ -20,8 +20,8 @@ pub struct SimEndpoint {
 }
 
 impl SimEndpoint {
-    /// See [`Endpoint::connect`](super::super::Endpoint::connect). The host is a machine's name; an unknown name
-    /// does not resolve, and the connection is `Closed` at once.
+    /// See [`Endpoint::connect`](super::super::Endpoint::connect). The host is a machine's name; an
+    /// unknown name does not resolve, and the connection is `Closed` at once.
     pub fn connect(&mut self, to: &HostPort) -> ConnId {
         self.core.network.borrow_mut().connect(self.machine, self.incarnation, to)
     }
@@ -51,7 +51,8 @@ impl SimEndpoint {
         poll_fn(move |_| self.poll_next(deadline))
     }
 
-    /// Polls for [`SimEndpoint::next`]. The scheduler polls a waiting task again at its next event or deadline.
+    /// Polls for [`SimEndpoint::next`]. The scheduler polls a waiting task again at its next event
+    /// or deadline.
     #[inline]
     pub fn poll_next(&mut self, deadline: Option<Time>) -> Poll<Option<Event>> {
         self.core.network.borrow_mut().poll_next(self.machine, self.incarnation, deadline)

@@ -1,7 +1,8 @@
-//! Records for how long each fault has held up the packets of a link, the events of a process or the calls to a disk.
+//! Records for how long each fault has held up the packets of a link, the events of a process or
+//! the calls to a disk.
 //!
-//! The supervisor says which fault is behind a [`Brake`]. Without that, only the queues of saturated links are
-//! recorded.
+//! The supervisor says which fault is behind a [`Brake`]. Without that, only the queues of
+//! saturated links are recorded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use crate::{ConnId, Time};
 /// A healthy network or disk takes about this long, so a shorter hold is not recorded.
 const HOLD_MIN: Duration = Duration::from_millis(2);
 
-/// A link is saturated if its own bandwidth keeps a packet waiting this long. A burst drains sooner.
+/// A link is saturated if its own bandwidth keeps a packet waiting this long. A burst drains
+/// sooner.
 const SATURATION_MIN: Duration = Duration::from_millis(200);
 
 /// A way in which a fault takes time.
@@ -33,14 +35,16 @@ pub enum Brake {
 /// A machine, or the link from it to a peer.
 pub type Place = (Name, Option<Name>);
 
-/// A period in which a fault held up something at every moment. A process or a disk lets go when the fault ends.
+/// A period in which a fault held up something at every moment. A process or a disk lets go when
+/// the fault ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hold {
     /// `None` if a link was saturated without a fault.
     pub fault: Option<usize>,
     pub from: Time,
     pub until: Time,
-    /// The longest time for which one packet, event or call was held. Each was held for at least half as long.
+    /// The longest time for which one packet, event or call was held. Each was held for at least
+    /// half as long.
     pub longest: Duration,
 }
 
@@ -75,7 +79,9 @@ impl Holds {
         let longest = until - from;
         let key = (conn.map(connecting_end), fault, longest.as_millis().ilog2());
         match self.last.get(&key).map(|at| &mut self.all[*at]).filter(|last| from <= last.until) {
-            Some(last) => (last.until, last.longest) = (last.until.max(until), last.longest.max(longest)),
+            Some(last) => {
+                (last.until, last.longest) = (last.until.max(until), last.longest.max(longest))
+            }
             None => {
                 self.last.insert(key, self.all.len());
                 self.all.push(Hold { fault, from, until, longest });
@@ -95,11 +101,14 @@ impl Holds {
 impl Simulation {
     /// Names the fault that is behind a brake from now on.
     pub fn blame(&self, (machine, peer): Place, brake: Brake, fault: Option<usize>) {
-        let (machine, peer, now) = (self.find(&machine), peer.map(|peer| self.find(&peer)), self.now());
+        let (machine, peer, now) =
+            (self.find(&machine), peer.map(|peer| self.find(&peer)), self.now());
         let mut network = self.core.network();
         match (peer, brake) {
             (Some(peer), _) => network.link_mut(machine, peer).blame(brake, fault, now),
-            (None, Brake::Disk(_)) => network.machine(machine).disk.holds().blame(brake, fault, now),
+            (None, Brake::Disk(_)) => {
+                network.machine(machine).disk.holds().blame(brake, fault, now)
+            }
             (None, _) => network.machine_mut(machine).holds.blame(brake, fault, now),
         }
     }
@@ -107,8 +116,11 @@ impl Simulation {
     /// The holds of all places so far.
     pub fn holds(&self) -> Vec<(Place, Hold)> {
         let (mut network, mut all) = (self.core.network(), Vec::new());
-        let names = Vec::from_iter(network.machine_ids().map(|id| (id, Name::of(&network.machine(id).name))));
-        let mut add = |place, holds: &Holds| all.extend(holds.all.iter().map(|hold| (place, *hold)));
+        let names = Vec::from_iter(
+            network.machine_ids().map(|id| (id, Name::of(&network.machine(id).name))),
+        );
+        let mut add =
+            |place, holds: &Holds| all.extend(holds.all.iter().map(|hold| (place, *hold)));
         for &(id, name) in &names {
             add((name, None), &network.machine(id).holds);
             add((name, None), &network.machine(id).disk.holds());

@@ -13,7 +13,8 @@ pub(super) struct Due<T> {
 
 /// The queue of one receiving task. Senders push into it directly, with the time of arrival.
 pub(super) struct Inbox<T> {
-    /// Ordered by arrival time, then by push order. A new value nearly always belongs at or near the back.
+    /// Ordered by arrival time, then by push order. A new value nearly always belongs at or near
+    /// the back.
     queue: VecDeque<Due<T>>,
     receiver: Task,
     is_waiting: bool,

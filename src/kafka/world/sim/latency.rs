@@ -1,4 +1,5 @@
-//! Draws from latency distributions, in integers: a float's logarithm may differ from machine to machine.
+//! Draws from latency distributions, in integers: a float's logarithm may differ from machine to
+//! machine.
 
 use std::time::Duration;
 
@@ -25,9 +26,11 @@ impl Draw {
                 assert!(min <= mean, "the mean of a latency is not below its minimum");
                 Draw::Exponential { min: nanos(min), mean_beyond: nanos(mean - min) }
             }
-            Latency::Bimodal { fast, slow, slow_share } => {
-                Draw::Bimodal { fast: Uniform::new(fast.0, fast.1), slow: Uniform::new(slow.0, slow.1), slow_share }
-            }
+            Latency::Bimodal { fast, slow, slow_share } => Draw::Bimodal {
+                fast: Uniform::new(fast.0, fast.1),
+                slow: Uniform::new(slow.0, slow.1),
+                slow_share,
+            },
         }
     }
 
@@ -35,7 +38,9 @@ impl Draw {
         match self {
             Draw::Uniform(uniform) => uniform.draw(rng),
             Draw::Exponential { min, mean_beyond } => min + exponential(*mean_beyond, rng),
-            Draw::Bimodal { fast, slow, slow_share } => if happens(*slow_share, rng) { slow } else { fast }.draw(rng),
+            Draw::Bimodal { fast, slow, slow_share } => {
+                if happens(*slow_share, rng) { slow } else { fast }.draw(rng)
+            }
         }
     }
 }
@@ -59,7 +64,8 @@ impl Uniform {
         Uniform { min, span: max - min + 1 }
     }
 
-    /// Lemire's multiply-shift: no division; its bias is below 2^-30 for any span below 17 simulated seconds.
+    /// Lemire's multiply-shift: no division; its bias is below 2^-30 for any span below 17
+    /// simulated seconds.
     pub(super) fn draw(self, rng: &mut Rng) -> u64 {
         self.min + ((u128::from(rng.next_u64()) * u128::from(self.span)) >> 64) as u64
     }
@@ -121,7 +127,19 @@ mod tests {
 
     #[test]
     fn the_integer_logarithm_is_the_logarithm() {
-        for u in [0, 1, 2, 3, 1 << 20, 1 << 62, (1 << 63) - 1, 1 << 63, u64::MAX - 1, u64::MAX, 0x0123_4567_89ab_cdef] {
+        for u in [
+            0,
+            1,
+            2,
+            3,
+            1 << 20,
+            1 << 62,
+            (1 << 63) - 1,
+            1 << 63,
+            u64::MAX - 1,
+            u64::MAX,
+            0x0123_4567_89ab_cdef,
+        ] {
             let exact = 64.0 - (u as f64 + 1.0).log2();
             let ours = minus_log2(u) as f64 / 2_f64.powi(32);
             assert!((exact - ours).abs() < 1e-6, "{u}: {exact} {ours}");

@@ -8,12 +8,14 @@ use super::model::{LinkConditions, LinkModel, Ppm};
 use super::net::Packet;
 use crate::{ConnId, Event, Rng, Time, streams};
 
-/// The delay before resending a packet that a blocked link or a dead machine lost: Linux's minimum retransmission
-/// timeout. Only lossy links back off exponentially, because a scenario that heals a link expects traffic soon.
+/// The delay before resending a packet that a blocked link or a dead machine lost: Linux's minimum
+/// retransmission timeout. Only lossy links back off exponentially, because a scenario that heals a
+/// link expects traffic soon.
 pub(super) const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 /// Linux's longest retransmission timeout (`TCP_RTO_MAX`).
 const RETRANSMISSION_TIMEOUT_MAX: Duration = Duration::from_secs(120);
-/// Linux's `tcp_retries2`. Linux would then abort the connection, but here the segment gets through.
+/// Linux's `tcp_retries2`. Linux would then abort the connection, but here the segment gets
+/// through.
 const RETRANSMISSIONS_MAX: u32 = 15;
 /// The payload of one Ethernet segment, and the size of its IP and TCP headers.
 const SEGMENT_BYTES: usize = 1_460;
@@ -42,7 +44,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// The link's random streams depend only on `seed` and the `names` of sender and receiver, not on other links.
+    /// The link's random streams depend only on `seed` and the `names` of sender and receiver, not
+    /// on other links.
     pub(super) fn new(seed: u64, names: [&str; 2], model: LinkModel) -> Link {
         let mut link = Link {
             rng: streams::fork(seed, &["link", names[0], names[1]]),
@@ -59,9 +62,15 @@ impl Link {
     }
 
     /// Applies `conditions`, on top of the link's model, to packets sent from now on.
-    pub(super) fn set_conditions(&mut self, seed: u64, names: [&str; 2], conditions: LinkConditions) {
+    pub(super) fn set_conditions(
+        &mut self,
+        seed: u64,
+        names: [&str; 2],
+        conditions: LinkConditions,
+    ) {
         let LinkModel { latency: _, jitter, bandwidth, loss, forgets_idle: _ } = self.model;
-        let conditions = conditions.and(LinkConditions { delay: Duration::ZERO, jitter, bandwidth, loss });
+        let conditions =
+            conditions.and(LinkConditions { delay: Duration::ZERO, jitter, bandwidth, loss });
         if conditions == LinkConditions::default() {
             self.impairment = None;
             return;
@@ -69,7 +78,8 @@ impl Link {
         let episodes = &mut self.episodes;
         let impairment = self.impairment.get_or_insert_with(|| {
             *episodes += 1;
-            let stream = |what| streams::fork(seed, &[what, names[0], names[1], &episodes.to_string()]);
+            let stream =
+                |what| streams::fork(seed, &[what, names[0], names[1], &episodes.to_string()]);
             let (jitter_rng, loss_rng) = (stream("link-jitter"), stream("link-loss"));
             Box::new(Impairment { conditions, free_at: Time::ZERO, jitter_rng, loss_rng })
         });
@@ -100,7 +110,13 @@ impl Link {
     }
 
     /// The arrival time of a packet sent `now`, with an extra delay of `lateness`.
-    pub(super) fn arrival(&mut self, now: Time, conn: ConnId, packet: &Packet, lateness: Duration) -> Time {
+    pub(super) fn arrival(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        packet: &Packet,
+        lateness: Duration,
+    ) -> Time {
         // Nobody waits for the end of a connection.
         let awaited = Some(conn).filter(|_| !matches!(packet, Packet::Event(Event::Closed(_))));
         let at = self.arrival_of(now, awaited, || payload_bytes(packet));
@@ -108,7 +124,12 @@ impl Link {
     }
 
     #[inline]
-    fn arrival_of(&mut self, now: Time, awaited: Option<ConnId>, bytes: impl FnOnce() -> usize) -> Time {
+    fn arrival_of(
+        &mut self,
+        now: Time,
+        awaited: Option<ConnId>,
+        bytes: impl FnOnce() -> usize,
+    ) -> Time {
         let latency = self.draw.draw(&mut self.rng);
         match &mut self.impairment {
             None => Time::from_nanos(now.as_nanos() + latency),
@@ -159,18 +180,28 @@ struct Impairment {
 }
 
 impl Impairment {
-    /// Tells `held` of each delay that is mostly the work of a fault, and of the queue of a `healthy` link.
+    /// Tells `held` of each delay that is mostly the work of a fault, and of the queue of a
+    /// `healthy` link.
     #[cold]
-    fn arrival(&mut self, now: Time, bytes: usize, healthy: &LinkModel, mut held: impl FnMut(Brake, Duration)) -> Time {
+    fn arrival(
+        &mut self,
+        now: Time,
+        bytes: usize,
+        healthy: &LinkModel,
+        mut held: impl FnMut(Brake, Duration),
+    ) -> Time {
         let LinkConditions { delay, jitter, bandwidth, loss } = self.conditions;
         let mut at = now + delay;
         if !jitter.is_zero() {
-            at += Duration::from_nanos(Uniform::new(Duration::ZERO, jitter).draw(&mut self.jitter_rng));
+            at += Duration::from_nanos(
+                Uniform::new(Duration::ZERO, jitter).draw(&mut self.jitter_rng),
+            );
         }
         held(Brake::Delay, if jitter > healthy.jitter * 2 { at - now } else { delay });
         let segments = bytes.div_ceil(SEGMENT_BYTES).max(1);
         if let Some(bandwidth) = bandwidth {
-            self.free_at = self.free_at.max(now) + transmission((bytes + segments * HEADER_BYTES) as u64, bandwidth);
+            self.free_at = self.free_at.max(now)
+                + transmission((bytes + segments * HEADER_BYTES) as u64, bandwidth);
             at += self.free_at - now;
             if healthy.bandwidth.is_none_or(|own| bandwidth <= own / 2) {
                 held(Brake::Bandwidth, self.free_at - now);
@@ -179,8 +210,12 @@ impl Impairment {
             }
         }
         if loss != Ppm(0) {
-            // The segments of a packet are sent together, so the slowest one determines its arrival.
-            let late = (0..segments).map(|_| retransmission(loss, &mut self.loss_rng)).max().unwrap_or_default();
+            // The segments of a packet are sent together, so the slowest one determines its
+            // arrival.
+            let late = (0..segments)
+                .map(|_| retransmission(loss, &mut self.loss_rng))
+                .max()
+                .unwrap_or_default();
             at += late;
             if loss.0 > healthy.loss.0 * 2 {
                 held(Brake::Loss, late);
@@ -194,7 +229,11 @@ fn payload_bytes(packet: &Packet) -> usize {
     match packet {
         Packet::Event(Event::Frame(_, bytes)) => bytes.len() + 4,
         Packet::Event(
-            Event::Accepted(_) | Event::Connected(_) | Event::Closed(_) | Event::IoReady | Event::Terminate,
+            Event::Accepted(_)
+            | Event::Connected(_)
+            | Event::Closed(_)
+            | Event::IoReady
+            | Event::Terminate,
         )
         | Packet::Probe => 0,
     }
@@ -206,7 +245,8 @@ pub(super) fn transmission(bytes: u64, bandwidth: u64) -> Duration {
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
-/// Draws the delay of a segment whose every attempt is lost with probability `loss`. The timeout doubles, as in TCP.
+/// Draws the delay of a segment whose every attempt is lost with probability `loss`. The timeout
+/// doubles, as in TCP.
 fn retransmission(loss: Ppm, rng: &mut Rng) -> Duration {
     let (mut late, mut timeout) = (Duration::ZERO, RETRANSMISSION_TIMEOUT);
     for _ in 0..RETRANSMISSIONS_MAX {

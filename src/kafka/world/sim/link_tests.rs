@@ -18,7 +18,8 @@ fn config(link: LinkModel) -> SimConfig {
     SimConfig { link, ..SimConfig::default() }
 }
 
-/// Measures the latency of `count` messages from `a` to `b`, sent one at a time. A puppet acts every 20 us.
+/// Measures the latency of `count` messages from `a` to `b`, sent one at a time. A puppet acts
+/// every 20 us.
 async fn one_way(sim: &Simulation, (a, b): &(Puppet, Puppet), count: usize) -> Vec<Duration> {
     let mut took = Vec::new();
     for _ in 0..count {
@@ -61,7 +62,10 @@ fn one_link_can_differ_from_all_others() {
         let (a, b) = (Puppet::add(&sim, "a", false), Puppet::add(&sim, "b", true));
         a.order(Order::Connect("b"));
         pass(&sim, 50 * MS).await;
-        assert_eq!((a.seen(), b.seen()), (vec!["connected".to_owned()], vec!["accepted".to_owned()]));
+        assert_eq!(
+            (a.seen(), b.seen()),
+            (vec!["connected".to_owned()], vec!["accepted".to_owned()])
+        );
         b.order(Order::Send("fast"));
         a.order(Order::Send("slow"));
         pass(&sim, 2 * MS).await;
@@ -77,7 +81,10 @@ fn jitter_adds_up_to_itself_and_varies() {
         let pair = connected_slowly(&sim).await;
         let took = one_way(&sim, &pair, 100).await;
         assert!(took.iter().all(|t| (MS..6 * MS + 21 * US).contains(t)), "{took:?}");
-        assert!(took.iter().min() < Some(&(2 * MS)) && took.iter().max() > Some(&(5 * MS)), "{took:?}");
+        assert!(
+            took.iter().min() < Some(&(2 * MS)) && took.iter().max() > Some(&(5 * MS)),
+            "{took:?}"
+        );
     });
 }
 
@@ -94,7 +101,11 @@ fn bandwidth_makes_frames_queue() {
     // A frame of one byte is 45 on the wire: 45 ms at 1,000 bytes per second.
     simulate_with(1, config(fixed()), |sim| async move {
         let (a, b) = connected(&sim).await;
-        sim.set_conditions("a", "b", LinkConditions { bandwidth: Some(1_000), ..LinkConditions::default() });
+        sim.set_conditions(
+            "a",
+            "b",
+            LinkConditions { bandwidth: Some(1_000), ..LinkConditions::default() },
+        );
         let sent_at = sim.now();
         for _ in 0..3 {
             a.order(Order::Send("x"));
@@ -123,7 +134,10 @@ fn loss_costs_retransmissions_that_double_and_loses_nothing() {
             took.iter().filter(|t| (exactly..exactly + MS / 10).contains(t)).count()
         };
         let (none, one, two) = (times(0), times(200), times(600));
-        assert!((130..170).contains(&none) && (20..55).contains(&one) && (3..20).contains(&two), "{none} {one} {two}");
+        assert!(
+            (130..170).contains(&none) && (20..55).contains(&one) && (3..20).contains(&two),
+            "{none} {one} {two}"
+        );
         assert_eq!(took.len(), 200);
     });
 }
@@ -133,7 +147,11 @@ fn a_larger_frame_is_lost_more_often() {
     let late_of = |bytes: usize| {
         simulate_with(1, config(fixed()), move |sim| async move {
             let (a, b) = connected(&sim).await;
-            sim.set_conditions("a", "b", LinkConditions { loss: Ppm(10_000), ..LinkConditions::default() });
+            sim.set_conditions(
+                "a",
+                "b",
+                LinkConditions { loss: Ppm(10_000), ..LinkConditions::default() },
+            );
             let text: &'static str = Box::leak("x".repeat(bytes).into_boxed_str());
             let mut late = 0;
             for _ in 0..100 {
@@ -151,7 +169,8 @@ fn a_larger_frame_is_lost_more_often() {
         })
     };
     let (small, large) = (late_of(10), late_of(100_000));
-    // 1 segment of which 1 % is lost; 69 segments, of which at least one is lost in half of the frames.
+    // 1 segment of which 1 % is lost; 69 segments, of which at least one is lost in half of the
+    // frames.
     assert!(small < 6 && (35..65).contains(&large), "{small} {large}");
 }
 
@@ -164,7 +183,8 @@ fn what_one_link_suffers_does_not_move_the_draws_of_another_nor_its_own_latency(
             c.order(Order::Connect("b"));
             pass(&sim, 3 * MS).await;
             if is_impaired {
-                let conditions = LinkConditions { jitter: MS, loss: Ppm(200_000), ..LinkConditions::default() };
+                let conditions =
+                    LinkConditions { jitter: MS, loss: Ppm(200_000), ..LinkConditions::default() };
                 sim.set_conditions("c", "b", conditions);
                 for _ in 0..20 {
                     c.order(Order::Send("noise"));
@@ -204,7 +224,11 @@ fn a_kill_behind_a_cut_link_is_learned_when_the_link_heals() {
 fn the_end_of_a_connection_takes_as_long_as_what_was_sent_before_it() {
     simulate_with(1, config(fixed()), |sim| async move {
         let (a, b) = connected(&sim).await;
-        sim.set_conditions("b", "a", LinkConditions { delay: 80 * MS, ..LinkConditions::default() });
+        sim.set_conditions(
+            "b",
+            "a",
+            LinkConditions { delay: 80 * MS, ..LinkConditions::default() },
+        );
         b.order(Order::Send("last words"));
         pass(&sim, MS).await;
         sim.set_conditions("b", "a", LinkConditions::default());

@@ -1,10 +1,11 @@
 //! The simulated world: time, network, disk and randomness as a function of one seed.
 //!
-//! A run is one loop on one thread, in the order that `scheduler` decides. The supervisor controls the world through
-//! [`Simulation`]. Processes see it only through `World` and `Endpoint`. An [`Executor`] drives the loop. Users' async
-//! programs can join a run on madsim (`programs`).
+//! A run is one loop on one thread, in the order that `scheduler` decides. The supervisor controls
+//! the world through [`Simulation`]. Processes see it only through `World` and `Endpoint`. An
+//! [`Executor`] drives the loop. Users' async programs can join a run on madsim (`programs`).
 //!
-//! Equal seeds give equal runs, whatever else the host process does. Each link and process has its own random streams.
+//! Equal seeds give equal runs, whatever else the host process does. Each link and process has its
+//! own random streams.
 
 #[cfg(madsim)]
 mod bridge;
@@ -42,14 +43,15 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use self::digest::Digest;
 pub use self::disk::{
-    Change, Chooser, DiskFault, DiskScope, FaultId, Numbers, PAGE_BYTES, Pending, SimDisk, SimFile, Survival, Survivors,
+    Change, Chooser, DiskFault, DiskScope, FaultId, Numbers, PAGE_BYTES, Pending, SimDisk, SimFile,
+    Survival, Survivors,
 };
 pub use self::endpoint::SimEndpoint;
 pub use self::holds::{Brake, Hold, Place};
 pub use self::link::LinkTiming;
 pub use self::model::{
-    Direction, DiskSpeed, FrameReader, Latency, LinkConditions, LinkModel, Load, MachineModel, MessageEffect,
-    MessageRule, Ppm, SimConfig, TopicIds, TopicReader,
+    Direction, DiskSpeed, FrameReader, Latency, LinkConditions, LinkModel, Load, MachineModel,
+    MessageEffect, MessageRule, Ppm, SimConfig, TopicIds, TopicReader,
 };
 use self::net::{Incarnation, MachineId, Network, Stop};
 #[cfg(madsim)]
@@ -129,8 +131,8 @@ impl SimWorld {
     }
 }
 
-/// The supervisor's handle to the machines, links and time of one simulated world. It is cheap to clone. Methods panic
-/// if they are given the name of a machine that was never added.
+/// The supervisor's handle to the machines, links and time of one simulated world. It is cheap to
+/// clone. Methods panic if they are given the name of a machine that was never added.
 #[derive(Clone)]
 pub struct Simulation {
     core: Rc<Core>,
@@ -159,7 +161,8 @@ struct Program {
     process: Option<ProcessFuture>,
 }
 
-/// Drops every process when the simulation ends or panics. This breaks the reference cycle through their handles.
+/// Drops every process when the simulation ends or panics. This breaks the reference cycle through
+/// their handles.
 struct ProcessGuard(Rc<Tasks>);
 
 impl Drop for ProcessGuard {
@@ -180,7 +183,8 @@ impl Wake for WakeFlag {
 /// What drives the loop of a simulated world. Both give the same run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Executor {
-    /// madsim's runtime, which also hides the host's clock, entropy and threads. It needs `--cfg madsim`.
+    /// madsim's runtime, which also hides the host's clock, entropy and threads. It needs `--cfg
+    /// madsim`.
     #[cfg(madsim)]
     #[default]
     Madsim,
@@ -207,9 +211,14 @@ impl Executor {
 
 // The world as a whole.
 impl Simulation {
-    /// Runs the supervisor `main` to completion in a new simulated world, on our own loop, then drops all remaining processes. Panics if
-    /// a process or `main` panics, or if all tasks wait forever.
-    pub fn block_on<T, F: Future<Output = T>>(seed: u64, config: SimConfig, main: impl FnOnce(Simulation) -> F) -> T {
+    /// Runs the supervisor `main` to completion in a new simulated world, on our own loop, then
+    /// drops all remaining processes. Panics if a process or `main` panics, or if all tasks wait
+    /// forever.
+    pub fn block_on<T, F: Future<Output = T>>(
+        seed: u64,
+        config: SimConfig,
+        main: impl FnOnce(Simulation) -> F,
+    ) -> T {
         let (simulation, _end) = Simulation::new(seed, &config);
         simulation.run(main(simulation.clone()))
     }
@@ -221,7 +230,10 @@ impl Simulation {
             #[cfg(madsim)]
             bridge: RefCell::default(),
         });
-        (Simulation { core: Rc::new(Core::new(seed, config)), tasks: tasks.clone() }, ProcessGuard(tasks))
+        (
+            Simulation { core: Rc::new(Core::new(seed, config)), tasks: tasks.clone() },
+            ProcessGuard(tasks),
+        )
     }
 
     /// Polls the task that is due next, until the supervisor has finished.
@@ -233,7 +245,11 @@ impl Simulation {
             let task = if woken.0.load(Ordering::Relaxed) {
                 Task::Supervisor
             } else {
-                self.core.network().scheduler.advance(None).expect("somebody waits for something that comes")
+                self.core
+                    .network()
+                    .scheduler
+                    .advance(None)
+                    .expect("somebody waits for something that comes")
             };
             if let Poll::Ready(result) = self.step(task, main.as_mut(), &woken, &waker) {
                 return result;
@@ -243,7 +259,13 @@ impl Simulation {
 
     /// Runs `task` until it waits.
     #[inline]
-    fn step<T>(&self, task: Task, main: Pin<&mut impl Future<Output = T>>, woken: &WakeFlag, waker: &Waker) -> Poll<T> {
+    fn step<T>(
+        &self,
+        task: Task,
+        main: Pin<&mut impl Future<Output = T>>,
+        woken: &WakeFlag,
+        waker: &Waker,
+    ) -> Poll<T> {
         self.tasks.current.set(task);
         match task {
             Task::Supervisor => {
@@ -265,7 +287,9 @@ impl Simulation {
         let Some(mut process) = process else { return };
         let _span = super::is_logging().then(|| self.enter_span(machine));
         match process.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Pending => self.tasks.programs.borrow_mut()[machine.index()].process = Some(process),
+            Poll::Pending => {
+                self.tasks.programs.borrow_mut()[machine.index()].process = Some(process)
+            }
             Poll::Ready(()) => self.core.network().stop(machine, Stop::Process),
         }
     }
@@ -317,7 +341,12 @@ impl Simulation {
 impl Simulation {
     /// Adds a machine and boots its process. `boot` is called again at each start. A machine that
     /// `listens` accepts connections on any port while its process runs.
-    pub fn add_machine(&self, name: &str, listens: bool, boot: impl Fn(World, Endpoint) -> ProcessFuture + 'static) {
+    pub fn add_machine(
+        &self,
+        name: &str,
+        listens: bool,
+        boot: impl Fn(World, Endpoint) -> ProcessFuture + 'static,
+    ) {
         let machine = self.core.network().add_machine(name, listens);
         self.tasks.programs.borrow_mut().push(Program { boot: Rc::new(boot), process: None });
         self.boot(machine);
@@ -334,7 +363,8 @@ impl Simulation {
 
     fn forget_process(&self, machine: MachineId) {
         let process = self.tasks.programs.borrow_mut()[machine.index()].process.take();
-        // The process is dropped after the borrow has ended, because its destructors may use the simulation.
+        // The process is dropped after the borrow has ended, because its destructors may use the
+        // simulation.
         drop(process);
     }
 
@@ -343,22 +373,25 @@ impl Simulation {
         self.on_machine(name, |network, machine| network.machine(machine).is_running)
     }
 
-    /// Kills the process; the page cache stays, peers' connections are reset by the machine. No-op if none runs.
+    /// Kills the process; the page cache stays, peers' connections are reset by the machine. No-op
+    /// if none runs.
     pub fn kill(&self, name: &str) {
         let machine = self.find(name);
         self.core.network().stop(machine, Stop::Process);
         self.forget_process(machine);
     }
 
-    /// Cuts the machine's power: what was neither synced nor written back is dropped; the machine is silent until
-    /// `start`.
+    /// Cuts the machine's power: what was neither synced nor written back is dropped; the machine
+    /// is silent until `start`.
     pub fn power_off(&self, name: &str) {
         self.power_off_choosing(name, &mut |pending| vec![false; pending.changes.len()]);
     }
 
-    /// Like [`Simulation::power_off`], but some unsynced changes survive, drawn from the machine's random stream.
+    /// Like [`Simulation::power_off`], but some unsynced changes survive, drawn from the machine's
+    /// random stream.
     pub fn power_off_leaving(&self, name: &str, survivors: Survivors) {
-        let incarnation = self.on_machine(name, |network, machine| network.machine(machine).incarnation);
+        let incarnation =
+            self.on_machine(name, |network, machine| network.machine(machine).incarnation);
         let mut rng = self.core.rng(name, incarnation, "power-loss");
         self.power_off_choosing(name, &mut |pending| survivors.choose(pending, &mut rng));
     }
@@ -378,8 +411,8 @@ impl Simulation {
         }
     }
 
-    /// Freezes the process until `resume`; its machine still accepts connections and receives. No-op if it does not
-    /// run.
+    /// Freezes the process until `resume`; its machine still accepts connections and receives.
+    /// No-op if it does not run.
     pub fn pause(&self, name: &str) {
         self.on_machine(name, Network::pause);
     }
@@ -393,12 +426,14 @@ impl Simulation {
         self.on_machine(name, |network, machine| network.signal(machine, Event::Terminate));
     }
 
-    /// The machine's address if the simulation has addresses, otherwise its name. The name always resolves.
+    /// The machine's address if the simulation has addresses, otherwise its name. The name always
+    /// resolves.
     pub fn address_of(&self, name: &str) -> String {
         self.on_machine(name, |network, machine| network.address_of(machine))
     }
 
-    /// Gives a machine a new address. The old one stops responding, but established connections stay open.
+    /// Gives a machine a new address. The old one stops responding, but established connections
+    /// stay open.
     pub fn change_address(&self, name: &str) {
         self.on_machine(name, Network::change_address);
     }
@@ -463,18 +498,21 @@ impl Simulation {
         self.core.network().unblock(from, to);
     }
 
-    /// Replaces the conditions that faults add to the directed link. They apply to packets sent from now on.
+    /// Replaces the conditions that faults add to the directed link. They apply to packets sent
+    /// from now on.
     pub fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
         let (from, to) = (self.find(from), self.find(to));
         self.core.network().set_conditions(from, to, conditions);
     }
 
-    /// Heals the network, gives all links the speed of a data centre, and sets every wall clock right.
+    /// Heals the network, gives all links the speed of a data centre, and sets every wall clock
+    /// right.
     pub fn make_benign(&self) {
         self.core.network().make_benign();
     }
 
-    /// The time by which all that has been sent will have arrived, or `None` if there never was a connection.
+    /// The time by which all that has been sent will have arrived, or `None` if there never was a
+    /// connection.
     pub fn last_arrival(&self) -> Option<Time> {
         self.core.network().last_arrival()
     }
@@ -502,7 +540,8 @@ impl Simulation {
         self.tap(tap::Tap::take_hits)
     }
 
-    /// Calls `notify` at every hit. The network is borrowed during the call, so `notify` may only wake a task.
+    /// Calls `notify` at every hit. The network is borrowed during the call, so `notify` may only
+    /// wake a task.
     pub fn on_hit(&self, notify: impl Fn() + 'static) {
         self.tap(|tap| tap.on_hit(Rc::new(notify)));
     }
@@ -529,7 +568,8 @@ impl Simulation {
         self.wall_clock(name).add_drift(ppm, self.now());
     }
 
-    /// Stops the machine's wall clock. Once every freeze has been thawed, the clock jumps to where it would have been.
+    /// Stops the machine's wall clock. Once every freeze has been thawed, the clock jumps to where
+    /// it would have been.
     pub fn freeze_clock(&self, name: &str) {
         self.wall_clock(name).freeze(self.now());
     }

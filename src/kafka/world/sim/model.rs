@@ -1,4 +1,5 @@
-//! The parameters of a simulated world as plain data. The supervisor builds a [`SimConfig`] from the scenario.
+//! The parameters of a simulated world as plain data. The supervisor builds a [`SimConfig`] from
+//! the scenario.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,7 +53,9 @@ impl Latency {
     /// The smallest possible latency.
     pub fn least(self) -> Duration {
         match self {
-            Latency::Fixed(min) | Latency::Uniform { min, .. } | Latency::Exponential { min, .. } => min,
+            Latency::Fixed(min)
+            | Latency::Uniform { min, .. }
+            | Latency::Exponential { min, .. } => min,
             Latency::Bimodal { fast, slow, .. } => fast.0.min(slow.0),
         }
     }
@@ -71,8 +74,12 @@ impl Latency {
         let both = |(low, high): (Duration, Duration)| (low + extra, high + extra);
         match self {
             Latency::Fixed(latency) => Latency::Fixed(latency + extra),
-            Latency::Uniform { min, max } => Latency::Uniform { min: min + extra, max: max + extra },
-            Latency::Exponential { min, mean } => Latency::Exponential { min: min + extra, mean: mean + extra },
+            Latency::Uniform { min, max } => {
+                Latency::Uniform { min: min + extra, max: max + extra }
+            }
+            Latency::Exponential { min, mean } => {
+                Latency::Exponential { min: min + extra, mean: mean + extra }
+            }
             Latency::Bimodal { fast, slow, slow_share } => {
                 Latency::Bimodal { fast: both(fast), slow: both(slow), slow_share }
             }
@@ -90,16 +97,23 @@ pub struct LinkModel {
     pub bandwidth: Option<u64>,
     /// Share of segments that the sender must retransmit.
     pub loss: Ppm,
-    /// A firewall or load balancer silently drops a connection that is idle for this long. Later packets on it vanish.
-    /// `None`: never.
+    /// A firewall or load balancer silently drops a connection that is idle for this long. Later
+    /// packets on it vanish. `None`: never.
     pub forgets_idle: Option<Duration>,
 }
 
 impl Default for LinkModel {
     /// A data centre: 0.2 to 0.5 ms, nothing lost, no limit.
     fn default() -> LinkModel {
-        let latency = Latency::Uniform { min: Duration::from_micros(200), max: Duration::from_micros(500) };
-        LinkModel { latency, jitter: Duration::ZERO, bandwidth: None, loss: Ppm(0), forgets_idle: None }
+        let latency =
+            Latency::Uniform { min: Duration::from_micros(200), max: Duration::from_micros(500) };
+        LinkModel {
+            latency,
+            jitter: Duration::ZERO,
+            bandwidth: None,
+            loss: Ppm(0),
+            forgets_idle: None,
+        }
     }
 }
 
@@ -164,7 +178,8 @@ pub struct MachineModel {
     pub disk: DiskSpeed,
     /// With `None`, nothing becomes durable without an fsync.
     pub writeback: Option<Writeback>,
-    /// Its first process stands for one that has run for long, see [`World::first_wait`](crate::World::first_wait).
+    /// Its first process stands for one that has run for long, see
+    /// [`World::first_wait`](crate::World::first_wait).
     pub has_been_up: bool,
 }
 
@@ -190,18 +205,22 @@ pub enum Direction {
     Response,
 }
 
-/// Parsers for frame headers. The caller supplies them, because this crate does not know the protocol.
+/// Parsers for frame headers. The caller supplies them, because this crate does not know the
+/// protocol.
 #[derive(Clone, Copy, Debug)]
 pub struct FrameReader {
-    /// Returns the kind of a frame that belongs to a stream of bytes, which has no requests to match responses with.
+    /// Returns the kind of a frame that belongs to a stream of bytes, which has no requests to
+    /// match responses with.
     pub stream: fn(&[u8]) -> Option<i16>,
     /// Returns a request's kind (API key) and correlation id.
     pub request: fn(&[u8]) -> Option<(i16, i32)>,
     /// Returns a response's correlation id.
     pub response: fn(&[u8]) -> Option<i32>,
-    /// Returns a harmless request that the server gets in place of a rejected one, or `None` if that has no response.
+    /// Returns a harmless request that the server gets in place of a rejected one, or `None` if
+    /// that has no response.
     pub stand_in: fn(request: &Bytes) -> Option<Bytes>,
-    /// Returns the error response to a request. The client gets it in place of the response to the stand-in.
+    /// Returns the error response to a request. The client gets it in place of the response to the
+    /// stand-in.
     pub rejection: fn(request: &Bytes, error: i16, response: &Bytes) -> Option<Bytes>,
     /// Without it, a rule with a topic matches nothing.
     pub topics: Option<TopicReader>,
@@ -216,10 +235,12 @@ pub struct TopicReader {
     pub ids: fn(request: &Bytes, response: &Bytes) -> Option<TopicIds>,
     /// Returns the position of a topic in a request, which has either its name or its id.
     pub position: fn(request: &Bytes, name: &str, id: Option<u128>) -> Option<usize>,
-    /// Returns the request without the topic at a position, or `None` if it must be rejected as a whole.
+    /// Returns the request without the topic at a position, or `None` if it must be rejected as a
+    /// whole.
     pub without: fn(request: &Bytes, position: usize) -> Option<Bytes>,
     /// Adds the error of that topic to the response for the other topics.
-    pub with_error: fn(request: &Bytes, position: usize, error: i16, response: &Bytes) -> Option<Bytes>,
+    pub with_error:
+        fn(request: &Bytes, position: usize, error: i16, response: &Bytes) -> Option<Bytes>,
 }
 
 /// The id of each topic, by its name.
@@ -230,11 +251,12 @@ pub type TopicIds = std::collections::BTreeMap<String, u128>;
 pub enum MessageEffect {
     /// The message arrives this much later, and also holds up later messages on its connection.
     Delay(Duration),
-    /// The message never arrives, which in TCP means that the connection ends. The receiver sees it close instead of
-    /// the message, and the sender when the reset returns.
+    /// The message never arrives, which in TCP means that the connection ends. The receiver sees it
+    /// close instead of the message, and the sender when the reset returns.
     Drop,
-    /// The request is not executed, and its response has this error code. The server gets a stand-in, so the response
-    /// keeps its place on the connection, and a server that is down sends none.
+    /// The request is not executed, and its response has this error code. The server gets a
+    /// stand-in, so the response keeps its place on the connection, and a server that is down sends
+    /// none.
     Reject(i16),
 }
 
@@ -252,7 +274,8 @@ impl MessageEffect {
 /// Delays, drops or rejects messages of some kinds.
 #[derive(Clone, Debug)]
 pub struct MessageRule {
-    /// The request kinds that [`FrameReader::request`] returns. A response has the kind of its request.
+    /// The request kinds that [`FrameReader::request`] returns. A response has the kind of its
+    /// request.
     pub kinds: Vec<i16>,
     pub direction: Direction,
     /// Machines that send it; `None`: any.

@@ -1,22 +1,29 @@
 //! The simulated network: TCP connections that carry whole frames between machines.
 //!
-//! A sender computes the arrival time of its frame and puts it straight into the receiver's inbox. There is no task or
-//! channel per frame or connection. One task plays the kernel of all machines: it accepts, refuses and resets
-//! connections in response to *probes*, which are packets that reach an end that is not open.
+//! A sender computes the arrival time of its frame and puts it straight into the receiver's inbox.
+//! There is no task or channel per frame or connection. One task plays the kernel of all machines:
+//! it accepts, refuses and resets connections in response to *probes*, which are packets that reach
+//! an end that is not open.
 //!
 //! The rules follow TCP:
-//! - The frames of one direction of a connection stay in order. Each frame draws its latency from the link's stream.
-//! - A packet that would arrive while its link is blocked is resent [`RETRANSMISSION_TIMEOUT`] after the link heals.
-//! - When a process exits or is killed, its machine closes its connections, after the frames already sent.
-//! - A machine that loses power goes silent. Frames to it vanish, but frames that it already sent arrive. Its
-//!   connections are half-open: once it is up again, it resets them when a packet arrives.
-//! - A connection to a machine whose process is down or does not listen is refused after a round trip. A connection to
-//!   a machine without power stays outstanding, and is retried when the power is back.
-//! - If the opener closes a connection before it is established, the frames sent on it are discarded.
+//! - The frames of one direction of a connection stay in order. Each frame draws its latency from
+//!   the link's stream.
+//! - A packet that would arrive while its link is blocked is resent [`RETRANSMISSION_TIMEOUT`]
+//!   after the link heals.
+//! - When a process exits or is killed, its machine closes its connections, after the frames
+//!   already sent.
+//! - A machine that loses power goes silent. Frames to it vanish, but frames that it already sent
+//!   arrive. Its connections are half-open: once it is up again, it resets them when a packet
+//!   arrives.
+//! - A connection to a machine whose process is down or does not listen is refused after a round
+//!   trip. A connection to a machine without power stays outstanding, and is retried when the power
+//!   is back.
+//! - If the opener closes a connection before it is established, the frames sent on it are
+//!   discarded.
 //! - A name always resolves to its machine. An address that the machine has lost does not respond.
 //! - A link may drop idle connections. Later packets on them vanish, and neither end notices.
-//! - A message that a rule drops ends its connection. The receiver sees it close when the message would have arrived,
-//!   and the sender one latency later.
+//! - A message that a rule drops ends its connection. The receiver sees it close when the message
+//!   would have arrived, and the sender one latency later.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -79,7 +86,8 @@ pub(super) struct Machine {
     pub(super) holds: Holds,
     /// The ends that its process holds.
     open: BTreeSet<ConnId>,
-    /// Ends of this machine that were sent something while it had no power: the peer keeps retransmitting.
+    /// Ends of this machine that were sent something while it had no power: the peer keeps
+    /// retransmitting.
     outstanding: BTreeSet<ConnId>,
 }
 
@@ -223,7 +231,8 @@ impl Network {
         let previous = self.by_name.insert(name.clone(), id);
         assert_eq!(previous, None, "machine '{name}' was already added");
         let model = self.config.machines.get(&*name).copied().unwrap_or_default();
-        let flusher = |settings| Flusher::new(settings, &mut streams::fork(self.seed, &["writeback", &name]));
+        let flusher =
+            |settings| Flusher::new(settings, &mut streams::fork(self.seed, &["writeback", &name]));
         let device = Device::new(model.disk, model.writeback.map(flusher));
         self.machines.push(Machine {
             disk: MachineDisk::new(id, self.digest.clone(), self.clock.clone(), device),
@@ -288,12 +297,16 @@ impl Network {
 
     fn new_link(&self, from: MachineId, to: MachineId) -> Link {
         let (from, to) = (&*self.machine(from).name, &*self.machine(to).name);
-        let own =
-            if self.config.links.is_empty() { None } else { self.config.links.get(&(from.to_owned(), to.to_owned())) };
+        let own = if self.config.links.is_empty() {
+            None
+        } else {
+            self.config.links.get(&(from.to_owned(), to.to_owned()))
+        };
         Link::new(self.seed, [from, to], *own.unwrap_or(&self.config.link))
     }
 
-    /// Powers the machine on and makes its next process the running one; it begins when the caller waits.
+    /// Powers the machine on and makes its next process the running one; it begins when the caller
+    /// waits.
     pub(super) fn start(&mut self, id: MachineId) {
         let now = self.clock.now();
         let machine = &mut self.machines[id.index()];
@@ -341,7 +354,11 @@ impl Network {
         }
         machine.is_running = false;
         machine.disk.fence();
-        self.digest.record(Kind::ProcessStopped, id, [machine.incarnation.0, now.as_nanos(), why as u64]);
+        self.digest.record(
+            Kind::ProcessStopped,
+            id,
+            [machine.incarnation.0, now.as_nanos(), why as u64],
+        );
         let in_flight = machine.inbox.extract(|due| due.at > now);
         machine.inbox = Inbox::new(Task::Process(id));
         let open = std::mem::take(&mut machine.open);
@@ -352,7 +369,9 @@ impl Network {
                 }
             }
             Stop::PowerLoss => {
-                machine.outstanding.extend(in_flight.iter().filter_map(|due| travels_on(&due.what)));
+                machine
+                    .outstanding
+                    .extend(in_flight.iter().filter_map(|due| travels_on(&due.what)));
                 for conn in open {
                     self.vanish(conn);
                 }
@@ -368,7 +387,8 @@ impl Network {
         for link in &mut self.links[id.index()] {
             link.held.clear();
         }
-        // The held packets may have included a FIN, so every closed end must answer the next probe again.
+        // The held packets may have included a FIN, so every closed end must answer the next probe
+        // again.
         for end in self.ends.iter_mut().filter(|end| end.machine == id) {
             if let EndState::Gone { peer_notified } = &mut end.state {
                 *peer_notified = false;
@@ -392,16 +412,24 @@ impl Network {
         machine.is_running && machine.incarnation == incarnation
     }
 
-    pub(super) fn connect(&mut self, id: MachineId, incarnation: Incarnation, to: &HostPort) -> ConnId {
+    pub(super) fn connect(
+        &mut self,
+        id: MachineId,
+        incarnation: Incarnation,
+        to: &HostPort,
+    ) -> ConnId {
         let now = self.clock.now();
         let conn = ConnId(self.ends.len() as u64);
         let route = self.route(&to.host);
         let is_alive = self.is_alive(id, incarnation);
         let (target, acceptor) = match route {
             Route::To(target) if is_alive => (target, EndState::Absent),
-            Route::To(_) | Route::Nowhere | Route::Unknown => (id, EndState::Gone { peer_notified: true }),
+            Route::To(_) | Route::Nowhere | Route::Unknown => {
+                (id, EndState::Gone { peer_notified: true })
+            }
         };
-        let opener = if is_alive { EndState::Opening } else { EndState::Gone { peer_notified: true } };
+        let opener =
+            if is_alive { EndState::Opening } else { EndState::Gone { peer_notified: true } };
         self.ends.push(End { machine: id, state: opener, last_arrival: now });
         self.ends.push(End { machine: target, state: acceptor, last_arrival: now });
         if is_alive {
@@ -409,7 +437,11 @@ impl Network {
             match route {
                 Route::To(_) => self.transmit(peer(conn), Packet::Probe, now),
                 Route::Nowhere => {}
-                Route::Unknown => self.machines[id.index()].inbox.push(now, Event::Closed(conn), &mut self.scheduler),
+                Route::Unknown => self.machines[id.index()].inbox.push(
+                    now,
+                    Event::Closed(conn),
+                    &mut self.scheduler,
+                ),
             }
         }
         conn
@@ -421,7 +453,8 @@ impl Network {
         match end.state {
             EndState::Open => {
                 let (to, now) = (peer(conn), self.clock.now());
-                let effect = if self.tap.is_some() { self.effect_on(conn, &mut frame, now) } else { None };
+                let effect =
+                    if self.tap.is_some() { self.effect_on(conn, &mut frame, now) } else { None };
                 let lateness = match effect {
                     None | Some(MessageEffect::Reject(_)) => Duration::ZERO,
                     Some(MessageEffect::Delay(by)) => by,
@@ -484,9 +517,16 @@ impl Network {
 
     /// Like [`Network::poll_next`], for a process that is slowed down.
     #[cold]
-    fn poll_next_paced(&mut self, id: MachineId, deadline: Option<Time>, now: Time) -> Poll<Option<Event>> {
+    fn poll_next_paced(
+        &mut self,
+        id: MachineId,
+        deadline: Option<Time>,
+        now: Time,
+    ) -> Poll<Option<Event>> {
         loop {
-            let Machine { inbox, pace: Some(pace), holds, model, .. } = &mut self.machines[id.index()] else {
+            let Machine { inbox, pace: Some(pace), holds, model, .. } =
+                &mut self.machines[id.index()]
+            else {
                 unreachable!("only a process with a pace comes here")
             };
             match pace.pull(inbox.peek(), deadline, now, model.load, holds) {
@@ -505,9 +545,12 @@ impl Network {
         }
     }
 
-    /// Records an event that reaches its process. Returns false if the event is stale and must be dropped.
+    /// Records an event that reaches its process. Returns false if the event is stale and must be
+    /// dropped.
     fn deliver(&mut self, id: MachineId, event: &Event, now: Time) -> bool {
-        let Event::Frame(conn, frame) = event else { return self.deliver_control_event(id, event, now) };
+        let Event::Frame(conn, frame) = event else {
+            return self.deliver_control_event(id, event, now);
+        };
         if self.end(*conn).state != EndState::Open {
             return false;
         }
@@ -524,7 +567,9 @@ impl Network {
         let from = |network: &Network, conn| u64::from(network.end(peer(conn)).machine.0);
         match event {
             Event::Frame(..) => unreachable!("the caller delivers frames"),
-            Event::Accepted(conn) => self.digest.record(Kind::Accepted, id, [from(self, *conn), at, conn.0]),
+            Event::Accepted(conn) => {
+                self.digest.record(Kind::Accepted, id, [from(self, *conn), at, conn.0])
+            }
             Event::Connected(conn) => {
                 if self.end(*conn).state != EndState::Opening {
                     return false;
@@ -563,7 +608,12 @@ impl Network {
 
     /// Applies the message rules to a frame that is sent on an open connection.
     #[inline(never)]
-    fn effect_on(&mut self, conn: ConnId, frame: &mut BytesList, now: Time) -> Option<MessageEffect> {
+    fn effect_on(
+        &mut self,
+        conn: ConnId,
+        frame: &mut BytesList,
+        now: Time,
+    ) -> Option<MessageEffect> {
         let tap = self.tap.as_mut()?;
         let is_request = conn.0.is_multiple_of(2);
         let machines = &self.machines;
@@ -586,7 +636,8 @@ impl Network {
     /// Drops a connection's early frames and outstanding requests.
     fn forget(&mut self, conn: ConnId) {
         self.early.remove(&conn);
-        let (here, there, now) = (self.end(conn).machine, self.end(peer(conn)).machine, self.clock.now());
+        let (here, there, now) =
+            (self.end(conn).machine, self.end(peer(conn)).machine, self.clock.now());
         self.link_mut(here, there).holds.release(conn, now);
         self.link_mut(there, here).holds.release(conn, now);
         if let Some(tap) = &mut self.tap {
@@ -624,7 +675,8 @@ impl Network {
             (Packet::Event(event), EndState::Open | EndState::Opening) => {
                 self.machines[machine.index()].inbox.push(at, event, &mut self.scheduler);
             }
-            (Packet::Probe, _) | (Packet::Event(Event::Frame(..)), EndState::Gone { peer_notified: false }) => {
+            (Packet::Probe, _)
+            | (Packet::Event(Event::Frame(..)), EndState::Gone { peer_notified: false }) => {
                 self.probes.push(at, to, &mut self.scheduler);
             }
             (Packet::Event(_), EndState::Absent | EndState::Gone { .. }) => {}
@@ -638,7 +690,9 @@ impl Network {
         self.forget(conn);
         let to = peer(conn);
         match self.end(to).state {
-            EndState::Open | EndState::Opening => self.transmit(to, Packet::Event(Event::Closed(to)), now),
+            EndState::Open | EndState::Opening => {
+                self.transmit(to, Packet::Event(Event::Closed(to)), now)
+            }
             // The peer is gone, or the SYN is still in flight and will find the opener gone.
             EndState::Absent | EndState::Gone { .. } => {}
         }
@@ -698,8 +752,9 @@ impl Network {
             return;
         }
         let ends = &self.ends;
-        let is_on_link =
-            |conn: ConnId| ends[conn.0 as usize].machine == to && ends[peer(conn).0 as usize].machine == from;
+        let is_on_link = |conn: ConnId| {
+            ends[conn.0 as usize].machine == to && ends[peer(conn).0 as usize].machine == from
+        };
         let events = self.machines[to.index()]
             .inbox
             .extract(|due| due.at > now && travels_on(&due.what).is_some_and(is_on_link));
@@ -709,10 +764,15 @@ impl Network {
             let to = travels_on(&due.what)?;
             Some(Held { at: due.at, to, packet: Packet::Event(due.what) })
         }));
-        held.extend(probes.into_iter().map(|due| Held { at: due.at, to: due.what, packet: Packet::Probe }));
+        held.extend(probes.into_iter().map(|due| Held {
+            at: due.at,
+            to: due.what,
+            packet: Packet::Probe,
+        }));
     }
 
-    /// Unblocks a link. Overdue packets are retransmitted. The others keep their arrival time, but never overtake.
+    /// Unblocks a link. Overdue packets are retransmitted. The others keep their arrival time, but
+    /// never overtake.
     pub(super) fn unblock(&mut self, from: MachineId, to: MachineId) {
         let now = self.clock.now();
         let link = &mut self.links[from.index()][to.index()];
@@ -720,7 +780,11 @@ impl Network {
         let mut floors: BTreeMap<ConnId, Time> = BTreeMap::new();
         for Held { at, to: conn, packet } in std::mem::take(&mut link.held) {
             let link = &mut self.links[from.index()][to.index()];
-            let again = if at > now { at } else { link.arrival(now, conn, &packet, RETRANSMISSION_TIMEOUT) };
+            let again = if at > now {
+                at
+            } else {
+                link.arrival(now, conn, &packet, RETRANSMISSION_TIMEOUT)
+            };
             let floor = floors.entry(conn).or_insert(Time::ZERO);
             let at = again.max(*floor);
             *floor = at;
@@ -730,7 +794,12 @@ impl Network {
         }
     }
 
-    pub(super) fn set_conditions(&mut self, from: MachineId, to: MachineId, conditions: LinkConditions) {
+    pub(super) fn set_conditions(
+        &mut self,
+        from: MachineId,
+        to: MachineId,
+        conditions: LinkConditions,
+    ) {
         let names = [&*self.machines[from.index()].name, &*self.machines[to.index()].name];
         self.links[from.index()][to.index()].set_conditions(self.seed, names, conditions);
     }

@@ -1,5 +1,5 @@
-//! Slows a process down: handling an event takes time, and connections are read at a limited rate. Without a pace, a
-//! process handles an event the instant it arrives.
+//! Slows a process down: handling an event takes time, and connections are read at a limited rate.
+//! Without a pace, a process handles an event the instant it arrives.
 
 use std::time::Duration;
 
@@ -31,8 +31,9 @@ pub(super) enum Pull {
 impl Pace {
     /// None for no load.
     pub(super) fn of(load: Load) -> Option<Box<Pace>> {
-        (load != Load::default())
-            .then(|| Box::new(Pace { load, done_at: None, read_until: Time::ZERO, busy: [Time::ZERO; 2] }))
+        (load != Load::default()).then(|| {
+            Box::new(Pace { load, done_at: None, read_until: Time::ZERO, busy: [Time::ZERO; 2] })
+        })
     }
 
     /// Resets the state for a new process.
@@ -40,9 +41,9 @@ impl Pace {
         (self.done_at, self.read_until) = (None, Time::ZERO);
     }
 
-    /// Decides the next step. `next` is the first event in the inbox, with its arrival time. The handling time passes
-    /// before the process sees the event, so a response leaves only after it has been computed.
-    /// `holds` gets each delay, unless it is mostly that of the `healthy` load.
+    /// Decides the next step. `next` is the first event in the inbox, with its arrival time. The
+    /// handling time passes before the process sees the event, so a response leaves only after it
+    /// has been computed. `holds` gets each delay, unless it is mostly that of the `healthy` load.
     pub(super) fn pull(
         &mut self,
         next: Option<(Time, &Event)>,
@@ -52,10 +53,13 @@ impl Pace {
         holds: &mut Holds,
     ) -> Pull {
         let readable = next.map(|(at, event)| at.max(self.read_until) + self.reading(event));
-        if let Some(((arrived, _), read)) = next.zip(readable).filter(|_| self.load.drain != healthy.drain) {
+        if let Some(((arrived, _), read)) =
+            next.zip(readable).filter(|_| self.load.drain != healthy.drain)
+        {
             holds.add(Brake::Drain, None, arrived, read);
         }
-        let Some(due) = [readable, deadline].into_iter().flatten().min().filter(|due| *due <= now) else {
+        let Some(due) = [readable, deadline].into_iter().flatten().min().filter(|due| *due <= now)
+        else {
             self.done_at = None;
             return Pull::Wait([readable, deadline].into_iter().flatten().min());
         };
@@ -84,9 +88,14 @@ impl Pace {
         match (self.load.drain, event) {
             (Some(drain), Event::Frame(_, bytes)) => transmission(bytes.len() as u64 + 4, drain),
             (None, Event::Frame(..))
-            | (_, Event::Accepted(_) | Event::Connected(_) | Event::Closed(_) | Event::IoReady | Event::Terminate) => {
-                Duration::ZERO
-            }
+            | (
+                _,
+                Event::Accepted(_)
+                | Event::Connected(_)
+                | Event::Closed(_)
+                | Event::IoReady
+                | Event::Terminate,
+            ) => Duration::ZERO,
         }
     }
 }

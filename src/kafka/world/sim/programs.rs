@@ -1,5 +1,6 @@
-//! Runs users' async programs in the simulated world. They use madsim's tasks and timers, and reach our network through
-//! the clients that they embed in their [`Host`]. `faultline-rdkafka` has these clients.
+//! Runs users' async programs in the simulated world. They use madsim's tasks and timers, and reach
+//! our network through the clients that they embed in their [`Host`]. `faultline-rdkafka` has these
+//! clients.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -54,8 +55,8 @@ pub(super) fn follow_pauses() {
 }
 
 impl Simulation {
-    /// Adds a machine on which a program runs, and starts it. `life` is called again at each start, with the addresses
-    /// of `servers`.
+    /// Adds a machine on which a program runs, and starts it. `life` is called again at each start,
+    /// with the addresses of `servers`.
     pub fn add_program(
         &self,
         name: &str,
@@ -72,12 +73,22 @@ impl Simulation {
                 Host::current().inspect(|host| host.exit());
             }
         };
-        let (simulation, servers, own_name, known) = (self.clone(), servers.to_vec(), name.to_owned(), Cell::new(None));
+        let (simulation, servers, own_name, known) =
+            (self.clone(), servers.to_vec(), name.to_owned(), Cell::new(None));
         self.add_machine(name, false, move |world, endpoint| {
             let Endpoint::Sim(mut endpoint) = endpoint else { unreachable!("a simulated machine") };
             // A new node starts by itself.
-            let create = || Handle::current().create_node().name(&own_name).ip(address).init(init.clone()).build().id();
-            let node = known.get().inspect(|node| Handle::current().restart(*node)).unwrap_or_else(create);
+            let create = || {
+                Handle::current()
+                    .create_node()
+                    .name(&own_name)
+                    .ip(address)
+                    .init(init.clone())
+                    .build()
+                    .id()
+            };
+            let node =
+                known.get().inspect(|node| Handle::current().restart(*node)).unwrap_or_else(create);
             known.set(Some(node));
             let tap = Rc::new(RefCell::new(tap(&world)));
             endpoint.tap = Some(tap.clone());
@@ -99,7 +110,8 @@ impl Simulation {
     }
 }
 
-/// The process of a program's machine. It drives the program's clients, as their background threads would.
+/// The process of a program's machine. It drives the program's clients, as their background threads
+/// would.
 struct Running(Rc<Host>);
 
 impl Running {
@@ -125,7 +137,11 @@ impl Running {
                 }
                 Some(event) => {
                     if let Event::Frame(id, frame) = &event {
-                        host.tap.borrow_mut().received(host.simulation.now(), *id, &frame.clone().into_bytes());
+                        host.tap.borrow_mut().received(
+                            host.simulation.now(),
+                            *id,
+                            &frame.clone().into_bytes(),
+                        );
                     }
                     for client in clients.iter() {
                         client.borrow_mut().on_event(event.clone(), net);
@@ -178,7 +194,8 @@ impl Host {
         HOSTS.with_borrow(|hosts| hosts.get(&madsim::plugin::node()).cloned())
     }
 
-    /// Drives a client for as long as it exists. It also receives the events of other clients, and must ignore them.
+    /// Drives a client for as long as it exists. It also receives the events of other clients, and
+    /// must ignore them.
     pub fn embed(&self, client: &Rc<RefCell<impl Process + 'static>>) {
         let client: Rc<RefCell<dyn Process>> = client.clone();
         self.clients.borrow_mut().retain(|client| client.strong_count() > 0);
@@ -190,13 +207,18 @@ impl Host {
         let bridge = self.bridge()?;
         self.simulation.core.clock.catch_up(bridge.now());
         // The machine's process must look at the deadlines of the clients again.
-        self.simulation.core.network().scheduler.arm(Task::Process(self.machine), self.simulation.now());
+        self.simulation
+            .core
+            .network()
+            .scheduler
+            .arm(Task::Process(self.machine), self.simulation.now());
         bridge.wake();
         Some(act(self.world.now(), &mut self.endpoint.borrow_mut()))
     }
 
-    /// Blocks until `is_done`, or until the program is killed. madsim has one thread, so the caller runs the simulation
-    /// meanwhile. The cluster and all embedded clients continue, but the tasks of all programs wait.
+    /// Blocks until `is_done`, or until the program is killed. madsim has one thread, so the caller
+    /// runs the simulation meanwhile. The cluster and all embedded clients continue, but the tasks
+    /// of all programs wait.
     pub fn block_until(&self, mut is_done: impl FnMut() -> bool) {
         self.act(|_, _| ());
         while let Some(bridge) = self.bridge().filter(|_| !is_done()) {
@@ -208,7 +230,12 @@ impl Host {
     }
 
     fn bridge(&self) -> Option<Rc<Bridge>> {
-        self.simulation.tasks.bridge.borrow().upgrade().filter(|_| self.state.get() == State::Running)
+        self.simulation
+            .tasks
+            .bridge
+            .borrow()
+            .upgrade()
+            .filter(|_| self.state.get() == State::Running)
     }
 
     fn exit(&self) {

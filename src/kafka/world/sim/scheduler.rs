@@ -1,7 +1,8 @@
 //! Simulated time and the order in which tasks run.
 //!
-//! A run is one thread, which always polls the task that is due next. Wake-ups at the same instant are served in the
-//! order in which they were requested, so a change of the code does not reorder them.
+//! A run is one thread, which always polls the task that is due next. Wake-ups at the same instant
+//! are served in the order in which they were requested, so a change of the code does not reorder
+//! them.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -102,7 +103,8 @@ impl Scheduler {
         self.next.iter().map(|wake| wake.at).min().filter(|at| *at != NEVER.at)
     }
 
-    /// Advances the clock to the next wake-up and returns its task, or `None` if none is pending up to `limit`.
+    /// Advances the clock to the next wake-up and returns its task, or `None` if none is pending up
+    /// to `limit`.
     pub(super) fn advance(&mut self, limit: Option<Time>) -> Option<Task> {
         let at = self.next_at().filter(|at| limit.is_none_or(|limit| *at <= limit))?;
         let then = self.next.iter().enumerate().filter(|(_, wake)| wake.at == at);
@@ -122,7 +124,10 @@ mod tests {
 
     /// Drains the scheduler, and returns each wake-up's time and task.
     fn wakes(scheduler: &mut Scheduler) -> Vec<(u64, Task)> {
-        std::iter::from_fn(|| scheduler.advance(None).map(|task| (scheduler.clock.now().as_nanos(), task))).collect()
+        std::iter::from_fn(|| {
+            scheduler.advance(None).map(|task| (scheduler.clock.now().as_nanos(), task))
+        })
+        .collect()
     }
 
     #[test]
@@ -131,7 +136,10 @@ mod tests {
         for (task, at) in [(B, 5), (Task::Supervisor, 7), (A, 5), (Task::Kernels, 1)] {
             scheduler.arm(task, Time::from_nanos(at));
         }
-        assert_eq!(wakes(&mut scheduler), [(1, Task::Kernels), (5, B), (5, A), (7, Task::Supervisor)]);
+        assert_eq!(
+            wakes(&mut scheduler),
+            [(1, Task::Kernels), (5, B), (5, A), (7, Task::Supervisor)]
+        );
     }
 
     #[test]

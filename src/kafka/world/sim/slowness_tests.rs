@@ -10,7 +10,9 @@ use super::{Load, MachineModel, SimConfig, Simulation};
 
 const SECOND_NS: i64 = 1_000_000_000;
 
-fn run<T: Send + 'static, F: Future<Output = T>>(main: impl FnOnce(Simulation) -> F + Send + 'static) -> T {
+fn run<T: Send + 'static, F: Future<Output = T>>(
+    main: impl FnOnce(Simulation) -> F + Send + 'static,
+) -> T {
     simulate_with(1, SimConfig::default(), main)
 }
 
@@ -202,7 +204,11 @@ fn a_drift_that_begins_or_ends_meanwhile_does_not_move_a_frozen_clock_but_counts
 
 #[test]
 fn a_machine_can_start_with_a_clock_that_is_wrong() {
-    let model = MachineModel { clock_offset_ns: -2 * SECOND_NS, clock_drift_ppm: 500, ..MachineModel::default() };
+    let model = MachineModel {
+        clock_offset_ns: -2 * SECOND_NS,
+        clock_drift_ppm: 500,
+        ..MachineModel::default()
+    };
     let machines = [("a".to_owned(), model)].into();
     simulate_with(1, SimConfig { machines, ..SimConfig::default() }, |sim| async move {
         let (a, b) = (idle(&sim, "a").await, idle(&sim, "b").await);

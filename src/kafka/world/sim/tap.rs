@@ -1,7 +1,9 @@
-//! Applies [`MessageRule`]s to frames in transit. A tap exists only if the supervisor installed a [`FrameReader`].
+//! Applies [`MessageRule`]s to frames in transit. A tap exists only if the supervisor installed a
+//! [`FrameReader`].
 //!
-//! A response does not carry its request's kind. So the tap remembers every request by connection and correlation id
-//! until its response passes. A rule therefore also matches responses to requests that are older than the rule.
+//! A response does not carry its request's kind. So the tap remembers every request by connection
+//! and correlation id until its response passes. A rule therefore also matches responses to
+//! requests that are older than the rule.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -36,7 +38,8 @@ pub struct Hit {
 
 /// Finds the first rule that matches a message and is not spent, and counts the message against it.
 ///
-/// The simulated network, the network between real processes and the network of a server all decide with this.
+/// The simulated network, the network between real processes and the network of a server all decide
+/// with this.
 pub fn apply_first_rule<'a, K: Copy>(
     rules: &'a mut BTreeMap<K, MessageRule>,
     kind: i16,
@@ -44,8 +47,9 @@ pub fn apply_first_rule<'a, K: Copy>(
     [from, to]: [&str; 2],
     has_topic: impl Fn(Name) -> bool,
 ) -> Option<(K, &'a MessageRule)> {
-    let is_among =
-        |machines: &Option<Vec<String>>, name: &str| machines.as_ref().is_none_or(|m| m.iter().any(|m| m == name));
+    let is_among = |machines: &Option<Vec<String>>, name: &str| {
+        machines.as_ref().is_none_or(|m| m.iter().any(|m| m == name))
+    };
     let (key, rule) = rules.iter_mut().find(|(_, rule)| {
         let is_of_kind = rule.kinds.contains(&kind) && rule.direction == direction;
         is_of_kind
@@ -67,24 +71,37 @@ pub struct Rejected {
 }
 
 impl FrameReader {
-    /// Returns the request if its response will have ids of topics. [`FrameReader::learn`] needs both.
+    /// Returns the request if its response will have ids of topics. [`FrameReader::learn`] needs
+    /// both.
     pub fn lookup(&self, kind: i16, request: &BytesList) -> Option<Bytes> {
         (self.topics?.lookup == kind).then(|| request.to_bytes())
     }
 
     pub fn learn(&self, ids: &mut TopicIds, lookup: Option<Bytes>, response: &BytesList) {
-        let found = self.topics.zip(lookup).and_then(|(topics, lookup)| (topics.ids)(&lookup, &response.to_bytes()));
+        let found = self
+            .topics
+            .zip(lookup)
+            .and_then(|(topics, lookup)| (topics.ids)(&lookup, &response.to_bytes()));
         ids.extend(found.into_iter().flatten());
     }
 
     /// Returns the position of a topic in a request.
     pub fn position(&self, request: &BytesList, topic: Name, ids: &TopicIds) -> Option<usize> {
-        (self.topics?.position)(&request.to_bytes(), topic.as_str(), ids.get(topic.as_str()).copied())
+        (self.topics?.position)(
+            &request.to_bytes(),
+            topic.as_str(),
+            ids.get(topic.as_str()).copied(),
+        )
     }
 
-    /// Replaces a request by its stand-in. Returns `None` if it has no response, so the connection must close instead.
-    /// `part` is the position of the only topic to reject.
-    pub fn reject(&self, frame: &mut BytesList, error: i16, part: Option<usize>) -> Option<Rejected> {
+    /// Replaces a request by its stand-in. Returns `None` if it has no response, so the connection
+    /// must close instead. `part` is the position of the only topic to reject.
+    pub fn reject(
+        &self,
+        frame: &mut BytesList,
+        error: i16,
+        part: Option<usize>,
+    ) -> Option<Rejected> {
         let request = frame.to_bytes();
         let rest = part.and_then(|part| (self.topics?.without)(&request, part));
         let part = part.filter(|_| rest.is_some());
@@ -92,8 +109,13 @@ impl FrameReader {
         Some(Rejected { request, error, part })
     }
 
-    /// Replaces the response to a stand-in by the error. Returns `None` if the connection must close instead.
-    pub fn respond(&self, frame: &mut BytesList, Rejected { request, error, part }: Rejected) -> Option<()> {
+    /// Replaces the response to a stand-in by the error. Returns `None` if the connection must
+    /// close instead.
+    pub fn respond(
+        &self,
+        frame: &mut BytesList,
+        Rejected { request, error, part }: Rejected,
+    ) -> Option<()> {
         let response = match part {
             Some(part) => (self.topics?.with_error)(&request, part, error, &frame.to_bytes()),
             None => (self.rejection)(&request, error, &frame.to_bytes()),
@@ -127,7 +149,15 @@ pub struct Tap {
 impl Tap {
     pub fn new(reader: FrameReader) -> Tap {
         let (outstanding, rules) = (BTreeMap::new(), BTreeMap::new());
-        Tap { reader, outstanding, topic_ids: TopicIds::new(), rules, rules_made: 0, hits: Vec::new(), notify: None }
+        Tap {
+            reader,
+            outstanding,
+            topic_ids: TopicIds::new(),
+            rules,
+            rules_made: 0,
+            hits: Vec::new(),
+            notify: None,
+        }
     }
 
     pub fn add(&mut self, rule: MessageRule) -> RuleId {
@@ -158,8 +188,8 @@ impl Tap {
         self.outstanding.remove(&connecting_end(conn));
     }
 
-    /// Returns the effect of the first rule that matches a frame sent on `conn`, and records the hit. A rejected
-    /// request and its response are replaced.
+    /// Returns the effect of the first rule that matches a frame sent on `conn`, and records the
+    /// hit. A rejected request and its response are replaced.
     pub fn effect_on(
         &mut self,
         conn: ConnId,
@@ -173,7 +203,8 @@ impl Tap {
         } else if is_request {
             (self.note_request(conn, frame)?, Direction::Request)
         } else {
-            let Outstanding { kind, lookup, rejected, .. } = self.match_response(conn, frame.front())?;
+            let Outstanding { kind, lookup, rejected, .. } =
+                self.match_response(conn, frame.front())?;
             if rejected.is_some_and(|rejected| self.reader.respond(frame, rejected).is_none()) {
                 return Some(MessageEffect::Drop);
             }
@@ -181,17 +212,29 @@ impl Tap {
             (kind, Direction::Response)
         };
         let position = |topic| self.reader.position(frame, topic, &self.topic_ids);
-        let (id, rule) = apply_first_rule(&mut self.rules, kind, direction, [from, to], |it| position(it).is_some())?;
+        let (id, rule) = apply_first_rule(&mut self.rules, kind, direction, [from, to], |it| {
+            position(it).is_some()
+        })?;
         let (effect, is_last, part) = (rule.effect, rule.is_spent(), rule.topic.and_then(position));
         if is_last {
             self.rules.remove(&id);
         }
-        self.hits.push(Hit { rule: id, kind, direction, at: now, from: from.clone(), to: to.clone(), is_last });
+        self.hits.push(Hit {
+            rule: id,
+            kind,
+            direction,
+            at: now,
+            from: from.clone(),
+            to: to.clone(),
+            is_last,
+        });
         if let Some(notify) = &self.notify {
             notify();
         }
         if let MessageEffect::Reject(error) = effect {
-            let Some(rejected) = self.reader.reject(frame, error, part) else { return Some(MessageEffect::Drop) };
+            let Some(rejected) = self.reader.reject(frame, error, part) else {
+                return Some(MessageEffect::Drop);
+            };
             self.outstanding.get_mut(&conn)?.back_mut()?.rejected = Some(rejected);
         }
         Some(effect)
@@ -199,7 +242,12 @@ impl Tap {
 
     fn note_request(&mut self, conn: ConnId, frame: &BytesList) -> Option<i16> {
         let (kind, correlation_id) = (self.reader.request)(frame.front())?;
-        let request = Outstanding { correlation_id, kind, lookup: self.reader.lookup(kind, frame), rejected: None };
+        let request = Outstanding {
+            correlation_id,
+            kind,
+            lookup: self.reader.lookup(kind, frame),
+            rejected: None,
+        };
         self.outstanding.entry(conn).or_default().push_back(request);
         Some(kind)
     }

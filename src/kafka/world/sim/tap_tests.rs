@@ -1,5 +1,5 @@
-//! Messages delayed and dropped by kind. The frames of these tests are two characters: kind and number for a request,
-//! a blank and the number for a response.
+//! Messages delayed and dropped by kind. The frames of these tests are two characters: kind and
+//! number for a request, a blank and the number for a response.
 
 use super::tests::{MS, NOTHING, Order, Puppet, connected, pass, simulate_with};
 use super::{Direction, FrameReader, MessageEffect, MessageRule, SimConfig, Simulation};
@@ -21,16 +21,29 @@ const READER: FrameReader = FrameReader {
     topics: None,
 };
 
-fn run<T: Send + 'static, F: Future<Output = T>>(main: impl FnOnce(Simulation) -> F + Send + 'static) -> T {
+fn run<T: Send + 'static, F: Future<Output = T>>(
+    main: impl FnOnce(Simulation) -> F + Send + 'static,
+) -> T {
     simulate_with(1, SimConfig { frame_reader: Some(READER), ..SimConfig::default() }, main)
 }
 
 fn rule(kind: u8, direction: Direction, effect: MessageEffect, count: Option<u32>) -> MessageRule {
-    MessageRule { kinds: vec![kind.into()], direction, from: None, to: None, topic: None, effect, count }
+    MessageRule {
+        kinds: vec![kind.into()],
+        direction,
+        from: None,
+        to: None,
+        topic: None,
+        effect,
+        count,
+    }
 }
 
 fn hits(sim: &Simulation) -> Vec<(String, bool)> {
-    sim.take_hits().into_iter().map(|hit| (format!("{}->{}", hit.from, hit.to), hit.is_last)).collect()
+    sim.take_hits()
+        .into_iter()
+        .map(|hit| (format!("{}->{}", hit.from, hit.to), hit.is_last))
+        .collect()
 }
 
 #[test]
@@ -104,7 +117,10 @@ fn a_dropped_request_is_not_received() {
         a.order(Order::Send("P1"));
         a.order(Order::Send("F2"));
         pass(&sim, 2 * MS).await;
-        assert_eq!((a.seen(), b.seen()), (vec!["closed".to_owned()], vec!["P1".to_owned(), "closed".to_owned()]));
+        assert_eq!(
+            (a.seen(), b.seen()),
+            (vec!["closed".to_owned()], vec!["P1".to_owned(), "closed".to_owned()])
+        );
     });
 }
 
@@ -117,7 +133,11 @@ fn a_rule_is_for_its_machines_only_and_heal_removes_it() {
         pass(&sim, 3 * MS).await;
         b.seen();
         let delay = rule(b'F', Direction::Request, MessageEffect::Delay(100 * MS), None);
-        sim.add_rule(MessageRule { from: Some(vec!["c".to_owned()]), to: Some(vec!["b".to_owned()]), ..delay });
+        sim.add_rule(MessageRule {
+            from: Some(vec!["c".to_owned()]),
+            to: Some(vec!["b".to_owned()]),
+            ..delay
+        });
         a.order(Order::Send("F1"));
         c.order(Order::Send("F2"));
         pass(&sim, MS).await;

@@ -57,7 +57,9 @@ impl Puppet {
     pub(super) fn add(sim: &Simulation, name: &str, listens: bool) -> Puppet {
         let puppet = Puppet::default();
         let strings = puppet.clone();
-        sim.add_machine(name, listens, move |world, net| Box::pin(strings.clone().live(world, net)));
+        sim.add_machine(name, listens, move |world, net| {
+            Box::pin(strings.clone().live(world, net))
+        });
         puppet
     }
 
@@ -79,7 +81,9 @@ impl Puppet {
                     "accepted".to_owned()
                 }
                 Some(Event::Connected(_)) => "connected".to_owned(),
-                Some(Event::Frame(_, frame)) => String::from_utf8(frame.into_bytes().to_vec()).unwrap(),
+                Some(Event::Frame(_, frame)) => {
+                    String::from_utf8(frame.into_bytes().to_vec()).unwrap()
+                }
                 Some(Event::Closed(_)) => "closed".to_owned(),
                 Some(Event::Terminate) => "terminate".to_owned(),
                 Some(Event::IoReady) => "I/O ready".to_owned(),
@@ -251,7 +255,11 @@ fn a_blocked_link_silences_connects_and_closes_until_it_heals() {
 fn a_delay_holds_for_what_is_sent_while_it_is_set() {
     simulate(1, |sim| async move {
         let (a, b) = connected(&sim).await;
-        sim.set_conditions("a", "b", LinkConditions { delay: 50 * MS, ..LinkConditions::default() });
+        sim.set_conditions(
+            "a",
+            "b",
+            LinkConditions { delay: 50 * MS, ..LinkConditions::default() },
+        );
         a.order(Order::Send("slow"));
         pass(&sim, 49 * MS).await;
         assert_eq!(b.seen(), NOTHING);
@@ -323,7 +331,10 @@ fn connecting_to_a_machine_without_power_is_silent_until_it_is_back() {
         assert_eq!(a.seen(), NOTHING);
         sim.start("b");
         pass(&sim, 210 * MS).await;
-        assert_eq!((a.seen(), b.seen()), (vec!["connected".to_owned()], vec!["accepted".to_owned()]));
+        assert_eq!(
+            (a.seen(), b.seen()),
+            (vec!["connected".to_owned()], vec!["accepted".to_owned()])
+        );
     });
 }
 
@@ -415,7 +426,11 @@ fn frames_sent_while_connecting_follow_the_connection() {
         a.order(Order::Connect("b"));
         a.order(Order::Close);
         pass(&sim, 3 * MS).await;
-        assert_eq!((a.seen(), b.seen()), (vec![], vec![]), "an abandoned connection leaves no trace");
+        assert_eq!(
+            (a.seen(), b.seen()),
+            (vec![], vec![]),
+            "an abandoned connection leaves no trace"
+        );
     });
 }
 
@@ -451,7 +466,10 @@ fn a_paused_process_can_be_killed_and_started_again() {
         sim.start("b");
         a.order(Order::Connect("b"));
         pass(&sim, 2 * MS).await;
-        assert_eq!((a.seen(), b.seen()), (vec!["connected".to_owned()], vec!["accepted".to_owned()]));
+        assert_eq!(
+            (a.seen(), b.seen()),
+            (vec!["connected".to_owned()], vec!["accepted".to_owned()])
+        );
     });
 }
 
@@ -478,7 +496,11 @@ fn each_incarnation_has_streams_of_its_own() {
             let (a, b) = (Puppet::add(&sim, "a", false), Puppet::add(&sim, "b", false));
             pass(&sim, MS).await;
             let mut draws = vec![a.world().rng("x").next_u64(), a.world().rng("x").next_u64()];
-            draws.extend([a.world().rng("y").next_u64(), b.world().rng("x").next_u64(), sim.rng("x").next_u64()]);
+            draws.extend([
+                a.world().rng("y").next_u64(),
+                b.world().rng("x").next_u64(),
+                sim.rng("x").next_u64(),
+            ]);
             sim.kill("a");
             sim.start("a");
             pass(&sim, MS).await;
@@ -667,7 +689,11 @@ fn a_dead_incarnation_changes_nothing() {
         assert_eq!(sim.digest(), digest);
         sim.start("a");
         pass(&sim, MS).await;
-        assert_eq!(refused(&disk, &mut file), [ErrorKind::BrokenPipe; 9], "a successor does not revive it");
+        assert_eq!(
+            refused(&disk, &mut file),
+            [ErrorKind::BrokenPipe; 9],
+            "a successor does not revive it"
+        );
         assert_eq!(content(&observer, "file").unwrap(), b"x");
         a.world().disk().open("file").unwrap().append(b"z").unwrap();
         let mut watched = observer.open("file").unwrap();
@@ -690,7 +716,9 @@ fn busy_run(seed: u64) -> u64 {
                 })
             });
         }
-        for (name, server) in [("c1", "server-1"), ("c2", "server-1"), ("c3", "server-2"), ("c4", "server-2")] {
+        for (name, server) in
+            [("c1", "server-1"), ("c2", "server-1"), ("c3", "server-2"), ("c4", "server-2")]
+        {
             sim.add_machine(name, false, move |_world, mut net| {
                 let mut client = EchoClient::new(HostPort::new(server, 1), 2_000);
                 client.window = 3;
@@ -721,11 +749,15 @@ fn busy_run(seed: u64) -> u64 {
 fn equal_seeds_give_equal_digests_in_one_busy_process_and_on_parallel_threads() {
     let digest = busy_run(1);
     assert_eq!(busy_run(1), digest);
-    let parallel: Vec<_> = (0..8).map(|i| std::thread::spawn(move || busy_run(1 + i % 2))).collect();
+    let parallel: Vec<_> =
+        (0..8).map(|i| std::thread::spawn(move || busy_run(1 + i % 2))).collect();
     let parallel: Vec<u64> = parallel.into_iter().map(|run| run.join().unwrap()).collect();
     assert!(parallel.iter().step_by(2).all(|&other| other == digest), "{digest:x} {parallel:x?}");
     let other = busy_run(2);
-    assert!(parallel.iter().skip(1).step_by(2).all(|&of_two| of_two == other), "{other:x} {parallel:x?}");
+    assert!(
+        parallel.iter().skip(1).step_by(2).all(|&of_two| of_two == other),
+        "{other:x} {parallel:x?}"
+    );
     assert_ne!(other, digest);
 }
 
@@ -762,7 +794,9 @@ fn traffic_on_one_link_does_not_move_another() {
 fn a_panic_in_a_process_unwinds_out_of_the_simulation() {
     let result = std::thread::spawn(|| {
         Simulation::block_on(1, SimConfig::default(), |sim| async move {
-            sim.add_machine("a", false, |_world, _net| Box::pin(async { panic!("a broken assertion") }));
+            sim.add_machine("a", false, |_world, _net| {
+                Box::pin(async { panic!("a broken assertion") })
+            });
             pass(&sim, MS).await;
         })
     })

@@ -49,7 +49,8 @@ impl ClockError {
     }
 
     fn offset_at(&self, now: Time) -> i64 {
-        let gained = i128::from((now - self.since).as_nanos() as u64) * i128::from(self.drift_ppm) / 1_000_000;
+        let gained = i128::from((now - self.since).as_nanos() as u64) * i128::from(self.drift_ppm)
+            / 1_000_000;
         self.offset_ns.saturating_add(i64::try_from(gained).unwrap_or(i64::MAX))
     }
 }
@@ -58,7 +59,10 @@ impl WallClock {
     /// A clock that is `offset_ns` ahead when the simulation begins and gains `drift_ppm`.
     pub(super) fn new(offset_ns: i64, drift_ppm: i64) -> WallClock {
         let error = ClockError { offset_ns, drift_ppm, ..ClockError::default() };
-        WallClock { is_wrong: Cell::new(error != ClockError::default()), error: RefCell::new(error) }
+        WallClock {
+            is_wrong: Cell::new(error != ClockError::default()),
+            error: RefCell::new(error),
+        }
     }
 
     /// Milliseconds since the Unix epoch, as this clock has it.

@@ -1,6 +1,6 @@
-//! Begins the stories of records that were harmed between two clusters. The causes within the source are those of any
-//! other story. The target's own events are not in the trace, so a chain that leads to one of its brokers ends
-//! as not known.
+//! Begins the stories of records that were harmed between two clusters. The causes within the
+//! source are those of any other story. The target's own events are not in the trace, so a chain
+//! that leads to one of its brokers ends as not known.
 
 mod ways;
 
@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use faultline_config::{Isolation, OffsetReset};
 use faultline_protocol::Placement;
-use faultline_scenario::{Action, AdminAction, FailoverOffsets, MIRROR, NetworkAction, ProcessAction, Workload};
+use faultline_scenario::{
+    Action, AdminAction, FailoverOffsets, MIRROR, NetworkAction, ProcessAction, Workload,
+};
 use faultline_statement::{Fact, Law, Role};
 use faultline_timeline::mirror::{Case, MirrorHarm};
 use faultline_trace::{MirrorEvent, TraceKind};
@@ -29,40 +31,55 @@ use crate::{Explanation, Kind, Run};
 const REPLICATION: Duration = Duration::from_millis(200);
 
 impl Run<'_> {
-    /// Tells one record for each way in which records were harmed between the clusters. The worst harm comes first, and
-    /// then the way with most records.
+    /// Tells one record for each way in which records were harmed between the clusters. The worst
+    /// harm comes first, and then the way with most records.
     pub fn across(&self) -> Vec<Explanation> {
-        let Some((mirror, result)) = self.variant.mirror.as_ref().zip(self.outcome.timeline.failover()) else {
+        let Some((mirror, result)) =
+            self.variant.mirror.as_ref().zip(self.outcome.timeline.failover())
+        else {
             return Vec::new();
         };
         let (all, mut ways) = (Crossings::of(self, mirror), BTreeMap::<_, Vec<_>>::new());
         for case in result.cases {
             let on_source = all.records.get(&case.value).map(|record| record.partition);
-            let Some(partition) = on_source.or_else(|| Some(mirror.host(&all.destination(case.value)?).into())) else {
+            let Some(partition) =
+                on_source.or_else(|| Some(mirror.host(&all.destination(case.value)?).into()))
+            else {
                 continue;
             };
             let way = all.way(case).unwrap_or(Way::NotKnown);
             let offset = all.stored(case.value).map(|(_, stored)| stored.offset.0);
             ways.entry((case.harm, case.group, partition, way)).or_default().push((offset, case));
         }
-        let mut told = Vec::from_iter(ways.into_iter().filter_map(|((harm, _, partition, way), cases)| {
-            let &(offset, case) = cases.iter().min_by_key(|(offset, _)| *offset)?;
-            let mut story = Story::new(self, Kind::Across(harm), partition).about(Some(case.value), offset);
-            story.crossing(&all, case);
-            story.told.is_known = story.way(&all, case, way).is_some() && story.told.is_known;
-            story.steps(all.failover);
-            Some(Explanation { same_fate: same_fate(cases.iter().map(|(offset, _)| *offset)), ..story.end() })
-        }));
+        let mut told =
+            Vec::from_iter(ways.into_iter().filter_map(|((harm, _, partition, way), cases)| {
+                let &(offset, case) = cases.iter().min_by_key(|(offset, _)| *offset)?;
+                let mut story =
+                    Story::new(self, Kind::Across(harm), partition).about(Some(case.value), offset);
+                story.crossing(&all, case);
+                story.told.is_known = story.way(&all, case, way).is_some() && story.told.is_known;
+                story.steps(all.failover);
+                Some(Explanation {
+                    same_fate: same_fate(cases.iter().map(|(offset, _)| *offset)),
+                    ..story.end()
+                })
+            }));
         told.sort_by_key(|story| (story.kind, Reverse(story.same_fate.records)));
         told
     }
 
-    /// The values that a group has processed after a failover. No story of the source may call them never processed.
+    /// The values that a group has processed after a failover. No story of the source may call them
+    /// never processed.
     pub(crate) fn processed_on_target(&self, group: Name) -> Vec<u64> {
         let Some(mirror) = &self.variant.mirror else { return Vec::new() };
-        let members = Vec::from_iter(self.members(group).iter().map(|member| Name::of(&mirror.host(member))));
+        let members =
+            Vec::from_iter(self.members(group).iter().map(|member| Name::of(&mirror.host(member))));
         let values = self.trace.iter().filter_map(|event| match event.what {
-            TraceKind::Mirror(MirrorEvent::Processed { value, .. }) if members.contains(&event.machine) => Some(value),
+            TraceKind::Mirror(MirrorEvent::Processed { value, .. })
+                if members.contains(&event.machine) =>
+            {
+                Some(value)
+            }
             _ => None,
         });
         values.collect()
@@ -88,7 +105,9 @@ impl Story<'_, '_> {
             _ => {}
         }
         self.steps(send.and_then(|send| send.outcome));
-        self.steps(all.events(record).filter(|at| all.group_at(*at) == group).chain(all.copies(record)));
+        self.steps(
+            all.events(record).filter(|at| all.group_at(*at) == group).chain(all.copies(record)),
+        );
     }
 
     fn way(&mut self, all: &Crossings<'_, '_>, case: Case, way: Way) -> Option<()> {
@@ -98,8 +117,11 @@ impl Story<'_, '_> {
             Way::Removed(removal) => {
                 let (_, stored) = all.stored(value)?;
                 self.fate(&stored);
-                if !self.follow_all(all.copies(value)) && run.period(stored.event.0, removal).length() > all.flight() {
-                    self.unavailable(partition, MIRROR.into(), run.period(stored.event.0, removal)).then_some(())?;
+                if !self.follow_all(all.copies(value))
+                    && run.period(stored.event.0, removal).length() > all.flight()
+                {
+                    self.unavailable(partition, MIRROR.into(), run.period(stored.event.0, removal))
+                        .then_some(())?;
                 }
                 self.note(Law::CopiesByOffset);
             }
@@ -127,12 +149,18 @@ impl Story<'_, '_> {
             Way::Began(began, distance) => self.began(all, case, began, distance)?,
             Way::Unplaced => {
                 let resets = |member: &Name| match run.workload(*member) {
-                    Some(Workload::Consume { config, .. }) => config.auto_offset_reset != OffsetReset::None,
+                    Some(Workload::Consume { config, .. }) => {
+                        config.auto_offset_reset != OffsetReset::None
+                    }
                     Some(Workload::Produce { .. }) | None => true,
                 };
                 let members = run.members(case.group?);
                 self.follow(all.failover?);
-                self.without_offset(all, case, *members.first().filter(|_| !members.iter().any(resets))?)?;
+                self.without_offset(
+                    all,
+                    case,
+                    *members.first().filter(|_| !members.iter().any(resets))?,
+                )?;
             }
             Way::Continued(first) => self.outage(all, first)?,
             Way::NotKnown => {}
@@ -143,15 +171,22 @@ impl Story<'_, '_> {
     /// Tells how a record got an offset that the mirror had already passed.
     fn reused_offset(&mut self, all: &Crossings<'_, '_>, value: u64) -> Option<()> {
         let ((former, other, stored), partition) = (all.predecessor(value)?, self.partition);
-        let (copied, removal) = (all.copies(other).next()?, self.run.fate(former, &stored).event()?);
+        let (copied, removal) =
+            (all.copies(other).next()?, self.run.fate(former, &stored).event()?);
         self.follow_all([copied, removal]);
         let passes = |step| match step {
-            MirrorEvent::Placed { partition: of, offset, .. } => of == partition && offset > stored.offset.0,
+            MirrorEvent::Placed { partition: of, offset, .. } => {
+                of == partition && offset > stored.offset.0
+            }
             _ => false,
         };
         match all.last(|at, step| at > removal && passes(step)) {
-            Some(placed) => _ = self.follow_all(all.stop_in(copied..placed).into_iter().chain([placed])),
-            None => _ = self.uncopied_in(all, self.run.period(removal, all.stored(value)?.1.event.0)),
+            Some(placed) => {
+                _ = self.follow_all(all.stop_in(copied..placed).into_iter().chain([placed]))
+            }
+            None => {
+                _ = self.uncopied_in(all, self.run.period(removal, all.stored(value)?.1.event.0))
+            }
         }
         self.note(Law::CopiesByOffset);
         Some(())
@@ -161,35 +196,45 @@ impl Story<'_, '_> {
     fn outage(&mut self, all: &Crossings<'_, '_>, first: usize) -> Option<()> {
         let (run, failover) = (self.run, all.failover?);
         self.follow_all([failover, first]);
-        let (last, partition) = run.trace.range(0..first).rev().find_map(|(at, event)| match event.what {
-            TraceKind::Processed { partition, .. } if all.group_at(at) == all.group_at(first) => Some((at, partition)),
-            _ => None,
-        })?;
+        let (last, partition) =
+            run.trace.range(0..first).rev().find_map(|(at, event)| match event.what {
+                TraceKind::Processed { partition, .. }
+                    if all.group_at(at) == all.group_at(first) =>
+                {
+                    Some((at, partition))
+                }
+                _ => None,
+            })?;
         let (before, after) = (run.period(last, failover), run.period(failover, first));
         let joining = all.mirror.target.config.groups.initial_rebalance_delay * 2 + ROUND_TRIP;
         self.show(Role::Step, last);
-        let is_source_told = before.length() <= ROUND_TRIP || self.unavailable(partition, run.machine(last), before);
+        let is_source_told =
+            before.length() <= ROUND_TRIP || self.unavailable(partition, run.machine(last), before);
         let is_target_told = after.length() <= joining || self.target_down(all, after);
         (is_source_told && is_target_told).then_some(())
     }
 
-    /// Follows whatever kept the mirror from copying in a period. Returns whether there is anything.
+    /// Follows whatever kept the mirror from copying in a period. Returns whether there is
+    /// anything.
     fn uncopied_in(&mut self, all: &Crossings<'_, '_>, period: Period) -> bool {
         let waits_for_commit = all.config.isolation == Isolation::ReadCommitted;
         self.target_down(all, period) | self.unavailable(self.partition, MIRROR.into(), period)
             || waits_for_commit && self.open_transaction(period)
     }
 
-    /// Follows the faults that had taken all brokers of the target away for a third of a period, if there are any.
+    /// Follows the faults that had taken all brokers of the target away for a third of a period, if
+    /// there are any.
     fn target_down(&mut self, all: &Crossings<'_, '_>, period: Period) -> bool {
         use ProcessAction::{Crash, Pause, PowerLoss};
         let run = self.run;
-        let brokers =
-            Vec::from_iter((1..=all.mirror.target.brokers).map(|id| all.mirror.host(&format!("broker-{id}"))));
+        let brokers = Vec::from_iter(
+            (1..=all.mirror.target.brokers).map(|id| all.mirror.host(&format!("broker-{id}"))),
+        );
         let takes_all = |action: &Action, hit: &[String]| {
             matches!(
                 action,
-                Action::Process(Crash | Pause | PowerLoss { .. }) | Action::Network(NetworkAction::Isolate)
+                Action::Process(Crash | Pause | PowerLoss { .. })
+                    | Action::Network(NetworkAction::Isolate)
             ) && brokers.iter().all(|broker| hit.contains(broker))
         };
         let lasts = |start: &usize| {
@@ -199,7 +244,10 @@ impl Story<'_, '_> {
                 .is_some_and(|it| it.length() * 3 >= period.length())
         };
         self.follow_all(
-            run.faults(usize::MAX).filter(|(_, action, hit)| takes_all(action, hit)).map(|it| it.0).filter(lasts),
+            run.faults(usize::MAX)
+                .filter(|(_, action, hit)| takes_all(action, hit))
+                .map(|it| it.0)
+                .filter(lasts),
         )
     }
 
@@ -213,8 +261,9 @@ impl Story<'_, '_> {
         self.show(Role::Step, send.sent);
         self.follow(failover);
         let wait = self.run.period(send.sent, failover);
-        (wait.length() <= REPLICATION || self.unavailable(self.partition, self.run.machine(send.sent), wait))
-            .then_some(())
+        (wait.length() <= REPLICATION
+            || self.unavailable(self.partition, self.run.machine(send.sent), wait))
+        .then_some(())
     }
 
     /// Tells why the mirror never reached the record of this append.
@@ -226,8 +275,10 @@ impl Story<'_, '_> {
         }
         self.follow_all(all.failover);
         if !all.is_found(partition) {
-            self.requested(appended, partition, |it| matches!(it, AdminAction::CreatePartitions { .. }))
-                .then_some(())?;
+            self.requested(appended, partition, |it| {
+                matches!(it, AdminAction::CreatePartitions { .. })
+            })
+            .then_some(())?;
             let Some(interval) = all.config.topic_refresh_interval else {
                 self.set_by(Owner::Mirror, "refresh.topics.enabled", 0);
                 return Some(());
@@ -239,23 +290,33 @@ impl Story<'_, '_> {
         if wait.length() <= all.flight() { Some(()) } else { self.uncopied_throughout(all, wait) }
     }
 
-    /// An outage that began long after a wait did does not explain why the mirror was still waiting then.
+    /// An outage that began long after a wait did does not explain why the mirror was still waiting
+    /// then.
     fn uncopied_throughout(&mut self, all: &Crossings<'_, '_>, wait: Period) -> Option<()> {
-        let at_first = Period { until: wait.until.min(wait.from + all.flight() + ROUND_TRIP), ..wait };
+        let at_first =
+            Period { until: wait.until.min(wait.from + all.flight() + ROUND_TRIP), ..wait };
         let [first, rest] = [at_first, wait].map(|period| self.uncopied_in(all, period));
         (first && rest).then_some(())
     }
 
     /// Tells why a group began on the wrong side of a record.
-    fn began(&mut self, all: &Crossings<'_, '_>, case: Case, began: usize, distance: Distance) -> Option<()> {
+    fn began(
+        &mut self,
+        all: &Crossings<'_, '_>,
+        case: Case,
+        began: usize,
+        distance: Distance,
+    ) -> Option<()> {
         let (group, partition, offset) = (case.group?, self.partition, self.told.offset);
         let MirrorEvent::Resumed { copy, to, by } = all.step(began)? else { return None };
         self.follow_all([all.failover?, began]);
         self.steps(all.last(|_, step| step == MirrorEvent::Synced { group, copy, to }));
         match distance {
-            Distance::Uncommitted => {
-                self.say_at(Role::Cause, all.failover?, Fact::NotCommitted { group, partition, offset: offset? })
-            }
+            Distance::Uncommitted => self.say_at(
+                Role::Cause,
+                all.failover?,
+                Fact::NotCommitted { group, partition, offset: offset? },
+            ),
             Distance::Stale(translated) => {
                 self.follow(translated);
                 self.intervals(all, all.commit_beyond(group, partition, offset?)?)?;
@@ -267,7 +328,9 @@ impl Story<'_, '_> {
             }
             Distance::Translated(translated) => {
                 self.follow(translated);
-                self.follow(all.commit_beyond(group, partition, offset?).filter(|at| *at < translated)?);
+                self.follow(
+                    all.commit_beyond(group, partition, offset?).filter(|at| *at < translated)?,
+                );
                 self.by_rule(Law::BelowCommit);
             }
             Distance::Untranslated if by == Placement::Committed => {
@@ -291,7 +354,9 @@ impl Story<'_, '_> {
         let found = all.last(|_, step| step == MirrorEvent::Found { group });
         let keys: &[&str] = match run.variant.failover()? {
             FailoverOffsets::Timestamp(_) => return None,
-            FailoverOffsets::Synced if config.group_sync_interval.is_none() => &["sync.group.offsets.enabled"],
+            FailoverOffsets::Synced if config.group_sync_interval.is_none() => {
+                &["sync.group.offsets.enabled"]
+            }
             _ if config.checkpoint_interval.is_none() => &["emit.checkpoints.enabled"],
             _ if !config.copies_group(&group) => &["groups", "groups.exclude"],
             // The frames of a command do not show which groups it knows, or what it has translated.
@@ -311,7 +376,9 @@ impl Story<'_, '_> {
             self.set_by(Owner::Mirror, key, 0);
         }
         let is_own = |step| match step {
-            MirrorEvent::Translated { group: by, partition: of, .. } => (by, of) == (group, partition),
+            MirrorEvent::Translated { group: by, partition: of, .. } => {
+                (by, of) == (group, partition)
+            }
             _ => false,
         };
         let translated = all.last(|_, step| is_own(step));
@@ -322,15 +389,22 @@ impl Story<'_, '_> {
                 self.note(Law::NeedsSync);
                 return None;
             }
-            (None, _) => self.say_at(Role::Cause, all.failover?, Fact::NotCommitted { group, partition, offset: 0 }),
-            (Some(commit), _) => self.intervals(all, found.map_or(commit, |found| found.max(commit)))?,
+            (None, _) => self.say_at(
+                Role::Cause,
+                all.failover?,
+                Fact::NotCommitted { group, partition, offset: 0 },
+            ),
+            (Some(commit), _) => {
+                self.intervals(all, found.map_or(commit, |found| found.max(commit)))?
+            }
         }
         Some(())
     }
 
     /// Tells why the offset of this commit had not reached the target.
     fn intervals(&mut self, all: &Crossings<'_, '_>, commit: usize) -> Option<()> {
-        let mut timers = vec![("emit.checkpoints.interval.seconds", all.config.checkpoint_interval?)];
+        let mut timers =
+            vec![("emit.checkpoints.interval.seconds", all.config.checkpoint_interval?)];
         if self.run.variant.failover()? == FailoverOffsets::Synced {
             timers.push(("sync.group.offsets.interval.seconds", all.config.group_sync_interval?));
         }
@@ -338,17 +412,25 @@ impl Story<'_, '_> {
         self.timers(all, commit, &timers)
     }
 
-    /// Tells why periodic work had not followed an event by the failover. Its timers explain a wait only up to the sum
-    /// of their intervals, and only if the mirror ran. Something else must have held up the rest.
-    fn timers(&mut self, all: &Crossings<'_, '_>, since: usize, timers: &[(&str, Duration)]) -> Option<()> {
+    /// Tells why periodic work had not followed an event by the failover. Its timers explain a wait
+    /// only up to the sum of their intervals, and only if the mirror ran. Something else must have
+    /// held up the rest.
+    fn timers(
+        &mut self,
+        all: &Crossings<'_, '_>,
+        since: usize,
+        timers: &[(&str, Duration)],
+    ) -> Option<()> {
         let (run, wait) = (self.run, self.run.period(since, all.failover?));
-        let outage = run
-            .between([MIRROR.into(); 2], wait)
-            .find(|it| !matches!(it.effect, Effect::Slows(_)) && it.period.within(wait) == Some(wait));
+        let outage = run.between([MIRROR.into(); 2], wait).find(|it| {
+            !matches!(it.effect, Effect::Slows(_)) && it.period.within(wait) == Some(wait)
+        });
         if self.follow_all(outage.map(|it| it.event)) {
             return Some(());
         }
-        let due = wait.from + timers.iter().map(|(_, interval)| *interval).sum::<Duration>() + all.flight();
+        let due = wait.from
+            + timers.iter().map(|(_, interval)| *interval).sum::<Duration>()
+            + all.flight();
         if wait.until > due + ROUND_TRIP {
             self.uncopied_throughout(all, Period { from: due, ..wait })?;
         }
@@ -360,7 +442,8 @@ impl Story<'_, '_> {
 }
 
 impl Crossings<'_, '_> {
-    /// The longest time from an append to its copy, if nothing is in the way. A fetch may just have left.
+    /// The longest time from an append to its copy, if nothing is in the way. A fetch may just have
+    /// left.
     fn flight(&self) -> Duration {
         self.mirror.latency * 3 + REPLICATION
     }

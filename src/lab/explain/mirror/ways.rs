@@ -39,7 +39,8 @@ pub(super) enum Way {
     NotKnown,
 }
 
-/// The part of the distance between a group's last record on the source and its first on the target.
+/// The part of the distance between a group's last record on the source and its first on the
+/// target.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Distance {
     /// The group had processed the record, and had not committed it.
@@ -74,11 +75,24 @@ pub(super) struct Crossings<'r, 'a> {
 
 impl<'r, 'a> Crossings<'r, 'a> {
     pub fn of(run: &'r Run<'a>, mirror: &'a Mirror) -> Self {
-        let failover = run.faults(usize::MAX).find(|(_, action, _)| action.failover().is_some()).map(|(at, ..)| at);
+        let failover = run
+            .faults(usize::MAX)
+            .find(|(_, action, _)| action.failover().is_some())
+            .map(|(at, ..)| at);
         let (config, records) = (mirror.config(), run.outcome.timeline.mirrored_records());
         let (last_copies, by_value, by_offset, commits, decisions) = Default::default();
-        let mut all =
-            Self { run, mirror, config, records, failover, last_copies, by_value, by_offset, commits, decisions };
+        let mut all = Self {
+            run,
+            mirror,
+            config,
+            records,
+            failover,
+            last_copies,
+            by_value,
+            by_offset,
+            commits,
+            decisions,
+        };
         for (at, event) in run.trace.numbered() {
             match event.what {
                 TraceKind::Mirror(Copied { partition, offset, value, copy, .. }) => {
@@ -86,9 +100,15 @@ impl<'r, 'a> Crossings<'r, 'a> {
                     all.by_offset.entry((copy, offset)).or_insert((partition, value));
                     all.last_copies.insert(partition, at);
                 }
-                TraceKind::Mirror(Sent { value, .. } | Processed { value, .. } | Held { value, .. })
-                | TraceKind::Processed { value: Some(value), .. } => all.by_value.entry(value).or_default().push(at),
-                TraceKind::Committed { partition, offset } if let Some(group) = all.group_at(at) => {
+                TraceKind::Mirror(
+                    Sent { value, .. } | Processed { value, .. } | Held { value, .. },
+                )
+                | TraceKind::Processed { value: Some(value), .. } => {
+                    all.by_value.entry(value).or_default().push(at)
+                }
+                TraceKind::Committed { partition, offset }
+                    if let Some(group) = all.group_at(at) =>
+                {
                     all.commits.entry((group, partition)).or_default().push((at, offset))
                 }
                 TraceKind::Mirror(SyncRead { .. }) => {}
@@ -128,15 +148,19 @@ impl<'r, 'a> Crossings<'r, 'a> {
 
     /// The first commit of a group on the source that is beyond an offset.
     pub fn commit_beyond(&self, group: Name, partition: Name, offset: i64) -> Option<usize> {
-        self.commits.get(&(group, partition))?.iter().find(|(_, next)| *next > offset).map(|(at, _)| *at)
+        self.commits
+            .get(&(group, partition))?
+            .iter()
+            .find(|(_, next)| *next > offset)
+            .map(|(at, _)| *at)
     }
 
     /// The partition of the target in which a record is or should be.
     pub fn destination(&self, value: u64) -> Option<Name> {
         let Some(record) = self.records.get(&value) else {
-            return self
-                .events(value)
-                .find_map(|at| if let Sent { copy, .. } = self.step(at)? { Some(copy) } else { None });
+            return self.events(value).find_map(|at| {
+                if let Sent { copy, .. } = self.step(at)? { Some(copy) } else { None }
+            });
         };
         let source = TopicPartition::parse(&record.partition)?;
         Some(TopicPartition::new(&self.config.copy_of(&source.topic), source.partition).name)
@@ -148,14 +172,17 @@ impl<'r, 'a> Crossings<'r, 'a> {
         Some((record.partition, self.run.copy(record.partition, value, record.offset)?))
     }
 
-    /// The partition, value and append of the other record that the mirror has copied from the offset of this one.
+    /// The partition, value and append of the other record that the mirror has copied from the
+    /// offset of this one.
     pub fn predecessor(&self, value: u64) -> Option<(Name, u64, Stored)> {
         let (_, own) = self.stored(value)?;
         let &(partition, other) = self.by_offset.get(&(self.destination(value)?, own.offset.0))?;
         Some((
             partition,
             other,
-            self.run.copy(partition, other, Some(own.offset.0)).filter(|it| it.event.0 < own.event.0)?,
+            self.run
+                .copy(partition, other, Some(own.offset.0))
+                .filter(|it| it.event.0 < own.event.0)?,
         ))
     }
 
@@ -167,9 +194,11 @@ impl<'r, 'a> Crossings<'r, 'a> {
             MirrorHarm::Duplicated => self.duplication(value),
             MirrorHarm::Skipped => self.skip(group?, value),
             MirrorHarm::Repeated => self.repetition(group?, value),
-            MirrorHarm::Unprocessed => {
-                self.positions(group?, self.destination(value)?).next().is_none().then_some(Way::Unplaced)
-            }
+            MirrorHarm::Unprocessed => self
+                .positions(group?, self.destination(value)?)
+                .next()
+                .is_none()
+                .then_some(Way::Unplaced),
             MirrorHarm::Outage => self
                 .events(value)
                 .find(|at| self.step(*at).is_some() && self.group_at(*at) == group)
@@ -184,7 +213,8 @@ impl<'r, 'a> Crossings<'r, 'a> {
 
     fn absence(&self, value: u64) -> Option<Way> {
         let copy = self.destination(value)?;
-        let is_acknowledged = |at| matches!(self.step(at), Some(Copied { .. } | Sent { to: Some(_), .. }));
+        let is_acknowledged =
+            |at| matches!(self.step(at), Some(Copied { .. } | Sent { to: Some(_), .. }));
         if self.events(value).any(is_acknowledged) {
             let loss = self.last(|_, step| step == TargetLost { copy }).map(Way::LostByTarget);
             // A copy in a transaction counts only when the mirror has committed that.
@@ -203,20 +233,32 @@ impl<'r, 'a> Crossings<'r, 'a> {
         }
     }
 
-    /// Whether the mirror's position has moved beyond a record. It moves with a copy, and when it is set.
+    /// Whether the mirror's position has moved beyond a record. It moves with a copy, and when it
+    /// is set.
     fn has_passed(&self, partition: Name, stored: &Stored) -> bool {
         let newest = self.last_copies.get(&partition).and_then(|at| self.appended(*at));
-        let is_beyond =
-            |step| matches!(step, Placed { partition: of, offset, .. } if of == partition && offset > stored.offset.0);
-        newest >= Some(stored.event.0) || self.last(|at, step| at > stored.event.0 && is_beyond(step)).is_some()
+        let is_beyond = |step| {
+            matches!(
+                step,
+                Placed { partition: of, offset, .. } if of == partition && offset > stored.offset.0
+            )
+        };
+        newest >= Some(stored.event.0)
+            || self.last(|at, step| at > stored.event.0 && is_beyond(step)).is_some()
     }
 
-    /// Whether the mirror may have begun to read a partition of this name. A command does not say so.
+    /// Whether the mirror may have begun to read a partition of this name. A command does not say
+    /// so.
     pub fn is_found(&self, partition: Name) -> bool {
         let plain = |name: Name| TopicPartition::parse(&name).map(TopicPartition::plain);
         self.mirror.command.is_some()
             || self
-                .last(|_, step| matches!(step, Placed { partition: of, .. } if plain(of) == plain(partition)))
+                .last(|_, step| {
+                    matches!(
+                        step,
+                        Placed { partition: of, .. } if plain(of) == plain(partition)
+                    )
+                })
                 .is_some()
     }
 
@@ -229,33 +271,45 @@ impl<'r, 'a> Crossings<'r, 'a> {
     fn duplication(&self, value: u64) -> Option<Way> {
         let (first, last) = (self.copies(value).next()?, self.copies(value).next_back()?);
         let Copied { partition, offset, .. } = self.step(last)? else { return None };
-        let goes_back =
-            |step| matches!(step, Placed { partition: of, offset: from, .. } if of == partition && from <= offset);
+        let goes_back = |step| {
+            matches!(
+                step,
+                Placed { partition: of, offset: from, .. } if of == partition && from <= offset
+            )
+        };
         match first == last {
             true => Some(Way::Unacknowledged),
-            false => self.last(|at, step| at < last && goes_back(step)).filter(|at| first < *at).map(Way::Recopied),
+            false => self
+                .last(|at, step| at < last && goes_back(step))
+                .filter(|at| first < *at)
+                .map(Way::Recopied),
         }
     }
 
     /// The offsets at which the target has a record.
     fn places(&self, value: u64) -> impl Iterator<Item = i64> {
-        self.events(value).filter_map(|at| if let Held { to, .. } = self.step(at)? { Some(to) } else { None })
+        self.events(value)
+            .filter_map(|at| if let Held { to, .. } = self.step(at)? { Some(to) } else { None })
     }
 
     /// The positions that a group has set in a partition of the target.
     fn positions(&self, group: Name, copy: Name) -> impl DoubleEndedIterator<Item = (usize, i64)> {
         self.decisions.iter().filter_map(move |&(at, step)| match step {
-            Resumed { copy: of, to, .. } if of == copy && self.group_at(at) == Some(group) => Some((at, to)),
+            Resumed { copy: of, to, .. } if of == copy && self.group_at(at) == Some(group) => {
+                Some((at, to))
+            }
             _ => None,
         })
     }
 
     fn skip(&self, group: Name, value: u64) -> Option<Way> {
         let place = self.places(value).max()?;
-        let (began, _) = self.positions(group, self.destination(value)?).next().filter(|(_, to)| *to > place)?;
+        let (began, _) =
+            self.positions(group, self.destination(value)?).next().filter(|(_, to)| *to > place)?;
         Some(Way::Began(
             began,
-            self.translation(began, value).map_or(Distance::Untranslated, |it| Distance::Translated(it.0)),
+            self.translation(began, value)
+                .map_or(Distance::Untranslated, |it| Distance::Translated(it.0)),
         ))
     }
 
@@ -263,28 +317,39 @@ impl<'r, 'a> Crossings<'r, 'a> {
         let (began, position) = self.positions(group, self.destination(value)?).next()?;
         let first = self.events(value).find(|at| self.group_at(*at) == Some(group))?;
         let is_ahead = self.places(value).all(|place| place >= position);
-        let (true, &TraceKind::Processed { partition, offset, .. }) = (is_ahead, &self.run.trace[first].what) else {
+        let (true, &TraceKind::Processed { partition, offset, .. }) =
+            (is_ahead, &self.run.trace[first].what)
+        else {
             return self.duplication(value).filter(|_| self.places(value).count() > 1);
         };
-        // The story tells of the acknowledged copy. A resent record may have been processed in a deleted topic instead.
+        // The story tells of the acknowledged copy. A resent record may have been processed in a
+        // deleted topic instead.
         let (_, told) = self.stored(value).filter(|(of, _)| *of == partition)?;
         let distance = match self.translation(began, value) {
             Some((at, translated)) if offset < translated => Distance::Translated(at),
-            _ if self.commit_beyond(group, partition, offset.min(told.offset.0)).is_none() => Distance::Uncommitted,
+            _ if self.commit_beyond(group, partition, offset.min(told.offset.0)).is_none() => {
+                Distance::Uncommitted
+            }
             Some((at, _)) => Distance::Stale(at),
             None => Distance::Untranslated,
         };
         Some(Way::Began(began, distance))
     }
 
-    /// The last translation that gave a group the position at which it began, with its offset on the source.
+    /// The last translation that gave a group the position at which it began, with its offset on
+    /// the source.
     fn translation(&self, began: usize, value: u64) -> Option<(usize, i64)> {
-        let Resumed { to: position, by: Placement::Committed, .. } = self.step(began)? else { return None };
+        let Resumed { to: position, by: Placement::Committed, .. } = self.step(began)? else {
+            return None;
+        };
         let wanted = (self.group_at(began)?, self.records.get(&value)?.partition, Some(position));
         let found = self.decisions.iter().rev().find_map(|&(at, step)| match step {
-            Translated { group, partition, offset, to } if (group, partition, to) == wanted => Some((at, offset)),
+            Translated { group, partition, offset, to } if (group, partition, to) == wanted => {
+                Some((at, offset))
+            }
             _ => None,
         });
-        found.filter(|_| !matches!(self.run.variant.failover(), Some(FailoverOffsets::Timestamp(_))))
+        found
+            .filter(|_| !matches!(self.run.variant.failover(), Some(FailoverOffsets::Timestamp(_))))
     }
 }

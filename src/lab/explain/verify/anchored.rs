@@ -1,4 +1,5 @@
-//! The facts that are about one event. Most are checked by writing down what the event says, and comparing that.
+//! The facts that are about one event. Most are checked by writing down what the event says, and
+//! comparing that.
 
 use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent,
@@ -6,7 +7,9 @@ use faultline_protocol::observe::{
 use faultline_protocol::{BrokerId, ErrorName};
 use faultline_scenario::{Action, NetworkAction, Subject};
 use faultline_statement::{Act, Call, Fact, MessageEffect, SendOutcome, Stop};
-use faultline_trace::{CommandEvent, MemberEvent, OperationError, Phase, TraceEvent, TraceKind, TransactionCall};
+use faultline_trace::{
+    CommandEvent, MemberEvent, OperationError, Phase, TraceEvent, TraceKind, TransactionCall,
+};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 
@@ -17,64 +20,107 @@ impl Verifier<'_> {
     pub(super) fn shows(&self, at: usize, event: &TraceEvent, fact: &Fact) -> bool {
         let is_here = |partition: &Name| event.what.partition() == Some(*partition);
         match (fact, &event.what) {
-            (Fact::Held { partition, offset, epoch, holders }, _) => {
-                self.copies(*partition, *offset, *epoch).is_some_and(|copies| copies.are_held(at, holders))
-            }
-            (Fact::CopyLost { partition, offset, epoch, how, holders }, _) => self
+            (Fact::Held { partition, offset, epoch, holders }, _) => self
                 .copies(*partition, *offset, *epoch)
-                .is_some_and(|copies| copies.is_lost(at, event.machine, *how) && copies.are_held(at, holders)),
+                .is_some_and(|copies| copies.are_held(at, holders)),
+            (Fact::CopyLost { partition, offset, epoch, how, holders }, _) => {
+                self.copies(*partition, *offset, *epoch).is_some_and(|copies| {
+                    copies.is_lost(at, event.machine, *how) && copies.are_held(at, holders)
+                })
+            }
             (Fact::NotCommitted { group, partition, offset }, _) => {
                 self.is_uncommitted(at, *group, *partition, *offset)
             }
             (
                 Fact::Attempted { partition, record, broker, attempt },
                 TraceKind::BatchSent { crc, broker: to, attempt: nth, .. },
-            ) => is_here(partition) && (broker, attempt) == (to, nth) && self.batch_has(at, event, *crc, *record),
-            (Fact::Retried { partition, record, error }, TraceKind::BatchRetried { crc, error: got, .. }) => {
-                is_here(partition) && *error == got.to_string() && self.batch_has(at, event, *crc, *record)
+            ) => {
+                is_here(partition)
+                    && (broker, attempt) == (to, nth)
+                    && self.batch_has(at, event, *crc, *record)
+            }
+            (
+                Fact::Retried { partition, record, error },
+                TraceKind::BatchRetried { crc, error: got, .. },
+            ) => {
+                is_here(partition)
+                    && *error == got.to_string()
+                    && self.batch_has(at, event, *crc, *record)
             }
             (Fact::Idle { broker, idle_ms }, TraceKind::BatchSent { broker: to, .. }) => {
                 let is_previous = |other: &&TraceEvent| {
                     other.machine == event.machine
-                        && matches!(&other.what, TraceKind::BatchSent { broker, .. } if broker == to)
+                        && matches!(
+                            &other.what,
+                            TraceKind::BatchSent { broker, .. } if broker == to
+                        )
                 };
                 let previous = self.before(at).rfind(is_previous);
-                broker == to && previous.is_some_and(|previous| self.ms(event.at) - self.ms(previous.at) == *idle_ms)
+                broker == to
+                    && previous.is_some_and(|previous| {
+                        self.ms(event.at) - self.ms(previous.at) == *idle_ms
+                    })
             }
             (
                 Fact::Appended { partition, record, offset, epoch },
-                TraceKind::Observed(Observation::Log(_, LogEvent::Appended { as_leader: true, batches, .. })),
+                TraceKind::Observed(Observation::Log(
+                    _,
+                    LogEvent::Appended { as_leader: true, batches, .. },
+                )),
             ) => {
-                let batch = super::copies::covering(batches, *offset, *epoch).filter(|_| is_here(partition));
-                batch.is_some_and(|batch| self.is_in_append(at, event.machine, batch, (*partition, *record), *offset))
+                let batch = super::copies::covering(batches, *offset, *epoch)
+                    .filter(|_| is_here(partition));
+                batch.is_some_and(|batch| {
+                    self.is_in_append(at, event.machine, batch, (*partition, *record), *offset)
+                })
             }
             (
                 Fact::Replicated { partition, offset, epoch },
-                TraceKind::Observed(Observation::Log(_, LogEvent::Appended { as_leader: false, batches, .. })),
+                TraceKind::Observed(Observation::Log(
+                    _,
+                    LogEvent::Appended { as_leader: false, batches, .. },
+                )),
             ) => is_here(partition) && super::copies::covering(batches, *offset, *epoch).is_some(),
             (
                 Fact::TransactionOpen { partition, offset, until_ms },
                 TraceKind::Observed(Observation::Log(
                     _,
-                    LogEvent::Appended { as_leader: true, batches, sequences: Some(sequences), .. },
+                    LogEvent::Appended {
+                        as_leader: true, batches, sequences: Some(sequences), ..
+                    },
                 )),
             ) => {
                 is_here(partition)
-                    && batches.iter().any(|batch| (batch.base_offset.0..=batch.last_offset.0).contains(offset))
+                    && batches
+                        .iter()
+                        .any(|batch| (batch.base_offset.0..=batch.last_offset.0).contains(offset))
                     && self.is_transactional(sequences.producer_id)
                     && self.next_marker_ms(at, *partition, sequences.producer_id) == *until_ms
             }
-            (Fact::Fault { fault, action, machines, until_ms }, TraceKind::FaultStarted { index, targets }) => {
-                let is_end =
-                    |end: &&TraceEvent| matches!(&end.what, TraceKind::FaultEnded { index: of, .. } if of == index);
+            (
+                Fact::Fault { fault, action, machines, until_ms },
+                TraceKind::FaultStarted { index, targets },
+            ) => {
+                let is_end = |end: &&TraceEvent| {
+                    matches!(
+                        &end.what,
+                        TraceKind::FaultEnded { index: of, .. } if of == index
+                    )
+                };
                 let end = self.after(at).find(is_end).map(|end| self.ms(end.at));
-                let text = self.variant.faults.get(*index).map(|it| format!("{} {}", it.text.0, it.text.1));
+                let text = self
+                    .variant
+                    .faults
+                    .get(*index)
+                    .map(|it| format!("{} {}", it.text.0, it.text.1));
                 *fault == index + 1
                     && text.is_some_and(|text| text.trim() == action)
                     && same_items(machines, targets.iter().sorted().dedup())
                     && end.filter(|end| *end != self.ms(event.at)) == *until_ms
             }
-            (_, TraceKind::Observed(Observation::Controller(change))) => self.is_change(at, change, fact),
+            (_, TraceKind::Observed(Observation::Controller(change))) => {
+                self.is_change(at, change, fact)
+            }
             (_, TraceKind::Mirror(step)) => super::mirror::says(*step, fact),
             _ => self.said_by(at, event).as_ref() == Some(fact),
         }
@@ -83,16 +129,29 @@ impl Verifier<'_> {
     /// The only fact of an event that has just one.
     fn said_by(&self, at: usize, event: &TraceEvent) -> Option<Fact> {
         let ended = |partition, record, outcome, error: Option<OperationError>| {
-            let own = self.workload(&event.machine).and_then(|workload| workload.client().timeout_error());
+            let own = self
+                .workload(&event.machine)
+                .and_then(|workload| workload.client().timeout_error());
             let own = own.filter(|_| error == Some(OperationError::TIMEOUT)).map(str::to_owned);
-            Fact::SendEnded { partition, record, outcome, error: own.or(error.map(|error| error.to_string())) }
+            Fact::SendEnded {
+                partition,
+                record,
+                outcome,
+                error: own.or(error.map(|error| error.to_string())),
+            }
         };
         Some(match event.what {
             TraceKind::Sent { partition, value } => Fact::Sent { partition, record: value },
-            TraceKind::Send(faultline_trace::SendEvent::Resumed { from, reached }) => Fact::Resumed { from, reached },
+            TraceKind::Send(faultline_trace::SendEvent::Resumed { from, reached }) => {
+                Fact::Resumed { from, reached }
+            }
             TraceKind::Resent { partition, value } => Fact::Resent { partition, record: value },
-            TraceKind::Acked { partition, value, .. } => ended(partition, value, SendOutcome::Acked, None),
-            TraceKind::Failed { partition, value, error } => ended(partition, value, SendOutcome::Failed, Some(error)),
+            TraceKind::Acked { partition, value, .. } => {
+                ended(partition, value, SendOutcome::Acked, None)
+            }
+            TraceKind::Failed { partition, value, error } => {
+                ended(partition, value, SendOutcome::Failed, Some(error))
+            }
             TraceKind::Unknown { partition, value, error: OperationError::NotAwaited } => {
                 ended(partition, value, SendOutcome::NotAwaited, None)
             }
@@ -112,7 +171,9 @@ impl Verifier<'_> {
                 Fact::Stopped { how, fault: named_fault(event) }
             }
             TraceKind::Started => {
-                let is_healed = self.before(at).any(|earlier| matches!(earlier.what, TraceKind::Phase(Phase::Healed)));
+                let is_healed = self
+                    .before(at)
+                    .any(|earlier| matches!(earlier.what, TraceKind::Phase(Phase::Healed)));
                 Fact::Started { is_healing: is_healed }
             }
             TraceKind::Decided { reason, broker } => Fact::Decided { reason, broker },
@@ -121,7 +182,9 @@ impl Verifier<'_> {
             TraceKind::PositionReset { partition, from, to, reason } => {
                 Fact::PositionReset { partition, from, to, reason }
             }
-            TraceKind::OffsetReset { group, partition, offset } => Fact::OffsetReset { group, partition, offset },
+            TraceKind::OffsetReset { group, partition, offset } => {
+                Fact::OffsetReset { group, partition, offset }
+            }
             TraceKind::ReadFailed { ref error, .. } => Fact::ReadFailed { error: error.clone() },
             TraceKind::Transaction { id, call } => {
                 let call = match call {
@@ -139,7 +202,12 @@ impl Verifier<'_> {
         })
     }
 
-    fn said_by_broker(&self, at: usize, event: &TraceEvent, observation: &Observation) -> Option<Fact> {
+    fn said_by_broker(
+        &self,
+        at: usize,
+        event: &TraceEvent,
+        observation: &Observation,
+    ) -> Option<Fact> {
         Some(match *observation {
             Observation::Broker(BrokerEvent::CleanShutdown) => {
                 Fact::Stopped { how: Stop::Clean, fault: named_fault(event) }
@@ -147,31 +215,54 @@ impl Verifier<'_> {
             Observation::Broker(BrokerEvent::LogDirFailed { .. }) => {
                 Fact::LogDirFailed { halts: self.variant.cluster.log_dirs.len() <= 1 }
             }
-            Observation::Broker(BrokerEvent::Recovering { needs_ms }) => Fact::Recovering { needs_ms },
-            Observation::Broker(BrokerEvent::TopicRejected { ref topic, replicas, brokers, .. }) => {
-                Fact::TopicRejected { topic: topic.clone(), replicas, brokers }
+            Observation::Broker(BrokerEvent::Recovering { needs_ms }) => {
+                Fact::Recovering { needs_ms }
             }
+            Observation::Broker(BrokerEvent::TopicRejected {
+                ref topic,
+                replicas,
+                brokers,
+                ..
+            }) => Fact::TopicRejected { topic: topic.clone(), replicas, brokers },
             Observation::Log(partition, LogEvent::StartMoved { to, reason, .. }) => {
                 Fact::LogStartMoved { partition: partition.name, offset: to.0, reason }
             }
-            Observation::Replica(partition, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) => {
+            Observation::Replica(
+                partition,
+                ReplicaEvent::HighWatermark { offset, as_leader: true, .. },
+            ) => {
                 let moves = |later: &TraceEvent| match later.what {
-                    TraceKind::Observed(Observation::Replica(of, ReplicaEvent::HighWatermark { as_leader, .. })) => {
-                        as_leader && of == partition
-                    }
+                    TraceKind::Observed(Observation::Replica(
+                        of,
+                        ReplicaEvent::HighWatermark { as_leader, .. },
+                    )) => as_leader && of == partition,
                     _ => false,
                 };
                 let fact = Fact::LastHighWatermark { partition: partition.name, offset: offset.0 };
                 (!self.after(at).any(moves)).then_some(fact)?
             }
             Observation::Group(ref group, GroupEvent::OffsetExpired { partition, offset, .. }) => {
-                Fact::OffsetExpired { group: Name::of(group), partition: partition.name, offset: offset.0 }
+                Fact::OffsetExpired {
+                    group: Name::of(group),
+                    partition: partition.name,
+                    offset: offset.0,
+                }
             }
             Observation::Group(ref group, GroupEvent::Rebalance { ref client, reason }) => {
-                Fact::Rebalanced { group: Name::of(group), client: client.clone(), reason, is_removal: false }
+                Fact::Rebalanced {
+                    group: Name::of(group),
+                    client: client.clone(),
+                    reason,
+                    is_removal: false,
+                }
             }
             Observation::Group(ref group, GroupEvent::Removed { ref client, reason }) => {
-                Fact::Rebalanced { group: Name::of(group), client: client.clone(), reason, is_removal: true }
+                Fact::Rebalanced {
+                    group: Name::of(group),
+                    client: client.clone(),
+                    reason,
+                    is_removal: true,
+                }
             }
             Observation::Transaction(ref id, TransactionEvent::Decided { is_commit, by }) => {
                 Fact::TransactionDecided { id: Name::of(id), is_commit, by }
@@ -184,19 +275,25 @@ impl Verifier<'_> {
         if let ControllerEvent::PartitionDeleted { partition, .. } = change {
             return *fact == Fact::TopicDeleted { partition: partition.name };
         }
-        let ControllerEvent::PartitionChanged { partition: of, leader, leader_epoch, isr, replicas, unclean, .. } =
-            change
+        let ControllerEvent::PartitionChanged {
+            partition: of,
+            leader,
+            leader_epoch,
+            isr,
+            replicas,
+            unclean,
+            ..
+        } = change
         else {
             return false;
         };
-        let leader_in = |earlier: &TraceEvent| match earlier.what {
-            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
-                partition,
-                leader,
-                ..
-            })) => (partition == *of).then_some(leader),
-            _ => None,
-        };
+        let leader_in =
+            |earlier: &TraceEvent| match earlier.what {
+                TraceKind::Observed(Observation::Controller(
+                    ControllerEvent::PartitionChanged { partition, leader, .. },
+                )) => (partition == *of).then_some(leader),
+                _ => None,
+            };
         match fact {
             Fact::Isr { partition, isr: in_sync, replicas: all } => {
                 *partition == of.name && same_items(in_sync, isr) && same_items(all, replicas)
@@ -228,7 +325,9 @@ impl Verifier<'_> {
             _ => false,
         };
         // The fact would be true of any offset beyond the log, and would say nothing.
-        let has_offset = self.appends(partition).any(|(_, _, batch)| (0..=batch.last_offset.0 + 1).contains(&offset));
+        let has_offset = self
+            .appends(partition)
+            .any(|(_, _, batch)| (0..=batch.last_offset.0 + 1).contains(&offset));
         has_offset && !self.before(at).any(is_beyond)
     }
 
@@ -236,7 +335,8 @@ impl Verifier<'_> {
         self.trace.iter().any(|event| match event.what {
             TraceKind::Observed(Observation::Transaction(
                 _,
-                TransactionEvent::Initialized { producer_id, .. } | TransactionEvent::Added { producer_id, .. },
+                TransactionEvent::Initialized { producer_id, .. }
+                | TransactionEvent::Added { producer_id, .. },
             )) => producer_id == producer,
             _ => false,
         })
@@ -244,9 +344,10 @@ impl Verifier<'_> {
 
     fn next_marker_ms(&self, at: usize, partition: Name, producer: i64) -> Option<u64> {
         self.after(at).find_map(|event| match event.what {
-            TraceKind::Observed(Observation::Log(of, LogEvent::TransactionEnded { producer_id, .. })) => {
-                (of.name == partition && producer_id == producer).then(|| self.ms(event.at))
-            }
+            TraceKind::Observed(Observation::Log(
+                of,
+                LogEvent::TransactionEnded { producer_id, .. },
+            )) => (of.name == partition && producer_id == producer).then(|| self.ms(event.at)),
             _ => None,
         })
     }
@@ -258,7 +359,10 @@ fn effect_of(action: &Action) -> Option<(MessageEffect, String)> {
     }
     let Subject::Messages(messages) = action.subject() else { return None };
     let is_delay = matches!(action, Action::Network(NetworkAction::DelayMessage { .. }));
-    Some((if is_delay { MessageEffect::Delayed } else { MessageEffect::Dropped }, messages.request.0.clone()))
+    Some((
+        if is_delay { MessageEffect::Delayed } else { MessageEffect::Dropped },
+        messages.request.0.clone(),
+    ))
 }
 
 fn said_by_member(step: &MemberEvent) -> Option<Fact> {
@@ -276,16 +380,24 @@ fn said_by_member(step: &MemberEvent) -> Option<Fact> {
 
 fn said_by_program(step: &CommandEvent) -> Option<Fact> {
     let (act, partition, number) = match *step {
-        CommandEvent::Processed { partition, offset, .. } => return Some(Fact::Processed { partition, offset }),
-        CommandEvent::Committed { partition, offset } => return Some(Fact::Committed { partition, offset }),
+        CommandEvent::Processed { partition, offset, .. } => {
+            return Some(Fact::Processed { partition, offset });
+        }
+        CommandEvent::Committed { partition, offset } => {
+            return Some(Fact::Committed { partition, offset });
+        }
         CommandEvent::Launched => (Act::Launched, None, None),
         CommandEvent::Terminated => (Act::Terminated, None, None),
         CommandEvent::Aborted => (Act::Aborted, None, None),
         CommandEvent::Exited { code } => (Act::Exited, None, Some(code.into())),
         CommandEvent::Stamped { age_ms, .. } => (Act::Stamped, None, age_ms.try_into().ok()),
         CommandEvent::Began { partition, offset } => (Act::Began, Some(partition), Some(offset)),
-        CommandEvent::Fetched { partition, first, .. } => (Act::Fetched, Some(partition), Some(first)),
-        CommandEvent::AskedToCommit { partition, offset } => (Act::AskedToCommit, Some(partition), Some(offset)),
+        CommandEvent::Fetched { partition, first, .. } => {
+            (Act::Fetched, Some(partition), Some(first))
+        }
+        CommandEvent::AskedToCommit { partition, offset } => {
+            (Act::AskedToCommit, Some(partition), Some(offset))
+        }
         _ => return None,
     };
     Some(Fact::Program { act, partition, number })

@@ -1,7 +1,9 @@
 //! Replays the log of each broker, to find who held one record.
 
 use faultline_protocol::BrokerId;
-use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent};
+use faultline_protocol::observe::{
+    BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent,
+};
 use faultline_statement::Loss;
 use faultline_trace::{TraceEvent, TraceKind, broker_of};
 use faultline_world::name::Name;
@@ -12,7 +14,9 @@ use super::Verifier;
 
 /// The batch that has the record with this offset and epoch.
 pub(super) fn covering(batches: &[BatchInfo], offset: i64, epoch: i32) -> Option<&BatchInfo> {
-    batches.iter().find(|it| it.leader_epoch.0 == epoch && (it.base_offset.0..=it.last_offset.0).contains(&offset))
+    batches.iter().find(|it| {
+        it.leader_epoch.0 == epoch && (it.base_offset.0..=it.last_offset.0).contains(&offset)
+    })
 }
 
 /// The copies of one record during the whole run.
@@ -30,7 +34,8 @@ struct Log {
     is_flushed: bool,
     /// The power loss that has destroyed the copy, if the broker returns without it.
     power_loss: Option<(usize, Loss)>,
-    /// The event that took the replica away while it was not yet known what a power loss had left of the copy.
+    /// The event that took the replica away while it was not yet known what a power loss had left
+    /// of the copy.
     removed_in_doubt: Option<usize>,
 }
 
@@ -69,7 +74,8 @@ impl Log {
             (false, true) => Loss::Flushed,
             (false, false) => Loss::Unflushed,
         };
-        // A flushed copy is expected to survive, so a later replacement of its disk is the better reason.
+        // A flushed copy is expected to survive, so a later replacement of its disk is the better
+        // reason.
         if self.power_loss.is_none_or(|(_, earlier)| earlier == Loss::Flushed && replaces_disk) {
             self.power_loss = Some((at, how));
         }
@@ -86,7 +92,8 @@ impl Log {
 impl Verifier<'_> {
     /// Returns `None` if no record got this offset in this epoch.
     pub(super) fn copies(&self, partition: Name, offset: i64, epoch: i32) -> Option<Copies> {
-        // A leader that fails during an append does not report it, so the batch first shows in a loaded log.
+        // A leader that fails during an append does not report it, so the batch first shows in a
+        // loaded log.
         let batch = *self.trace.numbered().find_map(|(_, event)| match &event.what {
             _ if event.what.partition() != Some(partition) => None,
             TraceKind::Observed(Observation::Log(_, LogEvent::Appended { batches, .. })) => {
@@ -100,7 +107,11 @@ impl Verifier<'_> {
         let mut copies = Copies { offset, batch, logs: IndexMap::default(), replicas: Vec::new() };
         for (at, event) in self.trace.numbered() {
             if let TraceKind::Stopped { power_lost: true } = event.what {
-                copies.logs.entry(event.machine).or_default().lose_power(at, self.replaces_disk(event));
+                copies
+                    .logs
+                    .entry(event.machine)
+                    .or_default()
+                    .lose_power(at, self.replaces_disk(event));
             } else if event.what.partition() == Some(partition) {
                 copies.apply(at, event);
             }
@@ -113,8 +124,9 @@ impl Verifier<'_> {
 }
 
 impl Copies {
-    /// Whether exactly these brokers held the record after the event `at`. The trace does not say which records
-    /// compaction has kept of a batch, so a broker with such a batch may be listed or not.
+    /// Whether exactly these brokers held the record after the event `at`. The trace does not say
+    /// which records compaction has kept of a batch, so a broker with such a batch may be listed or
+    /// not.
     pub(super) fn are_held(&self, at: usize, holders: &[BrokerId]) -> bool {
         let held = self.logs.iter().filter_map(|(machine, log)| {
             Some((broker_of(machine)?, log.changes.iter().rfind(|change| change.at <= at)?.crc?))
@@ -124,16 +136,18 @@ impl Copies {
     }
 
     pub(super) fn is_lost(&self, at: usize, machine: Name, how: Loss) -> bool {
-        self.logs
-            .get(&machine)
-            .is_some_and(|log| log.changes.iter().map(|it| (it.at, it.loss)).contains(&(at, Some(how))))
+        self.logs.get(&machine).is_some_and(|log| {
+            log.changes.iter().map(|it| (it.at, it.loss)).contains(&(at, Some(how)))
+        })
     }
 
     fn apply(&mut self, at: usize, event: &TraceEvent) {
         let TraceKind::Observed(observation) = &event.what else { return };
         let (offset, log) = (self.offset, self.logs.entry(event.machine).or_default());
-        let crc_in = |batches| covering(batches, offset, self.batch.leader_epoch.0).map(|batch| batch.crc);
-        let is_replica = broker_of(&event.machine).is_some_and(|broker| self.replicas.contains(&broker));
+        let crc_in =
+            |batches| covering(batches, offset, self.batch.leader_epoch.0).map(|batch| batch.crc);
+        let is_replica =
+            broker_of(&event.machine).is_some_and(|broker| self.replicas.contains(&broker));
         match observation {
             Observation::Log(_, change) => match change {
                 LogEvent::Appended { batches, .. } => {
@@ -141,20 +155,27 @@ impl Copies {
                 }
                 LogEvent::Loaded { batches, log_start, .. } => {
                     if let Some(at) = log.removed_in_doubt.filter(|_| crc_in(batches).is_some()) {
-                        // The copy has survived the power loss, so it lasted as long as the replica.
+                        // The copy has survived the power loss, so it lasted as long as the
+                        // replica.
                         log.changes.pop();
                         log.set(at, None, None);
                     }
-                    // A broker also loads the stray logs that were moved away while it was down, before it drops them.
+                    // A broker also loads the stray logs that were moved away while it was down,
+                    // before it drops them.
                     log.reveal(at, crc_in(batches).filter(|_| is_replica && log_start.0 <= offset));
                 }
                 LogEvent::Flushed { offset: end } => log.is_flushed |= offset < end.0,
                 LogEvent::Truncated { to, .. } if *to <= self.batch.last_offset => {
                     log.set(at, None, Some(Loss::Truncated))
                 }
-                LogEvent::StartMoved { to, .. } if offset < to.0 => log.set(at, None, Some(Loss::Deleted)),
-                LogEvent::Compacted { from, to, batches, tombstones, .. } if (from.0..to.0).contains(&offset) => {
-                    let is_kept = log.crc().is_some() && tombstones.iter().all(|removed| removed.0 != offset);
+                LogEvent::StartMoved { to, .. } if offset < to.0 => {
+                    log.set(at, None, Some(Loss::Deleted))
+                }
+                LogEvent::Compacted { from, to, batches, tombstones, .. }
+                    if (from.0..to.0).contains(&offset) =>
+                {
+                    let is_kept =
+                        log.crc().is_some() && tombstones.iter().all(|removed| removed.0 != offset);
                     log.set(at, crc_in(batches).filter(|_| is_kept), Some(Loss::Compacted));
                 }
                 _ => {}
@@ -162,9 +183,12 @@ impl Copies {
             // A broker with an empty disk loads no log.
             Observation::Replica(
                 _,
-                ReplicaEvent::BecameLeader { log_end, .. } | ReplicaEvent::BecameFollower { log_end, .. },
+                ReplicaEvent::BecameLeader { log_end, .. }
+                | ReplicaEvent::BecameFollower { log_end, .. },
             ) => log.reveal(at, log.crc().filter(|_| offset < log_end.0)),
-            Observation::Controller(ControllerEvent::PartitionChanged { replicas, .. }) => self.keep(at, replicas),
+            Observation::Controller(ControllerEvent::PartitionChanged { replicas, .. }) => {
+                self.keep(at, replicas)
+            }
             Observation::Controller(ControllerEvent::PartitionDeleted { .. }) => self.keep(at, &[]),
             _ => {}
         }

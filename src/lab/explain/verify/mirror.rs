@@ -21,11 +21,15 @@ pub(super) fn says(step: MirrorEvent, fact: &Fact) -> bool {
         (MirrorAct::Placed, Placed { partition, offset, by: Placement::Sought }) => {
             (None, Some(partition), Some(offset), None)
         }
-        (MirrorAct::Copied, Copied { partition, offset, to, .. }) => (None, Some(partition), Some(offset), Some(to)),
+        (MirrorAct::Copied, Copied { partition, offset, to, .. }) => {
+            (None, Some(partition), Some(offset), Some(to))
+        }
         (MirrorAct::Translated, Translated { group, partition, offset, to }) => {
             (Some(group), Some(partition), Some(offset), to)
         }
-        (MirrorAct::Synced, Synced { group, copy, to }) => (Some(group), Some(copy), None, Some(to)),
+        (MirrorAct::Synced, Synced { group, copy, to }) => {
+            (Some(group), Some(copy), None, Some(to))
+        }
         (MirrorAct::Failed, Failed { .. }) => (None, None, None, None),
         (MirrorAct::TargetLost, TargetLost { copy }) => (None, Some(copy), None, None),
         (MirrorAct::Held, Held { copy, to, .. }) => (None, Some(copy), None, Some(to)),
@@ -41,17 +45,25 @@ impl Verifier<'_> {
         name.strip_prefix(self.variant.mirror.as_ref()?.target_name())?.strip_prefix('/')
     }
 
-    /// Whether the final read of a partition of the target returned a record. `None` unless the record belongs there.
+    /// Whether the final read of a partition of the target returned a record. `None` unless the
+    /// record belongs there.
     pub(super) fn target_has(&self, copy: &str, record: u64) -> Option<bool> {
         let config = self.variant.mirror.as_ref()?.config();
         let sends = |event: &TraceEvent| match event.what {
-            TraceKind::Sent { partition, value } if value == record => TopicPartition::parse(&partition)
-                .is_some_and(|it| format!("{}-{}", config.copy_of(&it.topic), it.partition) == copy),
-            TraceKind::Mirror(MirrorEvent::Sent { copy: of, value, .. }) => value == record && *of == *copy,
+            TraceKind::Sent { partition, value } if value == record => {
+                TopicPartition::parse(&partition).is_some_and(|it| {
+                    format!("{}-{}", config.copy_of(&it.topic), it.partition) == copy
+                })
+            }
+            TraceKind::Mirror(MirrorEvent::Sent { copy: of, value, .. }) => {
+                value == record && *of == *copy
+            }
             _ => false,
         };
         let finds = |event: &TraceEvent| match event.what {
-            TraceKind::Mirror(MirrorEvent::Held { copy: of, value, .. }) => value == record && *of == *copy,
+            TraceKind::Mirror(MirrorEvent::Held { copy: of, value, .. }) => {
+                value == record && *of == *copy
+            }
             _ => false,
         };
         self.trace.iter().any(sends).then(|| self.trace.iter().any(finds))
@@ -59,8 +71,12 @@ impl Verifier<'_> {
 
     pub(super) fn is_processed_on_target(&self, members: &[Name], record: u64) -> bool {
         self.trace.iter().any(|event| {
-            matches!(event.what, TraceKind::Mirror(MirrorEvent::Processed { value, .. }) if value == record)
-                && self.on_target(&event.machine).is_some_and(|member| members.contains(&Name::of(member)))
+            matches!(
+                event.what,
+                TraceKind::Mirror(MirrorEvent::Processed { value, .. }) if value == record
+            ) && self
+                .on_target(&event.machine)
+                .is_some_and(|member| members.contains(&Name::of(member)))
         })
     }
 }

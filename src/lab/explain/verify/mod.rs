@@ -1,7 +1,8 @@
 //! Checks a statement against the events, the history and the scenario, as plainly as possible.
 //!
-//! The documentation of [`Fact`] is the specification. This module shares no code with the queries or the timeline, and
-//! keeps no index. Each check is a few scans of the run. It checks that a fact is true, and not that it is a cause.
+//! The documentation of [`Fact`] is the specification. This module shares no code with the queries
+//! or the timeline, and keeps no index. Each check is a few scans of the run. It checks that a fact
+//! is true, and not that it is a cause.
 
 mod anchored;
 mod copies;
@@ -29,7 +30,8 @@ pub struct Verifier<'a> {
 }
 
 impl<'a> Verifier<'a> {
-    /// `trace` must have all events of the partitions that the statements name, and all that are not routine.
+    /// `trace` must have all events of the partitions that the statements name, and all that are
+    /// not routine.
     pub fn new(variant: &'a Variant, outcome: &'a RunOutcome, trace: &'a Trace) -> Verifier<'a> {
         Verifier { variant, outcome, trace, anomalies: OnceCell::new() }
     }
@@ -43,7 +45,8 @@ impl<'a> Verifier<'a> {
     }
 
     fn holds_at(&self, fact: &Fact, Anchor { event: line, ns, machine }: Anchor) -> bool {
-        let Some((at, event)) = line.checked_sub(1).and_then(|at| Some((at, self.trace.get(at)?))) else {
+        let Some((at, event)) = line.checked_sub(1).and_then(|at| Some((at, self.trace.get(at)?)))
+        else {
             return false;
         };
         event.machine == machine && self.ns(event.at) == ns && self.shows(at, event, fact)
@@ -75,18 +78,32 @@ impl<'a> Verifier<'a> {
 
     /// The machines of a group, or `None` if the scenario has no such group.
     fn members(&self, group: Name) -> Option<Vec<Name>> {
-        let is_member = |workload: &&Workload| workload.membership().is_some_and(|member| member.group == *group);
-        let mut members: Vec<Name> =
-            self.variant.workloads.iter().filter(is_member).map(|workload| Name::of(workload.name())).collect();
-        // The scenario does not know the group of a user's program, so a machine's name stands for all its copies.
-        let services = self.variant.services().into_iter().filter(|service| service.machines.contains(&&*group));
+        let is_member = |workload: &&Workload| {
+            workload.membership().is_some_and(|member| member.group == *group)
+        };
+        let mut members: Vec<Name> = self
+            .variant
+            .workloads
+            .iter()
+            .filter(is_member)
+            .map(|workload| Name::of(workload.name()))
+            .collect();
+        // The scenario does not know the group of a user's program, so a machine's name stands for
+        // all its copies.
+        let services = self
+            .variant
+            .services()
+            .into_iter()
+            .filter(|service| service.machines.contains(&&*group));
         members.extend(services.flat_map(|service| service.machines).map(Name::of));
         (!members.is_empty()).then_some(members)
     }
 
     fn replaces_disk(&self, stop: &TraceEvent) -> bool {
         let fault = named_fault(stop).and_then(|fault| self.variant.faults.get(fault - 1));
-        fault.is_some_and(|fault| matches!(fault.action, Action::Disk { what: DiskAction::Replace, .. }))
+        fault.is_some_and(|fault| {
+            matches!(fault.action, Action::Disk { what: DiskAction::Replace, .. })
+        })
     }
 }
 
@@ -96,6 +113,9 @@ fn named_fault(event: &TraceEvent) -> Option<usize> {
 }
 
 /// Whether two lists are equal except for their order.
-fn same_items<T: Ord>(one: impl IntoIterator<Item = T>, other: impl IntoIterator<Item = T>) -> bool {
+fn same_items<T: Ord>(
+    one: impl IntoIterator<Item = T>,
+    other: impl IntoIterator<Item = T>,
+) -> bool {
     itertools::sorted(one).eq(itertools::sorted(other))
 }

@@ -1,4 +1,5 @@
-//! Finds a record in the batches of its producer and in the appends of leaders, whose events name no record.
+//! Finds a record in the batches of its producer and in the appends of leaders, whose events name
+//! no record.
 
 use faultline_protocol::observe::{BatchInfo, LogEvent, Observation};
 use faultline_trace::{TraceEvent, TraceKind, broker_of};
@@ -20,7 +21,10 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     fn is_for(&self, leader: Name) -> bool {
-        matches!(self.event.what, TraceKind::BatchSent { broker, .. } if Some(broker) == broker_of(&leader))
+        matches!(
+            self.event.what,
+            TraceKind::BatchSent { broker, .. } if Some(broker) == broker_of(&leader)
+        )
     }
 }
 
@@ -32,14 +36,16 @@ impl<'a> Verifier<'a> {
     }
 
     /// Each batch that a leader has appended, with the number of the event and the leader.
-    pub(super) fn appends(&self, partition: Name) -> impl Iterator<Item = (usize, Name, &'a BatchInfo)> {
+    pub(super) fn appends(
+        &self,
+        partition: Name,
+    ) -> impl Iterator<Item = (usize, Name, &'a BatchInfo)> {
         self.trace.numbered().flat_map(move |(at, event)| {
             let batches = match &event.what {
-                TraceKind::Observed(Observation::Log(of, LogEvent::Appended { as_leader: true, batches, .. }))
-                    if of.name == partition =>
-                {
-                    &batches[..]
-                }
+                TraceKind::Observed(Observation::Log(
+                    of,
+                    LogEvent::Appended { as_leader: true, batches, .. },
+                )) if of.name == partition => &batches[..],
                 _ => &[],
             };
             batches.iter().map(move |batch| (at, event.machine, batch))
@@ -55,8 +61,8 @@ impl<'a> Verifier<'a> {
         })
     }
 
-    /// Whether the batch of a producer's event has the record. A retry does not list the records that have failed
-    /// meanwhile, although its bytes still have them.
+    /// Whether the batch of a producer's event has the record. A retry does not list the records
+    /// that have failed meanwhile, although its bytes still have them.
     pub(super) fn batch_has(&self, at: usize, event: &TraceEvent, crc: u32, record: u64) -> bool {
         self.before(at + 1).rev().any(|earlier| match &earlier.what {
             TraceKind::BatchSent { crc: of, values, .. } => {
@@ -70,21 +76,36 @@ impl<'a> Verifier<'a> {
     pub(super) fn seen_at(&self, (partition, record): RecordId) -> impl Iterator<Item = i64> {
         let history = &self.outcome.history;
         let sent = history.sends().map(|(_, sent)| (sent.key, sent.offset, sent.value.as_u64()));
-        let polled = history.iter().flat_map(|poll| poll.polled()).map(|(key, at, value)| (key, at, value.as_u64()));
-        sent.chain(polled).filter(move |seen| seen.0 == partition && seen.2 == Some(record)).filter_map(|seen| seen.1)
+        let polled = history
+            .iter()
+            .flat_map(|poll| poll.polled())
+            .map(|(key, at, value)| (key, at, value.as_u64()));
+        sent.chain(polled)
+            .filter(move |seen| seen.0 == partition && seen.2 == Some(record))
+            .filter_map(|seen| seen.1)
     }
 
     /// Whether `batch`, which `leader` appended in the event `at`, has the record at `offset`.
-    pub(super) fn is_in_append(&self, at: usize, leader: Name, batch: &BatchInfo, id: RecordId, offset: i64) -> bool {
+    pub(super) fn is_in_append(
+        &self,
+        at: usize,
+        leader: Name,
+        batch: &BatchInfo,
+        id: RecordId,
+        offset: i64,
+    ) -> bool {
         let (partition, record) = id;
-        let has_it =
-            |attempt: &Attempt<'_>| attempt.values.get((offset - batch.base_offset.0) as usize) == Some(&record);
+        let has_it = |attempt: &Attempt<'_>| {
+            attempt.values.get((offset - batch.base_offset.0) as usize) == Some(&record)
+        };
         if let Some(first) = self.attempts(partition).find(|attempt| attempt.crc == batch.crc) {
             return has_it(&first);
         }
         // The leader has recompressed or stamped the batch, or its producer reports no attempts.
-        let own: Vec<_> = self.attempts(partition).filter(|attempt| attempt.values.contains(&record)).collect();
-        let has_reached = own.iter().any(|attempt| attempt.at < at && attempt.is_for(leader)) && own.iter().any(has_it);
+        let own: Vec<_> =
+            self.attempts(partition).filter(|attempt| attempt.values.contains(&record)).collect();
+        let has_reached = own.iter().any(|attempt| attempt.at < at && attempt.is_for(leader))
+            && own.iter().any(has_it);
         self.sent(id).is_some_and(|sent| sent < at)
             && (own.is_empty() || has_reached)
             && self.seen_at(id).any(|seen| seen == offset)
@@ -97,7 +118,8 @@ impl<'a> Verifier<'a> {
         let crcs: FxHashSet<u32> = self.attempts(partition).map(|attempt| attempt.crc).collect();
         let with_it = self.attempts(partition).filter(|attempt| attempt.values.contains(&record));
         let own: FxHashSet<u32> = with_it.map(|attempt| attempt.crc).collect();
-        let attempts: Vec<_> = self.attempts(partition).filter(|attempt| own.contains(&attempt.crc)).collect();
+        let attempts: Vec<_> =
+            self.attempts(partition).filter(|attempt| own.contains(&attempt.crc)).collect();
         let mut others = FxHashSet::default();
         for (of, offset, value) in self.outcome.history.iter().flat_map(|poll| poll.polled()) {
             if of == partition && value.as_u64() == Some(record) {
@@ -106,14 +128,20 @@ impl<'a> Verifier<'a> {
             others.extend(offset.filter(|_| of == partition));
         }
         others.extend(self.after(sent).filter_map(|event| match event.what {
-            TraceKind::Acked { partition: of, value, offset } if of == partition && value != record => offset,
-            TraceKind::Observed(Observation::Log(of, LogEvent::TransactionEnded { offset, .. })) => {
-                (of.name == partition).then_some(offset.0)
+            TraceKind::Acked { partition: of, value, offset }
+                if of == partition && value != record =>
+            {
+                offset
             }
+            TraceKind::Observed(Observation::Log(
+                of,
+                LogEvent::TransactionEnded { offset, .. },
+            )) => (of.name == partition).then_some(offset.0),
             _ => None,
         }));
         !self.appends(partition).any(|(at, leader, batch)| {
-            // A batch that its leader has changed may be the record's, unless something else was seen in its place.
+            // A batch that its leader has changed may be the record's, unless something else was
+            // seen in its place.
             let is_anonymous = !crcs.contains(&batch.crc) && !others.contains(&batch.base_offset.0);
             let fits = |attempt: &Attempt<'_>| {
                 attempt.at < at

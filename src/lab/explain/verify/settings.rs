@@ -10,11 +10,14 @@ use super::Verifier;
 impl Verifier<'_> {
     pub(super) fn has_setting(&self, owner: Option<Name>, key: &str, text: &str) -> bool {
         let value = text.strip_prefix(key).and_then(|rest| rest.strip_prefix('='));
-        let Some(owner) = owner else { return value.is_some_and(|value| self.cluster_has(key, value)) };
-        let of_client = |client: &Workload| match client.entries(self.variant.cluster.release)[0].get(key) {
-            Some(actual) => client.client().spell(key, actual) == text,
-            None => value.is_some_and(|value| application_has(client, key, value)),
+        let Some(owner) = owner else {
+            return value.is_some_and(|value| self.cluster_has(key, value));
         };
+        let of_client =
+            |client: &Workload| match client.entries(self.variant.cluster.release)[0].get(key) {
+                Some(actual) => client.client().spell(key, actual) == text,
+                None => value.is_some_and(|value| application_has(client, key, value)),
+            };
         let topic = self.variant.topics.iter().find(|topic| topic.name == *owner);
         let mirror = self.variant.mirror.as_ref().filter(|_| *owner == *MIRROR);
         self.workload(&owner).is_some_and(of_client)
@@ -27,7 +30,11 @@ impl Verifier<'_> {
         match key {
             "brokers" => value.parse() == Ok(cluster.brokers),
             "controllers" => value.parse() == Ok(cluster.controllers),
-            _ => cluster.config.entries().get(canonical_name(Scope::Broker, key)).is_some_and(|it| it == value),
+            _ => cluster
+                .config
+                .entries()
+                .get(canonical_name(Scope::Broker, key))
+                .is_some_and(|it| it == value),
         }
     }
 
@@ -38,9 +45,8 @@ impl Verifier<'_> {
         match key {
             "partitions" => value.parse() == Ok(topic.partitions),
             "replication.factor" => value.parse() == Ok(topic.replication_factor),
-            _ => {
-                TopicConfig::from_map(&config).is_ok_and(|it| it.effective(brokers) == topic.effective_config(brokers))
-            }
+            _ => TopicConfig::from_map(&config)
+                .is_ok_and(|it| it.effective(brokers) == topic.effective_config(brokers)),
         }
     }
 }
@@ -49,7 +55,9 @@ impl Verifier<'_> {
 fn application_has(client: &Workload, key: &str, value: &str) -> bool {
     let duration = parse_duration(value).ok();
     match (key, client, client.membership()) {
-        ("on-error", Workload::Produce { load, .. }, _) => SEND_ERROR_REACTIONS.contains(&(value, load.on_error)),
+        ("on-error", Workload::Produce { load, .. }, _) => {
+            SEND_ERROR_REACTIONS.contains(&(value, load.on_error))
+        }
         ("on-error", _, Some(member)) => ERROR_REACTIONS.contains(&(value, member.errors.on_error)),
         ("timestamp-offset", Workload::Produce { load, .. }, _) => {
             let age = value.strip_prefix('-').and_then(|age| parse_duration(age).ok());

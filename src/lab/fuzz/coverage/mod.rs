@@ -1,10 +1,11 @@
 //! Records what campaigns have reached, and steers the next campaign to rare situations.
 //!
-//! A *point* is either a kind of fault that hit a machine in some role and phase, or a decision in Kafka's code that a
-//! known defect marks. A [`Store`] counts the runs that reached each point, and keeps some of their seeds.
+//! A *point* is either a kind of fault that hit a machine in some role and phase, or a decision in
+//! Kafka's code that a known defect marks. A [`Store`] counts the runs that reached each point, and
+//! keeps some of their seeds.
 //!
-//! A steered campaign replaces most of its seeds with variations of seeds that reached rare points. A variation is an
-//! ordinary seed, so a failure can be reproduced without the store.
+//! A steered campaign replaces most of its seeds with variations of seeds that reached rare points.
+//! A variation is an ordinary seed, so a failure can be reproduced without the store.
 
 mod situations;
 
@@ -23,17 +24,21 @@ const DECISION: &str = "decision";
 /// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
 const SEEDS_KEPT: usize = 128;
 
-/// The points of one run: a situation and a fault, or `decision` and a defect. The higher the score of a point, the
-/// more its run is worth varying.
+/// The points of one run: a situation and a fault, or `decision` and a defect. The higher the score
+/// of a point, the more its run is worth varying.
 pub type Points = BTreeMap<(&'static str, &'static str), usize>;
 
-/// A decision scores how often the run reached it, because each time is a chance to go wrong. A fault scores how many
-/// different decisions the run reached.
+/// A decision scores how often the run reached it, because each time is a chance to go wrong. A
+/// fault scores how many different decisions the run reached.
 pub fn points(variant: &Variant, outcome: &RunOutcome) -> Points {
     let decisions = outcome.asked.iter().count();
     let hits = situations::of(outcome.all_events().kept()).into_iter();
-    let hits = hits.map(|(fault, situation)| ((situation, variant.faults[fault].action.name()), decisions));
-    hits.chain(outcome.asked.iter().map(|(defect, times)| ((DECISION, defect.name()), times as usize))).collect()
+    let hits = hits
+        .map(|(fault, situation)| ((situation, variant.faults[fault].action.name()), decisions));
+    hits.chain(
+        outcome.asked.iter().map(|(defect, times)| ((DECISION, defect.name()), times as usize)),
+    )
+    .collect()
 }
 
 /// The runs that reached one point.
@@ -75,12 +80,15 @@ impl Coverage {
         }
     }
 
-    /// Variations of the best run for each of the rarest decisions. They add at most a tenth to a block.
+    /// Variations of the best run for each of the rarest decisions. They add at most a tenth to a
+    /// block.
     pub fn rare_variations(&self) -> BTreeSet<u64> {
-        let mut decisions: Vec<&Reached> = self.0.get(DECISION).into_iter().flat_map(BTreeMap::values).collect();
+        let mut decisions: Vec<&Reached> =
+            self.0.get(DECISION).into_iter().flat_map(BTreeMap::values).collect();
         decisions.sort_by_key(|reached| reached.runs);
         let best = decisions.iter().filter_map(|reached| reached.best.last()).take(8);
-        best.flat_map(|(_, seed)| (1..=3).map(|number| generate::variation(*seed, number))).collect()
+        best.flat_map(|(_, seed)| (1..=3).map(|number| generate::variation(*seed, number)))
+            .collect()
     }
 
     fn entry(&mut self, situation: &str, name: &str) -> &mut Reached {
@@ -88,7 +96,9 @@ impl Coverage {
     }
 
     fn iter(&self) -> impl Iterator<Item = (&str, &str, &Reached)> + Clone {
-        self.0.iter().flat_map(|(of, all)| all.iter().map(move |(name, reached)| (&**of, &**name, reached)))
+        self.0
+            .iter()
+            .flat_map(|(of, all)| all.iter().map(move |(name, reached)| (&**of, &**name, reached)))
     }
 
     /// The situations that no fault has hit.
@@ -96,11 +106,13 @@ impl Coverage {
         situations::ALL.into_iter().filter(|situation| !self.0.contains_key(*situation)).collect()
     }
 
-    /// For each other situation, the faults that have hit its role only in other phases. Also the decisions that no run
-    /// reached.
+    /// For each other situation, the faults that have hit its role only in other phases. Also the
+    /// decisions that no run reached.
     fn never_reached(&self) -> BTreeMap<String, Vec<String>> {
         let missing = |(situation, reached): (&String, &BTreeMap<String, Reached>)| {
-            let of_role = self.iter().filter(|(other, ..)| other.split(':').next() == situation.split(':').next());
+            let of_role = self
+                .iter()
+                .filter(|(other, ..)| other.split(':').next() == situation.split(':').next());
             let possible: BTreeSet<&str> = match situation.as_str() {
                 DECISION => Defect::ALL.iter().map(|defect| defect.name()).collect(),
                 _ => of_role.map(|(_, fault, _)| fault).collect(),
@@ -128,7 +140,10 @@ pub struct Discovery {
 
 impl Discovery {
     /// `blocks` yields each block's number of runs and coverage, in seed order.
-    pub fn of<'a>(earlier: &Coverage, blocks: impl ExactSizeIterator<Item = (u64, &'a Coverage)>) -> Discovery {
+    pub fn of<'a>(
+        earlier: &Coverage,
+        blocks: impl ExactSizeIterator<Item = (u64, &'a Coverage)>,
+    ) -> Discovery {
         let known = earlier.iter().count();
         let (last, mut runs, mut all, mut curve) = (blocks.len(), 0, earlier.clone(), Vec::new());
         for (number, (more, coverage)) in (1_usize..).zip(blocks) {
@@ -138,13 +153,23 @@ impl Discovery {
                 curve.push((runs, all.iter().count()));
             }
         }
-        let is_new =
-            |situation: &str, name: &str| earlier.0.get(situation).is_none_or(|names| !names.contains_key(name));
+        let is_new = |situation: &str, name: &str| {
+            earlier.0.get(situation).is_none_or(|names| !names.contains_key(name))
+        };
         let reached_once =
-            all.iter().filter(|(of, name, reached)| reached.runs == 1 && is_new(of, name)).count() as u64;
+            all.iter().filter(|(of, name, reached)| reached.runs == 1 && is_new(of, name)).count()
+                as u64;
         let points = all.iter().count();
-        let (phases_never_reached, never_reached) = (all.phases_never_reached(), all.never_reached());
-        Discovery { points, new_points: points - known, reached_once, phases_never_reached, never_reached, curve }
+        let (phases_never_reached, never_reached) =
+            (all.phases_never_reached(), all.never_reached());
+        Discovery {
+            points,
+            new_points: points - known,
+            reached_once,
+            phases_never_reached,
+            never_reached,
+            curve,
+        }
     }
 }
 
@@ -159,10 +184,15 @@ pub struct Store {
 
 impl Store {
     pub fn new(profile: Profile) -> Store {
-        Store { profile, generator: generate::fingerprint(profile).to_owned(), coverage: Coverage::default() }
+        Store {
+            profile,
+            generator: generate::fingerprint(profile).to_owned(),
+            coverage: Coverage::default(),
+        }
     }
 
-    /// Reads a store. If the generator has changed, its seeds mean other scenarios, so only the counts stay.
+    /// Reads a store. If the generator has changed, its seeds mean other scenarios, so only the
+    /// counts stay.
     pub fn parse(text: &str) -> serde_json::Result<Store> {
         let Store { profile, generator, mut coverage } = serde_json::from_str(text)?;
         if generator != generate::fingerprint(profile) {
@@ -173,11 +203,13 @@ impl Store {
         Ok(Store { coverage, ..Store::new(profile) })
     }
 
-    /// The seed to run in place of `seed`. One in four is kept, so that the store continues to learn. The others become
-    /// variations, two for a decision and one for a fault. A point is drawn in inverse proportion to its runs. With
-    /// `defects`, all three go to the decisions of those defects.
+    /// The seed to run in place of `seed`. One in four is kept, so that the store continues to
+    /// learn. The others become variations, two for a decision and one for a fault. A point is
+    /// drawn in inverse proportion to its runs. With `defects`, all three go to the decisions of
+    /// those defects.
     pub fn steer(&self, seed: u64, defects: Defects) -> u64 {
-        let draw = |stream, below: u64| xxh3_64_with_seed(&seed.to_le_bytes(), stream).checked_rem(below);
+        let draw =
+            |stream, below: u64| xxh3_64_with_seed(&seed.to_le_bytes(), stream).checked_rem(below);
         let wants_decision = match seed % 4 {
             0 => return seed,
             turn => turn != 2,
@@ -186,7 +218,8 @@ impl Store {
             true => (*situation == DECISION) == wants_decision,
             false => *situation == DECISION && defects.iter().any(|defect| defect.name() == *name),
         });
-        let mut points = points.map(|(.., reached)| reached).filter(|reached| !reached.best.is_empty());
+        let mut points =
+            points.map(|(.., reached)| reached).filter(|reached| !reached.best.is_empty());
         let weight = |reached: &Reached| (1 << 48) / reached.runs.max(1);
         let mut vary = || {
             let (drawn, mut sum) = (draw(0, points.clone().map(weight).sum())?, 0);
@@ -201,7 +234,8 @@ impl Store {
         vary().unwrap_or(seed)
     }
 
-    /// Whether a run reached a fault, a phase or a decision that no earlier campaign has seen, as after new code.
+    /// Whether a run reached a fault, a phase or a decision that no earlier campaign has seen, as
+    /// after new code.
     pub fn is_new(&self, points: &Points) -> bool {
         let known = &self.coverage.0;
         let is_known = |(situation, name): &(&str, &str)| {
@@ -215,13 +249,15 @@ impl Store {
 mod tests {
     use super::*;
 
-    const COMMON: [(&str, &str); 2] = [("leader: just elected", "crash"), (DECISION, "truncate-to-hw")];
+    const COMMON: [(&str, &str); 2] =
+        [("leader: just elected", "crash"), (DECISION, "truncate-to-hw")];
 
     fn scored(points: impl IntoIterator<Item = (&'static str, &'static str)>) -> Points {
         points.into_iter().map(|point| (point, 1)).collect()
     }
 
-    /// A hundred runs, of which only seed 7 reaches a second situation, and only seed 9 a second decision.
+    /// A hundred runs, of which only seed 7 reaches a second situation, and only seed 9 a second
+    /// decision.
     fn store() -> Store {
         let mut store = Store::new(Profile::Storage);
         for seed in 1..=100 {
@@ -237,18 +273,22 @@ mod tests {
         let mut coverage = Coverage::default();
         // Seed n reaches the first n decisions, and lower seeds score higher.
         for seed in 1..=20 {
-            let points = Defect::ALL[..seed].iter().map(|defect| ((DECISION, defect.name()), 100 - seed));
+            let points =
+                Defect::ALL[..seed].iter().map(|defect| ((DECISION, defect.name()), 100 - seed));
             coverage.add_run(seed as u64, &points.collect());
         }
-        let varied = coverage.rare_variations().into_iter().map(|seed| generate::variation(seed, 0));
+        let varied =
+            coverage.rare_variations().into_iter().map(|seed| generate::variation(seed, 0));
         assert_eq!(BTreeSet::from_iter(varied), BTreeSet::from_iter(13..=20));
     }
 
     #[test]
     fn most_seeds_become_variations_of_those_that_reached_rare_points() {
         let store = store();
-        let steered: BTreeSet<u64> = (1_000..1_400).map(|seed| store.steer(seed, Defects::NONE)).collect();
-        let of = |base| steered.iter().filter(|seed| generate::variation(**seed, 0) == base).count();
+        let steered: BTreeSet<u64> =
+            (1_000..1_400).map(|seed| store.steer(seed, Defects::NONE)).collect();
+        let of =
+            |base| steered.iter().filter(|seed| generate::variation(**seed, 0) == base).count();
         assert_eq!(steered.range(1_000..1_400).count(), 100);
         assert!(steered.iter().all(|seed| i64::try_from(*seed).is_ok()));
         assert!(of(7) > 90 && of(9) > 190, "{} and {}", of(7), of(9));
@@ -256,7 +296,8 @@ mod tests {
 
     #[test]
     fn a_search_for_a_defect_varies_the_seeds_that_reached_it() {
-        let base = |seed| generate::variation(store().steer(seed, Defects::NONE.with(Defect::OfleV0)), 0);
+        let base =
+            |seed| generate::variation(store().steer(seed, Defects::NONE.with(Defect::OfleV0)), 0);
         assert_eq!([1_000, 1_001, 1_002, 1_003].map(base), [1_000, 9, 9, 9]);
     }
 
@@ -266,7 +307,8 @@ mod tests {
         for seed in 1..=100 {
             store.coverage.add_run(seed, &[((DECISION, "ofle-v0"), 100 - seed as usize)].into());
         }
-        let steered = (1..400).step_by(2).map(|seed| store.steer(seed, Defects::NONE.with(Defect::OfleV0)));
+        let steered =
+            (1..400).step_by(2).map(|seed| store.steer(seed, Defects::NONE.with(Defect::OfleV0)));
         assert!(steered.map(|seed| generate::variation(seed, 0)).all(|base| base <= 8));
     }
 
@@ -282,13 +324,19 @@ mod tests {
     fn a_fault_that_no_campaign_has_seen_is_new_and_a_new_pair_is_not() {
         assert!(store().is_new(&scored([("leader: just elected", "flap")])));
         assert!(!store().is_new(&scored([("leader: just elected", "pause")])));
-        assert!(!Store::new(Profile::Storage).is_new(&scored(COMMON)), "the first campaign prefers nothing");
+        assert!(
+            !Store::new(Profile::Storage).is_new(&scored(COMMON)),
+            "the first campaign prefers nothing"
+        );
     }
 
     #[test]
     fn a_report_names_what_was_never_reached() {
         let discovery = Discovery::of(&Coverage::default(), [(100, &store().coverage)].into_iter());
-        assert_eq!((discovery.points, discovery.reached_once, discovery.curve), (4, 2, vec![(100, 4)]));
+        assert_eq!(
+            (discovery.points, discovery.reached_once, discovery.curve),
+            (4, 2, vec![(100, 4)])
+        );
         assert_eq!(discovery.never_reached["leader: alone in the ISR"], ["crash"]);
         assert_eq!(discovery.never_reached[DECISION].len(), Defect::ALL.len() - 2);
         assert!(discovery.phases_never_reached.contains(&"follower: truncating"));

@@ -11,7 +11,8 @@ use faultline_trace::{TraceEvent, TraceKind, TransactionCall, broker_of, is_cont
 use faultline_world::Time;
 use faultline_world::name::Name;
 
-/// A phase that begins with an event lasts this long: a few round trips on the slowest links that are drawn.
+/// A phase that begins with an event lasts this long: a few round trips on the slowest links that
+/// are drawn.
 const PHASE: Duration = Duration::from_secs(1);
 
 /// `role: phase`
@@ -50,8 +51,8 @@ pub const ALL: [Situation; 29] = [
     "transaction coordinator: writing markers",
 ];
 
-/// For each fault that started, its index in the schedule with each situation of its targets. A fault without a target
-/// concerns every machine.
+/// For each fault that started, its index in the schedule with each situation of its targets. A
+/// fault without a target concerns every machine.
 pub fn of(trace: &[TraceEvent]) -> BTreeSet<(usize, Situation)> {
     let is_fault = |event: &TraceEvent| matches!(event.what, TraceKind::FaultStarted { .. });
     let Some(last) = trace.iter().rposition(is_fault) else { return BTreeSet::new() };
@@ -62,12 +63,18 @@ pub fn of(trace: &[TraceEvent]) -> BTreeSet<(usize, Situation)> {
             continue;
         };
         // The target of bit rot has the form `machine:file`.
-        let is_target = |machine: &str| targets.iter().any(|target| target.split(':').next() == Some(machine));
-        for machine in cluster.began.keys().filter(|machine| targets.is_empty() || is_target(machine)) {
+        let is_target =
+            |machine: &str| targets.iter().any(|target| target.split(':').next() == Some(machine));
+        for machine in
+            cluster.began.keys().filter(|machine| targets.is_empty() || is_target(machine))
+        {
             hit.extend(cluster.situations(*machine, event.at).map(|situation| (*index, situation)));
         }
     }
-    debug_assert!(hit.iter().all(|(_, situation)| ALL.contains(situation)), "ALL lacks one of {hit:?}");
+    debug_assert!(
+        hit.iter().all(|(_, situation)| ALL.contains(situation)),
+        "ALL lacks one of {hit:?}"
+    );
     hit
 }
 
@@ -92,7 +99,10 @@ impl<'a> Cluster<'a> {
                 replicas,
                 ..
             })) => drop(self.partitions.insert(*partition, (*leader, isr, replicas))),
-            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. })) => {
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted {
+                partition,
+                ..
+            })) => {
                 self.partitions.remove(partition);
             }
             TraceKind::Stopped { .. } => drop(self.stopped.insert(*machine)),
@@ -107,21 +117,28 @@ impl<'a> Cluster<'a> {
 
     fn situations(&self, machine: Name, now: Time) -> impl Iterator<Item = Situation> {
         let lasts = move |began: Time| now.since(began) <= PHASE;
-        let recent = self.began[&machine].iter().filter(move |(_, began)| lasts(**began)).map(|(phase, _)| *phase);
-        let of_replicas = self.partitions.iter().filter_map(move |(partition, (leader, isr, replicas))| {
-            let broker = broker_of(&machine).filter(|broker| replicas.contains(broker))?;
-            Some(match partition.topic.0.as_str() {
-                _ if *leader == BrokerId::NONE => "follower: without a leader",
-                _ if !isr.contains(&broker) => "follower: out of sync",
-                _ if *leader != broker => "follower: in sync",
-                coordinators::OFFSETS_TOPIC if self.joined_at.is_some_and(lasts) => "group coordinator: rebalancing",
-                coordinators::OFFSETS_TOPIC => "group coordinator: stable",
-                _ if isr.len() == replicas.len() => "leader: with a full ISR",
-                _ if isr.len() == 1 => "leader: alone in the ISR",
-                _ => "leader: under-replicated",
-            })
-        });
-        let stopped = if is_controller(&machine) { "controller: stopped" } else { "broker: stopped" };
+        let recent = self.began[&machine]
+            .iter()
+            .filter(move |(_, began)| lasts(**began))
+            .map(|(phase, _)| *phase);
+        let of_replicas =
+            self.partitions.iter().filter_map(move |(partition, (leader, isr, replicas))| {
+                let broker = broker_of(&machine).filter(|broker| replicas.contains(broker))?;
+                Some(match partition.topic.0.as_str() {
+                    _ if *leader == BrokerId::NONE => "follower: without a leader",
+                    _ if !isr.contains(&broker) => "follower: out of sync",
+                    _ if *leader != broker => "follower: in sync",
+                    coordinators::OFFSETS_TOPIC if self.joined_at.is_some_and(lasts) => {
+                        "group coordinator: rebalancing"
+                    }
+                    coordinators::OFFSETS_TOPIC => "group coordinator: stable",
+                    _ if isr.len() == replicas.len() => "leader: with a full ISR",
+                    _ if isr.len() == 1 => "leader: alone in the ISR",
+                    _ => "leader: under-replicated",
+                })
+            });
+        let stopped =
+            if is_controller(&machine) { "controller: stopped" } else { "broker: stopped" };
         recent.chain(of_replicas).chain(self.stopped.contains(&machine).then_some(stopped))
     }
 }
@@ -131,8 +148,12 @@ fn phase_after(event: &TraceKind) -> Option<Situation> {
     Some(match event {
         TraceKind::Observed(observation) => match observation {
             Observation::Replica(_, ReplicaEvent::BecameLeader { .. }) => "leader: just elected",
-            Observation::Replica(_, ReplicaEvent::IsrView { pending: true, .. }) => "leader: changing the ISR",
-            Observation::Replica(_, ReplicaEvent::BecameFollower { .. }) => "follower: with a new leader",
+            Observation::Replica(_, ReplicaEvent::IsrView { pending: true, .. }) => {
+                "leader: changing the ISR"
+            }
+            Observation::Replica(_, ReplicaEvent::BecameFollower { .. }) => {
+                "follower: with a new leader"
+            }
             Observation::Log(_, LogEvent::Truncated { .. }) => "follower: truncating",
             Observation::Log(_, LogEvent::Loaded { clean: true, .. }) => "broker: starting",
             Observation::Log(_, LogEvent::Loaded { clean: false, .. }) => "broker: recovering",
@@ -140,8 +161,12 @@ fn phase_after(event: &TraceKind) -> Option<Situation> {
             Observation::Log(_, LogEvent::StartMoved { .. }) => "broker: deleting records",
             Observation::Controller(_) => "controller: changing metadata",
             Observation::Quorum(QuorumEvent::Elected { .. }) => "controller: just elected",
-            Observation::Transaction(_, TransactionEvent::Added { .. }) => "transaction coordinator: adding partitions",
-            Observation::Transaction(_, TransactionEvent::Decided { .. }) => "transaction coordinator: writing markers",
+            Observation::Transaction(_, TransactionEvent::Added { .. }) => {
+                "transaction coordinator: adding partitions"
+            }
+            Observation::Transaction(_, TransactionEvent::Decided { .. }) => {
+                "transaction coordinator: writing markers"
+            }
             _ => return None,
         },
         TraceKind::BatchSent { .. } => "producer: sending",
@@ -164,13 +189,23 @@ mod tests {
     #[test]
     fn a_fault_hits_the_roles_and_the_recent_phases_of_its_target() {
         let orders = TopicPartition::new("orders", 0);
-        let leads = ReplicaEvent::BecameLeader { leader_epoch: LeaderEpoch(1), log_end: Offset(0), isr: Vec::new() };
+        let leads = ReplicaEvent::BecameLeader {
+            leader_epoch: LeaderEpoch(1),
+            log_end: Offset(0),
+            isr: Vec::new(),
+        };
         let fault = |index| TraceKind::FaultStarted { index, targets: vec!["broker-1".to_owned()] };
         let events = [
             (
                 0,
                 "controller",
-                TraceKind::Observed(faultline_testkit::partition_changed(orders, 1, (1, 1), &[1], false)),
+                TraceKind::Observed(faultline_testkit::partition_changed(
+                    orders,
+                    1,
+                    (1, 1),
+                    &[1],
+                    false,
+                )),
             ),
             (10, "broker-1", TraceKind::Observed(Observation::Replica(orders, leads))),
             (500, "lab", fault(0)),
@@ -183,6 +218,9 @@ mod tests {
             because: None,
         });
         let alone = "leader: alone in the ISR";
-        assert_eq!(of(&trace), BTreeSet::from([(0, alone), (0, "leader: just elected"), (1, alone)]));
+        assert_eq!(
+            of(&trace),
+            BTreeSet::from([(0, alone), (0, "leader: just elected"), (1, alone)])
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Changes the addresses of brokers in some scenarios. This is drawn last, so a seed keeps the rest of its scenario.
+//! Changes the addresses of brokers in some scenarios. This is drawn last, so a seed keeps the rest
+//! of its scenario.
 
 use std::time::Duration;
 
@@ -24,9 +25,11 @@ pub(super) struct Addresses {
 }
 
 pub(super) fn addresses(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Addresses>> {
-    let target = prop_oneof![2 => Just(Target::Brokers), 1 => (1..=brokers).prop_map(Target::Broker)];
+    let target =
+        prop_oneof![2 => Just(Target::Brokers), 1 => (1..=brokers).prop_map(Target::Broker)];
     let lasts = prop_oneof![1 => Just(None), 1 => (500..15_000_u64).prop_map(Some)];
-    let recovery = prop_oneof![3 => Just(MetadataRecovery::Rebootstrap), 1 => Just(MetadataRecovery::None)];
+    let recovery =
+        prop_oneof![3 => Just(MetadataRecovery::Rebootstrap), 1 => Just(MetadataRecovery::None)];
     // With Kafka's defaults of minutes, nothing would happen before the faults are healed.
     let waits = (500..8_000_u64, 200..2_000_u64);
     let drawn = (0..100_u32, target, 1_000..20_000_u64, lasts, recovery, waits);
@@ -49,7 +52,8 @@ impl Addresses {
     pub fn change(self, cluster: &Cluster, workloads: &mut [Workload]) -> Fault {
         // With less time than a few round trips, a client would never get a connection or metadata.
         let slowest = slowest_link(cluster);
-        let (trigger, setup) = (self.rebootstrap_trigger + slowest * 16, self.connection_setup_timeout + slowest * 6);
+        let (trigger, setup) =
+            (self.rebootstrap_trigger + slowest * 16, self.connection_setup_timeout + slowest * 6);
         for workload in workloads {
             match workload {
                 Workload::Produce { config, .. } => {
@@ -64,6 +68,11 @@ impl Addresses {
                 }
             }
         }
-        Fault::generated(at_time(self.at), ProcessAction::ChangeAddress, Some(self.target), self.lasts)
+        Fault::generated(
+            at_time(self.at),
+            ProcessAction::ChangeAddress,
+            Some(self.target),
+            self.lasts,
+        )
     }
 }

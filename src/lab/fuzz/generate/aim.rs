@@ -47,15 +47,26 @@ pub(super) fn aim(shape: &Shape, clients: &[String]) -> BoxedStrategy<Aim> {
     let brokers_in_all = shape.brokers;
     let (shape, clients) = (shape.clone(), clients.to_vec());
     let aimed = select(shape.partitions()).prop_flat_map(move |partition| {
-        let roles = Roles { partition: partition.clone(), replicas: shape.replicas(&partition), shape: &shape };
+        let roles = Roles {
+            partition: partition.clone(),
+            replicas: shape.replicas(&partition),
+            shape: &shape,
+        };
         let client = select(clients.clone()).prop_map(Target::Client).boxed();
         let clients = if shape.groups.is_empty() { 1 } else { 5 };
         let anyone = prop_oneof![10 - clients => roles.server(), clients => client.clone()];
         let pace = shape.pace;
         let by = prop_oneof![3 => 5..500_u64, 3 => 500..5_000_u64, 1 => 5_000..15_000_u64];
         let by = by.prop_map(move |by| pace.time(by));
-        let targets =
-            (roles.server(), roles.brokers(), anyone, roles.groups(&client), any::<bool>(), roles.links(), by);
+        let targets = (
+            roles.server(),
+            roles.brokers(),
+            anyone,
+            roles.groups(&client),
+            any::<bool>(),
+            roles.links(),
+            by,
+        );
         let details = (
             roles.messages(),
             cycle(pace),
@@ -67,13 +78,20 @@ pub(super) fn aim(shape: &Shape, clients: &[String]) -> BoxedStrategy<Aim> {
         );
         let within = prop_oneof![1 => Just(None), 1 => (0..=110_u32).prop_map(Some)];
         let partitions = shape.topic(&partition).map_or(1, |topic| topic.partitions);
-        (Just((partition, roles.replicas, partitions)), targets, details, (prop::bool::weighted(0.15), within))
+        (
+            Just((partition, roles.replicas, partitions)),
+            targets,
+            details,
+            (prop::bool::weighted(0.15), within),
+        )
     });
     aimed
         .prop_map(move |((partition, replicas, partitions), targets, details, (again, within))| {
             let (server, brokers, anyone, groups, one_way, links, by) = targets;
             let (messages, cycle, loss, bandwidth, survivors, disks, shift_ns) = details;
-            let destination = (1..=brokers_in_all).cycle().skip(by.as_millis() as usize / 7 % brokers_in_all as usize);
+            let destination = (1..=brokers_in_all)
+                .cycle()
+                .skip(by.as_millis() as usize / 7 % brokers_in_all as usize);
             Aim {
                 partition,
                 replicas,
@@ -119,7 +137,8 @@ impl Roles<'_> {
         }
         let partition = self.partition.clone();
         let all = Just(Target::Follower(partition.clone(), None));
-        let one = (1..=self.replicas as usize - 1).prop_map(move |nth| Target::Follower(partition.clone(), Some(nth)));
+        let one = (1..=self.replicas as usize - 1)
+            .prop_map(move |nth| Target::Follower(partition.clone(), Some(nth)));
         prop_oneof![1 => all, 3 => one].boxed()
     }
 
@@ -138,8 +157,11 @@ impl Roles<'_> {
 
     fn brokers(&self) -> BoxedStrategy<Target> {
         let racks = self.shape.racks.clone();
-        let rack =
-            if racks.is_empty() { Just(self.leader()).boxed() } else { select(racks).prop_map(Target::Rack).boxed() };
+        let rack = if racks.is_empty() {
+            Just(self.leader()).boxed()
+        } else {
+            select(racks).prop_map(Target::Rack).boxed()
+        };
         let any = prop_oneof![
             8 => Just(self.leader()),
             8 => self.follower(),
@@ -165,7 +187,8 @@ impl Roles<'_> {
         let brokers = self.shape.brokers;
         let (one, two, three) = (self.leader(), self.leader(), self.leader());
         let halves = (1..=brokers).prop_map(move |cut| {
-            let side = |ids: std::ops::RangeInclusive<u32>| ids.map(Target::Broker).collect::<Vec<_>>();
+            let side =
+                |ids: std::ops::RangeInclusive<u32>| ids.map(Target::Broker).collect::<Vec<_>>();
             if cut == brokers {
                 vec![side(1..=brokers), vec![Target::Controller]]
             } else {
@@ -187,7 +210,8 @@ impl Roles<'_> {
             2 => halves,
         ];
         let Some(focus) = self.shape.focus else { return by_role.boxed() };
-        let others: Vec<Target> = (1..=brokers).filter(|broker| *broker != focus).map(Target::Broker).collect();
+        let others: Vec<Target> =
+            (1..=brokers).filter(|broker| *broker != focus).map(Target::Broker).collect();
         let mut sides = vec![vec![Target::Controller]];
         sides.extend(others.iter().map(|other| vec![other.clone()]));
         if !others.is_empty() {
@@ -211,16 +235,20 @@ impl Roles<'_> {
         let ends = match self.shape.focus {
             None => ends.boxed(),
             Some(focus) => {
-                let others = (1..=self.shape.brokers).filter(|broker| *broker != focus).map(Target::Broker);
+                let others =
+                    (1..=self.shape.brokers).filter(|broker| *broker != focus).map(Target::Broker);
                 let others = select(others.chain([Target::Controller]).collect::<Vec<_>>());
-                let around = (others, any::<bool>()).prop_map(move |(other, comes_in)| match comes_in {
-                    true => (other, Target::Broker(focus)),
-                    false => (Target::Broker(focus), other),
-                });
+                let around =
+                    (others, any::<bool>()).prop_map(move |(other, comes_in)| match comes_in {
+                        true => (other, Target::Broker(focus)),
+                        false => (Target::Broker(focus), other),
+                    });
                 prop_oneof![3 => ends, 7 => around].boxed()
             }
         };
-        (ends, any::<bool>()).prop_map(|((from, to), both_ways)| Links { from, to, both_ways }).boxed()
+        (ends, any::<bool>())
+            .prop_map(|((from, to), both_ways)| Links { from, to, both_ways })
+            .boxed()
     }
 
     /// Draws messages between brokers, the controller and clients.
@@ -241,8 +269,10 @@ impl Roles<'_> {
         }
         let direction = prop_oneof![3 => Just(Direction::Request), 2 => Just(Direction::Response)];
         // Delaying only one message lets the next overtake it.
-        let count = prop_oneof![3 => Just(Some(1)), 2 => (2..=3_u32).prop_map(Some), 2 => Just(None)];
-        let someone = self.focused(prop_oneof![3 => Just(self.leader()), 3 => self.follower()].boxed());
+        let count =
+            prop_oneof![3 => Just(Some(1)), 2 => (2..=3_u32).prop_map(Some), 2 => Just(None)];
+        let someone =
+            self.focused(prop_oneof![3 => Just(self.leader()), 3 => self.follower()].boxed());
         let someone = prop_oneof![1 => Just(None), 2 => someone.prop_map(Some)];
         let drawn = (select(keys), direction, count, someone);
         drawn
@@ -258,17 +288,29 @@ impl Roles<'_> {
     }
 }
 
-/// Draws what survives a power loss: often nothing, otherwise torn writes, or directory entries without their data.
+/// Draws what survives a power loss: often nothing, otherwise torn writes, or directory entries
+/// without their data.
 pub(super) fn survivors() -> BoxedStrategy<Survivors> {
-    let some =
-        || select(vec![Survival::Nothing, Survival::Everything, Survival::Prefix, Survival::Subset, Survival::Subset]);
+    let some = || {
+        select(vec![
+            Survival::Nothing,
+            Survival::Everything,
+            Survival::Prefix,
+            Survival::Subset,
+            Survival::Subset,
+        ])
+    };
     let torn = (some(), some()).prop_map(|(pages, entries)| Survivors { pages, entries });
     let named = Just(Survivors { pages: Survival::Nothing, entries: Survival::Everything });
     prop_oneof![4 => Just(Survivors::NOTHING), 4 => torn, 1 => named].boxed()
 }
 
 fn cycle(pace: Pace) -> BoxedStrategy<Cycle> {
-    let parts = (200..4_000_u64, 10..=90_u32, prop_oneof![2 => (1..=4_u32).prop_map(Some), 1 => Just(None)]);
+    let parts = (
+        200..4_000_u64,
+        10..=90_u32,
+        prop_oneof![2 => (1..=4_u32).prop_map(Some), 1 => Just(None)],
+    );
     parts
         .prop_map(move |(period, percent, count)| Cycle {
             period: pace.time(period),
@@ -281,5 +323,7 @@ fn cycle(pace: Pace) -> BoxedStrategy<Cycle> {
 fn shift() -> BoxedStrategy<i64> {
     let second = 1_000_000_000_i64;
     let far = prop_oneof![3 => 1..20_i64, 1 => 20..7_200_i64, 1 => 8 * 86_400..20 * 86_400_i64];
-    (far, any::<bool>()).prop_map(move |(far, ahead)| if ahead { far * second } else { -far * second }).boxed()
+    (far, any::<bool>())
+        .prop_map(move |(far, ahead)| if ahead { far * second } else { -far * second })
+        .boxed()
 }

@@ -1,11 +1,12 @@
-//! Puts clients into situations that independent faults rarely cause. These are drawn with the operations, so a seed
-//! keeps the rest of its scenario.
+//! Puts clients into situations that independent faults rarely cause. These are drawn with the
+//! operations, so a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
 use faultline_config::{GroupProtocol, ReplicaSelector};
 use faultline_scenario::{
-    Action, ClockAction, Ending, EndingKind, Fault, Leeway, NetworkAction, ProcessAction, Target, Variant, Workload,
+    Action, ClockAction, Ending, EndingKind, Fault, Leeway, NetworkAction, ProcessAction, Target,
+    Variant, Workload,
 };
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
@@ -58,7 +59,8 @@ impl Clients {
         }
     }
 
-    /// A static member of the classic protocol joins late, and restarts while its group waits for the assignment.
+    /// A static member of the classic protocol joins late, and restarts while its group waits for
+    /// the assignment.
     fn restart_in_rebalance(&self, variant: &mut Variant, pace: Pace) {
         let Some(Workload::Consume { name, start, config, membership: Some(membership), .. }) =
             variant.workloads.last_mut()
@@ -74,17 +76,26 @@ impl Clients {
         let (start, timeout) = (*start, config.request_timeout.min(config.session_timeout));
         let after = pace.time(self.after);
         let back_after = Some(Duration::from_millis(10));
-        membership.ending =
-            Some(Ending { kind: EndingKind::Crash, at: start + after, back_after, leeway: Leeway::default() });
+        membership.ending = Some(Ending {
+            kind: EndingKind::Crash,
+            at: start + after,
+            back_after,
+            leeway: Leeway::default(),
+        });
         let messages = requests(ApiKey::SyncGroup, None, None);
         let delay = NetworkAction::DelayMessage { messages, by: timeout * 9 / 10 };
         variant.faults.push(Fault::generated(at_time(start), delay, None, Some(after)));
     }
 
-    /// A consumer pauses, and a wrong clock makes the replica in its rack delete records it has not read (KIP-392).
+    /// A consumer pauses, and a wrong clock makes the replica in its rack delete records it has not
+    /// read (KIP-392).
     fn fall_behind_replica(&self, variant: &mut Variant, pace: Pace) {
-        let is_reader = |workload: &&mut Workload| matches!(workload, Workload::Consume { membership: None, .. });
-        let Some(Workload::Consume { name, start, config, .. }) = variant.workloads.iter_mut().find(is_reader) else {
+        let is_reader = |workload: &&mut Workload| {
+            matches!(workload, Workload::Consume { membership: None, .. })
+        };
+        let Some(Workload::Consume { name, start, config, .. }) =
+            variant.workloads.iter_mut().find(is_reader)
+        else {
             return;
         };
         let cluster = &mut variant.cluster;
@@ -97,12 +108,18 @@ impl Clients {
         config.client_rack.clone_from(rack);
         // After a timeout it would return to the leader.
         config.request_timeout = config.request_timeout.max(Duration::from_secs(5));
-        let (start, client, rack) = (*start, Target::Client(name.clone()), Target::Rack(rack.clone()));
+        let (start, client, rack) =
+            (*start, Target::Client(name.clone()), Target::Rack(rack.clone()));
         for key in ["log.retention.check.interval.ms", "log.initial.task.delay.ms"] {
             variant.cluster.config.set(key, "300").expect("a legal value");
         }
         let fault = |at, action, target, lasts| {
-            Fault::generated(at_time(start + pace.time(self.after + at)), action, Some(target), Some(pace.time(lasts)))
+            Fault::generated(
+                at_time(start + pace.time(self.after + at)),
+                action,
+                Some(target),
+                Some(pace.time(lasts)),
+            )
         };
         variant.faults.extend([
             fault(0, Action::Process(ProcessAction::Pause), client, 3_000),

@@ -1,8 +1,8 @@
 //! Draws brokers, their configuration and topics.
 //!
-//! Timeouts are usually shorter than Kafka's defaults, so that sessions expire and replicas leave and rejoin the ISR
-//! within one run. Small fetches and high latency make replicas slow to catch up, and most invariants concern that
-//! period.
+//! Timeouts are usually shorter than Kafka's defaults, so that sessions expire and replicas leave
+//! and rejoin the ISR within one run. Small fetches and high latency make replicas slow to catch
+//! up, and most invariants concern that period.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,8 +27,13 @@ pub(super) fn set(key: &'static str, value: &str) -> Choice {
     Some((key, value.to_owned()))
 }
 
-/// Draws one of `values` for `key` in `weight` per cent of scenarios, and keeps Kafka's default otherwise.
-pub(super) fn sometimes(weight: u32, key: &'static str, values: &'static [&'static str]) -> BoxedStrategy<Choice> {
+/// Draws one of `values` for `key` in `weight` per cent of scenarios, and keeps Kafka's default
+/// otherwise.
+pub(super) fn sometimes(
+    weight: u32,
+    key: &'static str,
+    values: &'static [&'static str],
+) -> BoxedStrategy<Choice> {
     let chosen = select(values).prop_map(move |value| set(key, value));
     prop_oneof![100 - weight => Just(None), weight => chosen].boxed()
 }
@@ -36,72 +41,91 @@ pub(super) fn sometimes(weight: u32, key: &'static str, values: &'static [&'stat
 pub(super) fn cluster(shape: &Shape) -> BoxedStrategy<Cluster> {
     let shape = shape.clone();
     let latencies = (latency(), far_links(&shape), disk(), writeback());
-    let parts = (timeouts(shape.pace), replication(&shape), retention(&shape), latencies, clocks(&shape));
+    let parts =
+        (timeouts(shape.pace), replication(&shape), retention(&shape), latencies, clocks(&shape));
     let rack_aware = prop::bool::weighted(0.7);
-    let built = (parts, rack_aware, groups::coordinators(&shape)).prop_map(move |(parts, rack_aware, coordinators)| {
-        let (timeouts, replication, retention, (latency, links, disk, writeback), clocks) = parts;
-        let mut config = BrokerConfig::default();
-        for (key, value) in timeouts.into_iter().chain(replication).chain(retention).chain(coordinators).flatten() {
-            config.set(key, &value).expect("a drawn value is legal");
-        }
-        groups::allow_commits(&mut config, &shape);
-        // `KafkaConfig.validateValues`
-        let bound = config.replica_lag_time_max.min(config.replica_socket_timeout);
-        config.replica_fetch_wait_max = config.replica_fetch_wait_max.min(bound);
-        let latencies = links.iter().filter_map(|link| link.latency).chain([latency]);
-        allow_for_latency(&mut config, latencies.map(Latency::slow).max().unwrap_or_default(), disk);
-        let link = LinkModel { latency, ..LinkModel::default() };
-        let log_dirs = match shape.log_dirs {
-            1 => vec!["data".to_owned()],
-            several => (1..=several).map(|n| format!("data-{n}")).collect(),
-        };
-        Cluster {
-            name: None,
-            controllers: 1,
-            observers: 0,
-            is_combined: false,
-            brokers: shape.brokers,
-            log_dirs,
-            defects: Defects::NONE,
-            release: None,
-            config,
-            link,
-            links,
-            clocks,
-            event_cost: Duration::ZERO,
-            disk,
-            writeback,
-            rack_latency: hardware::RACK_LATENCY,
-            rack_aware: rack_aware || shape.racks.is_empty(),
-            racks: shape.racks.clone(),
-            controller_racks: Vec::new(),
-            client_racks: BTreeMap::new(),
-        }
-    });
+    let built = (parts, rack_aware, groups::coordinators(&shape)).prop_map(
+        move |(parts, rack_aware, coordinators)| {
+            let (timeouts, replication, retention, (latency, links, disk, writeback), clocks) =
+                parts;
+            let mut config = BrokerConfig::default();
+            for (key, value) in timeouts
+                .into_iter()
+                .chain(replication)
+                .chain(retention)
+                .chain(coordinators)
+                .flatten()
+            {
+                config.set(key, &value).expect("a drawn value is legal");
+            }
+            groups::allow_commits(&mut config, &shape);
+            // `KafkaConfig.validateValues`
+            let bound = config.replica_lag_time_max.min(config.replica_socket_timeout);
+            config.replica_fetch_wait_max = config.replica_fetch_wait_max.min(bound);
+            let latencies = links.iter().filter_map(|link| link.latency).chain([latency]);
+            allow_for_latency(
+                &mut config,
+                latencies.map(Latency::slow).max().unwrap_or_default(),
+                disk,
+            );
+            let link = LinkModel { latency, ..LinkModel::default() };
+            let log_dirs = match shape.log_dirs {
+                1 => vec!["data".to_owned()],
+                several => (1..=several).map(|n| format!("data-{n}")).collect(),
+            };
+            Cluster {
+                name: None,
+                controllers: 1,
+                observers: 0,
+                is_combined: false,
+                brokers: shape.brokers,
+                log_dirs,
+                defects: Defects::NONE,
+                release: None,
+                config,
+                link,
+                links,
+                clocks,
+                event_cost: Duration::ZERO,
+                disk,
+                writeback,
+                rack_latency: hardware::RACK_LATENCY,
+                rack_aware: rack_aware || shape.racks.is_empty(),
+                racks: shape.racks.clone(),
+                controller_racks: Vec::new(),
+                client_racks: BTreeMap::new(),
+            }
+        },
+    );
     built.boxed()
 }
 
-/// Raises timeouts on slow links, where they would otherwise fence healthy brokers and fail every request. A session
-/// lasts several round trips, and a request may take two plus its wait at the receiver.
+/// Raises timeouts on slow links, where they would otherwise fence healthy brokers and fail every
+/// request. A session lasts several round trips, and a request may take two plus its wait at the
+/// receiver.
 ///
-/// A registration gets half a session. It waits for up to eight fsyncs, if two controllers each roll a segment for it.
+/// A registration gets half a session. It waits for up to eight fsyncs, if two controllers each
+/// roll a segment for it.
 fn allow_for_latency(config: &mut BrokerConfig, slowest: Duration, disk: DiskSpeed) {
     let commit = disk.fsync * 8;
-    config.broker_session_timeout =
-        config.broker_session_timeout.max(config.broker_heartbeat_interval * 2 + slowest * 8 + commit * 2);
+    config.broker_session_timeout = config
+        .broker_session_timeout
+        .max(config.broker_heartbeat_interval * 2 + slowest * 8 + commit * 2);
     let request = slowest * 4;
-    config.replica_socket_timeout = config.replica_socket_timeout.max(config.replica_fetch_wait_max + request);
+    config.replica_socket_timeout =
+        config.replica_socket_timeout.max(config.replica_fetch_wait_max + request);
     config.controller_socket_timeout = config.controller_socket_timeout.max(request * 2 + commit);
 }
 
 /// The latency of a cluster's slowest link.
 pub(super) fn slowest_link(cluster: &Cluster) -> Duration {
-    let latencies = cluster.links.iter().filter_map(|link| link.latency).chain([cluster.link.latency]);
+    let latencies =
+        cluster.links.iter().filter_map(|link| link.latency).chain([cluster.link.latency]);
     latencies.map(Latency::slow).max().unwrap_or_default()
 }
 
-/// In some scenarios, moves one broker far from all others, from one of them, or from the controller. It then always
-/// lags a little behind the leader.
+/// In some scenarios, moves one broker far from all others, from one of them, or from the
+/// controller. It then always lags a little behind the leader.
 fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
     let weight = match shape.profile {
         Profile::Replication => 30,
@@ -117,41 +141,53 @@ fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
         None => (1..=brokers).boxed(),
     };
     let latency = select(vec![(5_000, 10_000), (20_000, 60_000), (100_000, 200_000)]);
-    let far = (broker, 0..=brokers + 1, any::<bool>(), latency).prop_map(move |(broker, to, both_ways, (min, max))| {
-        let others = (1..=brokers).filter(|other| *other != broker);
-        let ends: Vec<Target> = match to {
-            0 => vec![Target::Controller],
-            one if one <= brokers && one != broker => vec![Target::Broker(one)],
-            _ => others.map(Target::Broker).collect(),
-        };
-        let latency = Some(Latency::Uniform { min: Duration::from_micros(min), max: Duration::from_micros(max) });
-        let link = |to| LinkSetting {
-            links: Links { from: Target::Broker(broker), to, both_ways },
-            latency,
-            jitter: None,
-            bandwidth: None,
-            loss: None,
-            forgets_idle: None,
-        };
-        ends.into_iter().map(link).collect()
-    });
+    let far = (broker, 0..=brokers + 1, any::<bool>(), latency).prop_map(
+        move |(broker, to, both_ways, (min, max))| {
+            let others = (1..=brokers).filter(|other| *other != broker);
+            let ends: Vec<Target> = match to {
+                0 => vec![Target::Controller],
+                one if one <= brokers && one != broker => vec![Target::Broker(one)],
+                _ => others.map(Target::Broker).collect(),
+            };
+            let latency = Some(Latency::Uniform {
+                min: Duration::from_micros(min),
+                max: Duration::from_micros(max),
+            });
+            let link = |to| LinkSetting {
+                links: Links { from: Target::Broker(broker), to, both_ways },
+                latency,
+                jitter: None,
+                bandwidth: None,
+                loss: None,
+                forgets_idle: None,
+            };
+            ends.into_iter().map(link).collect()
+        },
+    );
     prop_oneof![100 - weight => Just(Vec::new()), weight => far].boxed()
 }
 
 /// Assigns brokers to two or three racks, round-robin.
 pub(super) fn racks(brokers: u32) -> BoxedStrategy<Vec<String>> {
-    let spread =
-        move |racks: usize| (0..brokers as usize).map(move |broker| ["a", "b", "c"][broker % racks].to_owned());
+    let spread = move |racks: usize| {
+        (0..brokers as usize).map(move |broker| ["a", "b", "c"][broker % racks].to_owned())
+    };
     let named = (2..=3_usize).prop_map(move |racks| spread(racks).collect());
-    if brokers < 3 { Just(Vec::new()).boxed() } else { prop_oneof![7 => Just(Vec::new()), 1 => named].boxed() }
+    if brokers < 3 {
+        Just(Vec::new()).boxed()
+    } else {
+        prop_oneof![7 => Just(Vec::new()), 1 => named].boxed()
+    }
 }
 
 /// Wall clocks that are wrong from the start, of a few brokers in a few scenarios.
 fn clocks(shape: &Shape) -> BoxedStrategy<Vec<ClockSetting>> {
     let second = 1_000_000_000_i64;
-    let offset = select(vec![-3_600 * second, -10 * second, -second, second, 10 * second, 3_600 * second]);
-    let clock = (1..=shape.brokers, offset)
-        .prop_map(|(broker, offset_ns)| vec![ClockSetting { target: Target::Broker(broker), offset_ns, drift_ppm: 0 }]);
+    let offset =
+        select(vec![-3_600 * second, -10 * second, -second, second, 10 * second, 3_600 * second]);
+    let clock = (1..=shape.brokers, offset).prop_map(|(broker, offset_ns)| {
+        vec![ClockSetting { target: Target::Broker(broker), offset_ns, drift_ppm: 0 }]
+    });
     match shape.profile {
         Profile::Replication | Profile::Groups => Just(Vec::new()).boxed(),
         Profile::Storage | Profile::Transactions | Profile::All | Profile::Mirror => {
@@ -162,7 +198,8 @@ fn clocks(shape: &Shape) -> BoxedStrategy<Vec<ClockSetting>> {
 
 /// The timeout values from which a cluster of one pace chooses.
 struct Timeouts {
-    /// Session timeout and heartbeat interval. A session must span several heartbeats, or it expires without a fault.
+    /// Session timeout and heartbeat interval. A session must span several heartbeats, or it
+    /// expires without a fault.
     sessions: &'static [(&'static str, &'static str)],
     lags: &'static [&'static str],
     fetch_waits: &'static [&'static str],
@@ -205,7 +242,8 @@ fn timeouts(pace: Pace) -> BoxedStrategy<Vec<Choice>> {
     let fetch_wait = sometimes(25 + 65 * is_swift, "replica.fetch.wait.max.ms", times.fetch_waits);
     let backoff = sometimes(60 + 30 * is_swift, "replica.fetch.backoff.ms", times.backoffs);
     let (sockets, controllers) = (select(times.sockets), select(times.controller_sockets));
-    let parts = (select(times.sessions), select(times.lags), fetch_wait, backoff, sockets, controllers);
+    let parts =
+        (select(times.sessions), select(times.lags), fetch_wait, backoff, sockets, controllers);
     parts
         .prop_map(|((session, heartbeat), lag, fetch_wait, backoff, socket, controller)| {
             vec![
@@ -228,19 +266,24 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         Profile::Transactions | Profile::All | Profile::Mirror => (30, 30),
     };
     // All topics share this setting, so it must not exceed the smallest replication factor.
-    let min_insync = i32::from(shape.topics.iter().map(|topic| topic.replication_factor).min().unwrap_or(1));
+    let min_insync =
+        i32::from(shape.topics.iter().map(|topic| topic.replication_factor).min().unwrap_or(1));
     let min_insync = (1..=min_insync).prop_map(|n| Some(("min.insync.replicas", n.to_string())));
     let min_insync = prop_oneof![1 => Just(None), 4 => min_insync];
     let unclean = sometimes(8, "unclean.leader.election.enable", &["true"]);
     let flush = sometimes(flush, "flush.messages", &["1", "1", "3", "20"]);
     let segment = if shape.compacts { 100 } else { segment };
     let segment = sometimes(segment, "segment.bytes", &["400", "1000", "4000", "20000"]);
-    let checkpoints = sometimes(40, "replica.high.watermark.checkpoint.interval.ms", &["200", "1000", "30000"]);
-    let recovery_point = sometimes(30, "log.flush.offset.checkpoint.interval.ms", &["500", "2000", "10000"]);
+    let checkpoints =
+        sometimes(40, "replica.high.watermark.checkpoint.interval.ms", &["200", "1000", "30000"]);
+    let recovery_point =
+        sometimes(30, "log.flush.offset.checkpoint.interval.ms", &["500", "2000", "10000"]);
     // Frequent checks move leadership between live brokers.
-    let rebalance = sometimes(35, "leader.imbalance.check.interval.seconds", &["1", "1", "2", "5", "10"]);
+    let rebalance =
+        sometimes(35, "leader.imbalance.check.interval.seconds", &["1", "1", "2", "5", "10"]);
     let fetch_bytes = sometimes(40, "replica.fetch.max.bytes", &["100", "200", "1000", "10000"]);
-    let parts = (min_insync, unclean, flush, segment, checkpoints, recovery_point, rebalance, fetch_bytes);
+    let parts =
+        (min_insync, unclean, flush, segment, checkpoints, recovery_point, rebalance, fetch_bytes);
     parts.prop_map(|choices| <[Choice; 8]>::from(choices).to_vec()).boxed()
 }
 
@@ -297,12 +340,19 @@ fn disk() -> BoxedStrategy<DiskSpeed> {
     select(hardware::DISKS).prop_map(|(_, disk)| disk).boxed()
 }
 
-/// Draws the worst case, Linux's defaults, or a kernel so eager that it writes back several times in a short run.
+/// Draws the worst case, Linux's defaults, or a kernel so eager that it writes back several times
+/// in a short run.
 fn writeback() -> BoxedStrategy<Option<Writeback>> {
     let ms = Duration::from_millis;
-    let eager = (select(vec![100, 1_000, 5_000]), select(vec![8_192, 1 << 30]), select(vec![200, 5_000]));
+    let eager =
+        (select(vec![100, 1_000, 5_000]), select(vec![8_192, 1 << 30]), select(vec![200, 5_000]));
     let eager = eager.prop_map(move |(expire, background_bytes, commit)| {
-        Some(Writeback { expire: ms(expire), interval: ms(500), background_bytes, commit: ms(commit) })
+        Some(Writeback {
+            expire: ms(expire),
+            interval: ms(500),
+            background_bytes,
+            commit: ms(commit),
+        })
     });
     prop_oneof![2 => Just(None), 1 => Just(Some(Writeback::LINUX)), 1 => eager].boxed()
 }
@@ -330,16 +380,22 @@ pub(super) fn topics(profile: Profile, brokers: u32) -> BoxedStrategy<Vec<Topic>
     let replicas = i16::try_from(brokers.min(3)).expect("at most 3");
     let factor = match profile {
         Profile::Storage => prop_oneof![3 => Just(replicas), 2 => 1..=replicas].boxed(),
-        Profile::Replication | Profile::Groups | Profile::Transactions | Profile::All | Profile::Mirror => {
-            prop_oneof![8 => Just(replicas), 1 => 1..=replicas].boxed()
-        }
+        Profile::Replication
+        | Profile::Groups
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Mirror => prop_oneof![8 => Just(replicas), 1 => 1..=replicas].boxed(),
     };
     let topic = |name: &'static str| {
         let partitions = match profile {
-            Profile::Groups => prop_oneof![1 => Just(1), 1 => Just(2), 2 => Just(3), 1 => Just(5)].boxed(),
-            Profile::Replication | Profile::Storage | Profile::Transactions | Profile::All | Profile::Mirror => {
-                prop_oneof![7 => Just(1), 2 => Just(2), 1 => Just(4)].boxed()
+            Profile::Groups => {
+                prop_oneof![1 => Just(1), 1 => Just(2), 2 => Just(3), 1 => Just(5)].boxed()
             }
+            Profile::Replication
+            | Profile::Storage
+            | Profile::Transactions
+            | Profile::All
+            | Profile::Mirror => prop_oneof![7 => Just(1), 2 => Just(2), 1 => Just(4)].boxed(),
         };
         (factor.clone(), partitions).prop_map(move |(replication_factor, partitions)| Topic {
             name: name.to_owned(),

@@ -10,10 +10,17 @@ use proptest::sample::select;
 /// Draws up to three faults. A scenario without commands draws nothing.
 pub(super) fn faults(own: &Scenario) -> BoxedStrategy<Vec<Fault>> {
     let names: Vec<String> = own.variants[0].commands.keys().cloned().collect();
-    let Some(duration) = own.duration.filter(|_| !names.is_empty()) else { return Just(Vec::new()).boxed() };
-    let actions =
-        vec![ProcessAction::Crash, ProcessAction::Crash, ProcessAction::ControlledShutdown, ProcessAction::Pause];
-    let drawn = (select(names), select(actions), 0..duration.as_millis().max(1) as u64, 100..5_000_u64);
+    let Some(duration) = own.duration.filter(|_| !names.is_empty()) else {
+        return Just(Vec::new()).boxed();
+    };
+    let actions = vec![
+        ProcessAction::Crash,
+        ProcessAction::Crash,
+        ProcessAction::ControlledShutdown,
+        ProcessAction::Pause,
+    ];
+    let drawn =
+        (select(names), select(actions), 0..duration.as_millis().max(1) as u64, 100..5_000_u64);
     let fault = drawn.prop_map(|(name, action, at_ms, for_ms)| Fault {
         when: When::At(Duration::from_millis(at_ms)),
         after: Duration::ZERO,

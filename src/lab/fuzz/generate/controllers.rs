@@ -1,9 +1,11 @@
-//! Three controllers in some scenarios, and faults that hit them. They are drawn after everything else, so that a seed
-//! keeps the rest of its scenario.
+//! Three controllers in some scenarios, and faults that hit them. They are drawn after everything
+//! else, so that a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
-use faultline_scenario::{Action, CONTROLLERS, Cluster, Fault, NetworkAction, ProcessAction, Target};
+use faultline_scenario::{
+    Action, CONTROLLERS, Cluster, Fault, NetworkAction, ProcessAction, Target,
+};
 use faultline_world::sim::Survivors;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -37,19 +39,28 @@ pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Option<Controllers>> {
         3 => (1..=COUNT).prop_map(Target::ControllerNode),
         1 => Just(Target::Controllers),
     ];
-    let fault = (action, target, 0..25_000_u64, 100..9_000_u64).prop_map(move |(action, target, at, lasts)| {
-        // Brokers still reach an active controller that is cut off from the other controllers.
-        let (action, target) = if action == Action::Network(NetworkAction::Isolate) && target == Target::Controllers {
-            let groups = vec![vec![Target::Controller], vec![Target::Follower(CONTROLLERS.to_owned(), None)]];
-            (Action::Network(NetworkAction::Partition { groups, one_way: false }), None)
-        } else {
-            (action, Some(target))
-        };
-        let duration = Some(pace.time(lasts));
-        Fault::generated(at_time(pace.time(at)), action, target, duration)
-    });
+    let fault = (action, target, 0..25_000_u64, 100..9_000_u64).prop_map(
+        move |(action, target, at, lasts)| {
+            // Brokers still reach an active controller that is cut off from the other controllers.
+            let (action, target) = if action == Action::Network(NetworkAction::Isolate)
+                && target == Target::Controllers
+            {
+                let groups = vec![
+                    vec![Target::Controller],
+                    vec![Target::Follower(CONTROLLERS.to_owned(), None)],
+                ];
+                (Action::Network(NetworkAction::Partition { groups, one_way: false }), None)
+            } else {
+                (action, Some(target))
+            };
+            let duration = Some(pace.time(lasts));
+            Fault::generated(at_time(pace.time(at)), action, target, duration)
+        },
+    );
     let faults = prop::collection::vec(fault, 1..=4);
-    (0..100_u32, faults).prop_map(|(draw, faults)| (draw < WEIGHT).then_some(Controllers { faults })).boxed()
+    (0..100_u32, faults)
+        .prop_map(|(draw, faults)| (draw < WEIGHT).then_some(Controllers { faults }))
+        .boxed()
 }
 
 impl Controllers {
@@ -57,9 +68,11 @@ impl Controllers {
     pub fn join(self, cluster: &mut Cluster, pace: Pace) -> Vec<Fault> {
         cluster.controllers = COUNT;
         if pace == Pace::Swift {
-            // A vote and a fetch each take a round trip, and a fetch also waits for up to half a second.
+            // A vote and a fetch each take a round trip, and a fetch also waits for up to half a
+            // second.
             let slowest = slowest_link(cluster);
-            let (election, fetch) = (pace.time(300) + slowest * 4, Duration::from_millis(700) + slowest * 8);
+            let (election, fetch) =
+                (pace.time(300) + slowest * 4, Duration::from_millis(700) + slowest * 8);
             let quorum = &mut cluster.config.quorum;
             (quorum.election_timeout, quorum.fetch_timeout) = (election, fetch);
             (quorum.election_backoff_max, quorum.request_timeout) = (election, fetch);

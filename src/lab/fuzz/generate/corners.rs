@@ -1,9 +1,11 @@
-//! Settings and coincidences that the other parts never draw, and in which careless code goes wrong. They are drawn
-//! with the operations, so a seed keeps the rest of its scenario.
+//! Settings and coincidences that the other parts never draw, and in which careless code goes
+//! wrong. They are drawn with the operations, so a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
-use faultline_scenario::{Action, Condition, Fault, Messages, NetworkAction, Target, Variant, When, Workload};
+use faultline_scenario::{
+    Action, Condition, Fault, Messages, NetworkAction, Target, Variant, When, Workload,
+};
 use faultline_world::sim::Direction;
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
@@ -13,8 +15,9 @@ use super::{Pace, at_time, request_of};
 
 #[derive(Clone, Debug)]
 pub(super) struct Corners {
-    /// The first topic's own `min.insync.replicas`, `unclean.leader.election.enable` and `flush.messages`. They are
-    /// drawn apart from those of the brokers, so code that reads the wrong one often gets another value.
+    /// The first topic's own `min.insync.replicas`, `unclean.leader.election.enable` and
+    /// `flush.messages`. They are drawn apart from those of the brokers, so code that reads the
+    /// wrong one often gets another value.
     overrides: Option<(i16, bool, u32)>,
     /// `producer.id.block.size`
     id_block: Option<i32>,
@@ -26,7 +29,10 @@ pub(super) struct Corners {
 
 pub(super) fn corners() -> BoxedStrategy<Corners> {
     let drawn = (
-        prop::option::weighted(0.1, (1..=3_i16, prop::bool::weighted(0.3), select(&[1, 1_000_000][..]))),
+        prop::option::weighted(
+            0.1,
+            (1..=3_i16, prop::bool::weighted(0.3), select(&[1, 1_000_000][..])),
+        ),
         prop::option::weighted(0.1, 1..=2),
         prop::option::weighted(0.05, (0..10_000_u64, 500..8_000_u64)),
         prop::option::weighted(0.04, 5..40_u64),
@@ -63,8 +69,8 @@ impl Corners {
     }
 }
 
-/// The response to a leader's next AlterPartition request is lost, and the metadata that has the same change comes
-/// late.
+/// The response to a leader's next AlterPartition request is lost, and the metadata that has the
+/// same change comes late.
 fn hide_isr_change(variant: &mut Variant, at: Duration, lasts: Duration) {
     let responses = |key: ApiKey, count| Messages {
         request: request_of(key),
@@ -75,12 +81,17 @@ fn hide_isr_change(variant: &mut Variant, at: Duration, lasts: Duration) {
     };
     let drop = NetworkAction::DropMessage { messages: responses(ApiKey::AlterPartition, Some(1)) };
     variant.faults.push(Fault::generated(at_time(at), Action::Network(drop), None, None));
-    let when_dropped = When::Condition(Condition::Fault { index: variant.faults.len(), ended: false });
-    let delay = Action::Network(NetworkAction::DelayMessage { messages: responses(ApiKey::Fetch, None), by: lasts });
+    let when_dropped =
+        When::Condition(Condition::Fault { index: variant.faults.len(), ended: false });
+    let delay = Action::Network(NetworkAction::DelayMessage {
+        messages: responses(ApiKey::Fetch, None),
+        by: lasts,
+    });
     variant.faults.push(Fault::generated((when_dropped, Duration::ZERO), delay, None, Some(lasts)));
 }
 
-/// As `kafka-reassign-partitions --throttle` does (KIP-73). It slows down every follower outside the ISR.
+/// As `kafka-reassign-partitions --throttle` does (KIP-73). It slows down every follower outside
+/// the ISR.
 fn throttle_replication(Variant { cluster, topics, workloads, .. }: &mut Variant, seconds: u64) {
     // Each record may have a batch and a marker of its own.
     const OVERHEAD: u64 = 200;
@@ -90,7 +101,10 @@ fn throttle_replication(Variant { cluster, topics, workloads, .. }: &mut Variant
     });
     let rate = bytes.sum::<u64>() / seconds + 1_000;
     for side in ["leader", "follower"] {
-        cluster.config.set(&format!("{side}.replication.throttled.rate"), &rate.to_string()).expect("a legal value");
+        cluster
+            .config
+            .set(&format!("{side}.replication.throttled.rate"), &rate.to_string())
+            .expect("a legal value");
         topics[0].config.insert(format!("{side}.replication.throttled.replicas"), "*".to_owned());
     }
 }

@@ -1,6 +1,8 @@
 //! Draws disk faults and the files that they affect.
 
-use faultline_scenario::disk::{BatchChoice, BatchField, BitRot, DiskAction, RotPlace, SegmentChoice};
+use faultline_scenario::disk::{
+    BatchChoice, BatchField, BitRot, DiskAction, RotPlace, SegmentChoice,
+};
 use faultline_world::sim::{DiskFault, DiskScope};
 use glob::Pattern;
 use proptest::prelude::*;
@@ -23,12 +25,20 @@ pub(super) struct DiskAims {
 
 pub(super) fn aims(shape: &Shape, partition: &str) -> BoxedStrategy<DiskAims> {
     (slow(), failing(), lying(), rot(partition), scope(shape, partition))
-        .prop_map(|(slow, failing, lying, rot, scope)| DiskAims { slow, failing, lying, rot, scope })
+        .prop_map(|(slow, failing, lying, rot, scope)| DiskAims {
+            slow,
+            failing,
+            lying,
+            rot,
+            scope,
+        })
         .boxed()
 }
 
 fn slow() -> BoxedStrategy<DiskFault> {
-    let by = || prop_oneof![3 => 1..100_u64, 1 => 100..2_000_u64].prop_map(std::time::Duration::from_millis);
+    let by = || {
+        prop_oneof![3 => 1..100_u64, 1 => 100..2_000_u64].prop_map(std::time::Duration::from_millis)
+    };
     prop_oneof![
         by().prop_map(DiskFault::SyncSlow),
         by().prop_map(DiskFault::WriteSlow),
@@ -62,10 +72,12 @@ fn lying() -> BoxedStrategy<DiskFault> {
 /// The whole disk, one of several log directories, or some files.
 fn scope(shape: &Shape, partition: &str) -> BoxedStrategy<DiskScope> {
     let log_dirs = shape.log_dirs;
-    let one = (1..=log_dirs)
-        .prop_map(move |n| DiskScope { log_dir: (log_dirs > 1).then(|| format!("data-{n}")), files: None });
-    let of_partition =
-        ["*.log", "*.timeindex", "leader-epoch-checkpoint*", "*"].map(|name| format!("{partition}/{name}"));
+    let one = (1..=log_dirs).prop_map(move |n| DiskScope {
+        log_dir: (log_dirs > 1).then(|| format!("data-{n}")),
+        files: None,
+    });
+    let of_partition = ["*.log", "*.timeindex", "leader-epoch-checkpoint*", "*"]
+        .map(|name| format!("{partition}/{name}"));
     let patterns = of_partition.into_iter().chain([
         "recovery-point-offset-checkpoint*".to_owned(),
         "replication-offset-checkpoint*".to_owned(),
@@ -76,11 +88,15 @@ fn scope(shape: &Shape, partition: &str) -> BoxedStrategy<DiskScope> {
 }
 
 fn files(pattern: &str) -> DiskScope {
-    DiskScope { log_dir: None, files: Some(Pattern::new(pattern).expect("patterns are written here")) }
+    DiskScope {
+        log_dir: None,
+        files: Some(Pattern::new(pattern).expect("patterns are written here")),
+    }
 }
 
-/// Draws rot that a CRC covers, or that makes a batch or an index unreadable. The fields before a batch's CRC are left
-/// alone, because Kafka trusts them and no check could predict the consequences.
+/// Draws rot that a CRC covers, or that makes a batch or an index unreadable. The fields before a
+/// batch's CRC are left alone, because Kafka trusts them and no check could predict the
+/// consequences.
 fn rot(partition: &str) -> BoxedStrategy<(DiskAction, DiskScope)> {
     let log = files(&format!("{partition}/*.log"));
     let segment = select(vec![None, Some(SegmentChoice::Active), Some(SegmentChoice::Sealed)]);
@@ -93,8 +109,8 @@ fn rot(partition: &str) -> BoxedStrategy<(DiskAction, DiskScope)> {
     prop_oneof![of_log, rot_of_index(partition)].boxed()
 }
 
-/// Draws rot in the last entry of a time index. It mostly hits the timestamp's middle bytes, which change it by more
-/// than milliseconds and less than decades.
+/// Draws rot in the last entry of a time index. It mostly hits the timestamp's middle bytes, which
+/// change it by more than milliseconds and less than decades.
 pub(super) fn rot_of_index(partition: &str) -> BoxedStrategy<(DiskAction, DiskScope)> {
     let time_index = files(&format!("{partition}/*.timeindex"));
     let byte = prop_oneof![3 => -10..-6_i64, 1 => -12..0_i64];

@@ -1,16 +1,21 @@
 //! Episodes are sequences of faults in which each one is timed and aimed by the one before.
 //!
-//! Independent faults rarely fall into the order that a replication or storage failure needs. The published failures
-//! share a few patterns, and an episode draws the faults, requests and times for one of them:
-//! - A broker fails again while it rejoins and a request about it is in flight (KIP-903, KAFKA-15221).
+//! Independent faults rarely fall into the order that a replication or storage failure needs. The
+//! published failures share a few patterns, and an episode draws the faults, requests and times for
+//! one of them:
+//! - A broker fails again while it rejoins and a request about it is in flight (KIP-903,
+//!   KAFKA-15221).
 //! - Leadership leaves a live broker and returns to it (KIP-101, KIP-320).
 //! - The new leader fails while the old one is away (KIP-279, KAFKA-16541).
-//! - A broker shuts down cleanly, and its disk changes before it restarts (KAFKA-10207, KAFKA-10471).
+//! - A broker shuts down cleanly, and its disk changes before it restarts (KAFKA-10207,
+//!   KAFKA-10471).
 
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_scenario::{Action, AdminAction, Condition, Fault, Links, NetworkAction, ProcessAction, Target, When};
+use faultline_scenario::{
+    Action, AdminAction, Condition, Fault, Links, NetworkAction, ProcessAction, Target, When,
+};
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -37,7 +42,9 @@ pub(super) enum Episode {
 pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option<Episode>> {
     use Episode::{Return, Rot, Succession, SwitchedOff, ThereAndBack};
     let of_profile = match profile {
-        Profile::Replication => vec![Return, Return, Return, Return, ThereAndBack, ThereAndBack, Succession],
+        Profile::Replication => {
+            vec![Return, Return, Return, Return, ThereAndBack, ThereAndBack, Succession]
+        }
         Profile::Storage => vec![Succession, Succession, Succession, SwitchedOff, Rot, Rot, Rot],
         Profile::Groups | Profile::Transactions | Profile::All | Profile::Mirror => {
             vec![Return, Return, ThereAndBack, Succession, SwitchedOff]
@@ -62,12 +69,18 @@ pub(super) fn faults(episode: Episode, shape: &Shape) -> BoxedStrategy<Vec<Fault
                 Episode::SwitchedOff => {
                     let outage = (survivors(), stage.time(20..1_000));
                     stage.at_rest(
-                        outage.prop_map(|(kept, down)| (ProcessAction::PowerLoss(kept).into(), Some(down))).boxed(),
+                        outage
+                            .prop_map(|(kept, down)| {
+                                (ProcessAction::PowerLoss(kept).into(), Some(down))
+                            })
+                            .boxed(),
                     )
                 }
                 Episode::Rot => {
                     let rot = disks::rot_of_index(&stage.partition);
-                    stage.at_rest(rot.prop_map(|(what, on)| (Action::Disk { what, on }, None)).boxed())
+                    stage.at_rest(
+                        rot.prop_map(|(what, on)| (Action::Disk { what, on }, None)).boxed(),
+                    )
                 }
             }
         })
@@ -113,7 +126,8 @@ impl Stage {
 
     /// Cuts a broker off from the other brokers, but not from the controller.
     fn cut_from_brokers(&self, broker: u32) -> Option<Action> {
-        let others: Vec<Target> = (1..=self.shape.brokers).filter(|id| *id != broker).map(Target::Broker).collect();
+        let others: Vec<Target> =
+            (1..=self.shape.brokers).filter(|id| *id != broker).map(Target::Broker).collect();
         let is_alone = others.is_empty();
         let groups = vec![vec![Target::Broker(broker)], others];
         (!is_alone).then_some(Action::Network(NetworkAction::Partition { groups, one_way: false }))
@@ -130,15 +144,16 @@ impl Stage {
         let late = drawn.prop_map(move |(ms, nth, by, lasts)| {
             let to = Target::Follower(partition.clone(), Some(nth));
             let links = Links { from: leader.clone(), to, both_ways: false };
-            let action = Action::Network(NetworkAction::Delay { links, by, jitter: Duration::ZERO });
+            let action =
+                Action::Network(NetworkAction::Delay { links, by, jitter: Duration::ZERO });
             Some(Fault::generated(at_time(Duration::from_millis(ms)), action, None, Some(lasts)))
         });
         prop_oneof![1 => Just(None), 3 => late].boxed()
     }
 
-    /// A broker loses power while a request from or about it is delayed, and is back, perhaps with fewer records, when
-    /// the request arrives. It may have been away before, so that the request readmits it. It may also be slow to catch
-    /// up.
+    /// A broker loses power while a request from or about it is delayed, and is back, perhaps with
+    /// fewer records, when the request arrives. It may have been away before, so that the request
+    /// readmits it. It may also be slow to catch up.
     fn comes_back(&self) -> BoxedStrategy<Vec<Fault>> {
         let stage = self.clone();
         let away = (
@@ -156,7 +171,11 @@ impl Stage {
             2 => Just((ApiKey::AlterPartition, false)),
             1 => Just((ApiKey::BrokerRegistration, true)),
         ];
-        let late = (request, prop_oneof![2 => Just(Some(1_u32)), 1 => Just(None)], self.time(2_000..15_000));
+        let late = (
+            request,
+            prop_oneof![2 => Just(Some(1_u32)), 1 => Just(None)],
+            self.time(2_000..15_000),
+        );
         let outage = (survivors(), 0..=60_u32, self.time(20..1_500));
         let kept_off = prop_oneof![1 => Just(None), 3 => self.time(1_000..10_000).prop_map(Some)];
         (self.broker(), self.begin(), away, late, outage, kept_off)
@@ -171,10 +190,20 @@ impl Stage {
                     start = on(1, true, Duration::ZERO);
                 }
                 let messages = requests(key, is_from_broker.then(|| me.clone()), count);
-                episode.push(Fault::generated(start, NetworkAction::DelayMessage { messages, by }, None, Some(by * 2)));
+                episode.push(Fault::generated(
+                    start,
+                    NetworkAction::DelayMessage { messages, by },
+                    None,
+                    Some(by * 2),
+                ));
                 // The delay counts as started when it catches its first message.
                 let held = on(episode.len(), false, by * percent / 100);
-                episode.push(Fault::generated(held, ProcessAction::PowerLoss(survivors), Some(me), Some(down)));
+                episode.push(Fault::generated(
+                    held,
+                    ProcessAction::PowerLoss(survivors),
+                    Some(me),
+                    Some(down),
+                ));
                 if let Some((lasts, cut)) = kept_off.zip(stage.cut_from_brokers(broker)) {
                     let trigger = on(episode.len(), false, Duration::ZERO);
                     episode.push(Fault::generated(trigger, cut, None, Some(lasts)));
@@ -184,7 +213,8 @@ impl Stage {
             .boxed()
     }
 
-    /// Leadership moves from a live broker to one with fewer records, and returns while a follower is slow.
+    /// Leadership moves from a live broker to one with fewer records, and returns while a follower
+    /// is slow.
     fn there_and_back(&self) -> BoxedStrategy<Vec<Fault>> {
         let (leader, partition) = (self.leader(), self.partition.clone());
         let from_controller = Action::Network(NetworkAction::Partition {
@@ -208,52 +238,106 @@ impl Stage {
                 if let Some((broker, by, lasts)) = slow {
                     let messages = requests(ApiKey::Fetch, Some(Target::Broker(broker)), None);
                     let delay = NetworkAction::DelayMessage { messages, by };
-                    episode.push(Fault::generated(on(episode.len(), false, Duration::ZERO), delay, None, Some(lasts)));
+                    episode.push(Fault::generated(
+                        on(episode.len(), false, Duration::ZERO),
+                        delay,
+                        None,
+                        Some(lasts),
+                    ));
                 }
                 episode
             })
             .boxed()
     }
 
-    /// The leader fails with records that a lagging follower lacks. The next leader or the ISR loses power before the
-    /// old leader is back.
+    /// The leader fails with records that a lagging follower lacks. The next leader or the ISR
+    /// loses power before the old leader is back.
     fn succession(&self) -> BoxedStrategy<Vec<Fault>> {
         let (leader, isr) = (self.leader(), Target::Isr(self.partition.clone()));
-        let lossless = select(vec![Action::Process(ProcessAction::Crash), Action::Network(NetworkAction::Isolate)]);
-        let absence =
-            prop_oneof![3 => lossless, 1 => survivors().prop_map(|kept| ProcessAction::PowerLoss(kept).into())];
+        let lossless = select(vec![
+            Action::Process(ProcessAction::Crash),
+            Action::Network(NetworkAction::Isolate),
+        ]);
+        let absence = prop_oneof![
+            3 => lossless,
+            1 => survivors().prop_map(|kept| ProcessAction::PowerLoss(kept).into()),
+        ];
         let away = (absence, self.time(4_000..18_000));
         let target = select(vec![leader.clone(), isr]);
-        let outage = (target, prop::bool::weighted(0.6), survivors(), self.time(500..6_000), self.time(20..3_000));
+        let outage = (
+            target,
+            prop::bool::weighted(0.6),
+            survivors(),
+            self.time(500..6_000),
+            self.time(20..3_000),
+        );
         (self.behind(), self.begin(), away, outage)
-            .prop_map(move |(behind, begin, (absence, lasts), (target, is_orderly, survivors, led, down))| {
-                let mut episode = Vec::from_iter(behind);
-                episode.push(Fault::generated(at_time(begin), absence, Some(leader.clone()), Some(lasts)));
-                let trigger = on(episode.len(), false, led);
-                let power_loss = Action::Process(ProcessAction::PowerLoss(survivors));
-                if is_orderly {
-                    episode.push(Fault::generated(trigger, ProcessAction::ControlledShutdown, Some(target), None));
-                    let stopped = episode.len();
-                    let switched_off = on(stopped, false, down);
-                    episode.push(Fault::generated(switched_off, power_loss, Some(Target::SameAs(stopped)), Some(down)));
-                } else {
-                    episode.push(Fault::generated(trigger, power_loss, Some(target), Some(down)));
-                }
-                episode
-            })
+            .prop_map(
+                move |(
+                    behind,
+                    begin,
+                    (absence, lasts),
+                    (target, is_orderly, survivors, led, down),
+                )| {
+                    let mut episode = Vec::from_iter(behind);
+                    episode.push(Fault::generated(
+                        at_time(begin),
+                        absence,
+                        Some(leader.clone()),
+                        Some(lasts),
+                    ));
+                    let trigger = on(episode.len(), false, led);
+                    let power_loss = Action::Process(ProcessAction::PowerLoss(survivors));
+                    if is_orderly {
+                        episode.push(Fault::generated(
+                            trigger,
+                            ProcessAction::ControlledShutdown,
+                            Some(target),
+                            None,
+                        ));
+                        let stopped = episode.len();
+                        let switched_off = on(stopped, false, down);
+                        episode.push(Fault::generated(
+                            switched_off,
+                            power_loss,
+                            Some(Target::SameAs(stopped)),
+                            Some(down),
+                        ));
+                    } else {
+                        episode.push(Fault::generated(
+                            trigger,
+                            power_loss,
+                            Some(target),
+                            Some(down),
+                        ));
+                    }
+                    episode
+                },
+            )
             .boxed()
     }
 
-    /// A broker shuts down cleanly, and its disk changes before it restarts. It may become leader later.
-    fn at_rest(&self, meanwhile: BoxedStrategy<(Action, Option<Duration>)>) -> BoxedStrategy<Vec<Fault>> {
+    /// A broker shuts down cleanly, and its disk changes before it restarts. It may become leader
+    /// later.
+    fn at_rest(
+        &self,
+        meanwhile: BoxedStrategy<(Action, Option<Duration>)>,
+    ) -> BoxedStrategy<Vec<Fault>> {
         let of = self.partition.clone();
         let back = prop_oneof![1 => Just(None), 3 => self.time(1..5_000).prop_map(Some)];
-        let target = prop_oneof![2 => Just(self.leader()), 1 => self.broker().prop_map(Target::Broker)];
+        let target =
+            prop_oneof![2 => Just(self.leader()), 1 => self.broker().prop_map(Target::Broker)];
         (target, self.begin(), self.time(200..4_000), meanwhile, back)
             .prop_map(move |(target, begin, stopped, (meanwhile, lasts), back)| {
                 let shutdown = ProcessAction::ControlledShutdown;
-                let mut episode = vec![Fault::generated(at_time(begin), shutdown, Some(target), Some(stopped))];
-                episode.push(Fault::generated(on(1, false, stopped / 2), meanwhile, Some(Target::SameAs(1)), lasts));
+                let mut episode =
+                    vec![Fault::generated(at_time(begin), shutdown, Some(target), Some(stopped))];
+                episode.push(Fault::generated(
+                    on(1, false, stopped / 2),
+                    meanwhile,
+                    Some(Target::SameAs(1)),
+                    lasts,
+                ));
                 if let Some(after) = back {
                     let elect = Action::Admin(AdminAction::ElectPreferred { of: of.clone() });
                     episode.push(Fault::generated(on(1, true, after), elect, None, None));

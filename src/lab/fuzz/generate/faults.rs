@@ -1,7 +1,8 @@
 //! Draws schedules of faults.
 //!
-//! A fault refers only to earlier faults, so none waits for itself. It usually starts at a fixed time or shortly after
-//! the previous fault, because most known replication failures need two or three faults in quick succession.
+//! A fault refers only to earlier faults, so none waits for itself. It usually starts at a fixed
+//! time or shortly after the previous fault, because most known replication failures need two or
+//! three faults in quick succession.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +10,8 @@ use std::time::Duration;
 use faultline_protocol::topic_of;
 use faultline_scenario::disk::DiskAction;
 use faultline_scenario::{
-    Action, AdminAction, ClockAction, Comparison, Condition, Counter, Fault, NetworkAction, ProcessAction, Target, When,
+    Action, AdminAction, ClockAction, Comparison, Condition, Counter, Fault, NetworkAction,
+    ProcessAction, Target, When,
 };
 use faultline_world::sim::DiskScope;
 use kafka_protocol::messages::ApiKey;
@@ -93,8 +95,14 @@ impl Kind {
     const ABRUPT: [Kind; 6] =
         [Kind::Crash, Kind::PowerLoss, Kind::Restart, Kind::Pause, Kind::Isolate, Kind::CrashLoop];
     /// The faults that break a disk or a clock.
-    const BREAKING: [Kind; 6] =
-        [Kind::FailingDisk, Kind::LyingDisk, Kind::BitRot, Kind::DropCache, Kind::ReplaceDisk, Kind::MoveClock];
+    const BREAKING: [Kind; 6] = [
+        Kind::FailingDisk,
+        Kind::LyingDisk,
+        Kind::BitRot,
+        Kind::DropCache,
+        Kind::ReplaceDisk,
+        Kind::MoveClock,
+    ];
 }
 
 /// The number and length of a schedule's faults.
@@ -105,24 +113,33 @@ pub(super) enum Regime {
     FewLong,
 }
 
-/// Draws a subset of the profile's kinds. It has few or no disk-breaking kinds, because the losses that they allow hide
-/// real bugs. With `compacts` it omits rot, which the cleaner would give a valid CRC, and DeleteRecords, which is
-/// rejected.
+/// Draws a subset of the profile's kinds. It has few or no disk-breaking kinds, because the losses
+/// that they allow hide real bugs. With `compacts` it omits rot, which the cleaner would give a
+/// valid CRC, and DeleteRecords, which is rejected.
 pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>> {
     let (common, broken) = match profile {
         Profile::Replication => (Kind::REPLICATION.to_vec(), 0),
         Profile::Storage => (Kind::STORAGE.to_vec(), 60),
-        Profile::Groups | Profile::Transactions | Profile::All => {
-            ([&Kind::REPLICATION[..], &[Kind::CreatePartitions, Kind::Reassign, Kind::AlterConfig]].concat(), 25)
-        }
-        Profile::Mirror => {
-            ([&Kind::REPLICATION[..], &[Kind::CreatePartitions, Kind::Reassign, Kind::DeleteRecords]].concat(), 0)
-        }
+        Profile::Groups | Profile::Transactions | Profile::All => (
+            [&Kind::REPLICATION[..], &[Kind::CreatePartitions, Kind::Reassign, Kind::AlterConfig]]
+                .concat(),
+            25,
+        ),
+        Profile::Mirror => (
+            [
+                &Kind::REPLICATION[..],
+                &[Kind::CreatePartitions, Kind::Reassign, Kind::DeleteRecords],
+            ]
+            .concat(),
+            0,
+        ),
     };
     // `__consumer_offsets` is compacted too.
     let compacts = compacts || profile == Profile::Groups;
-    let breaking: Vec<Kind> = Kind::BREAKING.into_iter().filter(|kind| !compacts || *kind != Kind::BitRot).collect();
-    let common: Vec<Kind> = common.into_iter().filter(|kind| !compacts || *kind != Kind::DeleteRecords).collect();
+    let breaking: Vec<Kind> =
+        Kind::BREAKING.into_iter().filter(|kind| !compacts || *kind != Kind::BitRot).collect();
+    let common: Vec<Kind> =
+        common.into_iter().filter(|kind| !compacts || *kind != Kind::DeleteRecords).collect();
     let few = subsequence(breaking, 1..=3);
     let breaking = prop_oneof![100 - broken => Just(Vec::new()), broken => few];
     let all = common.len();
@@ -130,7 +147,8 @@ pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>
 }
 
 pub(super) fn regime() -> BoxedStrategy<Regime> {
-    prop_oneof![2 => Just(Regime::ManyShort), 4 => Just(Regime::Mixed), 2 => Just(Regime::FewLong)].boxed()
+    prop_oneof![2 => Just(Regime::ManyShort), 4 => Just(Regime::Mixed), 2 => Just(Regime::FewLong)]
+        .boxed()
 }
 
 /// Draws the parts of a schedule for this shape and these clients.
@@ -146,7 +164,11 @@ pub(super) fn drafts(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Dra
         None => vec(draft(shape, clients), count).boxed(),
         // An episode gets few other faults, because they would disrupt it.
         Some(episode) => {
-            let drawn = (episodes::faults(episode, shape), vec(draft(shape, clients), 0..=3), any::<Index>());
+            let drawn = (
+                episodes::faults(episode, shape),
+                vec(draft(shape, clients), 0..=3),
+                any::<Index>(),
+            );
             let inserted = drawn.prop_map(|(episode, mut drafts, place)| {
                 drafts.insert(place.index(drafts.len() + 1), Draft::Episode(episode));
                 drafts
@@ -163,14 +185,23 @@ pub(super) fn draft(shape: &Shape, clients: &[String]) -> BoxedStrategy<Draft> {
         .boxed()
 }
 
-/// Varies a schedule: drops some faults, changes the times of others, and inserts up to three new ones.
-pub(super) fn varied(drafts: Vec<Draft>, shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
-    let changes: Vec<_> = drafts.iter().map(|draft| (prop::bool::weighted(0.9), vec(change(), draft.len()))).collect();
+/// Varies a schedule: drops some faults, changes the times of others, and inserts up to three new
+/// ones.
+pub(super) fn varied(
+    drafts: Vec<Draft>,
+    shape: &Shape,
+    clients: &[String],
+) -> BoxedStrategy<Vec<Draft>> {
+    let changes: Vec<_> = drafts
+        .iter()
+        .map(|draft| (prop::bool::weighted(0.9), vec(change(), draft.len())))
+        .collect();
     let new = vec((any::<Index>(), draft(shape, clients)), 0..=3);
     (changes, new)
         .prop_map(move |(changes, new)| {
             let kept = drafts.iter().cloned().zip(changes).filter(|(_, (stays, _))| *stays);
-            let mut varied: Vec<Draft> = kept.map(|(draft, (_, changes))| draft.changed(&changes)).collect();
+            let mut varied: Vec<Draft> =
+                kept.map(|(draft, (_, changes))| draft.changed(&changes)).collect();
             for (place, draft) in &new {
                 varied.insert(place.index(varied.len() + 1), draft.clone());
             }
@@ -191,18 +222,21 @@ pub(super) struct Change {
 fn change() -> BoxedStrategy<Change> {
     let percent = || prop_oneof![1 => Just(100_u32), 1 => 50..=200_u32];
     let at = prop_oneof![1 => Just(100_u32), 1 => 85..=105_u32];
-    (at, percent(), percent(), percent()).prop_map(|(at, wait, by, lasts)| Change { at, wait, by, lasts }).boxed()
+    (at, percent(), percent(), percent())
+        .prop_map(|(at, wait, by, lasts)| Change { at, wait, by, lasts })
+        .boxed()
 }
 
-/// In some scenarios, delays one or two kinds of requests for the whole run, so that other faults happen while one is
-/// in flight. It delays only one broker's fetches, which makes that broker lag, and only the first registration, so
-/// that the next overtakes it.
+/// In some scenarios, delays one or two kinds of requests for the whole run, so that other faults
+/// happen while one is in flight. It delays only one broker's fetches, which makes that broker lag,
+/// and only the first registration, so that the next overtakes it.
 fn background_delays(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
     if !shape.kinds.contains(&Kind::DelayMessage) {
         return Just(Vec::new()).boxed();
     }
     let (pace, focus) = (shape.pace, shape.focus);
-    let mut keys = vec![ApiKey::AlterPartition, ApiKey::AlterPartition, ApiKey::Fetch, ApiKey::Fetch];
+    let mut keys =
+        vec![ApiKey::AlterPartition, ApiKey::AlterPartition, ApiKey::Fetch, ApiKey::Fetch];
     keys.extend(focus.map(|_| ApiKey::BrokerRegistration));
     let by = prop_oneof![2 => 100..2_000_u64, 1 => 2_000..6_000_u64];
     let drawn = (0..1_500_u64, select(keys), by, 1..=shape.brokers, aim(shape, clients));
@@ -214,7 +248,12 @@ fn background_delays(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Dra
         };
         aim.messages = requests(key, from, count);
         aim.by = pace.time(by);
-        Draft::Fault(Box::new((Start::At(Duration::from_millis(at)), Kind::DelayMessage, aim, None)))
+        Draft::Fault(Box::new((
+            Start::At(Duration::from_millis(at)),
+            Kind::DelayMessage,
+            aim,
+            None,
+        )))
     });
     prop_oneof![5 => Just(0), 3 => Just(1), 2 => Just(2_usize)]
         .prop_flat_map(move |kinds| vec(late.clone(), kinds))
@@ -269,7 +308,8 @@ fn start(shape: &Shape) -> BoxedStrategy<Start> {
     let last_ms = pace.seconds() * 1_000 - 2_500;
     prop_oneof![
         4 => (100..last_ms).prop_map(|at| Start::At(Duration::from_millis(at))),
-        5 => (1..=2_usize, any::<bool>(), by.clone()).prop_map(|(back, ended, by)| Start::After { back, ended, by }),
+        5 => (1..=2_usize, any::<bool>(), by.clone())
+            .prop_map(|(back, ended, by)| Start::After { back, ended, by }),
         3 => (state, by).prop_map(|(state, after)| Start::On { state, after }),
     ]
     .boxed()
@@ -282,7 +322,8 @@ fn duration(shape: &Shape) -> BoxedStrategy<Option<Duration>> {
         Regime::Mixed => 6_000,
         Regime::FewLong => 20_000,
     };
-    let length = prop_oneof![1 => 1..200_u64, 3 => 200..longest].prop_map(move |length| Some(pace.time(length)));
+    let length = prop_oneof![1 => 1..200_u64, 3 => 200..longest]
+        .prop_map(move |length| Some(pace.time(length)));
     // Without a duration, a fault lasts until another fault or the end of the run undoes it.
     prop_oneof![12 => length, 1 => Just(None)].boxed()
 }
@@ -314,11 +355,18 @@ impl Draft {
                 let Change { at, wait, by, lasts } = changes[0];
                 let start = match start {
                     Start::At(time) => Start::At(time * at / 100),
-                    Start::After { back, ended, by } => Start::After { back, ended, by: by * wait / 100 },
+                    Start::After { back, ended, by } => {
+                        Start::After { back, ended, by: by * wait / 100 }
+                    }
                     Start::On { state, after } => Start::On { state, after: after * wait / 100 },
                 };
                 aim.by = aim.by * by / 100;
-                Draft::Fault(Box::new((start, kind, aim, duration.map(|duration| duration * lasts / 100))))
+                Draft::Fault(Box::new((
+                    start,
+                    kind,
+                    aim,
+                    duration.map(|duration| duration * lasts / 100),
+                )))
             }
             Draft::Episode(mut faults) => {
                 for (fault, Change { at, wait, by, lasts }) in faults.iter_mut().zip(changes) {
@@ -339,7 +387,8 @@ impl Draft {
 
 /// Resolves drafts into a schedule.
 pub(super) fn schedule(drafts: Vec<Draft>, shape: &Shape) -> Vec<Fault> {
-    let abrupt: Vec<Kind> = Kind::ABRUPT.into_iter().filter(|kind| shape.kinds.contains(kind)).collect();
+    let abrupt: Vec<Kind> =
+        Kind::ABRUPT.into_iter().filter(|kind| shape.kinds.contains(kind)).collect();
     let mut faults: Vec<Fault> = Vec::new();
     let mut window: Option<Window> = None;
     for draft in drafts {
@@ -376,7 +425,8 @@ pub(super) fn schedule(drafts: Vec<Draft>, shape: &Shape) -> Vec<Fault> {
     faults
 }
 
-/// Renumbers the references in an episode's fault, for an episode that follows `before` other faults.
+/// Renumbers the references in an episode's fault, for an episode that follows `before` other
+/// faults.
 fn placed(mut fault: Fault, before: usize) -> Fault {
     if let When::Condition(Condition::Fault { index, ended: _ }) = &mut fault.when {
         *index += before;
@@ -387,12 +437,13 @@ fn placed(mut fault: Fault, before: usize) -> Fault {
     fault
 }
 
-/// A period in which a second fault has a special effect: while a delayed message is in flight, or while a machine is
-/// down after a clean shutdown. A message delay starts with its first message.
+/// A period in which a second fault has a special effect: while a delayed message is in flight, or
+/// while a machine is down after a clean shutdown. A message delay starts with its first message.
 struct Window {
     /// The number of the fault that opens the window, counting from 1.
     fault: usize,
-    /// The sender or receiver of the message, if the fault names one, or the machine that is stopped.
+    /// The sender or receiver of the message, if the fault names one, or the machine that is
+    /// stopped.
     machine: Option<Target>,
     is_stopped: bool,
     by: Duration,
@@ -408,17 +459,27 @@ impl Window {
         }
         if fault.action == Action::Process(ProcessAction::ControlledShutdown) {
             let by = fault.duration?;
-            return Some(Window { fault: number, machine: Some(Target::SameAs(number)), is_stopped: true, by });
+            return Some(Window {
+                fault: number,
+                machine: Some(Target::SameAs(number)),
+                is_stopped: true,
+                by,
+            });
         }
         None
     }
 
-    /// The kind of fault to inject in the window, preferably `kind`. A stopped machine can only lose power.
+    /// The kind of fault to inject in the window, preferably `kind`. A stopped machine can only
+    /// lose power.
     fn strike(&self, kind: Kind, abrupt: &[Kind], draw: usize) -> Option<Kind> {
         if self.is_stopped {
             return Some(Kind::PowerLoss).filter(|kind| abrupt.contains(kind));
         }
-        if abrupt.contains(&kind) { Some(kind) } else { abrupt.get(draw % abrupt.len().max(1)).copied() }
+        if abrupt.contains(&kind) {
+            Some(kind)
+        } else {
+            abrupt.get(draw % abrupt.len().max(1)).copied()
+        }
     }
 }
 
@@ -454,51 +515,79 @@ fn condition(state: AwaitedState, aim: &Aim) -> Condition {
             let of = topic_of(&partition).to_owned();
             Condition::Count { what: Counter::Committed, of, compare: Comparison::Ge, value }
         }
-        AwaitedState::IsrBelow(n) => {
-            Condition::IsrSize { partition, compare: Comparison::Lt, value: size.saturating_sub(n).max(1) + 1 }
+        AwaitedState::IsrBelow(n) => Condition::IsrSize {
+            partition,
+            compare: Comparison::Lt,
+            value: size.saturating_sub(n).max(1) + 1,
+        },
+        AwaitedState::IsrBack => {
+            Condition::IsrSize { partition, compare: Comparison::Ge, value: size }
         }
-        AwaitedState::IsrBack => Condition::IsrSize { partition, compare: Comparison::Ge, value: size },
         AwaitedState::LeaderIs(broker) => Condition::Leader { partition, negated: false, broker },
         AwaitedState::LeaderIsNot(broker) => Condition::Leader { partition, negated: true, broker },
     }
 }
 
-fn fault(kind: Kind, aim: Aim, again: Option<Target>, start: (When, Duration), duration: Option<Duration>) -> Fault {
-    let server = again.clone().filter(|_| kind != Kind::ControlledShutdown).unwrap_or_else(|| aim.server.clone());
+fn fault(
+    kind: Kind,
+    aim: Aim,
+    again: Option<Target>,
+    start: (When, Duration),
+    duration: Option<Duration>,
+) -> Fault {
+    let server = again
+        .clone()
+        .filter(|_| kind != Kind::ControlledShutdown)
+        .unwrap_or_else(|| aim.server.clone());
     let anyone = again.unwrap_or(aim.anyone);
     let whole_disk = DiskScope::default();
     let process = |action: ProcessAction, target| (Action::Process(action), Some(target), duration);
     let network = |action| (Action::Network(action), None, duration);
-    let disk = |what, on, duration| (Action::Disk { what, on }, Some(aim.brokers.clone()), duration);
+    let disk =
+        |what, on, duration| (Action::Disk { what, on }, Some(aim.brokers.clone()), duration);
     let admin = |action| (Action::Admin(action), None, None);
     let topic = topic_of(&aim.partition).to_owned();
     let (action, target, duration) = match kind {
         Kind::Crash => process(ProcessAction::Crash, server),
         Kind::PowerLoss => process(ProcessAction::PowerLoss(aim.survivors), server),
-        Kind::Restart => (ProcessAction::Restart { config: BTreeMap::new() }.into(), Some(server), None),
+        Kind::Restart => {
+            (ProcessAction::Restart { config: BTreeMap::new() }.into(), Some(server), None)
+        }
         Kind::ControlledShutdown => process(ProcessAction::ControlledShutdown, aim.brokers),
         Kind::Pause => process(ProcessAction::Pause, anyone),
         Kind::SlowCpu => process(ProcessAction::SlowCpu { by: aim.by / 100 }, anyone),
         Kind::SlowDrain => process(ProcessAction::SlowDrain { bandwidth: aim.bandwidth }, anyone),
         Kind::CrashLoop => process(ProcessAction::CrashLoop { cycle: aim.cycle }, server),
         Kind::Isolate => (NetworkAction::Isolate.into(), Some(anyone), duration),
-        Kind::Partition => network(NetworkAction::Partition { groups: aim.groups, one_way: aim.one_way }),
-        Kind::Delay => network(NetworkAction::Delay { links: aim.links, by: aim.by, jitter: Duration::ZERO }),
-        Kind::Throttle => network(NetworkAction::Throttle { links: aim.links, bandwidth: aim.bandwidth }),
+        Kind::Partition => {
+            network(NetworkAction::Partition { groups: aim.groups, one_way: aim.one_way })
+        }
+        Kind::Delay => {
+            network(NetworkAction::Delay { links: aim.links, by: aim.by, jitter: Duration::ZERO })
+        }
+        Kind::Throttle => {
+            network(NetworkAction::Throttle { links: aim.links, bandwidth: aim.bandwidth })
+        }
         Kind::PacketLoss => network(NetworkAction::PacketLoss { links: aim.links, loss: aim.loss }),
         Kind::Flap => network(NetworkAction::Flap { links: aim.links, cycle: aim.cycle }),
-        Kind::DelayMessage => network(NetworkAction::DelayMessage { messages: aim.messages, by: aim.by }),
+        Kind::DelayMessage => {
+            network(NetworkAction::DelayMessage { messages: aim.messages, by: aim.by })
+        }
         Kind::DropMessage => network(NetworkAction::DropMessage { messages: aim.messages }),
         Kind::Heal => (NetworkAction::Heal.into(), None, None),
-        Kind::SlowDisk => {
-            (Action::Disk { what: DiskAction::Fault(aim.disks.slow), on: whole_disk }, Some(server), duration)
-        }
+        Kind::SlowDisk => (
+            Action::Disk { what: DiskAction::Fault(aim.disks.slow), on: whole_disk },
+            Some(server),
+            duration,
+        ),
         Kind::FailingDisk => disk(DiskAction::Fault(aim.disks.failing), aim.disks.scope, duration),
         Kind::LyingDisk => disk(DiskAction::Fault(aim.disks.lying), aim.disks.scope, duration),
         Kind::BitRot => disk(aim.disks.rot.0, aim.disks.rot.1, None),
         Kind::DropCache => disk(DiskAction::DropCache, whole_disk, None),
         Kind::ReplaceDisk => disk(DiskAction::Replace, whole_disk, duration),
-        Kind::MoveClock => (ClockAction::Step { by_ns: aim.shift_ns }.into(), Some(aim.brokers), duration),
+        Kind::MoveClock => {
+            (ClockAction::Step { by_ns: aim.shift_ns }.into(), Some(aim.brokers), duration)
+        }
         Kind::ElectPreferred => admin(AdminAction::ElectPreferred { of: aim.partition }),
         Kind::DeleteRecords => {
             // A run has a few hundred records, and an offset beyond the high watermark is rejected.
@@ -506,14 +595,19 @@ fn fault(kind: Kind, aim: Aim, again: Option<Target>, start: (When, Duration), d
             admin(AdminAction::DeleteRecords { of: aim.partition, before: Some(before) })
         }
         Kind::AlterConfig => {
-            let config = BTreeMap::from([("min.insync.replicas".to_owned(), (1 + aim.grown % 2).to_string())]);
+            let config = BTreeMap::from([(
+                "min.insync.replicas".to_owned(),
+                (1 + aim.grown % 2).to_string(),
+            )]);
             admin(AdminAction::AlterConfig { topic: Some(topic), config })
         }
         // One in five cancels a reassignment instead.
         Kind::Reassign if aim.by.as_millis().is_multiple_of(5) => {
             admin(AdminAction::CancelReassignment { of: aim.partition })
         }
-        Kind::Reassign => admin(AdminAction::Reassign { of: aim.partition, replicas: aim.destination }),
+        Kind::Reassign => {
+            admin(AdminAction::Reassign { of: aim.partition, replicas: aim.destination })
+        }
         Kind::CreatePartitions => admin(AdminAction::CreatePartitions { topic, count: aim.grown }),
     };
     Fault::generated(start, action, target, duration)

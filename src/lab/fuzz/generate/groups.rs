@@ -1,14 +1,16 @@
 //! Draws consumer groups: members that come and go, and the coordinators' configuration.
 //!
-//! Sessions, heartbeats and rebalances follow the cluster's pace, so that a run has many of them. A group uses the
-//! classic protocol, the consumer protocol (KIP-848), or both, as during a migration. Its classic members share their
-//! assignors, as Kafka requires. All other settings are drawn per member.
+//! Sessions, heartbeats and rebalances follow the cluster's pace, so that a run has many of them. A
+//! group uses the classic protocol, the consumer protocol (KIP-848), or both, as during a
+//! migration. Its classic members share their assignors, as Kafka requires. All other settings are
+//! drawn per member.
 
 use std::time::Duration;
 
 use faultline_config::{BrokerConfig, ConsumerConfig, GroupProtocol};
 use faultline_scenario::{
-    Cluster, CommitStyle, Ending, EndingKind, ErrorHandling, Leeway, Membership, Pause, Seek, SeekTo, Workload,
+    Cluster, CommitStyle, Ending, EndingKind, ErrorHandling, Leeway, Membership, Pause, Seek,
+    SeekTo, Workload,
 };
 use kafka_protocol::messages::ApiKey;
 use proptest::collection::vec;
@@ -35,7 +37,8 @@ pub(super) const REQUESTS: [ApiKey; 12] = [
 ];
 
 const COOPERATIVE_STICKY: &str = "org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
-/// The values of `partition.assignment.strategy` for a whole group: one assignor, or two during a migration.
+/// The values of `partition.assignment.strategy` for a whole group: one assignor, or two during a
+/// migration.
 const STRATEGIES: [&str; 7] = [
     "org.apache.kafka.clients.consumer.RangeAssignor",
     "org.apache.kafka.clients.consumer.RoundRobinAssignor",
@@ -44,7 +47,8 @@ const STRATEGIES: [&str; 7] = [
     COOPERATIVE_STICKY,
     COOPERATIVE_STICKY,
     // Kafka's default, and the first step of the move to cooperative rebalancing (KIP-429).
-    "org.apache.kafka.clients.consumer.RangeAssignor,org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
+    "org.apache.kafka.clients.consumer.RangeAssignor,\
+     org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
 ];
 
 /// The protocols that a group's members use.
@@ -52,7 +56,8 @@ const STRATEGIES: [&str; 7] = [
 enum Protocols {
     Classic,
     Consumer,
-    /// Each member uses either one (`group.consumer.migration.policy` is `bidirectional` by default).
+    /// Each member uses either one (`group.consumer.migration.policy` is `bidirectional` by
+    /// default).
     Either,
 }
 
@@ -60,11 +65,16 @@ enum Protocols {
 pub(super) fn names(profile: Profile) -> BoxedStrategy<Vec<String>> {
     match profile {
         Profile::Groups => {
-            let names = prop_oneof![4 => Just(vec!["billing"]), 1 => Just(vec!["billing", "audit"])];
+            let names =
+                prop_oneof![4 => Just(vec!["billing"]), 1 => Just(vec!["billing", "audit"])];
             names.prop_map(|names| names.into_iter().map(str::to_owned).collect()).boxed()
         }
-        Profile::Transactions => prop_oneof![1 => Just(Vec::new()), 1 => Just(vec!["billing".to_owned()])].boxed(),
-        Profile::All => prop_oneof![3 => Just(Vec::new()), 2 => Just(vec!["billing".to_owned()])].boxed(),
+        Profile::Transactions => {
+            prop_oneof![1 => Just(Vec::new()), 1 => Just(vec!["billing".to_owned()])].boxed()
+        }
+        Profile::All => {
+            prop_oneof![3 => Just(Vec::new()), 2 => Just(vec!["billing".to_owned()])].boxed()
+        }
         Profile::Mirror => prop_oneof![1 => Just(Vec::new()), 5 => names(Profile::Groups)].boxed(),
         Profile::Replication | Profile::Storage => Just(Vec::new()).boxed(),
     }
@@ -77,7 +87,8 @@ pub(super) fn coordinators(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     }
     let replicas = prop_oneof![1 => Just(1), 1 => Just(2), 3 => Just(3_u32)];
     let brokers = shape.brokers;
-    // In the consumer protocol, the coordinator sets the session timeout and the heartbeat interval.
+    // In the consumer protocol, the coordinator sets the session timeout and the heartbeat
+    // interval.
     let consumer_protocol = (
         select(sessions(shape.pace)),
         sometimes(10, "group.consumer.max.size", &["2", "3"]),
@@ -98,7 +109,18 @@ pub(super) fn coordinators(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     );
     (parts, consumer_protocol)
         .prop_map(move |(classic, ((session, heartbeat), consumer_max_size, assignors))| {
-            let (partitions, replicas, delay, segment, backoff, ratio, retention, check, timeout, size) = classic;
+            let (
+                partitions,
+                replicas,
+                delay,
+                segment,
+                backoff,
+                ratio,
+                retention,
+                check,
+                timeout,
+                size,
+            ) = classic;
             vec![
                 set("group.consumer.min.session.timeout.ms", "100"),
                 set("group.consumer.session.timeout.ms", session),
@@ -131,23 +153,27 @@ pub(super) fn allow_commits(config: &mut BrokerConfig, shape: &Shape) {
     }
 }
 
-/// Raises the timeouts of groups on slow links. Sessions and rebalances last several round trips, and a request also
-/// waits for followers or other members. The offset check is slowed too, because it deletes a group that has no member
-/// yet, and a member that only has its id (KIP-394) then starts over.
+/// Raises the timeouts of groups on slow links. Sessions and rebalances last several round trips,
+/// and a request also waits for followers or other members. The offset check is slowed too, because
+/// it deletes a group that has no member yet, and a member that only has its id (KIP-394) then
+/// starts over.
 pub(super) fn allow_for_latency(cluster: &mut Cluster, workloads: &mut [Workload]) {
     let slowest = slowest_link(cluster);
     let replication = slowest * 8 + cluster.config.replica_fetch_wait_max;
     let groups = &mut cluster.config.groups;
     groups.offsets_commit_timeout = groups.offsets_commit_timeout.max(replication);
-    groups.offsets_retention_check_interval = groups.offsets_retention_check_interval.max(replication);
-    // A coordinator that has just loaded a group applies this session timeout to classic members too.
+    groups.offsets_retention_check_interval =
+        groups.offsets_retention_check_interval.max(replication);
+    // A coordinator that has just loaded a group applies this session timeout to classic members
+    // too.
     let classic_heartbeat = workloads.iter().filter_map(|workload| match workload {
         Workload::Consume { config, .. } if config.group_protocol == GroupProtocol::Classic => {
             Some(config.heartbeat_interval)
         }
         Workload::Consume { .. } | Workload::Produce { .. } => None,
     });
-    let heartbeat = classic_heartbeat.chain([groups.consumer_heartbeat_interval]).max().unwrap_or_default();
+    let heartbeat =
+        classic_heartbeat.chain([groups.consumer_heartbeat_interval]).max().unwrap_or_default();
     let session = groups.consumer_session_timeout.max(heartbeat * 2 + slowest * 8);
     groups.consumer_session_timeout = session;
     groups.consumer_max_session_timeout = groups.consumer_max_session_timeout.max(session);
@@ -155,13 +181,16 @@ pub(super) fn allow_for_latency(cluster: &mut Cluster, workloads: &mut [Workload
         let Workload::Consume { config, membership: Some(_), .. } = workload else { continue };
         let heartbeat = match config.group_protocol {
             GroupProtocol::Classic => {
-                config.session_timeout = config.session_timeout.max(config.heartbeat_interval * 2 + slowest * 8);
+                config.session_timeout =
+                    config.session_timeout.max(config.heartbeat_interval * 2 + slowest * 8);
                 config.heartbeat_interval
             }
             GroupProtocol::Consumer => cluster.config.groups.consumer_heartbeat_interval,
         };
-        config.request_timeout = config.request_timeout.max(replication + slowest * 8 + config.fetch_max_wait);
-        config.max_poll_interval = config.max_poll_interval.max(heartbeat * 2 + config.request_timeout + slowest * 8);
+        config.request_timeout =
+            config.request_timeout.max(replication + slowest * 8 + config.fetch_max_wait);
+        config.max_poll_interval =
+            config.max_poll_interval.max(heartbeat * 2 + config.request_timeout + slowest * 8);
     }
 }
 
@@ -174,8 +203,11 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
         .map(|(at, topic)| workloads::producer(at + 1, topics.len(), topic.clone(), shape))
         .collect();
     let (pace, groups) = (shape.pace, shape.groups.clone());
-    let protocols =
-        prop_oneof![5 => Just(Protocols::Classic), 3 => Just(Protocols::Consumer), 2 => Just(Protocols::Either)];
+    let protocols = prop_oneof![
+        5 => Just(Protocols::Classic),
+        3 => Just(Protocols::Consumer),
+        2 => Just(Protocols::Either),
+    ];
     let settings = vec((protocols, select(&STRATEGIES[..])), groups.len());
     let members_max: usize = if shape.profile == Profile::Mirror { 2 } else { 5 };
     let members = (1..=members_max, settings).prop_flat_map(move |(more, settings)| {
@@ -200,8 +232,14 @@ fn member(
 ) -> BoxedStrategy<Workload> {
     let latest_ms = pace.seconds() * 700;
     let start = prop_oneof![2 => Just(0), 1 => 0..latest_ms].prop_map(Duration::from_millis);
-    let commit = select(vec![CommitStyle::Automatic, CommitStyle::After, CommitStyle::After, CommitStyle::Before]);
-    let processing = prop_oneof![4 => Just(0), 3 => 1..20_u64, 1 => 20..100_u64].prop_map(Duration::from_millis);
+    let commit = select(vec![
+        CommitStyle::Automatic,
+        CommitStyle::After,
+        CommitStyle::After,
+        CommitStyle::Before,
+    ]);
+    let processing =
+        prop_oneof![4 => Just(0), 3 => 1..20_u64, 1 => 20..100_u64].prop_map(Duration::from_millis);
     let last_ms = pace.seconds() * 900;
     let leeway = Leeway::default();
     let pause = (0..last_ms, 100..8_000_u64).prop_map(move |(at, lasts)| Pause {
@@ -218,47 +256,62 @@ fn member(
         Protocols::Consumer => Just(true).boxed(),
         Protocols::Either => any::<bool>().boxed(),
     };
-    let config = is_consumer_protocol
-        .prop_flat_map(move |is_consumer_protocol| config(pace, (!is_consumer_protocol).then_some(strategy)));
-    let parts = (select(topics), start, commit, processing, ending(pace), config, is_static, actions);
+    let config = is_consumer_protocol.prop_flat_map(move |is_consumer_protocol| {
+        config(pace, (!is_consumer_protocol).then_some(strategy))
+    });
+    let parts =
+        (select(topics), start, commit, processing, ending(pace), config, is_static, actions);
     parts
-        .prop_map(move |(topic, start, commit, processing, ending, mut config, is_static, (pause, seek))| {
-            let name = format!("consumer-{number}");
-            config.client_id.clone_from(&name);
-            config.group_id = Some(group.clone());
-            config.group_instance_id = is_static.then(|| name.clone());
-            config.enable_auto_commit = commit == CommitStyle::Automatic;
-            let ending = ending.map(|ending| Ending { at: start + ending.at, ..ending });
-            let group = group.clone();
-            let (processing_spread, workers) = (Duration::ZERO, 1);
-            let membership = Membership {
-                group,
+        .prop_map(
+            move |(
+                topic,
+                start,
                 commit,
                 processing,
-                processing_spread,
-                workers,
                 ending,
-                pause,
-                seek,
-                errors: ErrorHandling::default(),
-                queue: None,
-                checkpoint_interval: Membership::CHECKPOINT_INTERVAL,
-                window: None,
-                output: None,
-            };
-            Workload::Consume { name, topic, start, config, membership: Some(membership) }
-        })
+                mut config,
+                is_static,
+                (pause, seek),
+            )| {
+                let name = format!("consumer-{number}");
+                config.client_id.clone_from(&name);
+                config.group_id = Some(group.clone());
+                config.group_instance_id = is_static.then(|| name.clone());
+                config.enable_auto_commit = commit == CommitStyle::Automatic;
+                let ending = ending.map(|ending| Ending { at: start + ending.at, ..ending });
+                let group = group.clone();
+                let (processing_spread, workers) = (Duration::ZERO, 1);
+                let membership = Membership {
+                    group,
+                    commit,
+                    processing,
+                    processing_spread,
+                    workers,
+                    ending,
+                    pause,
+                    seek,
+                    errors: ErrorHandling::default(),
+                    queue: None,
+                    checkpoint_interval: Membership::CHECKPOINT_INTERVAL,
+                    window: None,
+                    output: None,
+                };
+                Workload::Consume { name, topic, start, config, membership: Some(membership) }
+            },
+        )
         .boxed()
 }
 
 /// Draws whether and how a member stops. The time counts from the member's start.
 fn ending(pace: Pace) -> BoxedStrategy<Option<Ending>> {
-    let kind = select(vec![EndingKind::Stop, EndingKind::Fail, EndingKind::Crash, EndingKind::Crash]);
+    let kind =
+        select(vec![EndingKind::Stop, EndingKind::Fail, EndingKind::Crash, EndingKind::Crash]);
     let at = (100..pace.seconds() * 900).prop_map(Duration::from_millis);
-    let back_after = prop_oneof![1 => Just(None), 3 => (1..6_000_u64).prop_map(move |ms| Some(pace.time(ms)))];
+    let back_after =
+        prop_oneof![1 => Just(None), 3 => (1..6_000_u64).prop_map(move |ms| Some(pace.time(ms)))];
     let leeway = Leeway::default();
-    let ending =
-        (kind, at, back_after).prop_map(move |(kind, at, back_after)| Some(Ending { kind, at, back_after, leeway }));
+    let ending = (kind, at, back_after)
+        .prop_map(move |(kind, at, back_after)| Some(Ending { kind, at, back_after, leeway }));
     prop_oneof![2 => Just(None), 3 => ending].boxed()
 }
 
@@ -270,7 +323,8 @@ fn sessions(pace: Pace) -> &'static [(&'static str, &'static str)] {
     }
 }
 
-/// `strategy` is a classic member's `partition.assignment.strategy`, or `None` for the consumer protocol.
+/// `strategy` is a classic member's `partition.assignment.strategy`, or `None` for the consumer
+/// protocol.
 fn config(pace: Pace, strategy: Option<&'static str>) -> BoxedStrategy<ConsumerConfig> {
     let intervals: &[&str] = match pace {
         Pace::Swift => &["500", "2000", "10000"],
@@ -293,7 +347,18 @@ fn config(pace: Pace, strategy: Option<&'static str>) -> BoxedStrategy<ConsumerC
     let assignor = sometimes(30, "group.remote.assignor", &["uniform", "range"]);
     (parts, assignor)
         .prop_map(move |(parts, assignor)| {
-            let ((session, heartbeat), interval, reset, request, poll, commit, wait, backoff, bytes, age) = parts;
+            let (
+                (session, heartbeat),
+                interval,
+                reset,
+                request,
+                poll,
+                commit,
+                wait,
+                backoff,
+                bytes,
+                age,
+            ) = parts;
             let mut config = ConsumerConfig::default();
             let of_protocol = match strategy {
                 Some(strategy) => vec![

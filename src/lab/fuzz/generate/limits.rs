@@ -1,5 +1,6 @@
-//! Draws settings under which clients meet a limit that they otherwise never reach, and settings that change on all
-//! brokers at once. They are drawn with the operations, so a seed keeps the rest of its scenario.
+//! Draws settings under which clients meet a limit that they otherwise never reach, and settings
+//! that change on all brokers at once. They are drawn with the operations, so a seed keeps the rest
+//! of its scenario.
 
 use std::time::Duration;
 
@@ -26,21 +27,29 @@ pub(super) enum Limit {
 }
 
 pub(super) fn limits() -> BoxedStrategy<Option<Limit>> {
-    let properties =
-        vec![("min.insync.replicas", "1"), ("min.insync.replicas", "2"), ("unclean.leader.election.enable", "true")];
+    let properties = vec![
+        ("min.insync.replicas", "1"),
+        ("min.insync.replicas", "2"),
+        ("unclean.leader.election.enable", "true"),
+    ];
     let limit = prop_oneof![
         2 => Just(Limit::SmallBatches),
         1 => (0..2_000_u64).prop_map(|ms| Limit::SmallBuffer(Duration::from_millis(ms))),
         1 => Just(Limit::RoundRobin),
         1 => Just(Limit::NoOffsetReset),
         2 => (500..5_000_u64).prop_map(|ms| Limit::IdsExpire(Duration::from_millis(ms))),
-        1 => (select(properties), 0..25_000_u64).prop_map(|(property, at)| Limit::Changed(property, at)),
+        1 => (select(properties), 0..25_000_u64)
+            .prop_map(|(property, at)| Limit::Changed(property, at)),
     ];
     prop::option::weighted(0.07, limit).boxed()
 }
 
 impl Limit {
-    pub fn apply(self, Variant { cluster, topics, workloads, faults, .. }: &mut Variant, pace: Pace) {
+    pub fn apply(
+        self,
+        Variant { cluster, topics, workloads, faults, .. }: &mut Variant,
+        pace: Pace,
+    ) {
         let producers = workloads.iter_mut().filter_map(|workload| match workload {
             Workload::Produce { load, config, .. } => Some((load.value_bytes, config)),
             Workload::Consume { .. } => None,
@@ -50,11 +59,14 @@ impl Limit {
                 const LINGER: Duration = Duration::from_millis(200);
                 let mut largest = 0;
                 for (value_bytes, config) in producers {
-                    (config.linger, config.delivery_timeout) = (LINGER, config.delivery_timeout + LINGER);
+                    (config.linger, config.delivery_timeout) =
+                        (LINGER, config.delivery_timeout + LINGER);
                     largest = largest.max(value_bytes);
                 }
                 // The 200 bytes are for the headers, so that one record always fits.
-                topics[0].config.insert("max.message.bytes".to_owned(), (2 * largest + 200).to_string());
+                topics[0]
+                    .config
+                    .insert("max.message.bytes".to_owned(), (2 * largest + 200).to_string());
             }
             Limit::SmallBuffer(max_block) => {
                 for (value_bytes, config) in producers {
@@ -74,15 +86,23 @@ impl Limit {
             }
             Limit::IdsExpire(after) => {
                 if producers.into_iter().any(|(_, config)| !config.transactional_id.is_empty()) {
-                    let mut set = |key, value: &str| cluster.config.set(key, value).expect("a legal value");
+                    let mut set =
+                        |key, value: &str| cluster.config.set(key, value).expect("a legal value");
                     set("transactional.id.expiration.ms", &after.as_millis().to_string());
                     set("transaction.remove.expired.transaction.cleanup.interval.ms", "500");
                 }
             }
             Limit::Changed((key, value), at) => {
-                let change =
-                    AdminAction::AlterConfig { topic: None, config: [(key.to_owned(), value.to_owned())].into() };
-                faults.push(Fault::generated(at_time(pace.time(at)), Action::Admin(change), None, None));
+                let change = AdminAction::AlterConfig {
+                    topic: None,
+                    config: [(key.to_owned(), value.to_owned())].into(),
+                };
+                faults.push(Fault::generated(
+                    at_time(pace.time(at)),
+                    Action::Admin(change),
+                    None,
+                    None,
+                ));
             }
         }
     }

@@ -1,13 +1,15 @@
-//! Draws a second cluster, the mirror that copies the first to it, their faults, and in half of the cases a failover.
+//! Draws a second cluster, the mirror that copies the first to it, their faults, and in half of the
+//! cases a failover.
 //!
-//! The mirror's intervals are a few seconds, so that a short run has several checkpoints and saved positions.
+//! The mirror's intervals are a few seconds, so that a short run has several checkpoints and saved
+//! positions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_scenario::{
-    Action, Cluster, FailoverOffsets, Fault, Links, Mirror, NetworkAction, ProcessAction, Target, Variant, When,
-    Workload,
+    Action, Cluster, FailoverOffsets, Fault, Links, Mirror, NetworkAction, ProcessAction, Target,
+    Variant, When, Workload,
 };
 use faultline_world::sim::Ppm;
 use proptest::collection::vec;
@@ -20,7 +22,8 @@ use super::{Pace, Shape, aim, at_time, groups};
 
 const SOURCE: &str = "east";
 const TARGET: &str = "west";
-/// A batch of the mirror has up to 16 kB. If it does not fit into a segment, nothing more is copied.
+/// A batch of the mirror has up to 16 kB. If it does not fit into a segment, nothing more is
+/// copied.
 const SEGMENT_BYTES: &str = "20000";
 
 #[derive(Clone, Debug)]
@@ -34,19 +37,36 @@ pub(super) struct Mirroring {
 }
 
 pub(super) fn mirroring(shape: &Shape, workloads: &[Workload]) -> BoxedStrategy<Mirroring> {
-    let can_move = !workloads.iter().any(|workload| matches!(workload, Workload::Consume { membership: None, .. }));
+    let can_move = !workloads
+        .iter()
+        .any(|workload| matches!(workload, Workload::Consume { membership: None, .. }));
     let site = cluster::cluster(&Shape { racks: Vec::new(), ..shape.clone() });
     let latency = select(&[1, 40, 40, 150][..]).prop_map(Duration::from_millis);
     let shape = shape.clone();
-    let drawn = (site, 1..=3_u32, settings(), latency).prop_flat_map(move |(site, replicas, settings, latency)| {
-        let mirror = mirror(site, replicas, settings, latency);
-        let failover = weighted(0.6, failover(shape.pace)).prop_map(move |faults| faults.filter(|_| can_move));
-        let processing = weighted(0.3, (40..160_u64).prop_map(Duration::from_millis));
-        (faults(&mirror, &shape), failover, processing, weighted(0.12, 500..6_000_u64), Just(mirror))
-    });
-    let mirroring = |(faults, failover, processing, retention_ms, mirror): (_, Option<Vec<Fault>>, _, _, _)| {
-        Mirroring { mirror, faults: [faults, failover.unwrap_or_default()].concat(), processing, retention_ms }
-    };
+    let drawn = (site, 1..=3_u32, settings(), latency).prop_flat_map(
+        move |(site, replicas, settings, latency)| {
+            let mirror = mirror(site, replicas, settings, latency);
+            let failover = weighted(0.6, failover(shape.pace))
+                .prop_map(move |faults| faults.filter(|_| can_move));
+            let processing = weighted(0.3, (40..160_u64).prop_map(Duration::from_millis));
+            (
+                faults(&mirror, &shape),
+                failover,
+                processing,
+                weighted(0.12, 500..6_000_u64),
+                Just(mirror),
+            )
+        },
+    );
+    let mirroring =
+        |(faults, failover, processing, retention_ms, mirror): (_, Option<Vec<Fault>>, _, _, _)| {
+            Mirroring {
+                mirror,
+                faults: [faults, failover.unwrap_or_default()].concat(),
+                processing,
+                retention_ms,
+            }
+        };
     drawn.prop_map(mirroring).boxed()
 }
 
@@ -58,7 +78,9 @@ pub(super) fn schedule(own: &Variant, shape: &Shape) -> BoxedStrategy<Vec<Fault>
     if let Some(fault) = failover.as_mut().filter(|fault| !matches!(fault.when, When::At(_))) {
         (fault.when, fault.after) = at_time(shape.pace.time(24_000));
     }
-    faults(mirror, shape).prop_map(move |faults| faults.into_iter().chain(failover.clone()).collect()).boxed()
+    faults(mirror, shape)
+        .prop_map(move |faults| faults.into_iter().chain(failover.clone()).collect())
+        .boxed()
 }
 
 impl Mirroring {
@@ -69,7 +91,9 @@ impl Mirroring {
             if let Workload::Produce { load, .. } = workload {
                 load.exits_after.take_if(|_| fails_over);
             }
-            let Workload::Consume { membership: Some(member), config, .. } = workload else { continue };
+            let Workload::Consume { membership: Some(member), config, .. } = workload else {
+                continue;
+            };
             if fails_over {
                 (member.ending, member.pause, member.seek) = (None, None, None);
             }
@@ -96,9 +120,11 @@ fn entry((key, value): (&str, impl ToString)) -> (String, String) {
     (key.to_owned(), value.to_string())
 }
 
-/// Both clusters have the same number of brokers. Every topic gets enough replicas to accept writes.
+/// Both clusters have the same number of brokers. Every topic gets enough replicas to accept
+/// writes.
 fn mirror(site: Cluster, replicas: u32, settings: Vec<Choice>, latency: Duration) -> Mirror {
-    let mut target = Cluster { name: Some(TARGET.to_owned()), links: Vec::new(), clocks: Vec::new(), ..site };
+    let mut target =
+        Cluster { name: Some(TARGET.to_owned()), links: Vec::new(), clocks: Vec::new(), ..site };
     let (most, config) = (target.brokers.min(3), &mut target.config);
     config.set("segment.bytes", SEGMENT_BYTES).expect("it is legal");
     let log = &mut config.transactions;
@@ -111,13 +137,24 @@ fn mirror(site: Cluster, replicas: u32, settings: Vec<Choice>, latency: Duration
         ("offset.storage.replication.factor", most),
     ];
     let settings = settings.into_iter().flatten().map(entry).chain(factors.map(entry)).collect();
-    Mirror { source_name: SOURCE.to_owned(), target, topics: Vec::new(), latency, settings, command: None }
+    Mirror {
+        source_name: SOURCE.to_owned(),
+        target,
+        topics: Vec::new(),
+        latency,
+        settings,
+        command: None,
+    }
 }
 
 fn settings() -> BoxedStrategy<Vec<Choice>> {
     const SECONDS: &[&str] = &["1", "1", "2", "4"];
     let independent = vec![
-        sometimes(20, "replication.policy.class", &["org.apache.kafka.connect.mirror.IdentityReplicationPolicy"]),
+        sometimes(
+            20,
+            "replication.policy.class",
+            &["org.apache.kafka.connect.mirror.IdentityReplicationPolicy"],
+        ),
         sometimes(75, "offset.lag.max", &["0", "3", "20"]),
         sometimes(80, "offset.flush.interval.ms", &["200", "1000", "4000"]),
         sometimes(3, "emit.checkpoints.enabled", &["false"]),
@@ -147,11 +184,20 @@ fn failover(pace: Pace) -> BoxedStrategy<Vec<Fault>> {
         Just(FailoverOffsets::Checkpoints),
         (100..20_000_u64).prop_map(move |rewind| FailoverOffsets::Timestamp(pace.time(rewind))),
     ];
-    let disaster = prop_oneof![Just(ProcessAction::Crash), aim::survivors().prop_map(ProcessAction::PowerLoss)];
+    let disaster = prop_oneof![
+        Just(ProcessAction::Crash),
+        aim::survivors().prop_map(ProcessAction::PowerLoss)
+    ];
     let faults = move |(at, disaster, delay, offsets): (u64, Option<ProcessAction>, u64, _)| {
         let source = Some(Target::Cluster(SOURCE.to_owned()));
-        let disaster = disaster.map(|action| Fault::generated(at_time(pace.time(at)), action, source, None));
-        let failover = Fault::generated(at_time(pace.time(at + delay)), ProcessAction::Failover(offsets), None, None);
+        let disaster =
+            disaster.map(|action| Fault::generated(at_time(pace.time(at)), action, source, None));
+        let failover = Fault::generated(
+            at_time(pace.time(at + delay)),
+            ProcessAction::Failover(offsets),
+            None,
+            None,
+        );
         disaster.into_iter().chain([failover]).collect()
     };
     (1_000..27_000_u64, weighted(0.6, disaster), 0..6_000_u64, offsets).prop_map(faults).boxed()
@@ -161,8 +207,12 @@ fn failover(pace: Pace) -> BoxedStrategy<Vec<Fault>> {
 fn faults(mirror: &Mirror, shape: &Shape) -> BoxedStrategy<Vec<Fault>> {
     let (config, pace) = (mirror.config(), shape.pace);
     let copied = shape.topics.iter().filter(|topic| config.copies_topic(&topic.name));
-    let copies = select(Vec::from_iter(copied.map(|topic| format!("{}-0", config.copy_of(&topic.name)))));
-    let broker = prop_oneof![copies.prop_map(Target::Leader), (1..=mirror.target.brokers).prop_map(Target::Broker)];
+    let copies =
+        select(Vec::from_iter(copied.map(|topic| format!("{}-0", config.copy_of(&topic.name)))));
+    let broker = prop_oneof![
+        copies.prop_map(Target::Leader),
+        (1..=mirror.target.brokers).prop_map(Target::Broker)
+    ];
     let remote = prop_oneof![
         5 => broker.prop_map(|broker| Target::Remote(Box::new(broker))),
         1 => Just(Target::Cluster(config.target.clone())),
@@ -177,27 +227,46 @@ fn faults(mirror: &Mirror, shape: &Shape) -> BoxedStrategy<Vec<Fault>> {
         let duration = action.lasts().then(|| pace.time(lasts));
         Fault::generated(at_time(pace.time(at)), action, target, duration)
     };
-    vec((action, 0..27_000_u64, prop_oneof![10..3_000_u64, 3_000..15_000_u64]).prop_map(fault), 0..=4).boxed()
+    vec(
+        (action, 0..27_000_u64, prop_oneof![10..3_000_u64, 3_000..15_000_u64]).prop_map(fault),
+        0..=4,
+    )
+    .boxed()
 }
 
 fn of_machines() -> BoxedStrategy<Action> {
-    let plain = vec![ProcessAction::Crash, ProcessAction::Pause, ProcessAction::Restart { config: BTreeMap::new() }];
-    let process = prop_oneof![3 => select(plain), 1 => aim::survivors().prop_map(ProcessAction::PowerLoss)];
-    prop_oneof![5 => process.prop_map(Action::Process), 1 => Just(NetworkAction::Isolate.into())].boxed()
+    let plain = vec![
+        ProcessAction::Crash,
+        ProcessAction::Pause,
+        ProcessAction::Restart { config: BTreeMap::new() },
+    ];
+    let process =
+        prop_oneof![3 => select(plain), 1 => aim::survivors().prop_map(ProcessAction::PowerLoss)];
+    prop_oneof![5 => process.prop_map(Action::Process), 1 => Just(NetworkAction::Isolate.into())]
+        .boxed()
 }
 
 fn of_links(peers: BoxedStrategy<Target>, pace: Pace) -> BoxedStrategy<NetworkAction> {
-    let links = (peers, any::<bool>(), any::<bool>()).prop_map(|(peer, is_outward, both_ways)| match is_outward {
-        true => Links { from: Target::Mirror, to: peer, both_ways },
-        false => Links { from: peer, to: Target::Mirror, both_ways },
+    let links = (peers, any::<bool>(), any::<bool>()).prop_map(|(peer, is_outward, both_ways)| {
+        match is_outward {
+            true => Links { from: Target::Mirror, to: peer, both_ways },
+            false => Links { from: peer, to: Target::Mirror, both_ways },
+        }
     });
     let cut = |Links { from, to, both_ways }| NetworkAction::Partition {
         groups: vec![vec![from], vec![to]],
         one_way: !both_ways,
     };
-    let delay = move |(links, by)| NetworkAction::Delay { links, by: pace.time(by), jitter: Duration::ZERO };
+    let delay = move |(links, by)| NetworkAction::Delay {
+        links,
+        by: pace.time(by),
+        jitter: Duration::ZERO,
+    };
     let throttle = |(links, bandwidth)| NetworkAction::Throttle { links, bandwidth };
-    let loss = |(links, percent): (_, u32)| NetworkAction::PacketLoss { links, loss: Ppm(percent * 10_000) };
+    let loss = |(links, percent): (_, u32)| NetworkAction::PacketLoss {
+        links,
+        loss: Ppm(percent * 10_000),
+    };
     prop_oneof![
         3 => links.clone().prop_map(cut),
         1 => (links.clone(), 50..9_000_u64).prop_map(delay),

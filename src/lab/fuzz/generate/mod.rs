@@ -1,10 +1,12 @@
-//! Draws scenarios from a seed, with proptest's strategies. Changing the order of draws changes every seed's scenario.
+//! Draws scenarios from a seed, with proptest's strategies. Changing the order of draws changes
+//! every seed's scenario.
 //!
-//! This is swarm testing (Groce et al., ISSTA 2012): each scenario enables a random subset of fault kinds and settings,
-//! so that frequent combinations do not drown rare ones. The schedule has a regime, from many short faults to few long
-//! ones, and some faults wait for a state instead of a time. The cluster has a pace, with timeouts from Kafka's
-//! defaults down to a fiftieth of them, so a run has one election or thirty. Half of the scenarios aim most faults at
-//! one broker, so that repeated faults on one replica are not left to luck.
+//! This is swarm testing (Groce et al., ISSTA 2012): each scenario enables a random subset of fault
+//! kinds and settings, so that frequent combinations do not drown rare ones. The schedule has a
+//! regime, from many short faults to few long ones, and some faults wait for a state instead of a
+//! time. The cluster has a pace, with timeouts from Kafka's defaults down to a fiftieth of them, so
+//! a run has one election or thirty. Half of the scenarios aim most faults at one broker, so that
+//! repeated faults on one replica are not left to luck.
 
 mod absence;
 mod addresses;
@@ -70,7 +72,8 @@ enum Pace {
 }
 
 impl Pace {
-    /// The time until all faults are healed. It lets sessions expire, and an ISR shrink and grow, several times.
+    /// The time until all faults are healed. It lets sessions expire, and an ISR shrink and grow,
+    /// several times.
     fn seconds(self) -> u64 {
         match self {
             Pace::Swift => 12,
@@ -112,7 +115,9 @@ struct Shape {
 
 impl Shape {
     fn partitions(&self) -> Vec<String> {
-        let of = |topic: &Topic| (0..topic.partitions).map(|p| format!("{}-{p}", topic.name)).collect::<Vec<_>>();
+        let of = |topic: &Topic| {
+            (0..topic.partitions).map(|p| format!("{}-{p}", topic.name)).collect::<Vec<_>>()
+        };
         self.topics.iter().flat_map(of).collect()
     }
 
@@ -137,8 +142,8 @@ pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     Scenario { seed, ..drawn.scenario(additions) }
 }
 
-/// The parts of a scenario that have their own random stream. A new part goes last, so that the others keep their
-/// values.
+/// The parts of a scenario that have their own random stream. A new part goes last, so that the
+/// others keep their values.
 #[derive(Clone, Debug)]
 struct Additions {
     operations: operations::Operations,
@@ -210,7 +215,8 @@ impl Additions {
     /// Returns the duration of the scenario.
     fn apply(self, variant: &mut Variant, pace: Pace) -> Duration {
         workloads::thin(variant, self.thinning);
-        // A run with two clusters costs twice as much, so it leaves the inner life of a cluster to the other profiles.
+        // A run with two clusters costs twice as much, so it leaves the inner life of a cluster to
+        // the other profiles.
         let is_alone = variant.mirror.is_none();
         if is_alone {
             self.moments.apply(variant, pace);
@@ -233,8 +239,11 @@ impl Additions {
         }
         applications::apply(self.applications, variant, pace);
         let quiet = self.quiet.filter(|_| is_alone);
-        let duration = quiet.map_or(Duration::from_secs(pace.seconds()), |quiet| quiet.apply(variant, pace));
-        variant.workloads.extend(self.past.and_then(|records| workloads::past(&variant.workloads, records)));
+        let duration =
+            quiet.map_or(Duration::from_secs(pace.seconds()), |quiet| quiet.apply(variant, pace));
+        variant
+            .workloads
+            .extend(self.past.and_then(|records| workloads::past(&variant.workloads, records)));
         if let Some(libraries) = self.libraries {
             libraries.apply(variant);
         }
@@ -242,9 +251,9 @@ impl Additions {
     }
 }
 
-/// The seed of variation `number` of the scenario of `seed`. A variation has the same brokers, topics and clients, and
-/// nearly the same faults. A third of them have another configuration. So they tend to reach the same rare decisions in
-/// slightly different ways.
+/// The seed of variation `number` of the scenario of `seed`. A variation has the same brokers,
+/// topics and clients, and nearly the same faults. A third of them have another configuration. So
+/// they tend to reach the same rare decisions in slightly different ways.
 pub fn variation(seed: u64, number: u16) -> u64 {
     seed % VARIATION + u64::from(number) * VARIATION
 }
@@ -256,7 +265,8 @@ pub fn fingerprint(profile: Profile) -> &'static str {
     static DRAWN: [OnceLock<String>; Profile::ALL.len()] = [const { OnceLock::new() }; _];
     DRAWN[profile as usize].get_or_init(|| {
         let seeds = (1..=16).flat_map(|seed| [seed, variation(seed, 1)]);
-        let drawn: String = seeds.map(|seed| faultline_scenario::render(&scenario(profile, seed), &[])).collect();
+        let drawn: String =
+            seeds.map(|seed| faultline_scenario::render(&scenario(profile, seed), &[])).collect();
         format!("{:016x}", xxh3_64(drawn.as_bytes()))
     })
 }
@@ -272,16 +282,19 @@ fn draw<T: Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64) -> T {
 
 /// A strategy for all scenarios of a profile.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
-    (drafts(profile), additions(profile)).prop_map(|(draft, additions)| draft.scenario(additions)).boxed()
+    (drafts(profile), additions(profile))
+        .prop_map(|(draft, additions)| draft.scenario(additions))
+        .boxed()
 }
 
-/// A strategy for the user's scenario under generated faults, which replace its own. The cluster, topics, clients and
-/// expectations stay. If there are several variants, one of them is drawn.
+/// A strategy for the user's scenario under generated faults, which replace its own. The cluster,
+/// topics, clients and expectations stay. If there are several variants, one of them is drawn.
 ///
 /// # Panics
 /// If the scenario has no topic.
 pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
-    let variants: Vec<Scenario> = (0..own.variants.len()).filter_map(|variant| single(own, variant)).collect();
+    let variants: Vec<Scenario> =
+        (0..own.variants.len()).filter_map(|variant| single(own, variant)).collect();
     let drawn = select(variants).prop_flat_map(move |own| {
         let shape = shape_of(&own.variants[0], own.duration, profile);
         (Just(own), shape)
@@ -290,24 +303,30 @@ pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
         let mut drafts = faults::drafts(&shape, &clients(&own.variants[0].workloads));
         if let Some(id) = own.variants[0].transactional_ids().pop_first() {
             let more = transactions::faults(shape.pace, id).prop_map(faults::Draft::Episode);
-            drafts = (drafts, more).prop_map(|(drafts, more)| [drafts, vec![more]].concat()).boxed();
+            drafts =
+                (drafts, more).prop_map(|(drafts, more)| [drafts, vec![more]].concat()).boxed();
         }
-        let others = concatenated(commands::faults(&own), mirror::schedule(&own.variants[0], &shape));
+        let others =
+            concatenated(commands::faults(&own), mirror::schedule(&own.variants[0], &shape));
         (Just(own), Just(shape), drafts, others)
     });
-    let under_faults = |(mut own, shape, drafts, others): (Scenario, Shape, Vec<faults::Draft>, Vec<_>)| {
-        let mut faults = faults::schedule(drafts, &shape);
-        // A transactional producer waits as long as a fault lasts, so without a duration nothing would end the run.
-        if own.duration.is_none() && own.variants[0].has_transactions() {
-            let endless = faults.iter_mut().filter(|fault| fault.duration.is_none() && fault.action.lasts());
-            for fault in endless {
-                fault.duration = Some(Duration::from_secs(shape.pace.seconds()));
+    let under_faults =
+        |(mut own, shape, drafts, others): (Scenario, Shape, Vec<faults::Draft>, Vec<_>)| {
+            let mut faults = faults::schedule(drafts, &shape);
+            // A transactional producer waits as long as a fault lasts, so without a duration
+            // nothing would end the run.
+            if own.duration.is_none() && own.variants[0].has_transactions() {
+                let endless = faults
+                    .iter_mut()
+                    .filter(|fault| fault.duration.is_none() && fault.action.lasts());
+                for fault in endless {
+                    fault.duration = Some(Duration::from_secs(shape.pace.seconds()));
+                }
             }
-        }
-        faults.extend(others);
-        own.variants[0].faults = faults;
-        reparsed(&own)
-    };
+            faults.extend(others);
+            own.variants[0].faults = faults;
+            reparsed(&own)
+        };
     drawn.prop_filter_map("some faults need what this cluster does not have", under_faults).boxed()
 }
 
@@ -317,11 +336,16 @@ pub fn schedule(own: &Scenario, profile: Profile, seed: u64) -> Scenario {
 }
 
 /// Derives a shape from a given cluster. `duration` is that of the scenario.
-fn shape_of(variant: &Variant, duration: Option<Duration>, profile: Profile) -> BoxedStrategy<Shape> {
+fn shape_of(
+    variant: &Variant,
+    duration: Option<Duration>,
+    profile: Profile,
+) -> BoxedStrategy<Shape> {
     let Variant { cluster, topics, workloads, .. } = variant.clone();
     assert!(!topics.is_empty(), "the scenario has no topic that faults could be aimed at");
     let config = &cluster.config;
-    let compacts = topics.iter().any(|topic| topic.effective_config(config).log.cleanup_policy.compacts());
+    let compacts =
+        topics.iter().any(|topic| topic.effective_config(config).log.cleanup_policy.compacts());
     let is_short = duration.is_some_and(|duration| duration.as_secs() < Pace::Brisk.seconds());
     let is_swift = is_short || config.broker_session_timeout < Duration::from_secs(1);
     let pace = if is_swift { Pace::Swift } else { Pace::Brisk };
@@ -331,7 +355,12 @@ fn shape_of(variant: &Variant, duration: Option<Duration>, profile: Profile) -> 
     });
     let groups = Vec::from_iter(BTreeSet::from_iter(members));
     let focus = prop_oneof![1 => Just(None), 1 => (1..=cluster.brokers).prop_map(Some)];
-    let drawn = (faults::kinds(profile, compacts), faults::regime(), episodes::episodes(profile, compacts), focus);
+    let drawn = (
+        faults::kinds(profile, compacts),
+        faults::regime(),
+        episodes::episodes(profile, compacts),
+        focus,
+    );
     drawn
         .prop_map(move |(kinds, regime, episode, focus)| Shape {
             profile,
@@ -366,27 +395,40 @@ struct Draft {
 }
 
 fn drafts(profile: Profile) -> BoxedStrategy<Draft> {
-    let setup = |shape: Shape| (Just(shape.clone()), cluster::cluster(&shape), workloads::workloads(&shape));
-    let parts = shape(profile).prop_flat_map(setup).boxed().prop_flat_map(move |(shape, cluster, workloads)| {
-        let faults = faults::drafts(&shape, &clients(&workloads));
-        let absence = absence::absence(&shape);
-        let transactions = transactions::transactions(&shape);
-        let recreation = match profile {
-            Profile::Groups | Profile::All | Profile::Mirror => topics::recreation(shape.pace, shape.brokers),
-            Profile::Replication | Profile::Storage | Profile::Transactions => Just(None).boxed(),
-        };
-        let addresses = match profile {
-            Profile::Groups | Profile::Transactions | Profile::All => addresses::addresses(shape.pace, shape.brokers),
-            // These profiles concentrate on what happens between brokers, or between clusters.
-            Profile::Replication | Profile::Storage | Profile::Mirror => Just(None).boxed(),
-        };
-        let (controllers, mirroring) = match profile {
-            Profile::Mirror => (Just(None).boxed(), mirror::mirroring(&shape, &workloads).prop_map(Some).boxed()),
-            _ => (controllers::controllers(shape.pace), Just(None).boxed()),
-        };
-        let late = (controllers, recreation, addresses, mirroring);
-        (Just(shape), Just(cluster), Just(workloads), faults, absence, transactions, late)
-    });
+    let setup = |shape: Shape| {
+        (Just(shape.clone()), cluster::cluster(&shape), workloads::workloads(&shape))
+    };
+    let parts = shape(profile).prop_flat_map(setup).boxed().prop_flat_map(
+        move |(shape, cluster, workloads)| {
+            let faults = faults::drafts(&shape, &clients(&workloads));
+            let absence = absence::absence(&shape);
+            let transactions = transactions::transactions(&shape);
+            let recreation = match profile {
+                Profile::Groups | Profile::All | Profile::Mirror => {
+                    topics::recreation(shape.pace, shape.brokers)
+                }
+                Profile::Replication | Profile::Storage | Profile::Transactions => {
+                    Just(None).boxed()
+                }
+            };
+            let addresses = match profile {
+                Profile::Groups | Profile::Transactions | Profile::All => {
+                    addresses::addresses(shape.pace, shape.brokers)
+                }
+                // These profiles concentrate on what happens between brokers, or between clusters.
+                Profile::Replication | Profile::Storage | Profile::Mirror => Just(None).boxed(),
+            };
+            let (controllers, mirroring) = match profile {
+                Profile::Mirror => (
+                    Just(None).boxed(),
+                    mirror::mirroring(&shape, &workloads).prop_map(Some).boxed(),
+                ),
+                _ => (controllers::controllers(shape.pace), Just(None).boxed()),
+            };
+            let late = (controllers, recreation, addresses, mirroring);
+            (Just(shape), Just(cluster), Just(workloads), faults, absence, transactions, late)
+        },
+    );
     let draft = |(shape, cluster, workloads, faults, absence, transactions, late)| {
         let (controllers, recreation, addresses, mirroring) = late;
         Draft {
@@ -409,10 +451,16 @@ impl Draft {
     /// Varies the faults, and sometimes redraws the cluster's settings.
     fn varied(self) -> BoxedStrategy<Draft> {
         let faults = faults::varied(self.faults.clone(), &self.shape, &clients(&self.workloads));
-        let cluster = prop_oneof![2 => Just(self.cluster.clone()), 1 => cluster::cluster(&self.shape)];
+        let cluster =
+            prop_oneof![2 => Just(self.cluster.clone()), 1 => cluster::cluster(&self.shape)];
         let absence = self.absence.as_ref().map_or_else(|| Just(None).boxed(), Absence::varied);
         (faults, cluster, absence)
-            .prop_map(move |(faults, cluster, absence)| Draft { faults, cluster, absence, ..self.clone() })
+            .prop_map(move |(faults, cluster, absence)| Draft {
+                faults,
+                cluster,
+                absence,
+                ..self.clone()
+            })
             .boxed()
     }
 
@@ -424,17 +472,32 @@ impl Draft {
         read_from_closest_replica(&mut self.cluster, &mut self.workloads);
         let duration = Duration::from_secs(self.shape.pace.seconds());
         let absence = self.absence.as_ref();
-        let jump = absence.and_then(|absence| absence.apply(&mut self.cluster, &mut self.workloads, duration));
+        let jump = absence
+            .and_then(|absence| absence.apply(&mut self.cluster, &mut self.workloads, duration));
         let of_transactions = self.transactions.as_ref().map_or_else(Vec::new, |transactions| {
             transactions.apply(&mut self.cluster, &mut self.shape.topics, &mut self.workloads)
         });
-        let Draft { shape, mut cluster, mut workloads, faults, controllers, recreation, addresses, mirroring, .. } =
-            self;
-        let of_controllers = controllers.map(|controllers| controllers.join(&mut cluster, shape.pace));
-        let faults = faults::schedule(faults, &shape).into_iter().chain(jump).chain(of_transactions);
-        let of_topics = recreation.map(|recreation| recreation.apply(&mut cluster, &shape.topics, &workloads));
+        let Draft {
+            shape,
+            mut cluster,
+            mut workloads,
+            faults,
+            controllers,
+            recreation,
+            addresses,
+            mirroring,
+            ..
+        } = self;
+        let of_controllers =
+            controllers.map(|controllers| controllers.join(&mut cluster, shape.pace));
+        let faults =
+            faults::schedule(faults, &shape).into_iter().chain(jump).chain(of_transactions);
+        let of_topics =
+            recreation.map(|recreation| recreation.apply(&mut cluster, &shape.topics, &workloads));
         let of_addresses = addresses.map(|addresses| addresses.change(&cluster, &mut workloads));
-        let faults = faults.chain(of_controllers.into_iter().flatten()).chain(of_topics.into_iter().flatten());
+        let faults = faults
+            .chain(of_controllers.into_iter().flatten())
+            .chain(of_topics.into_iter().flatten());
         let faults = faults.chain(of_addresses).collect();
         let mut variant = Variant {
             point: Vec::new(),
@@ -461,12 +524,14 @@ impl Draft {
             notes: Vec::new(),
         };
         let text = faultline_scenario::render(&drawn, &[]);
-        faultline_scenario::parse(&drawn.name, &drawn.file, &text)
-            .unwrap_or_else(|error| panic!("a drawn scenario is valid: {}\n{text}", error.render(false, 120)))
+        faultline_scenario::parse(&drawn.name, &drawn.file, &text).unwrap_or_else(|error| {
+            panic!("a drawn scenario is valid: {}\n{text}", error.render(false, 120))
+        })
     }
 }
 
-/// If brokers have racks, spreads the consumers over them, so that each reads from its rack's replica (KIP-392).
+/// If brokers have racks, spreads the consumers over them, so that each reads from its rack's
+/// replica (KIP-392).
 fn read_from_closest_replica(cluster: &mut Cluster, workloads: &mut [Workload]) {
     if !cluster.rack_aware || cluster.racks.is_empty() {
         return;
@@ -506,7 +571,8 @@ fn clients(workloads: &[Workload]) -> Vec<String> {
     workloads.iter().map(Workload::name).cloned().collect()
 }
 
-/// Removes bit rot if there are groups, because the cleaner of `__consumer_offsets` would give it a valid CRC.
+/// Removes bit rot if there are groups, because the cleaner of `__consumer_offsets` would give it a
+/// valid CRC.
 #[allow(clippy::ptr_arg, reason = "the type of what is drawn follows from it")]
 fn without_rot(kinds: Vec<Kind>, groups: &Vec<String>) -> Vec<Kind> {
     kinds.into_iter().filter(|kind| groups.is_empty() || *kind != Kind::BitRot).collect()
@@ -520,7 +586,8 @@ fn shape(profile: Profile) -> BoxedStrategy<Shape> {
         Profile::Mirror => select(&[1, 2, 2, 3][..]).boxed(),
         Profile::Storage => prop_oneof![6 => Just(3), 2 => Just(1), 2 => Just(2)].boxed(),
         Profile::Transactions | Profile::All => {
-            prop_oneof![10 => Just(3), 1 => Just(1), 2 => Just(2), 1 => Just(4), 2 => Just(5_u32)].boxed()
+            prop_oneof![10 => Just(3), 1 => Just(1), 2 => Just(2), 1 => Just(4), 2 => Just(5_u32)]
+                .boxed()
         }
     };
     let pace = match profile {
@@ -529,7 +596,9 @@ fn shape(profile: Profile) -> BoxedStrategy<Shape> {
     };
     let compacts = match profile {
         Profile::Replication | Profile::Groups | Profile::Mirror => Just(false).boxed(),
-        Profile::Storage | Profile::Transactions | Profile::All => prop::bool::weighted(0.08).boxed(),
+        Profile::Storage | Profile::Transactions | Profile::All => {
+            prop::bool::weighted(0.08).boxed()
+        }
     };
     let log_dirs = match profile {
         Profile::Replication | Profile::Groups | Profile::Mirror => Just(1).boxed(),
@@ -537,28 +606,36 @@ fn shape(profile: Profile) -> BoxedStrategy<Shape> {
             prop_oneof![8 => Just(1), 1 => Just(2), 1 => Just(3_u32)].boxed()
         }
     };
-    let sized = (brokers, pace, compacts, log_dirs).prop_flat_map(move |(brokers, pace, compacts, log_dirs)| {
-        let topics = cluster::topics(profile, brokers);
-        let focus = prop_oneof![1 => Just(None), 1 => (1..=brokers).prop_map(Some)];
-        let groups = groups::names(profile);
-        let faults = (faults::kinds(profile, compacts), faults::regime(), episodes::episodes(profile, compacts));
-        let drawn = (topics, faults, focus, cluster::racks(brokers), groups);
-        (Just((brokers, pace, compacts, log_dirs)), drawn)
-    });
-    let shape =
-        move |((brokers, pace, compacts, log_dirs), (topics, (kinds, regime, episode), focus, racks, groups))| Shape {
-            kinds: without_rot(kinds, &groups),
-            profile,
-            pace,
-            brokers,
-            topics,
-            compacts,
-            log_dirs,
-            racks,
-            groups,
-            focus,
-            regime,
-            episode,
-        };
+    let sized = (brokers, pace, compacts, log_dirs).prop_flat_map(
+        move |(brokers, pace, compacts, log_dirs)| {
+            let topics = cluster::topics(profile, brokers);
+            let focus = prop_oneof![1 => Just(None), 1 => (1..=brokers).prop_map(Some)];
+            let groups = groups::names(profile);
+            let faults = (
+                faults::kinds(profile, compacts),
+                faults::regime(),
+                episodes::episodes(profile, compacts),
+            );
+            let drawn = (topics, faults, focus, cluster::racks(brokers), groups);
+            (Just((brokers, pace, compacts, log_dirs)), drawn)
+        },
+    );
+    let shape = move |(
+        (brokers, pace, compacts, log_dirs),
+        (topics, (kinds, regime, episode), focus, racks, groups),
+    )| Shape {
+        kinds: without_rot(kinds, &groups),
+        profile,
+        pace,
+        brokers,
+        topics,
+        compacts,
+        log_dirs,
+        racks,
+        groups,
+        focus,
+        regime,
+        episode,
+    };
     sized.prop_map(shape).boxed()
 }

@@ -1,8 +1,11 @@
-//! Draws operators' actions: changing voters, combining roles, upgrading features, unregistering brokers, and moving
-//! replicas between disks. They use their own random stream, so a seed keeps the rest of its scenario.
+//! Draws operators' actions: changing voters, combining roles, upgrading features, unregistering
+//! brokers, and moving replicas between disks. They use their own random stream, so a seed keeps
+//! the rest of its scenario.
 
 use faultline_config::MetadataVersion;
-use faultline_config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION, level_name};
+use faultline_config::features::{
+    ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION, level_name,
+};
 use faultline_scenario::disk::DiskAction;
 use faultline_scenario::{Action, AdminAction, Fault, ProcessAction, Target, Variant};
 use faultline_world::sim::DiskScope;
@@ -18,7 +21,8 @@ pub(super) struct Operations {
     number: u32,
     upgrades_from: Option<MetadataVersion>,
     moves_replicas: bool,
-    /// The time of the first step and the interval between steps, in milliseconds of a brisk cluster.
+    /// The time of the first step and the interval between steps, in milliseconds of a brisk
+    /// cluster.
     times: (u64, u64),
     unregisters: bool,
 }
@@ -35,8 +39,12 @@ enum QuorumChange {
 }
 
 pub(super) fn operations() -> BoxedStrategy<Operations> {
-    let changes =
-        vec![QuorumChange::Combined, QuorumChange::NewController, QuorumChange::NewDisk, QuorumChange::Upgrade];
+    let changes = vec![
+        QuorumChange::Combined,
+        QuorumChange::NewController,
+        QuorumChange::NewDisk,
+        QuorumChange::Upgrade,
+    ];
     let quorum = prop_oneof![Just(QuorumChange::None), select(changes)];
     // Older versions can lose records in a known way (KIP-903).
     let old = select(vec![MetadataVersion::REPLICA_EPOCHS, MetadataVersion::DIRECTORIES]);
@@ -48,57 +56,68 @@ pub(super) fn operations() -> BoxedStrategy<Operations> {
         (0..14_000_u64, 500..6_000_u64),
         prop::bool::weighted(0.02),
     );
-    let operations = |(quorum, number, upgrades_from, moves_replicas, times, unregisters)| Operations {
-        quorum,
-        number,
-        upgrades_from,
-        moves_replicas,
-        times,
-        unregisters,
+    let operations = |(quorum, number, upgrades_from, moves_replicas, times, unregisters)| {
+        Operations { quorum, number, upgrades_from, moves_replicas, times, unregisters }
     };
     drawn.prop_map(operations).boxed()
 }
 
 impl Operations {
     pub fn apply(self, variant: &mut Variant, pace: Pace) {
-        let has_old_transactions =
-            variant.has_transactions() && variant.cluster.config.transactions.transaction_version < 2;
+        let has_old_transactions = variant.has_transactions()
+            && variant.cluster.config.transactions.transaction_version < 2;
         let Variant { cluster, faults, topics, .. } = variant;
         let at = |step: u64| at_time(pace.time(self.times.0 + step * self.times.1));
         let ask = |step, action| Fault::generated(at(step), Action::Admin(action), None, None);
-        let upgrade =
-            |feature: &str, level| AdminAction::Upgrade([(feature.to_owned(), level_name(feature, level))].into());
-        let (remove, add) = (AdminAction::RemoveController(self.number), AdminAction::AddController(self.number));
+        let upgrade = |feature: &str, level| {
+            AdminAction::Upgrade([(feature.to_owned(), level_name(feature, level))].into())
+        };
+        let (remove, add) =
+            (AdminAction::RemoveController(self.number), AdminAction::AddController(self.number));
         match self.quorum {
             _ if cluster.controllers == 1 => {}
             QuorumChange::None => {}
             QuorumChange::Combined => {
                 // KRaft promises nothing if the disks of voters lie or are replaced.
-                let breaks_disks = faults.iter().any(|fault| matches!(fault.action, Action::Disk { .. }));
+                let breaks_disks =
+                    faults.iter().any(|fault| matches!(fault.action, Action::Disk { .. }));
                 cluster.is_combined = cluster.brokers >= cluster.controllers && !breaks_disks;
             }
             QuorumChange::NewController => {
                 cluster.controllers += 1;
                 (cluster.config.kraft_version, cluster.observers) = (1, 1);
-                faults.extend([ask(0, AdminAction::AddController(cluster.controllers)), ask(1, remove)]);
+                faults.extend([
+                    ask(0, AdminAction::AddController(cluster.controllers)),
+                    ask(1, remove),
+                ]);
             }
             QuorumChange::NewDisk => {
                 cluster.config.kraft_version = 1;
                 let replace = Action::Disk { what: DiskAction::Replace, on: DiskScope::default() };
-                let replace =
-                    Fault::generated(at(0), replace, Some(Target::ControllerNode(self.number)), Some(pace.time(300)));
+                let replace = Fault::generated(
+                    at(0),
+                    replace,
+                    Some(Target::ControllerNode(self.number)),
+                    Some(pace.time(300)),
+                );
                 faults.extend([replace, ask(1, remove), ask(2, add)]);
             }
-            QuorumChange::Upgrade => faults.extend([ask(0, upgrade(KRAFT_VERSION, 1)), ask(1, remove), ask(2, add)]),
+            QuorumChange::Upgrade => {
+                faults.extend([ask(0, upgrade(KRAFT_VERSION, 1)), ask(1, remove), ask(2, add)])
+            }
         }
         if self.unregisters {
             let broker = self.number.min(cluster.brokers);
-            let (crash, lasts) = (Action::Process(ProcessAction::Crash), pace.time(self.times.1 + 5_000));
+            let (crash, lasts) =
+                (Action::Process(ProcessAction::Crash), pace.time(self.times.1 + 5_000));
             let crash = Fault::generated(at(0), crash, Some(Target::Broker(broker)), Some(lasts));
             faults.extend([crash, ask(1, AdminAction::UnregisterBroker(broker))]);
         }
         let has_several_dirs = cluster.log_dirs.len() > 1;
-        if let Some(old) = self.upgrades_from.filter(|old| !has_several_dirs || *old >= MetadataVersion::DIRECTORIES) {
+        if let Some(old) = self
+            .upgrades_from
+            .filter(|old| !has_several_dirs || *old >= MetadataVersion::DIRECTORIES)
+        {
             cluster.config.metadata_version = old;
             faults.extend([
                 ask(1, upgrade(METADATA_VERSION, MetadataVersion::NEWEST.0)),

@@ -1,7 +1,8 @@
 //! Draws scenarios that real processes can play in half a minute, on a machine that has other work.
 //!
-//! They are the fuzzer's swift scenarios with a few of their faults. Timeouts are raised to what a Java process can
-//! meet, and links are slow enough to outweigh the time that real brokers need for a request.
+//! They are the fuzzer's swift scenarios with a few of their faults. Timeouts are raised to what a
+//! Java process can meet, and links are slow enough to outweigh the time that real brokers need for
+//! a request.
 
 use std::time::Duration;
 
@@ -9,7 +10,9 @@ use faultline_config::{BrokerConfig, GroupProtocol};
 use faultline_judge::RunOutcome;
 use faultline_protocol::defect::Defects;
 use faultline_runner::run::run_one;
-use faultline_scenario::{Action, Cluster, Fault, ProcessAction, Rate, Scenario, Variant, Workload, hardware};
+use faultline_scenario::{
+    Action, Cluster, Fault, ProcessAction, Rate, Scenario, Variant, Workload, hardware,
+};
 use faultline_trace::outcome::End;
 use faultline_world::sim::Latency;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -23,18 +26,28 @@ const FAULTS_MAX: usize = 4;
 const FAULT_DURATION_MAX: Duration = Duration::from_secs(6);
 /// The longest simulated time from the start of the workloads to the end of the final read.
 const LENGTH_MAX: Duration = Duration::from_secs(25);
-/// Each run starts a fault up to this much later. Otherwise all seeds would meet the periodic timers in the same phase.
+/// Each run starts a fault up to this much later. Otherwise all seeds would meet the periodic
+/// timers in the same phase.
 const PHASE: Duration = Duration::from_millis(500);
 const TIMEOUT_MIN: Duration = Duration::from_secs(2);
 const SESSION_MIN: Duration = Duration::from_millis(2_500);
 /// With smaller fetches, real followers cannot keep up with the producers.
 const FETCH_BYTES_MIN: i32 = 1_000;
-const LINK: Latency = Latency::Uniform { min: Duration::from_millis(5), max: Duration::from_millis(15) };
+const LINK: Latency =
+    Latency::Uniform { min: Duration::from_millis(5), max: Duration::from_millis(15) };
 
-/// Draws scenarios from `seed` until one is left that `can_play` accepts, and that ends soon in a simulation.
-pub fn playable(profile: Profile, seed: u64, defects: Defects, can_play: impl Fn(&Scenario) -> bool) -> Scenario {
+/// Draws scenarios from `seed` until one is left that `can_play` accepts, and that ends soon in a
+/// simulation.
+pub fn playable(
+    profile: Profile,
+    seed: u64,
+    defects: Defects,
+    can_play: impl Fn(&Scenario) -> bool,
+) -> Scenario {
     let drawn = (0_u64..).map(|attempt| super::scenario(profile, hash(seed, attempt) % VARIATION));
-    let mut fit = drawn.filter(is_small).filter_map(|drawn| fitted(Scenario { seed, ..drawn }, defects, &can_play));
+    let mut fit = drawn
+        .filter(is_small)
+        .filter_map(|drawn| fitted(Scenario { seed, ..drawn }, defects, &can_play));
     fit.next().expect("the attempts do not end")
 }
 
@@ -53,8 +66,13 @@ fn is_small(drawn: &Scenario) -> bool {
     is_swift && brokers + controllers <= SERVERS_MAX && observers == 0 && !is_combined
 }
 
-fn fitted(mut scenario: Scenario, defects: Defects, can_play: &impl Fn(&Scenario) -> bool) -> Option<Scenario> {
-    // A real schedule stands still while a server starts, so a fixed end would cut off its last faults.
+fn fitted(
+    mut scenario: Scenario,
+    defects: Defects,
+    can_play: &impl Fn(&Scenario) -> bool,
+) -> Option<Scenario> {
+    // A real schedule stands still while a server starts, so a fixed end would cut off its last
+    // faults.
     scenario.duration = None;
     let Variant { cluster, workloads, faults, .. } = &mut scenario.variants[0];
     cluster.defects = defects;
@@ -72,9 +90,12 @@ fn fitted(mut scenario: Scenario, defects: Defects, can_play: &impl Fn(&Scenario
         scenario
     };
     // Each start of a Java process costs seconds.
-    let is_loop = |fault: &Fault| matches!(fault.action, Action::Process(ProcessAction::CrashLoop { .. }));
-    let is_playable = |index: &usize| !is_loop(&faults[*index]) && can_play(&with(vec![faults[*index].clone()]));
-    let (mut kept, mut dropped): (Vec<usize>, Vec<usize>) = (0..faults.len()).partition(is_playable);
+    let is_loop =
+        |fault: &Fault| matches!(fault.action, Action::Process(ProcessAction::CrashLoop { .. }));
+    let is_playable =
+        |index: &usize| !is_loop(&faults[*index]) && can_play(&with(vec![faults[*index].clone()]));
+    let (mut kept, mut dropped): (Vec<usize>, Vec<usize>) =
+        (0..faults.len()).partition(is_playable);
     kept.sort_by_key(|index| hash(!scenario.seed, *index as u64));
     dropped.extend(kept.iter().skip(FAULTS_MAX));
     let tried = reparsed(&with(without(&faults, &dropped, &[]))).filter(can_play)?;
@@ -84,7 +105,11 @@ fn fitted(mut scenario: Scenario, defects: Defects, can_play: &impl Fn(&Scenario
     }
     let faults = &tried.variants[0].faults;
     let is_idle = |index: &usize| outcome.faults.iter().all(|fired| fired.index != *index);
-    reparsed(&with(without(faults, &Vec::from_iter((0..faults.len()).filter(is_idle)), &outcome.faults)))
+    reparsed(&with(without(
+        faults,
+        &Vec::from_iter((0..faults.len()).filter(is_idle)),
+        &outcome.faults,
+    )))
 }
 
 fn raise(time: &mut Duration, least: Duration) {
@@ -99,7 +124,8 @@ fn fit_cluster(cluster: &mut Cluster) {
         cluster.link.latency = LINK;
     }
     let config = &mut cluster.config;
-    (config.producer_id_block_size, config.quorum) = (defaults.producer_id_block_size, defaults.quorum);
+    (config.producer_id_block_size, config.quorum) =
+        (defaults.producer_id_block_size, defaults.quorum);
     config.replica_fetch_max_bytes = config.replica_fetch_max_bytes.max(FETCH_BYTES_MIN);
     raise(&mut config.broker_heartbeat_interval, SESSION_MIN / 5);
     raise(&mut config.broker_session_timeout, SESSION_MIN);

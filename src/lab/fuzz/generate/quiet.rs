@@ -1,25 +1,29 @@
 //! Gives a few scenarios one long fault after the usual ones.
 //!
-//! The rules on the timers of processes allow ten seconds beyond a timeout, so they cannot fire in a run of the usual
-//! length. Few records and rare heartbeats keep a long run cheap.
+//! The rules on the timers of processes allow ten seconds beyond a timeout, so they cannot fire in
+//! a run of the usual length. Few records and rare heartbeats keep a long run cheap.
 
 use std::time::Duration;
 
 use faultline_config::{BrokerConfig, GroupProtocol};
-use faultline_scenario::{Action, Fault, NetworkAction, ProcessAction, Rate, Target, Variant, Workload};
+use faultline_scenario::{
+    Action, Fault, NetworkAction, ProcessAction, Rate, Target, Variant, Workload,
+};
 use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::{Pace, at_time};
 
-/// The long fault exceeds two sessions or one and a half `replica.lag.time.max.ms`, plus the checks' ten seconds.
+/// The long fault exceeds two sessions or one and a half `replica.lag.time.max.ms`, plus the
+/// checks' ten seconds.
 const LONG_FAULT: Duration = Duration::from_secs(35);
 const LAG_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Quiet {
     fault: LongFault,
-    /// The usual faults are left out, because some checks skip a run in which a message was delayed.
+    /// The usual faults are left out, because some checks skip a run in which a message was
+    /// delayed.
     is_only_fault: bool,
 }
 
@@ -27,7 +31,8 @@ pub(super) struct Quiet {
 enum LongFault {
     /// The controller must fence the broker.
     LeaderCrashes,
-    /// The leader must remove the followers from the ISR. The controller still receives their heartbeats.
+    /// The leader must remove the followers from the ISR. The controller still receives their
+    /// heartbeats.
     FollowersAreCutOff,
     /// The controller must resign if there are others.
     ControllerIsIsolated,
@@ -37,13 +42,16 @@ enum LongFault {
 
 pub(super) fn quiet() -> BoxedStrategy<Option<Quiet>> {
     use LongFault::{ControllerIsIsolated, CoordinatorCrashes, FollowersAreCutOff, LeaderCrashes};
-    let fault = select(vec![LeaderCrashes, FollowersAreCutOff, ControllerIsIsolated, CoordinatorCrashes]);
-    let quiet = (fault, prop::bool::weighted(0.3)).prop_map(|(fault, is_only_fault)| Quiet { fault, is_only_fault });
+    let fault =
+        select(vec![LeaderCrashes, FollowersAreCutOff, ControllerIsIsolated, CoordinatorCrashes]);
+    let quiet = (fault, prop::bool::weighted(0.3))
+        .prop_map(|(fault, is_only_fault)| Quiet { fault, is_only_fault });
     prop::option::weighted(0.06, quiet).boxed()
 }
 
 impl Quiet {
-    /// Returns the new duration. A swift cluster keeps its own, because its short timeouts make idle time expensive.
+    /// Returns the new duration. A swift cluster keeps its own, because its short timeouts make
+    /// idle time expensive.
     pub fn apply(self, variant: &mut Variant, pace: Pace) -> Duration {
         let usual = Duration::from_secs(pace.seconds());
         if pace == Pace::Swift {
@@ -75,8 +83,12 @@ impl LongFault {
                 let groups = vec![vec![leader], vec![Target::Follower(partition, None)]];
                 (NetworkAction::Partition { groups, one_way: false }.into(), None)
             }
-            LongFault::LeaderCrashes | LongFault::FollowersAreCutOff => (ProcessAction::Crash.into(), Some(leader)),
-            LongFault::ControllerIsIsolated => (NetworkAction::Isolate.into(), Some(Target::Controller)),
+            LongFault::LeaderCrashes | LongFault::FollowersAreCutOff => {
+                (ProcessAction::Crash.into(), Some(leader))
+            }
+            LongFault::ControllerIsIsolated => {
+                (NetworkAction::Isolate.into(), Some(Target::Controller))
+            }
             LongFault::CoordinatorCrashes => {
                 let group = variant.consumers().find_map(|(_, config, _)| config.group_id.clone());
                 let key = variant.transactional_ids().pop_first().or(group);
@@ -109,7 +121,8 @@ fn slow_down_client(workload: &mut Workload, duration: Duration) {
             }
         }
         Workload::Consume { config, membership, .. } => {
-            (config.fetch_max_wait, config.request_timeout) = (2 * second, config.request_timeout.max(5 * second));
+            (config.fetch_max_wait, config.request_timeout) =
+                (2 * second, config.request_timeout.max(5 * second));
             if membership.is_none() {
                 return;
             }

@@ -1,11 +1,12 @@
-//! Draws rare events of the metadata log: snapshots (KIP-630), and voter changes around an election (KIP-853). They are
-//! drawn with the operations, so a seed keeps the rest of its scenario.
+//! Draws rare events of the metadata log: snapshots (KIP-630), and voter changes around an election
+//! (KIP-853). They are drawn with the operations, so a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
 use faultline_scenario::disk::DiskAction;
 use faultline_scenario::{
-    Action, AdminAction, CONTROLLERS, Condition, Fault, Messages, NetworkAction, ProcessAction, Target, Variant, When,
+    Action, AdminAction, CONTROLLERS, Condition, Fault, Messages, NetworkAction, ProcessAction,
+    Target, Variant, When,
 };
 use faultline_world::sim::{DiskFault, DiskScope, Survivors};
 use kafka_protocol::messages::ApiKey;
@@ -26,7 +27,12 @@ pub(super) struct Snapshots {
 
 pub(super) fn snapshots() -> BoxedStrategy<Snapshots> {
     // A run writes a few thousand bytes of metadata.
-    let drawn = (0..100_u32, select(&[1, 300, 1_500][..]), select(&[0, 0, 4_000][..]), select(&[500, 60_000][..]));
+    let drawn = (
+        0..100_u32,
+        select(&[1, 300, 1_500][..]),
+        select(&[0, 0, 4_000][..]),
+        select(&[500, 60_000][..]),
+    );
     let snapshots = |(draw, bytes_between, retention_bytes, segment_ms)| Snapshots {
         draw,
         bytes_between,
@@ -37,7 +43,8 @@ pub(super) fn snapshots() -> BoxedStrategy<Snapshots> {
 }
 
 impl Snapshots {
-    /// Controllers keep so little of their log that a broker or controller needs a snapshot after a short absence.
+    /// Controllers keep so little of their log that a broker or controller needs a snapshot after a
+    /// short absence.
     pub fn apply(self, Variant { cluster, .. }: &mut Variant) {
         let percent = if cluster.controllers > 1 { 20 } else { 3 };
         if self.draw < percent {
@@ -48,11 +55,13 @@ impl Snapshots {
     }
 }
 
-/// The active controller fails while an administrator changes the voters. Late fetches keep each change uncommitted for
-/// a while, and also the first record of the next leader, which must reject changes until then.
+/// The active controller fails while an administrator changes the voters. Late fetches keep each
+/// change uncommitted for a while, and also the first record of the next leader, which must reject
+/// changes until then.
 #[derive(Clone, Debug)]
 pub(super) struct VoterChanges {
-    /// The start of the late fetches and the duration of the failure, in milliseconds of a brisk cluster.
+    /// The start of the late fetches and the duration of the failure, in milliseconds of a brisk
+    /// cluster.
     times: (u64, u64),
     /// The delay of the fetches, in per cent of `controller.quorum.fetch.timeout.ms`.
     delay: u32,
@@ -71,7 +80,10 @@ pub(super) fn voter_changes() -> BoxedStrategy<Option<VoterChanges>> {
         Action::Process(ProcessAction::Crash),
         Action::Process(ProcessAction::PowerLoss(Survivors::NOTHING)),
         Action::Network(NetworkAction::Isolate),
-        Action::Disk { what: DiskAction::Fault(DiskFault::SyncSlow(Duration::from_secs(2))), on: DiskScope::default() },
+        Action::Disk {
+            what: DiskAction::Fault(DiskFault::SyncSlow(Duration::from_secs(2))),
+            on: DiskScope::default(),
+        },
     ]);
     let change = || {
         prop_oneof![
@@ -81,16 +93,24 @@ pub(super) fn voter_changes() -> BoxedStrategy<Option<VoterChanges>> {
         ]
     };
     let changes = vec((prop_oneof![50..100_u32, 100..400_u32], change()), 1..=4);
-    let drawn = ((0..12_000_u64, 1_000..9_000_u64), 5..40_u32, failure, changes, (1..OBSERVER, change()));
-    let changes =
-        |(times, delay, failure, changes, on_election)| VoterChanges { times, delay, failure, changes, on_election };
+    let drawn =
+        ((0..12_000_u64, 1_000..9_000_u64), 5..40_u32, failure, changes, (1..OBSERVER, change()));
+    let changes = |(times, delay, failure, changes, on_election)| VoterChanges {
+        times,
+        delay,
+        failure,
+        changes,
+        on_election,
+    };
     prop::option::weighted(0.3, drawn.prop_map(changes)).boxed()
 }
 
 impl VoterChanges {
-    /// Applies only to several controllers that have their own machines and no other change of voters.
+    /// Applies only to several controllers that have their own machines and no other change of
+    /// voters.
     pub fn apply(self, Variant { cluster, faults, .. }: &mut Variant, pace: Pace) {
-        let removes = |fault: &Fault| matches!(fault.action, Action::Admin(AdminAction::RemoveController(_)));
+        let removes =
+            |fault: &Fault| matches!(fault.action, Action::Admin(AdminAction::RemoveController(_)));
         if cluster.controllers == 1 || cluster.is_combined || faults.iter().any(removes) {
             return;
         }
@@ -103,11 +123,20 @@ impl VoterChanges {
         let messages = Messages { to: Some(Target::Controllers), ..fetches };
         let delay = NetworkAction::DelayMessage { messages, by: timeout * self.delay / 100 };
         let (elected, change) = self.on_election;
-        let elected = Condition::Leader { partition: CONTROLLERS.to_owned(), negated: false, broker: elected };
+        let elected = Condition::Leader {
+            partition: CONTROLLERS.to_owned(),
+            negated: false,
+            broker: elected,
+        };
         let ask = |start, change| Fault::generated(start, Action::Admin(change), None, None);
         faults.extend([
             Fault::generated(at(0), delay, None, Some(timeout * 5)),
-            Fault::generated(at(100), self.failure, Some(Target::Controller), Some(pace.time(self.times.1))),
+            Fault::generated(
+                at(100),
+                self.failure,
+                Some(Target::Controller),
+                Some(pace.time(self.times.1)),
+            ),
             ask((When::Condition(elected), Duration::ZERO), change),
         ]);
         faults.extend(self.changes.into_iter().map(|(percent, change)| ask(at(percent), change)));

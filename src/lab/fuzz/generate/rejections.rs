@@ -1,5 +1,6 @@
-//! Makes brokers reject requests of clients. It draws only errors that claim nothing about a log, so Kafka's promises
-//! still hold. A false OFFSET_OUT_OF_RANGE, for example, would make a correct consumer skip records.
+//! Makes brokers reject requests of clients. It draws only errors that claim nothing about a log,
+//! so Kafka's promises still hold. A false OFFSET_OUT_OF_RANGE, for example, would make a correct
+//! consumer skip records.
 
 use faultline_protocol::ErrorCode::{self, *};
 use faultline_scenario::{Fault, NetworkAction, Rejection, Target, Variant};
@@ -12,8 +13,10 @@ use super::{Pace, at_time, clients};
 /// Kinds of requests, and the errors that a broker may have for them without executing them.
 #[rustfmt::skip]
 const ERRORS: &[(&[ApiKey], &[ErrorCode])] = &[
-    (&[Produce], &[NotEnoughReplicas, NotLeaderOrFollower, RequestTimedOut, TopicAuthorizationFailed, InvalidRecord]),
-    (&[Fetch, ListOffsets, OffsetForLeaderEpoch], &[NotLeaderOrFollower, UnknownLeaderEpoch, TopicAuthorizationFailed]),
+    (&[Produce], &[NotEnoughReplicas, NotLeaderOrFollower, RequestTimedOut,
+        TopicAuthorizationFailed, InvalidRecord]),
+    (&[Fetch, ListOffsets, OffsetForLeaderEpoch],
+        &[NotLeaderOrFollower, UnknownLeaderEpoch, TopicAuthorizationFailed]),
     (&[Metadata], &[LeaderNotAvailable, TopicAuthorizationFailed]),
     (&[FindCoordinator], &[CoordinatorNotAvailable]),
     (&[JoinGroup, SyncGroup, Heartbeat, ConsumerGroupHeartbeat, OffsetCommit, OffsetFetch],
@@ -32,7 +35,8 @@ pub(super) struct Rejected {
 }
 
 pub(super) fn rejections() -> BoxedStrategy<Vec<Rejected>> {
-    let kind = select(ERRORS).prop_flat_map(|(requests, errors)| (select(requests), select(errors)));
+    let kind =
+        select(ERRORS).prop_flat_map(|(requests, errors)| (select(requests), select(errors)));
     // Some requests are sent only when a client starts.
     let times = (prop_oneof![1 => Just(0), 3 => 0..20_000_u64], 200..9_000_u64);
     let one = (kind, prop::option::of(1..6_u32), any::<Option<Index>>(), times).prop_map(
@@ -48,8 +52,10 @@ pub(super) fn rejections() -> BoxedStrategy<Vec<Rejected>> {
 impl Rejected {
     pub fn apply(self, variant: &mut Variant, pace: Pace) {
         let client = self.client.map(|index| index.get(&clients(&variant.workloads)).clone());
-        let (action, target) =
-            (NetworkAction::RejectClient(self.rejection), client.map_or(Target::Brokers, Target::Client));
+        let (action, target) = (
+            NetworkAction::RejectClient(self.rejection),
+            client.map_or(Target::Brokers, Target::Client),
+        );
         variant.faults.push(Fault::generated(
             at_time(pace.time(self.times.0)),
             action,

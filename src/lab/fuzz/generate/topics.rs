@@ -1,5 +1,5 @@
-//! In some scenarios, deletes a topic while clients use it, and creates it again soon after. This is drawn last, so a
-//! seed keeps the rest of its scenario.
+//! In some scenarios, deletes a topic while clients use it, and creates it again soon after. This
+//! is drawn last, so a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
@@ -35,8 +35,14 @@ pub(super) fn recreation(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Recre
 
 impl Recreation {
     /// Returns the administrator's actions, or none if all topics are used in transactions.
-    pub fn apply(self, cluster: &mut Cluster, topics: &[Topic], workloads: &[Workload]) -> Vec<Fault> {
-        let is_transactional = |topic: &Topic| workloads.iter().any(|of| of.uses_in_transactions(&topic.name));
+    pub fn apply(
+        self,
+        cluster: &mut Cluster,
+        topics: &[Topic],
+        workloads: &[Workload],
+    ) -> Vec<Fault> {
+        let is_transactional =
+            |topic: &Topic| workloads.iter().any(|of| of.uses_in_transactions(&topic.name));
         let topics: Vec<&Topic> = topics.iter().filter(|topic| !is_transactional(topic)).collect();
         if topics.is_empty() {
             return Vec::new();

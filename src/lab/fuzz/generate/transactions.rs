@@ -1,11 +1,12 @@
-//! Draws transactional producers and their consumers. They are drawn last, so that profiles without transactions keep
-//! their scenarios.
+//! Draws transactional producers and their consumers. They are drawn last, so that profiles without
+//! transactions keep their scenarios.
 
 use std::time::Duration;
 
 use faultline_config::{Acks, Isolation, ProducerConfig};
 use faultline_scenario::{
-    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, ProcessAction, Target, Topic, Workload,
+    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, ProcessAction, Target, Topic,
+    Workload,
 };
 use faultline_world::sim::Direction;
 use kafka_protocol::messages::ApiKey;
@@ -39,14 +40,17 @@ pub(super) struct Transactions {
     /// Producers abandon a batch after two seconds, so it can arrive when its transaction is over.
     has_short_delivery_timeout: bool,
     log_partitions: i32,
-    /// `transaction.partition.verification.enable`; under `transaction.version` 2 epochs protect in any case.
+    /// `transaction.partition.verification.enable`; under `transaction.version` 2 epochs protect in
+    /// any case.
     verifies: bool,
     /// `producer.id.expiration.ms`, if it is short enough to matter.
     producer_expiration: Option<Duration>,
     faults: Vec<Fault>,
 }
 
-pub(super) fn transactions(&Shape { profile, pace, compacts, .. }: &Shape) -> BoxedStrategy<Option<Transactions>> {
+pub(super) fn transactions(
+    &Shape { profile, pace, compacts, .. }: &Shape,
+) -> BoxedStrategy<Option<Transactions>> {
     if matches!(profile, Profile::Replication | Profile::Storage | Profile::Groups) {
         return Just(None).boxed();
     }
@@ -57,15 +61,39 @@ pub(super) fn transactions(&Shape { profile, pace, compacts, .. }: &Shape) -> Bo
     let timeout = select(&[1_000, 5_000, 60_000][..]).prop_map(Duration::from_millis);
     let last_ms = pace.seconds() * 800;
     let exits_after = prop_oneof![5 => Just(None), 1 => (500..last_ms).prop_map(Some)];
-    let flags =
-        (prop::bool::weighted(0.15), prop::bool::weighted(0.7), prop::bool::weighted(0.8), prop::bool::weighted(0.3));
+    let flags = (
+        prop::bool::weighted(0.15),
+        prop::bool::weighted(0.7),
+        prop::bool::weighted(0.8),
+        prop::bool::weighted(0.3),
+    );
     let version = prop_oneof![2 => Just(2), 1 => Just(0)];
-    let expiration = prop_oneof![7 => Just(None), 1 => select(&[1_000, 5_000, 20_000][..]).prop_map(Some)];
+    let expiration =
+        prop_oneof![7 => Just(None), 1 => select(&[1_000, 5_000, 20_000][..]).prop_map(Some)];
     let forgets = (prop::bool::weighted(0.8), expiration);
-    let drawn =
-        (records, aborts, timeout, exits_after, flags, version, 1..=3, forgets, faults(pace, FIRST_ID.to_owned()));
-    let drawn =
-        drawn.prop_map(|(records, aborts, timeout, exits_after, flags, version, log_partitions, forgets, faults)| {
+    let drawn = (
+        records,
+        aborts,
+        timeout,
+        exits_after,
+        flags,
+        version,
+        1..=3,
+        forgets,
+        faults(pace, FIRST_ID.to_owned()),
+    );
+    let drawn = drawn.prop_map(
+        |(
+            records,
+            aborts,
+            timeout,
+            exits_after,
+            flags,
+            version,
+            log_partitions,
+            forgets,
+            faults,
+        )| {
             let (is_shared, is_transforming, reads_committed, has_short_delivery_timeout) = flags;
             let exits_after = exits_after.map(Duration::from_millis);
             Transactions {
@@ -83,18 +111,21 @@ pub(super) fn transactions(&Shape { profile, pace, compacts, .. }: &Shape) -> Bo
                 verifies: forgets.0,
                 producer_expiration: forgets.1.map(Duration::from_millis),
             }
-        });
+        },
+    );
     match profile {
         Profile::Transactions => drawn.prop_map(Some).boxed(),
-        Profile::Mirror => {
-            prop::option::weighted(0.3, drawn.prop_map(|drawn| Transactions { is_transforming: false, ..drawn }))
-                .boxed()
-        }
+        Profile::Mirror => prop::option::weighted(
+            0.3,
+            drawn.prop_map(|drawn| Transactions { is_transforming: false, ..drawn }),
+        )
+        .boxed(),
         _ => prop::option::weighted(share, drawn).boxed(),
     }
 }
 
-/// Faults of the requests that transactions consist of, and of the coordinator of the transactional id `id`.
+/// Faults of the requests that transactions consist of, and of the coordinator of the transactional
+/// id `id`.
 pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
     let key = select(
         &[
@@ -113,14 +144,16 @@ pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
     let messages = (key, direction, prop::option::of(1..=3_u32), any::<bool>());
     let messages = messages.prop_map(|(key, direction, count, is_verification)| {
         // Leaders send this request too, to verify a transaction (KIP-890).
-        let ends = (key == ApiKey::AddPartitionsToTxn && is_verification).then_some(Target::Brokers);
+        let ends =
+            (key == ApiKey::AddPartitionsToTxn && is_verification).then_some(Target::Brokers);
         Messages { request: request_of(key), direction, from: ends.clone(), to: ends, count }
     });
     // Longer than many of the clients' timeouts, which do not depend on the pace.
     let by = (200..12_000_u64).prop_map(Duration::from_millis);
     let action = prop_oneof![
         5 => (messages.clone(), by)
-            .prop_map(|(messages, by)| Action::Network(NetworkAction::DelayMessage { messages, by })),
+            .prop_map(|(messages,
+                by)| Action::Network(NetworkAction::DelayMessage { messages, by })),
         1 => messages.prop_map(|messages| Action::Network(NetworkAction::DropMessage { messages })),
         2 => select(vec![ProcessAction::Crash, ProcessAction::Pause]).prop_map(Action::Process),
     ];
@@ -132,8 +165,14 @@ pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
 }
 
 impl Transactions {
-    /// Makes the clients transactional, and returns the faults that are aimed at their transactions.
-    pub fn apply(&self, cluster: &mut Cluster, topics: &mut Vec<Topic>, workloads: &mut [Workload]) -> Vec<Fault> {
+    /// Makes the clients transactional, and returns the faults that are aimed at their
+    /// transactions.
+    pub fn apply(
+        &self,
+        cluster: &mut Cluster,
+        topics: &mut Vec<Topic>,
+        workloads: &mut [Workload],
+    ) -> Vec<Fault> {
         let config = &mut cluster.config.transactions;
         config.transaction_version = self.version;
         config.topic_num_partitions = self.log_partitions;
@@ -149,15 +188,20 @@ impl Transactions {
             match workload {
                 Workload::Produce { load, config, .. } => {
                     self.configure(config, number);
-                    (load.transaction, load.aborts, load.tombstones) = (self.records, self.aborts, None);
+                    (load.transaction, load.aborts, load.tombstones) =
+                        (self.records, self.aborts, None);
                     load.exits_after = self.exits_after;
                 }
                 Workload::Consume { config, membership, .. } => {
                     if self.reads_committed {
                         config.isolation_level = Isolation::ReadCommitted;
                     }
-                    let Some(membership) = membership.as_mut().filter(|_| self.is_transforming) else { continue };
-                    (membership.commit, membership.output) = (CommitStyle::Transaction, Some(OUTPUT.to_owned()));
+                    let Some(membership) = membership.as_mut().filter(|_| self.is_transforming)
+                    else {
+                        continue;
+                    };
+                    (membership.commit, membership.output) =
+                        (CommitStyle::Transaction, Some(OUTPUT.to_owned()));
                     (membership.seek, membership.workers) = (None, 1);
                     config.enable_auto_commit = false;
                     has_output = true;
@@ -172,14 +216,19 @@ impl Transactions {
 
     fn configure(&self, config: &mut ProducerConfig, number: usize) {
         let defaults = ProducerConfig::default();
-        config.transactional_id =
-            if self.is_shared || number == 0 { FIRST_ID.to_owned() } else { format!("job-{number}") };
+        config.transactional_id = if self.is_shared || number == 0 {
+            FIRST_ID.to_owned()
+        } else {
+            format!("job-{number}")
+        };
         config.transaction_timeout = self.timeout;
         if self.has_short_delivery_timeout && config.request_timeout <= Duration::from_secs(2) {
             config.delivery_timeout = Duration::from_secs(2) + config.linger;
         }
-        (config.acks, config.enable_idempotence, config.retries) = (Acks::All, true, defaults.retries);
+        (config.acks, config.enable_idempotence, config.retries) =
+            (Acks::All, true, defaults.retries);
         let in_flight = config.max_in_flight_requests_per_connection;
-        config.max_in_flight_requests_per_connection = in_flight.min(defaults.max_in_flight_requests_per_connection);
+        config.max_in_flight_requests_per_connection =
+            in_flight.min(defaults.max_in_flight_requests_per_connection);
     }
 }

@@ -21,21 +21,30 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
     let shape = shape.clone();
     let counts = (prop_oneof![5 => Just(1_usize), 3 => Just(2), 1 => Just(3)], 0..=2_usize);
     let drawn = counts.prop_flat_map(move |(producers, consumers)| {
-        let produce: Vec<_> =
-            (1..=producers).map(|n| producer(n, producers, topics[n % topics.len()].clone(), &shape)).collect();
-        let consume: Vec<_> =
-            (1..=consumers).map(|n| consumer(n, topics[n % topics.len()].clone(), shape.pace)).collect();
+        let produce: Vec<_> = (1..=producers)
+            .map(|n| producer(n, producers, topics[n % topics.len()].clone(), &shape))
+            .collect();
+        let consume: Vec<_> = (1..=consumers)
+            .map(|n| consumer(n, topics[n % topics.len()].clone(), shape.pace))
+            .collect();
         concatenated(produce, consume)
     });
     drawn.boxed()
 }
 
-pub(super) fn producer(number: usize, of: usize, topic: String, shape: &Shape) -> BoxedStrategy<Workload> {
+pub(super) fn producer(
+    number: usize,
+    of: usize,
+    topic: String,
+    shape: &Shape,
+) -> BoxedStrategy<Workload> {
     let acks = match shape.profile {
         Profile::Storage => prop_oneof![6 => Just("all"), 3 => Just("1"), 1 => Just("0")].boxed(),
-        Profile::Replication | Profile::Groups | Profile::Transactions | Profile::All | Profile::Mirror => {
-            prop_oneof![14 => Just("all"), 4 => Just("1"), 1 => Just("0")].boxed()
-        }
+        Profile::Replication
+        | Profile::Groups
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Mirror => prop_oneof![14 => Just("all"), 4 => Just("1"), 1 => Just("0")].boxed(),
     };
     let records = RECORDS / of as u64;
     // Over most of the run, or in a burst.
@@ -47,7 +56,11 @@ pub(super) fn producer(number: usize, of: usize, topic: String, shape: &Shape) -
     ];
     let sizes = prop_oneof![6 => Just(100_usize), 2 => Just(16), 1 => Just(900), 1 => Just(5_000)];
     let keyed = || (1..=20_u64).prop_map(Some);
-    let keys = if shape.compacts { keyed().boxed() } else { prop_oneof![3 => Just(None), 1 => keyed()].boxed() };
+    let keys = if shape.compacts {
+        keyed().boxed()
+    } else {
+        prop_oneof![3 => Just(None), 1 => keyed()].boxed()
+    };
     let tombstones = if shape.compacts {
         prop_oneof![2 => Just(None), 1 => (2..=5_u64).prop_map(Some)].boxed()
     } else {
@@ -63,20 +76,23 @@ pub(super) fn producer(number: usize, of: usize, topic: String, shape: &Shape) -
     };
     let parts = (acks, rate, sizes, (keys, tombstones), start, producer_config(), idempotence);
     parts
-        .prop_map(move |(acks, rate, value_bytes, (keys, tombstones), start, mut config, idempotence)| {
-            config.set("acks", acks).expect("one of Kafka's");
-            config.enable_idempotence = idempotence;
-            config.settle(|_| false).expect("nothing was set by a user");
-            let (name, topic) = (format!("producer-{number}"), topic.clone());
-            let plain = ProduceLoad::plain(records, rate.map(Rate::per_second));
-            let load = ProduceLoad { value_bytes, keys, tombstones, ..plain };
-            Workload::Produce { name, topic, load, start, config }
-        })
+        .prop_map(
+            move |(acks, rate, value_bytes, (keys, tombstones), start, mut config, idempotence)| {
+                config.set("acks", acks).expect("one of Kafka's");
+                config.enable_idempotence = idempotence;
+                config.settle(|_| false).expect("nothing was set by a user");
+                let (name, topic) = (format!("producer-{number}"), topic.clone());
+                let plain = ProduceLoad::plain(records, rate.map(Rate::per_second));
+                let load = ProduceLoad { value_bytes, keys, tombstones, ..plain };
+                Workload::Produce { name, topic, load, start, config }
+            },
+        )
         .boxed()
 }
 
 fn producer_config() -> BoxedStrategy<ProducerConfig> {
-    let request = prop_oneof![3 => select(&["500", "1000", "2000", "4000"][..]), 1 => Just("30000")];
+    let request =
+        prop_oneof![3 => select(&["500", "1000", "2000", "4000"][..]), 1 => Just("30000")];
     let delivery = sometimes(60, "delivery.timeout.ms", &["5000", "10000", "20000"]);
     let retries = sometimes(20, "retries", &["0", "1", "5"]);
     let in_flight = sometimes(40, "max.in.flight.requests.per.connection", &["1", "1", "2"]);
@@ -89,7 +105,8 @@ fn producer_config() -> BoxedStrategy<ProducerConfig> {
         .prop_map(|(request, delivery, retries, in_flight, linger, batch, backoff, compression)| {
             let mut config = ProducerConfig::default();
             let request = set("request.timeout.ms", request);
-            let drawn = [request, delivery, retries, in_flight, linger, batch, backoff, compression];
+            let drawn =
+                [request, delivery, retries, in_flight, linger, batch, backoff, compression];
             for (key, value) in drawn.into_iter().flatten() {
                 config.set(key, &value).expect("a drawn value is legal");
             }
@@ -110,7 +127,13 @@ fn consumer(number: usize, topic: String, pace: Pace) -> BoxedStrategy<Workload>
     (start, reset, request, wait, bytes, poll)
         .prop_map(move |(start, reset, request, wait, bytes, poll)| {
             let mut config = ConsumerConfig::default();
-            let drawn = [set("auto.offset.reset", reset), set("request.timeout.ms", request), wait, bytes, poll];
+            let drawn = [
+                set("auto.offset.reset", reset),
+                set("request.timeout.ms", request),
+                wait,
+                bytes,
+                poll,
+            ];
             for (key, value) in drawn.into_iter().flatten() {
                 config.set(key, &value).expect("a drawn value is legal");
             }
@@ -122,16 +145,27 @@ fn consumer(number: usize, topic: String, pace: Pace) -> BoxedStrategy<Workload>
 
 /// Returns a producer of the past that is like the first plain producer, if there is one.
 pub(super) fn past(workloads: &[Workload], records: u64) -> Option<Workload> {
-    let mut producers = workloads.iter().filter(|workload| matches!(workload, Workload::Produce { .. }));
+    let mut producers =
+        workloads.iter().filter(|workload| matches!(workload, Workload::Produce { .. }));
     let name = format!("producer-{}", producers.clone().count() + 1);
-    let Workload::Produce { topic, load, config, .. } = producers.find(|of| of.transactional_id().is_none())? else {
+    let Workload::Produce { topic, load, config, .. } =
+        producers.find(|of| of.transactional_id().is_none())?
+    else {
         return None;
     };
-    let load = ProduceLoad { records, rate: None, exits_after: None, is_past: true, ..load.clone() };
-    Some(Workload::Produce { name, topic: topic.clone(), load, start: Duration::ZERO, config: config.clone() })
+    let load =
+        ProduceLoad { records, rate: None, exits_after: None, is_past: true, ..load.clone() };
+    Some(Workload::Produce {
+        name,
+        topic: topic.clone(),
+        load,
+        start: Duration::ZERO,
+        config: config.clone(),
+    })
 }
 
-/// Records take more than half of a full run's processor time, and most decisions do not depend on their number.
+/// Records take more than half of a full run's processor time, and most decisions do not depend on
+/// their number.
 pub(super) fn thinning(profile: Profile) -> BoxedStrategy<u64> {
     match profile {
         Profile::Groups | Profile::Transactions | Profile::All => select(&[1, 3, 5, 8][..]).boxed(),
@@ -142,11 +176,13 @@ pub(super) fn thinning(profile: Profile) -> BoxedStrategy<u64> {
     }
 }
 
-/// Spreads fewer records over the same time. A fault that waits for a number of records keeps its moment.
+/// Spreads fewer records over the same time. A fault that waits for a number of records keeps its
+/// moment.
 pub(super) fn thin(variant: &mut Variant, by: u64) {
     for workload in &mut variant.workloads {
         if let Workload::Produce { load, .. } = workload {
-            (load.records, load.rate) = (load.records.div_ceil(by), load.rate.map(|rate| rate.shared_by(by)));
+            (load.records, load.rate) =
+                (load.records.div_ceil(by), load.rate.map(|rate| rate.shared_by(by)));
         }
     }
     for fault in &mut variant.faults {

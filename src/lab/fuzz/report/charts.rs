@@ -1,6 +1,8 @@
 //! The charts of a campaign: how its runs ended, and how its coverage grew.
 
-use faultline_report::chart::{self, BLUE, Bar, Bars, ORANGE, Panel, Picture, VERMILION, counted, number};
+use faultline_report::chart::{
+    self, BLUE, Bar, Bars, ORANGE, Panel, Picture, VERMILION, counted, number,
+};
 
 use super::Report;
 
@@ -9,25 +11,46 @@ impl Report {
     pub fn charts(&self) -> Vec<(&'static str, Picture)> {
         let coverage = self.coverage.as_ref().map(|coverage| {
             let known = (0, coverage.points - coverage.new_points);
-            let points: Vec<(u64, u64)> = [known].iter().chain(&coverage.curve).map(|at| (at.0, at.1 as u64)).collect();
-            let (runs, all) = (counted(self.seeds_run, "run"), counted(coverage.points as u64, "point"));
-            let title =
-                format!("After {runs}, coverage is {all}. {} of them are new.", number(coverage.new_points as u64));
-            ("coverage", chart::curve(&title, &self.campaign(), ["Runs", "Points reached"], &points))
+            let points: Vec<(u64, u64)> =
+                [known].iter().chain(&coverage.curve).map(|at| (at.0, at.1 as u64)).collect();
+            let (runs, all) =
+                (counted(self.seeds_run, "run"), counted(coverage.points as u64, "point"));
+            let title = format!(
+                "After {runs}, coverage is {all}. {} of them are new.",
+                number(coverage.new_points as u64)
+            );
+            (
+                "coverage",
+                chart::curve(&title, &self.campaign(), ["Runs", "Points reached"], &points),
+            )
         });
         [("campaign", self.outcomes().draw())].into_iter().chain(coverage).collect()
     }
 
     fn campaign(&self) -> String {
-        let with = if self.defects.is_empty() { String::new() } else { format!(" with {}", self.defects.join(", ")) };
+        let with = if self.defects.is_empty() {
+            String::new()
+        } else {
+            format!(" with {}", self.defects.join(", "))
+        };
         format!("Profile {}{with}, seeds from {} on.", self.profile, self.first_seed)
     }
 
     fn outcomes(&self) -> Bars {
-        let passed = ("No failure".to_owned(), self.seeds_run.saturating_sub(self.failing_runs as u64), BLUE);
-        let failures = self.failures.iter().map(|of| (of.signature.clone(), of.runs as u64, VERMILION));
-        let known = self.known_defects.iter().map(|of| (format!("Known: {}", of.reason), of.known.runs, ORANGE));
-        let bar = |(label, runs, color)| (label, Bar { values: vec![runs], color, text: counted(runs, "run") });
+        let passed = (
+            "No failure".to_owned(),
+            self.seeds_run.saturating_sub(self.failing_runs as u64),
+            BLUE,
+        );
+        let failures =
+            self.failures.iter().map(|of| (of.signature.clone(), of.runs as u64, VERMILION));
+        let known = self
+            .known_defects
+            .iter()
+            .map(|of| (format!("Known: {}", of.reason), of.known.runs, ORANGE));
+        let bar = |(label, runs, color)| {
+            (label, Bar { values: vec![runs], color, text: counted(runs, "run") })
+        };
         let (labels, bars) = failures.chain([passed]).chain(known).map(bar).unzip();
         let (runs, failing) = (counted(self.seeds_run, "run"), number(self.failing_runs as u64));
         Bars {

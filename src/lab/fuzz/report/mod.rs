@@ -1,4 +1,5 @@
-//! The report of a campaign as text, JSON and HTML. `faultline fuzz` and `faultline merge` print it.
+//! The report of a campaign as text, JSON and HTML. `faultline fuzz` and `faultline merge` print
+//! it.
 
 mod charts;
 
@@ -31,7 +32,8 @@ pub struct Report {
     /// The number of runs, including variations.
     seeds_run: u64,
     failing_runs: usize,
-    /// The speed of a single process. Merged shards have none, because they ran on several machines.
+    /// The speed of a single process. Merged shards have none, because they ran on several
+    /// machines.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     speed: Option<Speed>,
     failures: Vec<FailureReport>,
@@ -103,7 +105,11 @@ pub fn as_drawn(found: &Found, campaign: &Campaign) -> found::File {
     let scenario = campaign.scenario(seed);
     let title = format!("As drawn from seed {seed}: {rule}.");
     let text = faultline_scenario::render(&faultline_scenario::Scenario { title, ..scenario }, &[]);
-    found::File { name: format!("{}-{seed}.toml", campaign.profile.name()), text, verdict: Verdict::Unexpected }
+    found::File {
+        name: format!("{}-{seed}.toml", campaign.profile.name()),
+        text,
+        verdict: Verdict::Unexpected,
+    }
 }
 
 impl FailureReport {
@@ -116,7 +122,13 @@ impl FailureReport {
             seed: found.seed(),
             seeds: found.seeds.iter().copied().take(SEEDS_NAMED).collect(),
             runs: found.seeds.len(),
-            command: Campaign { first_seed: found.seed(), seeds: 1, steering: None, ..campaign.clone() }.command(),
+            command: Campaign {
+                first_seed: found.seed(),
+                seeds: 1,
+                steering: None,
+                ..campaign.clone()
+            }
+            .command(),
             scenario: None,
             page: None,
             faults_before: faults,
@@ -155,12 +167,22 @@ impl FailureReport {
     fn text(&self) -> String {
         let mut text = String::new();
         let mark = if self.is_new == Some(true) { "new: " } else { "" };
-        let _ = writeln!(text, "\n{mark}{} (seed {}, {})", self.signature, self.seed, count(self.runs as u64, "run"));
+        let _ = writeln!(
+            text,
+            "\n{mark}{} (seed {}, {})",
+            self.signature,
+            self.seed,
+            count(self.runs as u64, "run")
+        );
         for (rule, detail) in self.broken_after.as_ref().unwrap_or(&self.broken) {
             wrap(&mut text, &format!("{rule}: {detail}"), "  ", LOOK);
         }
         if let (Some(scenario), Some(certificate)) = (&self.scenario, self.certificate) {
-            let needed = if certificate == "complete" && self.faults_after > 0 { ", and each is needed" } else { "" };
+            let needed = if certificate == "complete" && self.faults_after > 0 {
+                ", and each is needed"
+            } else {
+                ""
+            };
             let _ = writeln!(
                 text,
                 "  shrunk from {} to {} faults in {:.1} s{needed}\n  faultline run {scenario}",
@@ -230,7 +252,11 @@ impl Report {
     /// Summarises how many runs were made and how many failed.
     fn what(&self) -> String {
         let Report { profile, defects, first_seed, seeds_run, failing_runs, .. } = self;
-        let with = if defects.is_empty() { String::new() } else { format!(" with {}", defects.join(", ")) };
+        let with = if defects.is_empty() {
+            String::new()
+        } else {
+            format!(" with {}", defects.join(", "))
+        };
         let speed = self.speed.map_or_else(String::new, |Speed { wall_ms, runs_per_second }| {
             format!(" {:.1} s, {runs_per_second:.1} runs per second,", wall_ms as f64 / 1000.0)
         });
@@ -241,8 +267,8 @@ impl Report {
         )
     }
 
-    /// Estimates whether more seeds are worth their time. The chance that the next run finds a new failure is about the
-    /// share of runs whose failure was unique (Good and Turing).
+    /// Estimates whether more seeds are worth their time. The chance that the next run finds a new
+    /// failure is about the share of runs whose failure was unique (Good and Turing).
     fn outlook(&self) -> String {
         let once = self.failures.iter().filter(|failure| failure.runs == 1).count() as u64;
         match once {
@@ -250,15 +276,27 @@ impl Report {
                 // The rule of three gives this bound with 95 % confidence.
                 format!("Fewer than one in {} such runs fails.", (self.seeds_run / 3).max(1))
             }
-            0 => format!("Fewer than one in {} further runs would show another failure.", (self.seeds_run / 3).max(1)),
-            _ => format!("More seeds will find more: about one run in {} shows a new failure.", self.seeds_run / once),
+            0 => format!(
+                "Fewer than one in {} further runs would show another failure.",
+                (self.seeds_run / 3).max(1)
+            ),
+            _ => format!(
+                "More seeds will find more: about one run in {} shows a new failure.",
+                self.seeds_run / once
+            ),
         }
     }
 
     /// Summarises the coverage, and estimates in the same way whether more runs would add to it.
     fn reach(&self) -> String {
-        let Some(Discovery { points, new_points, reached_once, never_reached, phases_never_reached, .. }) =
-            &self.coverage
+        let Some(Discovery {
+            points,
+            new_points,
+            reached_once,
+            never_reached,
+            phases_never_reached,
+            ..
+        }) = &self.coverage
         else {
             return String::new();
         };
@@ -268,9 +306,11 @@ impl Report {
             Some(runs) => format!("About one in {runs} further runs would reach a new point."),
             None => "More seeds will hardly reach another point.".to_owned(),
         };
-        let (phases, never) = (count(phases_never_reached.len() as u64, "phase"), count(never as u64, "other point"));
+        let (phases, never) =
+            (count(phases_never_reached.len() as u64, "phase"), count(never as u64, "other point"));
         format!(
-            "Coverage: {points} points were reached, {new_points} of them new.\nNever reached: {phases} and {never}.\n\
+            "Coverage: {points} points were reached, {new_points} of them new.\n\
+             Never reached: {phases} and {never}.\n\
              {outlook}\n"
         )
     }
@@ -278,20 +318,34 @@ impl Report {
     pub fn text(&self) -> String {
         let failures: String = self.failures.iter().map(FailureReport::text).collect();
         // A single process may have stopped early, so only a merged campaign gets an outlook.
-        let outlook = if self.speed.is_none() { self.outlook() + "\n" + &self.reach() } else { String::new() };
+        let outlook = if self.speed.is_none() {
+            self.outlook() + "\n" + &self.reach()
+        } else {
+            String::new()
+        };
         let mut text = String::new();
         wrap(&mut text, &format!("{} in {}", self.verdict(), self.what()), "", LOOK);
         text + &outlook + &failures + &self.known_text() + &self.promises_text()
     }
 
-    /// A campaign finds no bug in records that are under no promise, so these shares say how much it has judged.
+    /// A campaign finds no bug in records that are under no promise, so these shares say how much
+    /// it has judged.
     fn promises_text(&self) -> String {
         let mut text = String::new();
-        for (promise, Promised { sent, granted, in_force }) in self.promises.iter().filter(|(_, of)| of.granted > 0) {
+        for (promise, Promised { sent, granted, in_force }) in
+            self.promises.iter().filter(|(_, of)| of.granted > 0)
+        {
             let (granted, in_force) = (100 * granted / sent, 100 * in_force / granted);
-            let _ = writeln!(text, "  {promise:<14}granted to {granted:>3} %, in force for {in_force:>3} % of those");
+            let _ = writeln!(
+                text,
+                "  {promise:<14}granted to {granted:>3} %, in force for {in_force:>3} % of those"
+            );
         }
-        if text.is_empty() { text } else { format!("\nRecords under each promise, in a sample of the runs:\n{text}") }
+        if text.is_empty() {
+            text
+        } else {
+            format!("\nRecords under each promise, in a sample of the runs:\n{text}")
+        }
     }
 
     fn known_text(&self) -> String {
@@ -300,7 +354,12 @@ impl Report {
             text += "\nKnown defects of Kafka that did damage, which do not count as failures:\n";
         }
         for KnownReport { reason, help, known: Known { runs, seed }, .. } in &self.known_defects {
-            wrap(&mut text, &format!("{}, first seed {seed}: {reason} ({help})", count(*runs, "run")), "  - ", LOOK);
+            wrap(
+                &mut text,
+                &format!("{}, first seed {seed}: {reason} ({help})", count(*runs, "run")),
+                "  - ",
+                LOOK,
+            );
         }
         text
     }
@@ -347,7 +406,11 @@ mod tests {
             seeds: (1..=*runs).collect::<BTreeSet<u64>>(),
         };
         let campaign = Campaign::plain(Profile::All, 3_000);
-        let tally = Tally { runs: 3_000, found: failing.iter().enumerate().map(found).collect(), ..Tally::default() };
+        let tally = Tally {
+            runs: 3_000,
+            found: failing.iter().enumerate().map(found).collect(),
+            ..Tally::default()
+        };
         let report = |found: &Found| FailureReport {
             is_new: Some(found.failure.signature.rule.to_string() == "rule-1"),
             ..FailureReport::of(found, &campaign)
@@ -359,18 +422,32 @@ mod tests {
     #[test]
     fn a_report_says_whether_more_seeds_are_worth_their_time() {
         assert!(merged(&[]).text().ends_with("Fewer than one in 1000 such runs fails.\n"));
-        assert!(merged(&[2, 9]).text().contains("Fewer than one in 1000 further runs would show another"));
+        assert!(
+            merged(&[2, 9])
+                .text()
+                .contains("Fewer than one in 1000 further runs would show another")
+        );
         assert!(merged(&[1, 9, 1]).text().contains("about one run in 1500 shows a new failure"));
     }
 
     #[test]
     fn known_defects_are_counted_apart_from_failures() {
-        let tally =
-            Tally { runs: 9, known: [(Cause::NotLetGo, Known { runs: 2, seed: 7 })].into(), ..Tally::default() };
+        let tally = Tally {
+            runs: 9,
+            known: [(Cause::NotLetGo, Known { runs: 2, seed: 7 })].into(),
+            ..Tally::default()
+        };
         let report = Report::of(&Campaign::plain(Profile::All, 9), &tally, Vec::new());
         let page = report.page("faultline merge campaign").expect("the template is valid");
-        assert!(report.text().starts_with("no failure in 9 runs") && report.text().contains("2 runs, first seed 7"));
-        assert!([report.text(), report.json(), page].iter().all(|text| text.contains("lost-revocation.md")));
+        assert!(
+            report.text().starts_with("no failure in 9 runs")
+                && report.text().contains("2 runs, first seed 7")
+        );
+        assert!(
+            [report.text(), report.json(), page]
+                .iter()
+                .all(|text| text.contains("lost-revocation.md"))
+        );
     }
 
     #[test]
@@ -384,17 +461,32 @@ mod tests {
         report.failures[0].explanation = vec!["the story".to_owned()];
         report.coverage = Some(Discovery::of(&Coverage::default(), [].into_iter()));
         let page = report.page("faultline merge campaign").expect("the template is valid");
-        let parts = ["seed 1, before shrinking", "record 7", "run of the shrunk", "the story", "follower: truncating"];
-        assert!(parts.map(|part| page.find(part).unwrap_or_else(|| panic!("no {part} in {page}"))).is_sorted());
+        let parts = [
+            "seed 1, before shrinking",
+            "record 7",
+            "run of the shrunk",
+            "the story",
+            "follower: truncating",
+        ];
+        assert!(
+            parts
+                .map(|part| page.find(part).unwrap_or_else(|| panic!("no {part} in {page}")))
+                .is_sorted()
+        );
     }
 
     #[test]
     fn what_is_new_comes_first() {
         let report = merged(&[2, 2, 2]);
-        assert!(report.text().starts_with("3 distinct failures (1 new) in 3000 runs of profile all"));
+        assert!(
+            report.text().starts_with("3 distinct failures (1 new) in 3000 runs of profile all")
+        );
         let page = report.page("faultline merge campaign").expect("the template is valid");
         let place = |text: &str| page.find(text).unwrap_or_else(|| panic!("no {text} in {page}"));
-        assert!(place("</span> rule-1") < place("<h2>rule-0") && place("<h2>rule-0") < place("<h2>rule-2"));
+        assert!(
+            place("</span> rule-1") < place("<h2>rule-0")
+                && place("<h2>rule-0") < place("<h2>rule-2")
+        );
         assert!(page.contains("&lt;record 7&gt;"), "what a run says is text");
     }
 }

@@ -1,7 +1,11 @@
 //! The second opinion on the causes that events name.
 
-use faultline_protocol::observe::{BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent};
-use faultline_trace::{Because, Handling, MemberEvent, SendEvent, TraceEvent, TraceKind, is_controller};
+use faultline_protocol::observe::{
+    BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent,
+};
+use faultline_trace::{
+    Because, Handling, MemberEvent, SendEvent, TraceEvent, TraceKind, is_controller,
+};
 
 use super::Run;
 
@@ -25,12 +29,15 @@ fn is_possible(run: &Run<'_>, at: usize) -> bool {
             let is_unnamed = matches!(what, TraceKind::OffsetReset { .. })
                 || (run.variant.cluster.is_combined && is_controller(&machine));
             // `change-id` names the old broker, and starts the new one.
-            let new_id = run.variant.faults.get(fault as usize).and_then(|fault| fault.action.new_id());
-            let is_new = *what == TraceKind::Started && new_id.is_some_and(|id| *machine == format!("broker-{id}"));
+            let new_id =
+                run.variant.faults.get(fault as usize).and_then(|fault| fault.action.new_id());
+            let is_new = *what == TraceKind::Started
+                && new_id.is_some_and(|id| *machine == format!("broker-{id}"));
             let is_hit = |target: &String| target.split(':').next() == Some(&machine);
             run.trace.iter().any(|start| match &start.what {
                 TraceKind::FaultStarted { index, targets } if *index == fault as usize => {
-                    start.at <= run.trace[at].at && (is_unnamed || is_new || targets.iter().any(is_hit))
+                    start.at <= run.trace[at].at
+                        && (is_unnamed || is_new || targets.iter().any(is_hit))
                 }
                 _ => false,
             })
@@ -45,13 +52,19 @@ fn is_possible(run: &Run<'_>, at: usize) -> bool {
                 return false;
             };
             // A position outlives a topic that is deleted and created again.
-            let plain = |name: &str| faultline_protocol::TopicPartition::parse(name).map(|partition| partition.plain());
+            let plain = |name: &str| {
+                faultline_protocol::TopicPartition::parse(name).map(|partition| partition.plain())
+            };
             position <= offset && (of == partition || plain(of) == plain(partition))
         }
-        (TraceKind::Send(SendEvent::Resumed { .. }), Some(Because::Event(start))) => run.trace[..at]
-            .get(start as usize)
-            .is_some_and(|start| start.machine == machine && matches!(start.what, TraceKind::Process { .. })),
-        (_, Some(Because::Event(cause))) => (cause as usize) < at && can_cause(run, cause as usize, at),
+        (TraceKind::Send(SendEvent::Resumed { .. }), Some(Because::Event(start))) => {
+            run.trace[..at].get(start as usize).is_some_and(|start| {
+                start.machine == machine && matches!(start.what, TraceKind::Process { .. })
+            })
+        }
+        (_, Some(Because::Event(cause))) => {
+            (cause as usize) < at && can_cause(run, cause as usize, at)
+        }
         (TraceKind::Stopped { .. }, None) => at > run.healed,
         (
             TraceKind::Processed { .. }
@@ -71,7 +84,9 @@ fn can_cause(run: &Run<'_>, cause: usize, at: usize) -> bool {
     let machine = run.trace[at].machine;
     match (&run.trace[at].what, &run.trace[cause].what) {
         (
-            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged { .. })),
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+                ..
+            })),
             TraceKind::Decided { .. },
         ) => true,
         (TraceKind::Observed(Observation::Log(_, LogEvent::Truncated { .. })), _) => {
@@ -84,7 +99,8 @@ fn can_cause(run: &Run<'_>, cause: usize, at: usize) -> bool {
         ) => {
             let mut own = run.trace[cause..at].iter().filter(|event| event.machine == machine);
             run.trace[cause].machine == machine
-                && !own.any(|event| matches!(event.what, TraceKind::Member(MemberEvent::Ended { .. })))
+                && !own
+                    .any(|event| matches!(event.what, TraceKind::Member(MemberEvent::Ended { .. })))
         }
         _ => false,
     }
@@ -94,9 +110,11 @@ fn can_cause(run: &Run<'_>, cause: usize, at: usize) -> bool {
 fn followed_change(run: &Run<'_>, at: usize) -> Option<usize> {
     let (earlier, event) = (&run.trace[..at], &run.trace[at]);
     let followed = earlier.iter().rev().find_map(|role| match role.what {
-        TraceKind::Observed(Observation::Replica(of, ReplicaEvent::BecameFollower { leader_epoch, .. })) => {
-            (role.machine == event.machine && Some(of.name) == event.what.partition()).then_some((of, leader_epoch))
-        }
+        TraceKind::Observed(Observation::Replica(
+            of,
+            ReplicaEvent::BecameFollower { leader_epoch, .. },
+        )) => (role.machine == event.machine && Some(of.name) == event.what.partition())
+            .then_some((of, leader_epoch)),
         _ => None,
     })?;
     earlier.iter().position(|change| match change.what {

@@ -41,7 +41,11 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &RunReport) -> Option<Failure
         rto_ms: of.rto_ms,
     });
     let figures = [
-        differs("failover-at", it.at_ms, failed_over.map(|at| at.since(run.trace[run.began].at).as_millis() as u64)),
+        differs(
+            "failover-at",
+            it.at_ms,
+            failed_over.map(|at| at.since(run.trace[run.began].at).as_millis() as u64),
+        ),
         differs("mirror-written", it.written, size(written)),
         differs("mirror-missing", it.missing, size(&missing)),
         differs("rpo", it.rpo_ms, both.rpo_ms(&missing).unwrap_or(0)),
@@ -49,10 +53,18 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &RunReport) -> Option<Failure
         differs("failover-skipped", it.skipped, sum(|group| group.skipped)),
         differs("failover-repeated", it.repeated, sum(|group| group.repeated)),
         differs("failover-unprocessed", it.unprocessed, sum(|group| group.unprocessed)),
-        differs("failover-unconfirmed", it.unconfirmed, failed_over.map(|_| size(&(&both.unconfirmed() - &arrived)))),
+        differs(
+            "failover-unconfirmed",
+            it.unconfirmed,
+            failed_over.map(|_| size(&(&both.unconfirmed() - &arrived))),
+        ),
         differs("mirror-duplicated", it.duplicated, both.duplicated()),
         differs("mirror-aborted", it.aborted, aborted),
-        differs("mirror-extra", it.extra, (failed_over.is_none() && run.unreadable.is_empty()).then_some(extra)),
+        differs(
+            "mirror-extra",
+            it.extra,
+            (failed_over.is_none() && run.unreadable.is_empty()).then_some(extra),
+        ),
         differs("failover-groups", &reported.sorted().collect(), &groups),
     ];
     figures.into_iter().flatten().next()
@@ -87,15 +99,21 @@ struct Both<'a> {
 impl<'a> Both<'a> {
     fn of(run: &'a Run<'a>, sends: &'a Sends, mirror: &'a Mirror) -> Both<'a> {
         let config = mirror.config();
-        let ops = run.history.iter().flat_map(|operation| operation.ops().iter().map(move |op| (op, operation)));
+        let ops = run
+            .history
+            .iter()
+            .flat_map(|operation| operation.ops().iter().map(move |op| (op, operation)));
         let operations = Vec::from_iter(ops.filter_map(|(op, operation)| match op {
             MicroOp::Send { key, value, .. } if config.copies_topic(topic_of(key)) => {
                 Some(((*key, value.as_u64()?), operation))
             }
             _ => None,
         }));
-        let mut written = Values::from_iter(operations.iter().filter(|(_, it)| is_written(it)).map(|(of, _)| of.1));
-        let (mut held, mut acknowledged, mut starts) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let mut written = Values::from_iter(
+            operations.iter().filter(|(_, it)| is_written(it)).map(|(of, _)| of.1),
+        );
+        let (mut held, mut acknowledged, mut starts) =
+            (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let (mut failed_over, mut origins) = (None, BTreeMap::<u64, BTreeSet<Place>>::new());
         for event in run.trace {
             let TraceKind::Mirror(what) = event.what else { continue };
@@ -115,17 +133,34 @@ impl<'a> Both<'a> {
             }
         }
         acknowledged.retain(|(copy, to), _| starts.get(copy).is_some_and(|start| to < start));
-        let arrived = acknowledged.iter().chain(&held).map(|(place, value)| (*value, *place)).collect();
-        Both { run, sends, mirror, config, failed_over, operations, written, origins, held, arrived }
+        let arrived =
+            acknowledged.iter().chain(&held).map(|(place, value)| (*value, *place)).collect();
+        Both {
+            run,
+            sends,
+            mirror,
+            config,
+            failed_over,
+            operations,
+            written,
+            origins,
+            held,
+            arrived,
+        }
     }
 
     /// The values that have such an operation on the source.
     fn with(&self, is_meant: impl Fn(&HistoryEvent) -> bool) -> Values {
-        self.operations.iter().filter(|(_, operation)| is_meant(operation)).map(|(record, _)| record.1).collect()
+        self.operations
+            .iter()
+            .filter(|(_, operation)| is_meant(operation))
+            .map(|(record, _)| record.1)
+            .collect()
     }
 
     fn unconfirmed(&self) -> Values {
-        let mut sent = &self.with(|_| true) - &self.with(|it| it.error == Some(OperationError::Aborted));
+        let mut sent =
+            &self.with(|_| true) - &self.with(|it| it.error == Some(OperationError::Aborted));
         sent.extend(self.run.trace.iter().filter_map(|event| match event.what {
             TraceKind::Mirror(MirrorEvent::Sent { value, .. }) => Some(value),
             _ => None,
@@ -134,10 +169,14 @@ impl<'a> Both<'a> {
     }
 
     fn rpo_ms(&self, missing: &Values) -> Option<u64> {
-        let lacking = self.operations.iter().filter(|(record, it)| missing.contains(&record.1) && is_written(it));
+        let lacking = self
+            .operations
+            .iter()
+            .filter(|(record, it)| missing.contains(&record.1) && is_written(it));
         let oldest = lacking.map(|(record, _)| self.sends.wanted[record].0).min()?;
         let acknowledgements = self.run.trace.iter().filter_map(|event| match event.what {
-            TraceKind::Acked { value, .. } | TraceKind::Unknown { value, error: OperationError::NotAwaited, .. } => {
+            TraceKind::Acked { value, .. }
+            | TraceKind::Unknown { value, error: OperationError::NotAwaited, .. } => {
                 self.written.contains(&value).then_some((value, event.at))
             }
             _ => None,
@@ -149,85 +188,134 @@ impl<'a> Both<'a> {
     /// The records that the target has more often than the source gave them to the mirror.
     fn duplicated(&self) -> u64 {
         let copies = occurrences(self.held.values().copied());
-        let is_surplus = |value: &&u64| copies.get(*value) > Some(&self.origins.get(value).map_or(1, BTreeSet::len));
+        let is_surplus = |value: &&u64| {
+            copies.get(*value) > Some(&self.origins.get(value).map_or(1, BTreeSet::len))
+        };
         self.with(|_| true).iter().filter(is_surplus).count() as u64
     }
 
-    /// Divides the records that only the target has. One that the source may have deleted on purpose is neither, unless
-    /// its producer knows that it was aborted.
+    /// Divides the records that only the target has. One that the source may have deleted on
+    /// purpose is neither, unless its producer knows that it was aborted.
     fn aborted_and_extra(&self, arrived: &Values) -> (u64, u64) {
         let read_back = Values::from_iter(self.run.read_back.iter().map(|(_, value)| *value));
         let only_there = &(&self.with(|_| true) & arrived) - &read_back;
-        let plausible = self.with(|it| is_written(it) || (it.kind == EventType::Info && it.f == Function::Send));
-        let refused = self.with(|it| it.kind == EventType::Fail || it.error == Some(OperationError::Aborted));
+        let plausible = self
+            .with(|it| is_written(it) || (it.kind == EventType::Info && it.f == Function::Send));
+        let refused =
+            self.with(|it| it.kind == EventType::Fail || it.error == Some(OperationError::Aborted));
         let deleted = self.deleted();
-        (size(&(&(&only_there - &plausible) - &(&deleted - &refused))), size(&(&(&only_there & &plausible) - &deleted)))
+        (
+            size(&(&(&only_there - &plausible) - &(&deleted - &refused))),
+            size(&(&(&only_there & &plausible) - &deleted)),
+        )
     }
 
     fn deleted(&self) -> Values {
         let deletions = self.run.trace.iter().filter_map(|event| match event.what {
-            TraceKind::Observed(Observation::Log(of, LogEvent::StartMoved { to, .. })) => Some((of.name, to.0)),
-            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. })) => {
-                Some((partition.name, i64::MAX))
+            TraceKind::Observed(Observation::Log(of, LogEvent::StartMoved { to, .. })) => {
+                Some((of.name, to.0))
             }
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted {
+                partition,
+                ..
+            })) => Some((partition.name, i64::MAX)),
             _ => None,
         });
         let starts = by_key(deletions, i64::max);
-        let is_below_start = |(partition, offset): &Place| starts.get(partition).is_some_and(|start| offset < start);
+        let is_below_start =
+            |(partition, offset): &Place| starts.get(partition).is_some_and(|start| offset < start);
         let is_deleted = |(partition, value): &RecordId| match self.origins.get(value) {
             Some(origins) => origins.iter().any(is_below_start),
             None => is_below_start(&(*partition, 0)),
         };
-        self.operations.iter().map(|(record, _)| *record).filter(is_deleted).map(|(_, value)| value).collect()
+        self.operations
+            .iter()
+            .map(|(record, _)| *record)
+            .filter(is_deleted)
+            .map(|(_, value)| value)
+            .collect()
     }
 
     fn groups(&self) -> Vec<Group> {
         let Some(at) = self.failed_over else { return Vec::new() };
-        let names = self.run.variant.workloads.iter().filter_map(|workload| Some(&workload.membership()?.group));
+        let names = self
+            .run
+            .variant
+            .workloads
+            .iter()
+            .filter_map(|workload| Some(&workload.membership()?.group));
         names.sorted().dedup().map(|name| self.group(name, at)).collect()
     }
 
     fn group(&self, name: &str, failed_over: Time) -> Group {
-        let is_member = |workload: &&Workload| workload.membership().is_some_and(|member| member.group == name);
+        let is_member =
+            |workload: &&Workload| workload.membership().is_some_and(|member| member.group == name);
         let members = || self.run.variant.workloads.iter().filter(is_member);
-        let machines =
-            Vec::from_iter(members().flat_map(|it| [Name::of(it.name()), self.mirror.host(it.name()).into()]));
-        let topics = Vec::from_iter(members().flat_map(|it| [it.topic().to_owned(), self.config.copy_of(it.topic())]));
-        let (mut before, mut after, mut positions, mut starts) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        for TraceEvent { at, what, .. } in self.run.trace.iter().filter(|event| machines.contains(&event.machine)) {
+        let machines = Vec::from_iter(
+            members().flat_map(|it| [Name::of(it.name()), self.mirror.host(it.name()).into()]),
+        );
+        let topics = Vec::from_iter(
+            members().flat_map(|it| [it.topic().to_owned(), self.config.copy_of(it.topic())]),
+        );
+        let (mut before, mut after, mut positions, mut starts) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for TraceEvent { at, what, .. } in
+            self.run.trace.iter().filter(|event| machines.contains(&event.machine))
+        {
             match *what {
                 TraceKind::Processed { partition, offset, value: Some(value) } => {
                     before.push((value, *at, (partition, offset)));
                 }
-                TraceKind::Mirror(MirrorEvent::Processed { copy, to, value }) => after.push((value, *at, (copy, to))),
-                TraceKind::Mirror(MirrorEvent::Resumed { copy, to, .. }) => positions.push((copy, to)),
-                TraceKind::Member(MemberEvent::Placed { partition, offset, .. }) => starts.push((partition, offset)),
+                TraceKind::Mirror(MirrorEvent::Processed { copy, to, value }) => {
+                    after.push((value, *at, (copy, to)))
+                }
+                TraceKind::Mirror(MirrorEvent::Resumed { copy, to, .. }) => {
+                    positions.push((copy, to))
+                }
+                TraceKind::Member(MemberEvent::Placed { partition, offset, .. }) => {
+                    starts.push((partition, offset))
+                }
                 _ => {}
             }
         }
         let times = occurrences(before.iter().chain(&after).map(|(value, ..)| *value));
         let reached = by_key(after.iter().map(|(.., place)| *place).chain(positions), i64::max);
-        let due = &self.written - &self.older_than(before.iter().map(|(.., place)| *place).chain(starts));
-        let left = due.iter().filter(|value| !times.contains_key(value)).filter_map(|value| self.arrived.get(value));
+        let due =
+            &self.written - &self.older_than(before.iter().map(|(.., place)| *place).chain(starts));
+        let left = due
+            .iter()
+            .filter(|value| !times.contains_key(value))
+            .filter_map(|value| self.arrived.get(value));
         let left = left.filter(|(copy, _)| topics.iter().any(|topic| topic == topic_of(copy)));
-        let (skipped, unprocessed): (Vec<&Place>, Vec<_>) = left.partition(|(copy, to)| reached.get(copy) > Some(to));
+        let (skipped, unprocessed): (Vec<&Place>, Vec<_>) =
+            left.partition(|(copy, to)| reached.get(copy) > Some(to));
         let stopped = before.last().map_or(failed_over, |(_, at, _)| *at);
         Group {
             name: name.to_owned(),
             skipped: skipped.len() as u64,
-            repeated: size(&after.iter().map(|(value, ..)| *value).filter(|value| times[value] > 1).collect()),
+            repeated: size(
+                &after.iter().map(|(value, ..)| *value).filter(|value| times[value] > 1).collect(),
+            ),
             unprocessed: unprocessed.len() as u64,
-            rto_ms: after.first().map(|(_, at, _)| at.as_nanos().saturating_sub(stopped.as_nanos()) / 1_000_000),
+            rto_ms: after
+                .first()
+                .map(|(_, at, _)| at.as_nanos().saturating_sub(stopped.as_nanos()) / 1_000_000),
         }
     }
 
     /// The records that are below all of these places in their partitions of the source.
     fn older_than(&self, places: impl Iterator<Item = Place>) -> Values {
         let lowest = by_key(places, i64::min);
-        let is_older = |(partition, offset): &Place| lowest.get(partition).is_some_and(|lowest| offset < lowest);
-        let acked = self.operations.iter().filter_map(|(of, _)| Some((of.1, (of.0, self.sends.acked.get(of)?.1?))));
+        let is_older = |(partition, offset): &Place| {
+            lowest.get(partition).is_some_and(|lowest| offset < lowest)
+        };
+        let acked = self
+            .operations
+            .iter()
+            .filter_map(|(of, _)| Some((of.1, (of.0, self.sends.acked.get(of)?.1?))));
         let polled = self.run.history.iter().flat_map(HistoryEvent::polled);
-        let polled = polled.filter_map(|(partition, offset, value)| Some((value.as_u64()?, (partition, offset?))));
+        let polled = polled
+            .filter_map(|(partition, offset, value)| Some((value.as_u64()?, (partition, offset?))));
         let first_places = by_key(acked.chain(polled), |first, _| first).into_iter();
         first_places.filter(|(_, place)| is_older(place)).map(|(value, _)| value).collect()
     }
@@ -238,7 +326,10 @@ fn is_written(operation: &HistoryEvent) -> bool {
 }
 
 /// Reduces the values of each key to one.
-fn by_key<K: Ord, V: Copy>(pairs: impl Iterator<Item = (K, V)>, reduce: fn(V, V) -> V) -> BTreeMap<K, V> {
+fn by_key<K: Ord, V: Copy>(
+    pairs: impl Iterator<Item = (K, V)>,
+    reduce: fn(V, V) -> V,
+) -> BTreeMap<K, V> {
     let mut reduced = BTreeMap::new();
     for (key, value) in pairs {
         reduced.entry(key).and_modify(|known| *known = reduce(*known, value)).or_insert(value);

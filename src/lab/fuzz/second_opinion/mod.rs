@@ -1,8 +1,9 @@
 //! Computes figures of a run a second time, from all its events and as plainly as possible.
 //!
-//! It shares no code with the timeline. The timeline keeps running totals, and this module lists every wait and then
-//! adds them up. It also checks bounds that follow from the scenario alone, which holds even if an event is missing.
-//! A campaign asks it about every seed, and shrinks a difference like any other failure.
+//! It shares no code with the timeline. The timeline keeps running totals, and this module lists
+//! every wait and then adds them up. It also checks bounds that follow from the scenario alone,
+//! which holds even if an event is missing. A campaign asks it about every seed, and shrinks a
+//! difference like any other failure.
 
 mod links;
 mod mirror;
@@ -29,7 +30,8 @@ pub use statements::check_statements;
 /// A partition and a value.
 type RecordId = (Name, u64);
 
-/// Returns the first figure of `report` that is wrong. A run that did not reach its end is not checked.
+/// Returns the first figure of `report` that is wrong. A run that did not reach its end is not
+/// checked.
 pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Option<Failure> {
     if outcome.end != End::Complete {
         return None;
@@ -45,7 +47,8 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
     let least_unavailable = writes::least_unavailable_ms(&run);
     let groups = report.groups.unwrap_or_default();
     let lag = readings.iter().map(|of| of.lag).fold(0, u64::max);
-    let repeated = run.duplicated().union(&reads.repeated).count() as u64 + reads.repeated_foreign.len() as u64;
+    let repeated = run.duplicated().union(&reads.repeated).count() as u64
+        + reads.repeated_foreign.len() as u64;
     let repeated_by_programs: u64 = report.applications.iter().map(|of| of.reprocessed).sum();
     let figures = [
         differs("sent", counts.sent, own.sent),
@@ -54,18 +57,27 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
         differs("aborted", counts.aborted, own.aborted),
         differs("lost", counts.lost + counts.compacted, own.acked_and_missing),
         differs("sent-and-missing", counts.sent_and_missing, own.unknown_and_missing),
-        differs("unavailable", report.unavailable_measured.then_some(report.unavailable_ms), unavailable),
+        differs(
+            "unavailable",
+            report.unavailable_measured.then_some(report.unavailable_ms),
+            unavailable,
+        ),
         differs("latency", latency, sends.latency_ms(&run)),
         differs("unread", report.unread_ms, reads.unread_ms),
         differs("unprocessed", readings.iter().map(|of| of.unprocessed).sum(), reads.unprocessed),
-        differs("processing-delay", readings.iter().map(|of| of.processing_delay_ms).fold(0, u64::max), reads.delay_ms),
+        differs(
+            "processing-delay",
+            readings.iter().map(|of| of.processing_delay_ms).fold(0, u64::max),
+            reads.delay_ms,
+        ),
         differs("processed", groups.processed, reads.processed),
         differs("reprocessed", groups.reprocessed, reads.reprocessed),
         differs("dead-lettered", groups.dead_lettered, reads.dead_lettered),
         differs("late", report.shown(Figure::Late), reads.late_ms),
         differs("lag", lag, reads.lag),
         outside("repeated", report.repeated(), repeated..=repeated + repeated_by_programs),
-        // The events do not say which records compaction has replaced, or which deletion was allowed.
+        // The events do not say which records compaction has replaced, or which deletion was
+        // allowed.
         outside("skipped", groups.skipped, reads.skipped_and_kept..=reads.skipped),
         outside("gone", counts.gone, own.gone..=own.done_and_missing),
         differs(
@@ -74,28 +86,48 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
             own.acked_and_missing + own.unknown_and_missing - own.done_and_missing,
         ),
         differs("under-replicated", report.under_replicated_ms, run.under_replicated_ms()),
-        differs("outcomes add up", counts.acked + counts.failed + counts.aborted + counts.unknown, counts.sent),
+        differs(
+            "outcomes add up",
+            counts.acked + counts.failed + counts.aborted + counts.unknown,
+            counts.sent,
+        ),
         exceeds("failed records were sent", counts.failed + counts.aborted, run.failures()),
         exceeds("lost records are gone or deleted", counts.lost, counts.gone + counts.deleted),
-        exceeds("gone records are missing", counts.gone + counts.deleted, counts.lost + counts.sent_and_missing),
-        exceeds("kept records were read", counts.acked, counts.read + counts.lost + counts.compacted),
+        exceeds(
+            "gone records are missing",
+            counts.gone + counts.deleted,
+            counts.lost + counts.sent_and_missing,
+        ),
+        exceeds(
+            "kept records were read",
+            counts.acked,
+            counts.read + counts.lost + counts.compacted,
+        ),
         exceeds("silence under load is a pause", least_unavailable, report.unavailable_ms),
         exceeds("records pile up while a group is still", reads.least_lag, lag),
-        exceeds("a still group does not read", reads.least_unread_ms, report.unread_ms.unwrap_or(0)),
+        exceeds(
+            "a still group does not read",
+            reads.least_unread_ms,
+            report.unread_ms.unwrap_or(0),
+        ),
         exceeds("pauses fit into the run", report.unavailable_ms, report.sim_ms),
         mirror::check(&run, &sends, report),
-        links::first_wrong(&run).map(|line| failure("causes", format!("event {line} names no possible cause"))),
+        links::first_wrong(&run)
+            .map(|line| failure("causes", format!("event {line} names no possible cause"))),
     ];
     figures.into_iter().flatten().next()
 }
 
 /// Whether the application treats a send without an acknowledgement as written.
 fn is_assumed(operation: &HistoryEvent) -> bool {
-    operation.kind == EventType::Info && matches!(operation.error, None | Some(OperationError::Ignored))
+    operation.kind == EventType::Info
+        && matches!(operation.error, None | Some(OperationError::Ignored))
 }
 
 fn differs<T: PartialEq + std::fmt::Debug>(figure: &str, reported: T, own: T) -> Option<Failure> {
-    (reported != own).then(|| failure(figure, format!("the report has {reported:?}, and the events give {own:?}")))
+    (reported != own).then(|| {
+        failure(figure, format!("the report has {reported:?}, and the events give {own:?}"))
+    })
 }
 
 fn outside(figure: &str, reported: u64, own: RangeInclusive<u64>) -> Option<Failure> {
@@ -140,13 +172,29 @@ struct Counts {
 
 impl<'a> Run<'a> {
     fn of(variant: &'a Variant, trace: &'a [TraceEvent], history: &'a [HistoryEvent]) -> Run<'a> {
-        let [began, healed, final_read] = [Phase::Workload, Phase::Healed, Phase::FinalRead].map(|phase| {
-            trace.iter().position(|event| event.what == TraceKind::Phase(phase)).expect("the run is complete")
-        });
-        let polls = history.iter().filter(|it| it.kind == EventType::Ok && it.time > trace[final_read].at.as_nanos());
+        let [began, healed, final_read] =
+            [Phase::Workload, Phase::Healed, Phase::FinalRead].map(|phase| {
+                trace
+                    .iter()
+                    .position(|event| event.what == TraceKind::Phase(phase))
+                    .expect("the run is complete")
+            });
+        let polls = history
+            .iter()
+            .filter(|it| it.kind == EventType::Ok && it.time > trace[final_read].at.as_nanos());
         let polled = polls.flat_map(HistoryEvent::polled);
-        let read_back = polled.filter_map(|(partition, _, value)| Some((partition, value.as_u64()?))).collect();
-        Run { variant, trace, history, began, healed, final_read, read_back, unreadable: Vec::new() }
+        let read_back =
+            polled.filter_map(|(partition, _, value)| Some((partition, value.as_u64()?))).collect();
+        Run {
+            variant,
+            trace,
+            history,
+            began,
+            healed,
+            final_read,
+            read_back,
+            unreadable: Vec::new(),
+        }
     }
 
     fn counts(&self) -> Counts {
@@ -154,7 +202,10 @@ impl<'a> Run<'a> {
         for operation in self.history {
             for op in operation.ops() {
                 if let MicroOp::Send { key, value, .. } = op {
-                    records.entry((*key, value.as_u64().expect("runs send numbers"))).or_default().push(operation);
+                    records
+                        .entry((*key, value.as_u64().expect("runs send numbers")))
+                        .or_default()
+                        .push(operation);
                 }
             }
         }
@@ -168,7 +219,8 @@ impl<'a> Run<'a> {
                 counts.done_and_missing += is_missing;
                 counts.gone += is_missing * u64::from(!cleaned.contains(&record.0));
             }
-            let is_in_doubt = others.iter().any(|it| it.kind == EventType::Info && it.f == Function::Send);
+            let is_in_doubt =
+                others.iter().any(|it| it.kind == EventType::Info && it.f == Function::Send);
             if others.iter().any(|it| it.kind == EventType::Ok) {
                 counts.acked += 1;
                 counts.acked_and_missing += is_missing;
@@ -185,27 +237,34 @@ impl<'a> Run<'a> {
 
     /// The sends that have failed or were aborted, by the events and not by the history.
     fn failures(&self) -> u64 {
-        self.trace.iter().filter(|event| matches!(event.what, TraceKind::Failed { .. })).count() as u64
+        self.trace.iter().filter(|event| matches!(event.what, TraceKind::Failed { .. })).count()
+            as u64
     }
 
     /// The records that clients have seen at more than one offset.
     fn duplicated(&self) -> FxHashSet<RecordId> {
-        let acked = self.history.iter().filter(|it| it.kind == EventType::Ok).flat_map(HistoryEvent::ops);
+        let acked =
+            self.history.iter().filter(|it| it.kind == EventType::Ok).flat_map(HistoryEvent::ops);
         let acked = acked.filter_map(|op| match op {
             MicroOp::Send { key, value, offset, .. } => Some((*key, *offset, value)),
             MicroOp::Poll { .. } => None,
         });
         let seen = acked.chain(self.history.iter().flat_map(HistoryEvent::polled));
-        let copies = seen.filter_map(|(partition, offset, value)| Some(((partition, value.as_u64()?), offset?)));
+        let copies = seen
+            .filter_map(|(partition, offset, value)| Some(((partition, value.as_u64()?), offset?)));
         let mut first: FxHashMap<RecordId, i64> = FxHashMap::default();
-        let later = copies.filter(|&(record, offset)| *first.entry(record).or_insert(offset) != offset);
+        let later =
+            copies.filter(|&(record, offset)| *first.entry(record).or_insert(offset) != offset);
         later.map(|(record, _)| record).collect()
     }
 
     fn cleaned_partitions(&self) -> FxHashSet<Name> {
         let cleaned = |event: &TraceEvent| match event.what {
             TraceKind::Observed(
-                Observation::Log(partition, LogEvent::StartMoved { .. } | LogEvent::Compacted { .. })
+                Observation::Log(
+                    partition,
+                    LogEvent::StartMoved { .. } | LogEvent::Compacted { .. },
+                )
                 | Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }),
             ) => Some(partition.name),
             _ => None,
@@ -216,14 +275,19 @@ impl<'a> Run<'a> {
     fn under_replicated_ms(&self) -> u64 {
         let (mut short, mut time) = (FxHashSet::default(), Duration::ZERO);
         // A violation has the time at which it began, which can be before the previous event.
-        let in_order = self.trace.iter().filter(|event| !matches!(event.what, TraceKind::Violated { .. }));
+        let in_order =
+            self.trace.iter().filter(|event| !matches!(event.what, TraceKind::Violated { .. }));
         for (event, next) in in_order.tuple_windows() {
             if let TraceKind::Observed(Observation::Controller(decision)) = &event.what {
                 match decision {
                     ControllerEvent::PartitionChanged { partition, isr, replicas, .. }
                         if isr.len() < replicas.len() =>
                     {
-                        let is_own = self.variant.topics.iter().any(|topic| topic.name == topic_of(&partition.name));
+                        let is_own = self
+                            .variant
+                            .topics
+                            .iter()
+                            .any(|topic| topic.name == topic_of(&partition.name));
                         short.extend(is_own.then_some(partition.name));
                     }
                     ControllerEvent::PartitionChanged { partition, .. }
@@ -240,10 +304,18 @@ impl<'a> Run<'a> {
         time.as_millis() as u64
     }
 
-    /// The lengths of the stretches in which some wait lasts, and which no event of `progress` interrupts.
-    fn stretches(&self, waits: impl Iterator<Item = Range<usize>>, progress: &[usize]) -> Vec<Duration> {
-        let steps = waits.filter(|wait| !wait.is_empty()).flat_map(|wait| [(wait.start, 1), (wait.end, -1)]);
-        let steps: Vec<(usize, i64)> = steps.chain(progress.iter().map(|event| (*event, 0))).sorted().collect();
+    /// The lengths of the stretches in which some wait lasts, and which no event of `progress`
+    /// interrupts.
+    fn stretches(
+        &self,
+        waits: impl Iterator<Item = Range<usize>>,
+        progress: &[usize],
+    ) -> Vec<Duration> {
+        let steps = waits
+            .filter(|wait| !wait.is_empty())
+            .flat_map(|wait| [(wait.start, 1), (wait.end, -1)]);
+        let steps: Vec<(usize, i64)> =
+            steps.chain(progress.iter().map(|event| (*event, 0))).sorted().collect();
         let (mut stretches, mut waiting, mut since) = (Vec::new(), 0, None);
         for of_event in steps.chunk_by(|a, b| a.0 == b.0) {
             let now = self.trace[of_event[0].0].at;

@@ -27,7 +27,8 @@ pub struct Reads {
     /// These two bounds do not rely on offsets, see [`Reads::add_bounds`].
     pub least_lag: u64,
     pub least_unread_ms: u64,
-    /// The records that some group has processed again, and the offsets of those that have no value.
+    /// The records that some group has processed again, and the offsets of those that have no
+    /// value.
     pub repeated: FxHashSet<RecordId>,
     pub repeated_foreign: FxHashSet<(Name, i64)>,
     pub skipped: u64,
@@ -56,16 +57,23 @@ impl Reads {
         reads
     }
 
-    /// A record that stays in the log waits at least until the group does anything in its partition after the send.
+    /// A record that stays in the log waits at least until the group does anything in its partition
+    /// after the send.
     fn add_bounds(&mut self, run: &Run<'_>, sends: &Sends, group: &Group<'_>) {
         let mut waits = Vec::new();
         for (record, (written, _)) in written(run, sends) {
-            let (Some((_, sent)), Some(moves)) = (sends.wanted.get(&record), group.positions.get(&record.0)) else {
+            let (Some((_, sent)), Some(moves)) =
+                (sends.wanted.get(&record), group.positions.get(&record.0))
+            else {
                 continue;
             };
             let next = moves.partition_point(|(at, _)| at < sent);
-            if next > 0 && run.read_back.contains(&record) && group.topics.contains(&topic_of(&record.0)) {
-                let until = moves.get(next).map_or(run.final_read, |(at, _)| run.final_read.min(*at));
+            if next > 0
+                && run.read_back.contains(&record)
+                && group.topics.contains(&topic_of(&record.0))
+            {
+                let until =
+                    moves.get(next).map_or(run.final_read, |(at, _)| run.final_read.min(*at));
                 waits.push((record, written.max(group.started)..until));
             }
         }
@@ -76,7 +84,8 @@ impl Reads {
     fn add_counts(&mut self, run: &Run<'_>, sends: &Sends, group: &Group<'_>) {
         self.processed += group.times.len() as u64;
         let (mut values, mut foreign) = (FxHashSet::default(), FxHashSet::default());
-        for (&(partition, offset, value), _) in group.times.iter().filter(|(_, times)| **times > 1) {
+        for (&(partition, offset, value), _) in group.times.iter().filter(|(_, times)| **times > 1)
+        {
             match value {
                 Some(value) => values.insert((partition, value)),
                 None => foreign.insert((partition, offset)),
@@ -99,7 +108,8 @@ impl Reads {
                 && !group.dead_letters.contains_key(&(partition, offset))
             {
                 self.skipped += 1;
-                self.skipped_and_kept += u64::from(is_kept && !group.processed.contains_key(&record));
+                self.skipped_and_kept +=
+                    u64::from(is_kept && !group.processed.contains_key(&record));
             }
         }
     }
@@ -107,11 +117,13 @@ impl Reads {
     fn add(&mut self, run: &Run<'_>, sends: &Sends, group: &Group<'_>) {
         for (record, processed) in &group.processed {
             if let Some((wish, placed)) = sends.wanted.get(record) {
-                let waited = run.trace[*processed].at.since(run.trace[group.started.max(*placed)].at);
+                let waited =
+                    run.trace[*processed].at.since(run.trace[group.started.max(*placed)].at);
                 if waited.as_secs_f64() > 20.0 {
                     self.late_ms = self.late_ms.max(waited.as_millis() as u64);
                 }
-                self.delay_ms = self.delay_ms.max(run.trace[*processed].at.since(*wish).as_millis() as u64);
+                self.delay_ms =
+                    self.delay_ms.max(run.trace[*processed].at.since(*wish).as_millis() as u64);
             }
         }
         let (log_starts, mut waits) = (log_starts(run), Vec::new());
@@ -121,11 +133,17 @@ impl Reads {
                 waits.push((record, from..*processed));
                 continue;
             }
-            let Some(offset) = offset.filter(|_| group.topics.contains(&topic_of(&partition))) else { continue };
+            let Some(offset) = offset.filter(|_| group.topics.contains(&topic_of(&partition)))
+            else {
+                continue;
+            };
             let is_in_log = run.read_back.contains(&record);
             if is_in_log && group.owes(partition, offset) {
                 self.unprocessed += 1;
-                let waited = sends.wanted.get(&record).map(|(wish, _)| run.trace[run.final_read].at.since(*wish));
+                let waited = sends
+                    .wanted
+                    .get(&record)
+                    .map(|(wish, _)| run.trace[run.final_read].at.since(*wish));
                 self.delay_ms = self.delay_ms.max(waited.map_or(0, |time| time.as_millis() as u64));
             }
             let exists_until = if is_in_log {
@@ -150,7 +168,9 @@ impl Reads {
 fn lag(waits: &[(RecordId, Range<usize>)]) -> u64 {
     let waits = waits.iter().filter(|(_, wait)| !wait.is_empty());
     let (mut lag, mut most) = (0u64, 0);
-    for (.., step) in waits.flat_map(|((of, _), wait)| [(*of, wait.start, 1), (*of, wait.end, -1)]).sorted() {
+    for (.., step) in
+        waits.flat_map(|((of, _), wait)| [(*of, wait.start, 1), (*of, wait.end, -1)]).sorted()
+    {
         lag = lag.strict_add_signed(step);
         most = lag.max(most);
     }
@@ -169,7 +189,9 @@ fn written(run: &Run<'_>, sends: &Sends) -> FxHashMap<RecordId, (usize, Option<i
     }
     let polls = run.history.iter().filter(|operation| operation.kind == EventType::Ok);
     for (partition, read_at, value) in polls.flat_map(HistoryEvent::polled) {
-        if let Some((_, offset @ None)) = value.as_u64().and_then(|value| written.get_mut(&(partition, value))) {
+        if let Some((_, offset @ None)) =
+            value.as_u64().and_then(|value| written.get_mut(&(partition, value)))
+        {
             *offset = read_at;
         }
     }
@@ -182,7 +204,10 @@ fn log_starts(run: &Run<'_>) -> Offsets {
         let TraceKind::Observed(observation) = &event.what else { continue };
         if let Observation::Log(partition, LogEvent::StartMoved { to, .. }) = observation {
             starts.entry(partition.name).or_default().push((at, to.0));
-        } else if let Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }) = observation {
+        } else if let Observation::Controller(ControllerEvent::PartitionDeleted {
+            partition, ..
+        }) = observation
+        {
             starts.entry(partition.name).or_default().push((at, i64::MAX));
         }
     }
@@ -214,26 +239,37 @@ impl<'a> Group<'a> {
                 has_output.insert(Name::of(name), member.output.is_some());
             }
         }
-        let is_reset = |what: &TraceKind| matches!(what, TraceKind::OffsetReset { group, .. } if **group == *wanted);
+        let is_reset = |what: &TraceKind| {
+            matches!(
+                what,
+                TraceKind::OffsetReset { group, .. } if **group == *wanted
+            )
+        };
         let events = || {
-            run.trace
-                .iter()
-                .enumerate()
-                .filter(|(_, event)| has_output.contains_key(&event.machine) || is_reset(&event.what))
+            run.trace.iter().enumerate().filter(|(_, event)| {
+                has_output.contains_key(&event.machine) || is_reset(&event.what)
+            })
         };
         events().find(|(_, event)| matches!(event.what, TraceKind::Member(_)))?;
-        group.started = events().find(|(_, event)| matches!(event.what, TraceKind::Process { .. }))?.0;
+        group.started =
+            events().find(|(_, event)| matches!(event.what, TraceKind::Process { .. }))?.0;
         for (at, event) in events() {
             match event.what {
                 TraceKind::Processed { partition, offset, value: Some(value) } => {
-                    let done = if has_output[&event.machine] { commit_after(run, at) } else { Some(at) };
+                    let done =
+                        if has_output[&event.machine] { commit_after(run, at) } else { Some(at) };
                     let Some(done) = done else { continue };
                     *group.times.entry((partition, offset, Some(value))).or_default() += 1;
                     let first = group.processed.entry((partition, value)).or_insert(done);
                     *first = done.min(*first);
                     group.positions.entry(partition).or_default().push((done, offset + 1));
                 }
-                TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, then, .. }) => {
+                TraceKind::Member(MemberEvent::ProcessingFailed {
+                    partition,
+                    offset,
+                    then,
+                    ..
+                }) => {
                     if then == Handling::DeadLetter {
                         group.dead_letters.entry((partition, offset)).or_insert(at);
                     }
@@ -255,7 +291,9 @@ impl<'a> Group<'a> {
                 TraceKind::Committed { partition, offset } => {
                     group.committed.insert(partition, offset);
                 }
-                TraceKind::Unfinished { partition, from, to } => group.unfinished.push((partition, from..=to)),
+                TraceKind::Unfinished { partition, from, to } => {
+                    group.unfinished.push((partition, from..=to))
+                }
                 _ => {}
             }
         }
@@ -266,17 +304,29 @@ impl<'a> Group<'a> {
     }
 
     fn unread_ms(&self, run: &Run<'_>, waits: &[(RecordId, Range<usize>)]) -> u64 {
-        let finished: Vec<usize> = self.processed.values().chain(self.dead_letters.values()).copied().collect();
-        let longest = run.stretches(waits.iter().map(|(_, wait)| wait.clone()), &finished).into_iter().max();
+        let finished: Vec<usize> =
+            self.processed.values().chain(self.dead_letters.values()).copied().collect();
+        let longest =
+            run.stretches(waits.iter().map(|(_, wait)| wait.clone()), &finished).into_iter().max();
         longest.map_or(0, |time| time.as_millis() as u64)
     }
 
-    /// The event at which the group crossed an offset after `send` began, or chose a later one after `send` ended.
-    fn passed(&self, run: &Run<'_>, partition: Name, offset: i64, send: Range<usize>) -> Option<usize> {
+    /// The event at which the group crossed an offset after `send` began, or chose a later one
+    /// after `send` ended.
+    fn passed(
+        &self,
+        run: &Run<'_>,
+        partition: Name,
+        offset: i64,
+        send: Range<usize>,
+    ) -> Option<usize> {
         let mut was_beyond = false;
         for &(at, position) in self.positions.get(&partition)? {
             let resumes = || {
-                matches!(run.trace[at].what, TraceKind::Member(MemberEvent::Placed { by: Placement::Committed, .. }))
+                matches!(
+                    run.trace[at].what,
+                    TraceKind::Member(MemberEvent::Placed { by: Placement::Committed, .. })
+                )
             };
             let counts = if was_beyond { at > send.end && !resumes() } else { at > send.start };
             was_beyond = position > offset;
@@ -289,15 +339,22 @@ impl<'a> Group<'a> {
 
     /// Whether a record that the group has not processed is still its duty.
     fn owes(&self, partition: Name, offset: i64) -> bool {
-        let is_at_work = self.unfinished.iter().any(|(of, offsets)| *of == partition && offsets.contains(&offset));
-        let is_skipped = self.committed.get(&partition).is_some_and(|committed| *committed > offset) && !is_at_work;
+        let is_at_work = self
+            .unfinished
+            .iter()
+            .any(|(of, offsets)| *of == partition && offsets.contains(&offset));
+        let is_skipped =
+            self.committed.get(&partition).is_some_and(|committed| *committed > offset)
+                && !is_at_work;
         !is_skipped && !self.dead_letters.contains_key(&(partition, offset))
     }
 }
 
 /// The end of the transaction with the output of a record, unless that was certainly not committed.
 fn commit_after(run: &Run<'_>, processed: usize) -> Option<usize> {
-    for at in (processed..run.trace.len()).filter(|at| run.trace[*at].machine == run.trace[processed].machine) {
+    for at in (processed..run.trace.len())
+        .filter(|at| run.trace[*at].machine == run.trace[processed].machine)
+    {
         match run.trace[at].what {
             TraceKind::Acked { .. } | TraceKind::Unknown { .. } => return Some(at),
             TraceKind::Failed { .. } | TraceKind::Member(MemberEvent::Ended { .. }) => return None,

@@ -19,7 +19,10 @@ use super::{RecordId, Run};
 type Place = (&'static str, Option<i32>);
 
 fn place(partition: Name) -> Place {
-    (topic_of(partition.as_str()), partition.rsplit('-').next().and_then(|number| number.parse().ok()))
+    (
+        topic_of(partition.as_str()),
+        partition.rsplit('-').next().and_then(|number| number.parse().ok()),
+    )
 }
 
 struct Wait {
@@ -56,7 +59,9 @@ impl Sends {
                     Some(value)
                 }
                 TraceKind::Send(
-                    AwaitsPartition { value, .. } | GotNoPartition { value, .. } | Overdue { value, .. },
+                    AwaitsPartition { value, .. }
+                    | GotNoPartition { value, .. }
+                    | Overdue { value, .. },
                 )
                 | TraceKind::Sent { value, .. }
                 | TraceKind::Failed { value, .. }
@@ -74,7 +79,9 @@ impl Sends {
         for ((producer, _), life) in lives {
             let waits = sends.follow(run, &life, calls.get(&producer).map(Vec::as_slice));
             let never_waits = run.variant.workloads.iter().any(|workload| match workload {
-                Workload::Produce { name, config, .. } => *name == *producer && config.acks == Acks::Zero,
+                Workload::Produce { name, config, .. } => {
+                    *name == *producer && config.acks == Acks::Zero
+                }
                 Workload::Consume { .. } => false,
             });
             if !never_waits {
@@ -84,7 +91,8 @@ impl Sends {
         sends
     }
 
-    /// Follows the events of one value. A transactional producer has `calls`, with which it ended its transactions.
+    /// Follows the events of one value. A transactional producer has `calls`, with which it ended
+    /// its transactions.
     fn follow(&mut self, run: &Run<'_>, life: &[usize], calls: Option<&[usize]>) -> Vec<Wait> {
         let (mut waits, mut wish, mut has_given_up) = (Vec::new(), None, false);
         for (at, next) in life.iter().copied().chain([run.trace.len() - 1]).tuple_windows() {
@@ -101,17 +109,30 @@ impl Sends {
                 _ => false,
             };
             match run.trace[at].what {
-                TraceKind::Send(SendEvent::AwaitsPartition { topic, .. } | SendEvent::Blocked { topic }) => {
-                    waits.push(Wait { place: (topic.as_str(), None), events: at..next, has_failed });
+                TraceKind::Send(
+                    SendEvent::AwaitsPartition { topic, .. } | SendEvent::Blocked { topic },
+                ) => {
+                    waits.push(Wait {
+                        place: (topic.as_str(), None),
+                        events: at..next,
+                        has_failed,
+                    });
                 }
-                TraceKind::Send(SendEvent::GotNoPartition { is_resent, .. }) => has_given_up = !is_resent,
+                TraceKind::Send(SendEvent::GotNoPartition { is_resent, .. }) => {
+                    has_given_up = !is_resent
+                }
                 TraceKind::Send(SendEvent::Overdue { due, .. }) => wish = Some(due),
                 TraceKind::Sent { partition, value } => {
                     let first = self.wanted.entry((partition, value)).or_insert((wanted_at, at));
                     *first = (*first).min((wanted_at, at));
-                    let from = calls.map_or(at, |calls| first_after(calls, at).unwrap_or(next).min(next));
+                    let from =
+                        calls.map_or(at, |calls| first_after(calls, at).unwrap_or(next).min(next));
                     if !has_given_up && (from < next || has_failed) {
-                        waits.push(Wait { place: place(partition), events: from..next, has_failed });
+                        waits.push(Wait {
+                            place: place(partition),
+                            events: from..next,
+                            has_failed,
+                        });
                     }
                 }
                 _ => wish = None,
@@ -128,18 +149,30 @@ impl Sends {
         };
         let mut worst = Duration::ZERO;
         for (partition, created) in created(run) {
-            let waits = || self.waits.iter().filter(|wait| [partition, (partition.0, None)].contains(&wait.place));
-            let Some(last) = waits().map(|wait| end(wait).unwrap_or(wait.events.end)).max() else { continue };
+            let waits = || {
+                self.waits
+                    .iter()
+                    .filter(|wait| [partition, (partition.0, None)].contains(&wait.place))
+            };
+            let Some(last) = waits().map(|wait| end(wait).unwrap_or(wait.events.end)).max() else {
+                continue;
+            };
             let ranges = || waits().map(|wait| wait.events.start..end(wait).unwrap_or(last));
-            // Of the time before its creation, a partition inherits the wait that is still going on.
-            let earlier = ranges().filter(|range| range.start < created).sorted_by_key(|range| range.start).rev();
-            let first = earlier.fold(created, |first, range| if range.end >= first { range.start } else { first });
+            // Of the time before its creation, a partition inherits the wait that is still going
+            // on.
+            let earlier = ranges()
+                .filter(|range| range.start < created)
+                .sorted_by_key(|range| range.start)
+                .rev();
+            let first = earlier
+                .fold(created, |first, range| if range.end >= first { range.start } else { first });
             let ranges = ranges().map(|range| range.start.max(first)..range.end);
             let own = run
                 .variant
                 .producers()
                 .filter(|(topic, _, config)| **topic == *partition.0 && config.acks != Acks::Zero);
-            let limit = limit(own.map(|(.., config)| config.linger).min().unwrap_or(Duration::ZERO));
+            let limit =
+                limit(own.map(|(.., config)| config.linger).min().unwrap_or(Duration::ZERO));
             let stretches = run.stretches(ranges, acks(partition));
             worst = worst.max(stretches.into_iter().filter(|time| *time > limit).sum());
         }
@@ -149,41 +182,57 @@ impl Sends {
     /// The median, the 99th percentile and the maximum.
     pub fn latency_ms(&self, run: &Run<'_>) -> Option<[u64; 3]> {
         let present = self.wanted.iter().filter(|(_, (_, placed))| *placed > run.began);
-        let took = present.filter_map(|(record, (wish, _))| Some(run.trace[self.acked.get(record)?.0].at.since(*wish)));
+        let took = present.filter_map(|(record, (wish, _))| {
+            Some(run.trace[self.acked.get(record)?.0].at.since(*wish))
+        });
         let took: Vec<Duration> = took.sorted().collect();
-        let percentile = |percent: usize| took[(took.len() * percent).div_ceil(100) - 1].as_millis() as u64;
+        let percentile =
+            |percent: usize| took[(took.len() * percent).div_ceil(100) - 1].as_millis() as u64;
         (!took.is_empty()).then(|| [50, 99, 100].map(percentile))
     }
 }
 
-/// A lower bound that does not rely on events about wishes. A producer with a steady rate wants to send once in each
-/// interval. So if its topic acknowledges nothing for some time, such as without a leader, all but one interval of that
-/// time is a pause.
+/// A lower bound that does not rely on events about wishes. A producer with a steady rate wants to
+/// send once in each interval. So if its topic acknowledges nothing for some time, such as without
+/// a leader, all but one interval of that time is a pause.
 pub fn least_unavailable_ms(run: &Run<'_>) -> u64 {
     let mut least = Duration::ZERO;
-    let has_errors = run.trace.iter().any(|it| matches!(it.what, TraceKind::Failed { .. } | TraceKind::Unknown { .. }));
+    let has_errors = run
+        .trace
+        .iter()
+        .any(|it| matches!(it.what, TraceKind::Failed { .. } | TraceKind::Unknown { .. }));
     let partitions = created(run);
     for workload in &run.variant.workloads {
         let Workload::Produce { name, topic, load, config, .. } = workload else { continue };
-        let Some(rate) = load.rate.filter(|_| !load.random_arrivals && !load.is_past) else { continue };
+        let Some(rate) = load.rate.filter(|_| !load.random_arrivals && !load.is_past) else {
+            continue;
+        };
         let Some(start) = run.trace.iter().find(|event| *event.machine == **name) else { continue };
         // A fault of the producer's machine can stop its application.
-        let is_hit = run
-            .trace
-            .iter()
-            .any(|it| matches!(&it.what, TraceKind::FaultStarted { targets, .. } if targets.contains(name)));
+        let is_hit = run.trace.iter().any(|it| {
+            matches!(
+                &it.what,
+                TraceKind::FaultStarted { targets, .. } if targets.contains(name)
+            )
+        });
         // Sends that fail can spread one silence over the pauses of several partitions.
         let may_spread = has_errors && partitions.keys().filter(|(of, _)| of == topic).count() > 1;
-        if is_hit || may_spread || config.acks == Acks::Zero || !config.transactional_id.is_empty() {
+        if is_hit || may_spread || config.acks == Acks::Zero || !config.transactional_id.is_empty()
+        {
             continue;
         }
-        let length = rate.due(load.records.saturating_sub(1)).min(load.exits_after.unwrap_or(Duration::MAX));
+        let length =
+            rate.due(load.records.saturating_sub(1)).min(load.exits_after.unwrap_or(Duration::MAX));
         let end = run.trace[run.healed].at.min(start.at + length);
-        let acks = run
-            .trace
-            .iter()
-            .filter(|it| matches!(&it.what, TraceKind::Acked { partition, .. } if topic_of(partition) == topic));
-        for (from, until) in [start].into_iter().chain(acks).map(|it| it.at.max(start.at).min(end)).tuple_windows() {
+        let acks = run.trace.iter().filter(|it| {
+            matches!(
+                &it.what,
+                TraceKind::Acked { partition, .. } if topic_of(partition) == topic
+            )
+        });
+        for (from, until) in
+            [start].into_iter().chain(acks).map(|it| it.at.max(start.at).min(end)).tuple_windows()
+        {
             let wait = until.since(from).saturating_sub(rate.due(1) + Duration::from_millis(1));
             if wait > limit(config.linger) {
                 least = least.max(wait);
@@ -202,8 +251,10 @@ fn limit(linger: Duration) -> Duration {
 fn created(run: &Run<'_>) -> FxHashMap<Place, usize> {
     let mut created = FxHashMap::default();
     for (at, event) in run.trace.iter().enumerate() {
-        if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged { partition, .. })) =
-            &event.what
+        if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+            partition,
+            ..
+        })) = &event.what
         {
             created.entry(place(partition.name)).or_insert(at);
         }

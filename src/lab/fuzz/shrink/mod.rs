@@ -1,13 +1,15 @@
 //! Shrinks a failing scenario to what the failure needs.
 //!
-//! Each pass offers simpler candidates: fewer faults (delta debugging), less of everything else, rounder numbers, and
-//! states instead of times. A candidate is accepted if it fails with the same signature under the current seed or one
-//! of the next, so the result does not depend on one lucky draw. Passes repeat until none helps or the budget is spent.
+//! Each pass offers simpler candidates: fewer faults (delta debugging), less of everything else,
+//! rounder numbers, and states instead of times. A candidate is accepted if it fails with the same
+//! signature under the current seed or one of the next, so the result does not depend on one lucky
+//! draw. Passes repeat until none helps or the budget is spent.
 //!
-//! Then each fault is removed in turn. If a run still fails in any way, shrinking continues without that fault. If all
-//! these runs pass, the result is certified.
+//! Then each fault is removed in turn. If a run still fails in any way, shrinking continues without
+//! that fault. If all these runs pass, the result is certified.
 //!
-//! A user's claim can be refuted in many ways, so there a candidate must also keep the `Mechanism` of the damage.
+//! A user's claim can be refuted in many ways, so there a candidate must also keep the `Mechanism`
+//! of the damage.
 
 mod schedule;
 mod shape;
@@ -33,7 +35,8 @@ use super::reparsed;
 
 /// Seeds under which a candidate may show the failure.
 const SEEDS_TRIED: u64 = 3;
-/// The number of seeds over which robustness is counted, and the time limit for that, because stuck runs are slow.
+/// The number of seeds over which robustness is counted, and the time limit for that, because stuck
+/// runs are slow.
 const SEEDS_COUNTED: u64 = 20;
 const COUNTING_MAX: Duration = Duration::from_secs(10);
 
@@ -63,7 +66,8 @@ pub fn unexcused(_: &Scenario, outcome: &RunOutcome) -> Option<Failure> {
     examine(outcome)
 }
 
-/// The oracle that fails a run whose verdict is unexpected. The signature is the first wrong metric.
+/// The oracle that fails a run whose verdict is unexpected. The signature is the first wrong
+/// metric.
 pub fn unexpected(scenario: &Scenario, outcome: &RunOutcome) -> Option<Failure> {
     unexpected_in(scenario, 0, outcome)
 }
@@ -78,7 +82,8 @@ pub fn failure_of(report: &RunReport) -> Option<Failure> {
     failure_from(report, Class::KnownDefect)
 }
 
-/// Like [`failure_of`], but a finding that no expectation names counts only from the class `least` on.
+/// Like [`failure_of`], but a finding that no expectation names counts only from the class `least`
+/// on.
 pub(crate) fn failure_from(report: &RunReport, least: Class) -> Option<Failure> {
     let metrics = match report.verdict {
         Verdict::AsExpected => return None,
@@ -87,9 +92,13 @@ pub(crate) fn failure_from(report: &RunReport, least: Class) -> Option<Failure> 
     };
     // The signature names the damage that refutes the claim, and otherwise a bug if there is one.
     let is_bug = |metric: &&String| {
-        report.findings.iter().any(|it| it.ruling.is_bug() && Some(it.rule) == Damage::named(metric))
+        report
+            .findings
+            .iter()
+            .any(|it| it.ruling.is_bug() && Some(it.rule) == Damage::named(metric))
     };
-    let rule = metrics.iter().find(is_bug).filter(|_| report.refuted_by().is_none()).or(metrics.first())?;
+    let rule =
+        metrics.iter().find(is_bug).filter(|_| report.refuted_by().is_none()).or(metrics.first())?;
     let site = if is_bug(&rule) { report.bug().to_string() } else { NO_BUG.to_owned() };
     let signature = Signature { rule: rule.clone().into(), site };
     Some(Failure {
@@ -98,10 +107,16 @@ pub(crate) fn failure_from(report: &RunReport, least: Class) -> Option<Failure> 
     })
 }
 
-/// Lists the failed expectations, then the findings that none of them names. A fault that never fired does not count.
+/// Lists the failed expectations, then the findings that none of them names. A fault that never
+/// fired does not count.
 fn wrong_metrics(report: &RunReport, least: Class) -> Vec<String> {
-    let failed = report.expectations.iter().filter(|expectation| !expectation.passed).map(|e| e.metric.clone());
-    let unnamed = report.unnamed_defects().into_iter().filter(|finding| finding.class >= Some(least));
+    let failed = report
+        .expectations
+        .iter()
+        .filter(|expectation| !expectation.passed)
+        .map(|e| e.metric.clone());
+    let unnamed =
+        report.unnamed_defects().into_iter().filter(|finding| finding.class >= Some(least));
     failed.chain(unnamed.map(|finding| finding.rule.to_string())).collect()
 }
 
@@ -143,29 +158,52 @@ pub fn shrink(scenario: &Scenario, failure: Failure, oracle: Oracle<'_>, budget:
 }
 
 /// Like [`shrink`], but changes only the faults. The cluster, the topics and the clients stay.
-pub fn shrink_faults(scenario: &Scenario, failure: Failure, oracle: Oracle<'_>, budget: Budget) -> Shrunk {
-    Search { keeps_shape: true, ..Search::new(&run_only, scenario.clone(), failure, oracle, budget) }.shrink()
+pub fn shrink_faults(
+    scenario: &Scenario,
+    failure: Failure,
+    oracle: Oracle<'_>,
+    budget: Budget,
+) -> Shrunk {
+    Search {
+        keeps_shape: true,
+        ..Search::new(&run_only, scenario.clone(), failure, oracle, budget)
+    }
+    .shrink()
 }
 
-/// Like [`shrink`], for a run whose [defects do the harm](defects_do_the_harm). They also do it in the result.
-pub fn shrink_harm(scenario: &Scenario, failure: Failure, oracle: Oracle<'_>, budget: Budget) -> Shrunk {
-    Search { keeps_harm: true, ..Search::new(&run_only, scenario.clone(), failure, oracle, budget) }.shrink()
+/// Like [`shrink`], for a run whose [defects do the harm](defects_do_the_harm). They also do it in
+/// the result.
+pub fn shrink_harm(
+    scenario: &Scenario,
+    failure: Failure,
+    oracle: Oracle<'_>,
+    budget: Budget,
+) -> Shrunk {
+    Search { keeps_harm: true, ..Search::new(&run_only, scenario.clone(), failure, oracle, budget) }
+        .shrink()
 }
 
 fn run_only(scenario: &Scenario, seed: u64) -> RunOutcome {
     run_one(scenario, 0, seed)
 }
 
-/// Removes the faults that a failure does not need, and keeps the cluster as it is. The result does not depend on the
-/// clock.
-pub fn fewest_faults(run: Runner<'_>, scenario: Scenario, failure: Failure, oracle: Oracle<'_>) -> (Scenario, Failure) {
-    let mut search = Search::new(run, scenario, failure, oracle, Budget { runs: 400, time: Duration::MAX });
+/// Removes the faults that a failure does not need, and keeps the cluster as it is. The result does
+/// not depend on the clock.
+pub fn fewest_faults(
+    run: Runner<'_>,
+    scenario: Scenario,
+    failure: Failure,
+    oracle: Oracle<'_>,
+) -> (Scenario, Failure) {
+    let mut search =
+        Search::new(run, scenario, failure, oracle, Budget { runs: 400, time: Duration::MAX });
     search.begin();
     schedule::drop_faults(&mut search);
     (search.best, search.failure)
 }
 
-/// The way in which the damage that refutes a claim came about, according to the run's first account.
+/// The way in which the damage that refutes a claim came about, according to the run's first
+/// account.
 #[derive(PartialEq, Eq)]
 struct Mechanism {
     harm: Option<Harm>,
@@ -178,10 +216,13 @@ struct Mechanism {
 impl Mechanism {
     fn of(scenario: &Scenario, outcome: &RunOutcome) -> Option<Mechanism> {
         let variant = Some(&scenario.variants[0]).filter(|variant| !variant.expect.is_empty())?;
-        let report = Some(RunReport::of(scenario, 0, outcome)).filter(|report| report.claim() == Claim::Refuted)?;
+        let report = Some(RunReport::of(scenario, 0, outcome))
+            .filter(|report| report.claim() == Claim::Refuted)?;
         let story = &report.refuting_account()?.told;
-        let is_decisive = |it: &&Statement| it.anchor.is_some_and(|anchor| Some(anchor.event) == story.decisive);
-        let decisive = story.statements.iter().rfind(is_decisive).filter(|_| story.ruling.is_none());
+        let is_decisive =
+            |it: &&Statement| it.anchor.is_some_and(|anchor| Some(anchor.event) == story.decisive);
+        let decisive =
+            story.statements.iter().rfind(is_decisive).filter(|_| story.ruling.is_none());
         Some(Mechanism {
             harm: Harm::of(story.kind),
             ruling: story.ruling.as_ref().map(|ruling| (ruling.class(), ruling.cause())),
@@ -220,15 +261,23 @@ struct Search<'a> {
 #[allow(clippy::disallowed_types, reason = "a budget in real time")]
 type Clock = std::time::Instant;
 
-/// Whether a broker's session is shorter than two heartbeats, which fences healthy brokers forever. Such a cluster can
-/// fail with the same signature for a different reason.
+/// Whether a broker's session is shorter than two heartbeats, which fences healthy brokers forever.
+/// Such a cluster can fail with the same signature for a different reason.
 fn sessions_end_by_themselves(scenario: &Scenario) -> bool {
-    let ends = |config: &BrokerConfig| config.broker_session_timeout < config.broker_heartbeat_interval * 2;
+    let ends = |config: &BrokerConfig| {
+        config.broker_session_timeout < config.broker_heartbeat_interval * 2
+    };
     scenario.variants.iter().any(|variant| ends(&variant.cluster.config))
 }
 
 impl<'a> Search<'a> {
-    fn new(run: Runner<'a>, best: Scenario, failure: Failure, oracle: Oracle<'a>, budget: Budget) -> Search<'a> {
+    fn new(
+        run: Runner<'a>,
+        best: Scenario,
+        failure: Failure,
+        oracle: Oracle<'a>,
+        budget: Budget,
+    ) -> Search<'a> {
         Search {
             run,
             best,
@@ -254,7 +303,8 @@ impl<'a> Search<'a> {
     fn shrink(mut self) -> Shrunk {
         let faults_before = self.faults().len();
         self.begin();
-        // If the scenario fails in another way without a fault, shrinking continues with that smaller failure.
+        // If the scenario fails in another way without a fault, shrinking continues with that
+        // smaller failure.
         let needed = loop {
             self.simplify();
             if let Some(needed) = self.certificate() {
@@ -308,7 +358,8 @@ impl<'a> Search<'a> {
         outcome
     }
 
-    /// Accepts a valid candidate that fails with the same signature under the current seed or one of the next.
+    /// Accepts a valid candidate that fails with the same signature under the current seed or one
+    /// of the next.
     fn offer(&mut self, candidate: &Scenario) -> bool {
         let Some(candidate) = self.fresh(candidate) else { return false };
         for seed in (0..SEEDS_TRIED).map(|n| candidate.seed.wrapping_add(n)) {
@@ -350,10 +401,12 @@ impl<'a> Search<'a> {
         if !self.tried.insert(text) {
             return None;
         }
-        let same =
-            |candidate: &Scenario| candidate.variants == self.best.variants && candidate.duration == self.best.duration;
-        let is_misconfigured =
-            |candidate: &Scenario| sessions_end_by_themselves(candidate) && !sessions_end_by_themselves(&self.best);
+        let same = |candidate: &Scenario| {
+            candidate.variants == self.best.variants && candidate.duration == self.best.duration
+        };
+        let is_misconfigured = |candidate: &Scenario| {
+            sessions_end_by_themselves(candidate) && !sessions_end_by_themselves(&self.best)
+        };
         reparsed(candidate).filter(|candidate| !same(candidate) && !is_misconfigured(candidate))
     }
 
@@ -377,24 +430,31 @@ impl<'a> Search<'a> {
             && (!self.keeps_harm || defects_do_the_harm(candidate, outcome))
     }
 
-    /// Counts the seeds that fail with the same signature, among `seeds` starting at the scenario's own.
+    /// Counts the seeds that fail with the same signature, among `seeds` starting at the scenario's
+    /// own.
     fn count(&mut self, scenario: &Scenario, seeds: u64) -> u64 {
-        (0..seeds).filter(|n| self.fails(scenario, scenario.seed.wrapping_add(*n)).is_some()).count() as u64
+        (0..seeds)
+            .filter(|n| self.fails(scenario, scenario.seed.wrapping_add(*n)).is_some())
+            .count() as u64
     }
 
     /// Like `count`, for as many seeds as time allows. Returns (failing, counted).
     fn robustness(&mut self, scenario: &Scenario) -> (u64, u64) {
         let begun = self.clock.elapsed();
         let (mut failing, mut counted) = (0, 0);
-        while counted < SEEDS_COUNTED && (counted == 0 || self.clock.elapsed() - begun < COUNTING_MAX) {
-            failing += u64::from(self.fails(scenario, scenario.seed.wrapping_add(counted)).is_some());
+        while counted < SEEDS_COUNTED
+            && (counted == 0 || self.clock.elapsed() - begun < COUNTING_MAX)
+        {
+            failing +=
+                u64::from(self.fails(scenario, scenario.seed.wrapping_add(counted)).is_some());
             counted += 1;
         }
         (failing, counted)
     }
 
-    /// Checks for each fault whether the run passes without it, or switches to a smaller scenario that still fails.
-    /// This ignores the budget, because an uncertified result is worth little and the number of faults only falls.
+    /// Checks for each fault whether the run passes without it, or switches to a smaller scenario
+    /// that still fails. This ignores the budget, because an uncertified result is worth little and
+    /// the number of faults only falls.
     fn certificate(&mut self) -> Option<Vec<bool>> {
         self.run_again();
         let mut needed = Vec::new();
@@ -408,8 +468,12 @@ impl<'a> Search<'a> {
             let outcome = (self.run)(&scenario, scenario.seed);
             let failure = (self.oracle)(&scenario, &outcome);
             needed.push(failure.is_none());
-            let hides_bug = |other: &Failure| other.signature.site == NO_BUG && self.failure.signature.site != NO_BUG;
-            if let Some(failure) = failure.filter(|it| !hides_bug(it) && self.keeps_mechanism(&scenario, &outcome)) {
+            let hides_bug = |other: &Failure| {
+                other.signature.site == NO_BUG && self.failure.signature.site != NO_BUG
+            };
+            if let Some(failure) =
+                failure.filter(|it| !hides_bug(it) && self.keeps_mechanism(&scenario, &outcome))
+            {
                 // Candidates that did not show the old failure may show this one.
                 self.tried.clear();
                 self.take(scenario.clone(), scenario.seed, failure, outcome);
@@ -461,18 +525,28 @@ mod tests {
 
     #[test]
     fn what_fails_otherwise_without_a_fault_does_not_need_it() {
-        let faults = "[[fault]]\nat = \"200ms\"\ndo = \"crash\"\ntarget = \"broker(1)\"\nfor = \"100ms\"\n\
-                      [[fault]]\nat = \"500ms\"\ndo = \"pause\"\ntarget = \"broker(1)\"\nfor = \"100ms\"\n";
-        let scenario = faultline_scenario::parse("quick", "", &(QUICK.to_owned() + faults)).expect("it is valid");
+        let faults = "[[fault]]\nat = \"200ms\"\ndo = \"crash\"\ntarget = \"broker(1)\"\n\
+                      for = \"100ms\"\n\
+                      [[fault]]\nat = \"500ms\"\ndo = \"pause\"\ntarget = \"broker(1)\"\n\
+                      for = \"100ms\"\n";
+        let scenario = faultline_scenario::parse("quick", "", &(QUICK.to_owned() + faults))
+            .expect("it is valid");
         let failure = |rule: &str| Failure {
             signature: Signature { rule: rule.to_owned().into(), site: String::new() },
             broken: std::collections::BTreeMap::new(),
         };
         let oracle = |scenario: &Scenario, outcome: &RunOutcome| {
             let faults = &scenario.variants[0].faults;
-            let has = |action: Action| outcome.faults.iter().any(|fired| faults[fired.index].action == action);
-            has(Action::Process(ProcessAction::Pause))
-                .then(|| failure(if has(Action::Process(ProcessAction::Crash)) { "liveness" } else { "unreadable" }))
+            let has = |action: Action| {
+                outcome.faults.iter().any(|fired| faults[fired.index].action == action)
+            };
+            has(Action::Process(ProcessAction::Pause)).then(|| {
+                failure(if has(Action::Process(ProcessAction::Crash)) {
+                    "liveness"
+                } else {
+                    "unreadable"
+                })
+            })
         };
         let shrunk = shrink(&scenario, failure("liveness"), &oracle, Budget::default());
         assert_eq!(shrunk.failure, failure("unreadable"));
@@ -487,8 +561,13 @@ mod tests {
             broken: std::collections::BTreeMap::new(),
         };
         let always = |_: &Scenario, _: &RunOutcome| Some(failure());
-        let mut search =
-            Search::new(&|scenario, seed| run_one(scenario, 0, seed), scenario, failure(), &always, Budget::default());
+        let mut search = Search::new(
+            &|scenario, seed| run_one(scenario, 0, seed),
+            scenario,
+            failure(),
+            &always,
+            Budget::default(),
+        );
         let set = |search: &Search<'_>, keys: [&str; 2]| {
             let defaults = BrokerConfig::default().entries();
             let set = |variant: &mut Variant| {

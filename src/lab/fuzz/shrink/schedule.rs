@@ -10,7 +10,8 @@ use super::Search;
 /// Delta debugging: first those that never fired, then halves, quarters, … single faults.
 pub(super) fn drop_faults(search: &mut Search<'_>) {
     let fired: Vec<usize> = search.fired.iter().map(|fired| fired.index).collect();
-    let idle: Vec<usize> = (0..search.faults().len()).filter(|index| !fired.contains(index)).collect();
+    let idle: Vec<usize> =
+        (0..search.faults().len()).filter(|index| !fired.contains(index)).collect();
     if !idle.is_empty() {
         offer_without(search, &idle);
     }
@@ -32,33 +33,41 @@ fn offer_without(search: &mut Search<'_>, indices: &[usize]) -> bool {
     search.offer_with(|variant| variant.faults = faults)
 }
 
-/// Removes the faults at `indices`. A fault that waited for a removed one starts at the time at which it `fired`, or is
-/// removed too if it never fired. A fault that referred to a removed fault's machines gets that fault's target.
+/// Removes the faults at `indices`. A fault that waited for a removed one starts at the time at
+/// which it `fired`, or is removed too if it never fired. A fault that referred to a removed
+/// fault's machines gets that fault's target.
 pub fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault]) -> Vec<Fault> {
     let mut gone: Vec<bool> = (0..faults.len()).map(|index| indices.contains(&index)).collect();
-    let started = |index: usize| fired.iter().find(|fired| fired.index == index).map(|fired| fired.at);
-    while let Some(index) = (0..faults.len())
-        .find(|index| !gone[*index] && started(*index).is_none() && awaited(&faults[*index]).is_some_and(|by| gone[by]))
-    {
+    let started =
+        |index: usize| fired.iter().find(|fired| fired.index == index).map(|fired| fired.at);
+    while let Some(index) = (0..faults.len()).find(|index| {
+        !gone[*index]
+            && started(*index).is_none()
+            && awaited(&faults[*index]).is_some_and(|by| gone[by])
+    }) {
         gone[index] = true;
     }
     let kept: Vec<usize> = (0..faults.len()).filter(|index| !gone[*index]).collect();
-    let number = |old: usize| kept.iter().position(|index| *index == old).map(|position| position + 1);
+    let number =
+        |old: usize| kept.iter().position(|index| *index == old).map(|position| position + 1);
     let renumbered = |index: &usize| {
         let mut fault = faults[*index].clone();
         if let When::Condition(Condition::Fault { index: awaited, ended: _ }) = &mut fault.when {
             match number(*awaited - 1) {
                 Some(new) => *awaited = new,
                 None => {
-                    let at = started(*index).expect("those that never started are gone with what they wait for");
-                    (fault.when, fault.after) = (When::At(Duration::from_nanos(at.as_nanos())), Duration::ZERO);
+                    let at = started(*index)
+                        .expect("those that never started are gone with what they wait for");
+                    (fault.when, fault.after) =
+                        (When::At(Duration::from_nanos(at.as_nanos())), Duration::ZERO);
                 }
             }
         }
         fault.each_target(&mut |target| {
             aim_directly(target, faults, &gone);
             if let Target::SameAs(index) = target {
-                // If the removed fault had no target, this index is invalid and the candidate is rejected.
+                // If the removed fault had no target, this index is invalid and the candidate is
+                // rejected.
                 *index = number(*index - 1).unwrap_or(faults.len());
             }
         });
@@ -85,7 +94,8 @@ fn aim_directly(target: &mut Target, faults: &[Fault], gone: &[bool]) {
     }
 }
 
-/// Simplifies each fault: merges it with a similar one, makes it milder, or drops its duration or delay.
+/// Simplifies each fault: merges it with a similar one, makes it milder, or drops its duration or
+/// delay.
 pub(super) fn simplify(search: &mut Search<'_>) {
     let mut index = 0;
     while index < search.faults().len() && !search.is_spent() {
@@ -100,13 +110,16 @@ pub(super) fn simplify(search: &mut Search<'_>) {
 /// Two faults of one kind on one target become one that lasts over both.
 fn merge_with_next(search: &mut Search<'_>, index: usize) {
     let faults = search.faults();
-    let same = |other: &Fault| other.action == faults[index].action && other.target == faults[index].target;
+    let same = |other: &Fault| {
+        other.action == faults[index].action && other.target == faults[index].target
+    };
     let Some(next) = (index + 1..faults.len()).find(|other| same(&faults[*other])) else { return };
     let times = |index: usize| search.fired.iter().find(|fired| fired.index == index);
     let (Some(one), Some(other)) = (times(index), times(next)) else { return };
     let (Some(_), Some(end)) = (one.ended_at, other.ended_at.max(one.ended_at)) else { return };
     let mut merged = without(faults, &[next], &search.fired);
-    merged[index].duration = Some(Duration::from_nanos(end.as_nanos().saturating_sub(one.at.as_nanos()).max(1)));
+    merged[index].duration =
+        Some(Duration::from_nanos(end.as_nanos().saturating_sub(one.at.as_nanos()).max(1)));
     search.offer_with(|variant| variant.faults = merged);
 }
 
@@ -126,7 +139,9 @@ fn simpler(fault: &Fault) -> Vec<Fault> {
 pub(super) fn round_times(search: &mut Search<'_>) {
     for index in 0..search.faults().len() {
         for part in [Part::Start, Part::After, Part::Length, Part::Severity] {
-            let Some(time) = part.of(&mut search.faults()[index].clone()).map(|time| *time) else { continue };
+            let Some(time) = part.of(&mut search.faults()[index].clone()).map(|time| *time) else {
+                continue;
+            };
             for rounder in rounder(time) {
                 let mut fault = search.faults()[index].clone();
                 if let Some(time) = part.of(&mut fault) {
@@ -162,16 +177,20 @@ impl Part {
     }
 }
 
-/// Rounded versions of `time`, the roundest first. Each unit gives the value below and then the value above.
+/// Rounded versions of `time`, the roundest first. Each unit gives the value below and then the
+/// value above.
 pub(super) fn rounder(time: Duration) -> Vec<Duration> {
     let now = time.as_nanos() as u64;
     let mut rounder = Vec::new();
-    for unit in [5_000_000_000, 1_000_000_000, 500_000_000, 100_000_000, 10_000_000, 1_000_000_u64] {
+    for unit in [5_000_000_000, 1_000_000_000, 500_000_000, 100_000_000, 10_000_000, 1_000_000_u64]
+    {
         let below = now / unit * unit;
         if below == now {
             break;
         }
-        rounder.extend([below, below + unit].into_iter().filter(|nanos| *nanos > 0).map(Duration::from_nanos));
+        rounder.extend(
+            [below, below + unit].into_iter().filter(|nanos| *nanos > 0).map(Duration::from_nanos),
+        );
     }
     rounder
 }
@@ -232,8 +251,11 @@ mod tests {
 
     #[test]
     fn references_follow_the_faults_that_stay() {
-        let faults =
-            [crash(at(1), Target::Broker(1)), crash(at(2), Target::Broker(2)), crash(after(2), Target::SameAs(2))];
+        let faults = [
+            crash(at(1), Target::Broker(1)),
+            crash(at(2), Target::Broker(2)),
+            crash(after(2), Target::SameAs(2)),
+        ];
         let left = without(&faults, &[0], &[fired(0, 1), fired(1, 2)]);
         assert_eq!(left, [crash(at(2), Target::Broker(2)), crash(after(1), Target::SameAs(1))]);
     }

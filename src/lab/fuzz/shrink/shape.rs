@@ -1,4 +1,5 @@
-//! Passes over everything but the schedule: fewer machines, clients, partitions and records, Kafka's defaults.
+//! Passes over everything but the schedule: fewer machines, clients, partitions and records,
+//! Kafka's defaults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,8 +7,8 @@ use std::time::Duration;
 use faultline_config::ClientProfile;
 use faultline_scenario::hardware;
 use faultline_scenario::{
-    Cluster, CommitStyle, ErrorHandling, Membership, Mirror, OnSendError, ProduceLoad, Rate, Scenario, Variant,
-    Workload,
+    Cluster, CommitStyle, ErrorHandling, Membership, Mirror, OnSendError, ProduceLoad, Rate,
+    Scenario, Variant, Workload,
 };
 use faultline_world::writeback::Writeback;
 
@@ -95,21 +96,28 @@ fn fewer_brokers(search: &mut Search<'_>) {
 fn fewer_records(search: &mut Search<'_>) {
     for index in 0..search.variant().workloads.len() {
         for fewer in [10, 20, 50, 100, 200, 300] {
-            if search.offer_with(|variant| change_load(variant, index, |load| load.records = fewer.min(load.records))) {
+            if search.offer_with(|variant| {
+                change_load(variant, index, |load| load.records = fewer.min(load.records))
+            }) {
                 break;
             }
         }
     }
 }
 
-/// Tries workloads that start at once, have no keys, use the default size, send at a round rate and handle no errors.
+/// Tries workloads that start at once, have no keys, use the default size, send at a round rate and
+/// handle no errors.
 fn plain_workloads(search: &mut Search<'_>) {
     let plain_loads: [fn(&mut ProduceLoad); 5] = [
         |load| load.on_error = OnSendError::Log,
         |load| (load.keys, load.tombstones) = (None, None),
         |load| load.value_bytes = ProduceLoad::plain(0, None).value_bytes,
         |load| load.rate = Some(Rate::per_second(10)),
-        |load| load.rate = load.rate.map(|rate| Rate::per_second((rate.records_per_second() as u64 / 10 * 10).max(10))),
+        |load| {
+            load.rate = load
+                .rate
+                .map(|rate| Rate::per_second((rate.records_per_second() as u64 / 10 * 10).max(10)))
+        },
     ];
     let plain_members: [fn(&mut Membership); 3] = [
         |member| member.queue = None,
@@ -124,13 +132,17 @@ fn plain_workloads(search: &mut Search<'_>) {
     for index in 0..search.variant().workloads.len() {
         for change in plain_members {
             search.offer_with(|variant| {
-                if let Workload::Consume { membership: Some(member), .. } = &mut variant.workloads[index] {
+                if let Workload::Consume { membership: Some(member), .. } =
+                    &mut variant.workloads[index]
+                {
                     change(member);
                 }
             });
         }
         search.offer_with(|variant| match &mut variant.workloads[index] {
-            Workload::Produce { start, .. } | Workload::Consume { start, .. } => *start = Duration::ZERO,
+            Workload::Produce { start, .. } | Workload::Consume { start, .. } => {
+                *start = Duration::ZERO
+            }
         });
         for change in plain_loads {
             search.offer_with(|variant| change_load(variant, index, change));
@@ -163,8 +175,15 @@ fn default_configuration(search: &mut Search<'_>) {
     for index in (0..search.variant().cluster.links.len()).rev() {
         search.offer_with(|variant| drop(variant.cluster.links.remove(index)));
     }
-    let set = |variant: &mut Variant, key: &str, value: &str| variant.cluster.config.set(key, value).expect(LEGAL);
-    reset(search, &search.variant().cluster.defaults().entries(), &search.variant().cluster.config.entries(), set);
+    let set = |variant: &mut Variant, key: &str, value: &str| {
+        variant.cluster.config.set(key, value).expect(LEGAL)
+    };
+    reset(
+        search,
+        &search.variant().cluster.defaults().entries(),
+        &search.variant().cluster.config.entries(),
+        set,
+    );
     for index in 0..search.variant().workloads.len() {
         search.offer_with(|variant| match &mut variant.workloads[index] {
             Workload::Produce { config, .. } => config.client = ClientProfile::java(),
@@ -172,7 +191,8 @@ fn default_configuration(search: &mut Search<'_>) {
                 (config.client, config.enable_auto_offset_store) = (ClientProfile::java(), true)
             }
         });
-        let [now, defaults] = search.variant().workloads[index].entries(search.variant().cluster.release);
+        let [now, defaults] =
+            search.variant().workloads[index].entries(search.variant().cluster.release);
         reset(search, &defaults, &now, |variant, key, value| match &mut variant.workloads[index] {
             Workload::Produce { config, .. } => config.set(key, value).expect(LEGAL),
             Workload::Consume { config, .. } => config.set(key, value).expect(LEGAL),
@@ -201,16 +221,29 @@ fn plain_mirror(search: &mut Search<'_>) {
     for change in PLAIN_HARDWARE {
         search.offer_with(|variant| change(&mut of(variant).target));
     }
-    reset(search, &mirror.target.defaults().entries(), &mirror.target.config.entries(), |variant, key, value| {
-        of(variant).target.config.set(key, value).expect(LEGAL);
-    });
+    reset(
+        search,
+        &mirror.target.defaults().entries(),
+        &mirror.target.config.entries(),
+        |variant, key, value| {
+            of(variant).target.config.set(key, value).expect(LEGAL);
+        },
+    );
 }
 
 type Entries = BTreeMap<&'static str, String>;
 
-fn reset(search: &mut Search<'_>, defaults: &Entries, now: &Entries, set: impl Fn(&mut Variant, &str, &str)) {
-    let differing: Vec<&'static str> =
-        now.iter().filter(|(key, value)| defaults.get(*key) != Some(*value)).map(|(key, _)| *key).collect();
+fn reset(
+    search: &mut Search<'_>,
+    defaults: &Entries,
+    now: &Entries,
+    set: impl Fn(&mut Variant, &str, &str),
+) {
+    let differing: Vec<&'static str> = now
+        .iter()
+        .filter(|(key, value)| defaults.get(*key) != Some(*value))
+        .map(|(key, _)| *key)
+        .collect();
     let reset_all = |variant: &mut Variant| {
         for key in &differing {
             set(variant, key, &defaults[key]);
@@ -227,8 +260,10 @@ fn reset(search: &mut Search<'_>, defaults: &Entries, now: &Entries, set: impl F
 /// Tries no fixed duration, then shorter ones.
 fn shorter(search: &mut Search<'_>) {
     let Some(duration) = search.best.duration else { return };
-    let lengths = [None, Some(5), Some(10), Some(15), Some(20)].map(|seconds| seconds.map(Duration::from_secs));
-    for length in lengths.into_iter().filter(|length| length.is_none_or(|length| length < duration)) {
+    let lengths = [None, Some(5), Some(10), Some(15), Some(20)]
+        .map(|seconds| seconds.map(Duration::from_secs));
+    for length in lengths.into_iter().filter(|length| length.is_none_or(|length| length < duration))
+    {
         let candidate = Scenario { duration: length, ..search.best.clone() };
         if search.offer(&candidate) {
             return;

@@ -1,7 +1,7 @@
 //! Lets proptest shrink a scenario by removing its faults.
 //!
-//! proptest's own shrinking would simplify each drawn number in turn. It uses up its budget on them, and passes over
-//! the schedule only once, so faults remain that the failure does not need.
+//! proptest's own shrinking would simplify each drawn number in turn. It uses up its budget on
+//! them, and passes over the schedule only once, so faults remain that the failure does not need.
 
 use faultline_runner::run::run_one;
 use faultline_scenario::Scenario;
@@ -12,8 +12,9 @@ use proptest::test_runner::TestRunner;
 use super::without;
 use crate::reparsed;
 
-/// Draws the scenarios of another strategy, which have one variant each. A failing one shrinks until the test passes
-/// without any single one of its faults. Cluster and clients stay as they are.
+/// Draws the scenarios of another strategy, which have one variant each. A failing one shrinks
+/// until the test passes without any single one of its faults. Cluster and clients stay as they
+/// are.
 #[derive(Debug)]
 pub struct FewestFaults<S>(pub S);
 
@@ -33,7 +34,8 @@ pub struct Schedule {
     failing: Scenario,
     /// The scenario that proptest is testing, if that is not `failing`.
     candidate: Option<Scenario>,
-    /// The sets of faults that have not been removed from `failing` yet. `None` until shrinking begins.
+    /// The sets of faults that have not been removed from `failing` yet. `None` until shrinking
+    /// begins.
     untried: Option<std::vec::IntoIter<Vec<usize>>>,
     /// When the faults of `failing` start. A fault that waits for a removed one gets this time.
     fired: Vec<FiredFault>,
@@ -70,7 +72,8 @@ impl ValueTree for Schedule {
         self.candidate.is_some()
     }
 
-    /// The current scenario has passed. After the last candidate, the failing scenario is the current one again.
+    /// The current scenario has passed. After the last candidate, the failing scenario is the
+    /// current one again.
     fn complicate(&mut self) -> bool {
         let had_candidate = self.candidate.is_some();
         if had_candidate {
@@ -80,10 +83,13 @@ impl ValueTree for Schedule {
     }
 }
 
-/// The indexes to remove from `count` faults: all of them, then each half, each quarter, and so on down to each fault.
+/// The indexes to remove from `count` faults: all of them, then each half, each quarter, and so on
+/// down to each fault.
 fn removals(count: usize) -> Vec<Vec<usize>> {
     let all: Vec<usize> = (0..count).collect();
-    let sizes = std::iter::successors((count > 0).then_some(count), |size| (*size > 1).then(|| size.div_ceil(2)));
+    let sizes = std::iter::successors((count > 0).then_some(count), |size| {
+        (*size > 1).then(|| size.div_ceil(2))
+    });
     sizes.flat_map(|size| all.chunks(size).map(<[usize]>::to_vec)).collect()
 }
 
@@ -107,11 +113,14 @@ fault = [
 ]
 "#;
 
-    /// Shrinks the scenario for a test that fails as long as all of these actions are in the schedule.
+    /// Shrinks the scenario for a test that fails as long as all of these actions are in the
+    /// schedule.
     fn shrunk(needed: &[&str]) -> Vec<String> {
-        let scenario =
-            faultline_scenario::parse("four", "", FAULTS).unwrap_or_else(|e| panic!("{}", e.render(false, 80)));
-        let has = |scenario: &Scenario, action: &str| scenario.variants[0].faults.iter().any(|f| f.text.0 == action);
+        let scenario = faultline_scenario::parse("four", "", FAULTS)
+            .unwrap_or_else(|e| panic!("{}", e.render(false, 80)));
+        let has = |scenario: &Scenario, action: &str| {
+            scenario.variants[0].faults.iter().any(|f| f.text.0 == action)
+        };
         let mut runner = TestRunner::new(Config { failure_persistence: None, ..Config::default() });
         let result = runner.run(&FewestFaults(Just(scenario)), |scenario| {
             if needed.iter().all(|action| has(&scenario, action)) {
@@ -121,7 +130,11 @@ fault = [
             }
         });
         let Err(TestError::Fail(_, smallest)) = result else { panic!("{result:?}") };
-        smallest.variants[0].faults.iter().map(|fault| format!("{} {}", fault.text.0, fault.text.1)).collect()
+        smallest.variants[0]
+            .faults
+            .iter()
+            .map(|fault| format!("{} {}", fault.text.0, fault.text.1))
+            .collect()
     }
 
     #[test]

@@ -1,5 +1,6 @@
-//! Replaces a fault's start time with the state that it depended on: another fault, an ISR size, a leader or a record
-//! count. Such a schedule is easier to read, and survives changes that shift every event in time.
+//! Replaces a fault's start time with the state that it depended on: another fault, an ISR size, a
+//! leader or a record count. Such a schedule is easier to read, and survives changes that shift
+//! every event in time.
 
 use std::time::Duration;
 
@@ -23,7 +24,9 @@ pub(super) fn replace_times(search: &mut Search<'_>) {
         }
         let When::At(_) = search.faults()[index].when else { continue };
         let outcome = search.run_again();
-        let Some(started) = outcome.faults.iter().find(|fired| fired.index == index).map(|fired| fired.at) else {
+        let Some(started) =
+            outcome.faults.iter().find(|fired| fired.index == index).map(|fired| fired.at)
+        else {
             continue;
         };
         for (condition, after) in recent_states(search.faults(), index, started, &outcome) {
@@ -43,15 +46,25 @@ fn offer(search: &mut Search<'_>, index: usize, condition: Condition, after: Dur
     })
 }
 
-/// The states that were reached shortly before `started`, the latest first, each with the time since.
-fn recent_states(faults: &[Fault], index: usize, started: Time, outcome: &RunOutcome) -> Vec<(Condition, Duration)> {
+/// The states that were reached shortly before `started`, the latest first, each with the time
+/// since.
+fn recent_states(
+    faults: &[Fault],
+    index: usize,
+    started: Time,
+    outcome: &RunOutcome,
+) -> Vec<(Condition, Duration)> {
     let mut states: Vec<(Condition, Duration)> = Vec::new();
     let mut add = |condition: Condition, at: Time| {
         if at <= started && started.since(at) <= RECENT {
             states.push((condition, started.since(at)));
         }
     };
-    for fired in outcome.faults.iter().filter(|fired| fired.index != index && !waits_for(faults, fired.index, index)) {
+    for fired in outcome
+        .faults
+        .iter()
+        .filter(|fired| fired.index != index && !waits_for(faults, fired.index, index))
+    {
         add(Condition::Fault { index: fired.index + 1, ended: false }, fired.at);
         if let Some(ended) = fired.ended_at {
             add(Condition::Fault { index: fired.index + 1, ended: true }, ended);
@@ -60,7 +73,9 @@ fn recent_states(faults: &[Fault], index: usize, started: Time, outcome: &RunOut
     let mut acked = 0;
     let mut topic = String::new();
     for event in outcome.all_events().iter() {
-        let Some(at) = event.at.as_nanos().checked_sub(outcome.started_at.as_nanos()).map(Time::from_nanos) else {
+        let Some(at) =
+            event.at.as_nanos().checked_sub(outcome.started_at.as_nanos()).map(Time::from_nanos)
+        else {
             continue;
         };
         if at > started {
@@ -78,16 +93,27 @@ fn recent_states(faults: &[Fault], index: usize, started: Time, outcome: &RunOut
         })) = &event.what
         {
             let (partition, value) = (partition.to_string(), isr.len() as u64);
-            add(Condition::IsrSize { partition: partition.clone(), compare: Comparison::Eq, value }, at);
+            add(
+                Condition::IsrSize { partition: partition.clone(), compare: Comparison::Eq, value },
+                at,
+            );
             if *leader != BrokerId::NONE {
-                add(Condition::Leader { partition, negated: false, broker: leader.0.unsigned_abs() }, at);
+                add(
+                    Condition::Leader {
+                        partition,
+                        negated: false,
+                        broker: leader.0.unsigned_abs(),
+                    },
+                    at,
+                );
             }
         }
     }
     states.sort_by_key(|(_, since)| *since);
     if acked > 0 {
         let value = if acked >= 20 { acked / 10 * 10 } else { acked };
-        let condition = Condition::Count { what: Counter::Acked, of: topic, compare: Comparison::Ge, value };
+        let condition =
+            Condition::Count { what: Counter::Acked, of: topic, compare: Comparison::Ge, value };
         states.push((condition, Duration::ZERO));
     }
     states.dedup_by(|a, b| a.0 == b.0);

@@ -1,7 +1,7 @@
-//! Decides which anomalies may be allowed in a history that has no trace, from its configuration line ([`Context`]).
-//! Every anomaly that is not in the table is a bug. Most rows need an event that touched the very record, and a history
-//! does not show that. Their ruling is "not known". Simulated runs are judged case by case instead, by the crate's
-//! root.
+//! Decides which anomalies may be allowed in a history that has no trace, from its configuration
+//! line ([`Context`]). Every anomaly that is not in the table is a bug. Most rows need an event
+//! that touched the very record, and a history does not show that. Their ruling is "not known".
+//! Simulated runs are judged case by case instead, by the crate's root.
 
 use std::borrow::Cow;
 
@@ -11,8 +11,10 @@ use serde::Serialize;
 use super::Anomaly::{self, *};
 use super::context::Context;
 
-/// The anomalies that a lost record can cause, and those that a batch causes by arriving behind a later one.
-const OF_LOST_RECORDS: [Anomaly; 5] = [LostWrite, Unseen, InconsistentOffsets, NonmonotonicSend, LostLatest];
+/// The anomalies that a lost record can cause, and those that a batch causes by arriving behind a
+/// later one.
+const OF_LOST_RECORDS: [Anomaly; 5] =
+    [LostWrite, Unseen, InconsistentOffsets, NonmonotonicSend, LostLatest];
 const OF_REORDERED_SENDS: [Anomaly; 2] = [NonmonotonicSend, IntNonmonotonicSend];
 
 /// One line of the table.
@@ -37,31 +39,42 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
         return expected.iter().filter_map(row).collect();
     }
     let mut table = Table::default();
-    let interleavings: Vec<Anomaly> = Anomaly::ALL.iter().copied().filter(|it| it.is_interleaving()).collect();
-    table.certain(&interleavings, "Kafka does not isolate writes: sends of several producers interleave");
+    let interleavings: Vec<Anomaly> =
+        Anomaly::ALL.iter().copied().filter(|it| it.is_interleaving()).collect();
+    table.certain(
+        &interleavings,
+        "Kafka does not isolate writes: sends of several producers interleave",
+    );
     allow_weak_acks(context, &mut table);
     allow_loss(context, &mut table);
     if context.retries_without_idempotence {
         table.allow(
             &[Duplicate],
-            "a retry without idempotence appends again what was appended before its response got lost",
+            "a retry without idempotence appends again what was appended before its response got \
+             lost",
         );
         if context.several_in_flight {
-            let reason = "a retried batch lands behind a later one that was in flight with it (no idempotence)";
+            let reason = "a retried batch lands behind a later one that was in flight with it (no \
+                 idempotence)";
             table.allow(&OF_REORDERED_SENDS, reason);
         }
     }
     if context.gave_up_without_idempotence {
-        let reason = "a batch that was given up may still arrive, behind later ones (no idempotence)";
+        let reason =
+            "a batch that was given up may still arrive, behind later ones (no idempotence)";
         table.allow(&OF_REORDERED_SENDS, reason);
     }
     allow_lost_sequences(context, &mut table);
     if context.subscribes {
-        table.allow(&[PollSkip, NonmonotonicPoll], "subscribed consumers are rebalanced between two polls");
+        table.allow(
+            &[PollSkip, NonmonotonicPoll],
+            "subscribed consumers are rebalanced between two polls",
+        );
     }
     allow_gaps(context, &mut table);
     if context.read_uncommitted {
-        let reason = "isolation.level=read_uncommitted hands out records of open and aborted transactions";
+        let reason =
+            "isolation.level=read_uncommitted hands out records of open and aborted transactions";
         table.certain(&[AbortedRead, PrecommittedRead], reason);
     }
     let cycles = if context.ww_deps {
@@ -81,33 +94,37 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
 /// Idempotence holds as long as both sides know the producer's epoch and sequences.
 fn allow_lost_sequences(context: &Context, table: &mut Table) {
     if context.sequences_restated {
-        let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new epoch and resends what \
-            is in flight, in the log or not (KIP-360, KAFKA-14034)";
+        let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new \
+            epoch and resends what is in flight, in the log or not (KIP-360, KAFKA-14034)";
         table.allow(&[Duplicate, NonmonotonicSend, IntNonmonotonicSend], reason);
     }
     if context.producers_forgotten {
-        let reason = "a leader that knows nothing of a producer any more (producer.id.expiration.ms, or a restart \
-            after its records were deleted) takes any sequence";
+        let reason = "a leader that knows nothing of a producer any more \
+            (producer.id.expiration.ms, or a restart after its records were deleted) takes any \
+            sequence";
         table.allow(&[Duplicate], reason);
     }
 }
 
-/// With acks=0 a send succeeds once the request is sent, and with acks=1 once the current leader has appended it.
+/// With acks=0 a send succeeds once the request is sent, and with acks=1 once the current leader
+/// has appended it.
 fn allow_weak_acks(context: &Context, table: &mut Table) {
     match context.acks {
-        Acks::Zero => {
-            table.certain(&OF_LOST_RECORDS, "acks=0 promises nothing: the send counts as done before any broker has it")
-        }
+        Acks::Zero => table.certain(
+            &OF_LOST_RECORDS,
+            "acks=0 promises nothing: the send counts as done before any broker has it",
+        ),
         Acks::One if context.leader_changed => table.allow(
             &OF_LOST_RECORDS,
-            "acks=1 promises one copy, the leader's, so a change of leader cuts off what only the old leader had",
+            "acks=1 promises one copy, the leader's, so a change of leader cuts off what only the \
+             old leader had",
         ),
         Acks::One | Acks::All => {}
     }
 }
 
-/// Some settings let consumers skip records. `lost-write` and `committed-too-far` assume that a consumer reads every
-/// record before its position, so they prove nothing with these settings.
+/// Some settings let consumers skip records. `lost-write` and `committed-too-far` assume that a
+/// consumer reads every record before its position, so they prove nothing with these settings.
 fn allow_gaps(context: &Context, table: &mut Table) {
     if context.offset_reset_latest {
         let reason = "auto.offset.reset=latest jumps to the end of the log";
@@ -123,23 +140,34 @@ fn allow_gaps(context: &Context, table: &mut Table) {
     if context.records_compacted {
         let reason = "compaction removes records that nobody has read";
         table.allow(&[PollSkip, Unseen, LostWrite, CommittedTooFar], reason);
-        table.allow(&[IntPollSkip], "compaction removes records between those that one poll returns");
-        table.allow(&[TombstoneMissed], "compaction removes a tombstone after delete.retention.ms, read or not");
+        table.allow(
+            &[IntPollSkip],
+            "compaction removes records between those that one poll returns",
+        );
+        table.allow(
+            &[TombstoneMissed],
+            "compaction removes a tombstone after delete.retention.ms, read or not",
+        );
     }
 }
 
-/// Records that every in-sync replica had can be lost only through an unclean election, or when min.insync.replicas
-/// machines lose their page caches.
+/// Records that every in-sync replica had can be lost only through an unclean election, or when
+/// min.insync.replicas machines lose their page caches.
 fn allow_loss(context: &Context, table: &mut Table) {
     let reason = if context.unclean_election {
-        "an unclean election made a replica outside the ISR the leader: committed records that it lacks are gone"
-    } else if !context.flushes_every_record && context.lossy_crashes >= context.min_insync_replicas.max(1) {
-        "as many replicas as min.insync.replicas lost power with records in their page caches (flush.messages)"
+        "an unclean election made a replica outside the ISR the leader: committed records that it \
+         lacks are gone"
+    } else if !context.flushes_every_record
+        && context.lossy_crashes >= context.min_insync_replicas.max(1)
+    {
+        "as many replicas as min.insync.replicas lost power with records in their page caches \
+         (flush.messages)"
     } else {
         return;
     };
     table.allow(&OF_LOST_RECORDS, reason);
-    let reason = "the log was truncated below a consumer's position, so the consumer is reset (KIP-320)";
+    let reason =
+        "the log was truncated below a consumer's position, so the consumer is reset (KIP-320)";
     table.allow(&[PollSkip, NonmonotonicPoll, CommittedTooFar], reason);
 }
 
@@ -176,7 +204,10 @@ mod tests {
 
     fn names(context: &Context) -> Vec<String> {
         let anomalies = allowed(context).into_iter().map(|row| row.anomaly);
-        anomalies.filter(|anomaly| !anomaly.is_interleaving()).map(|anomaly| anomaly.to_string()).collect()
+        anomalies
+            .filter(|anomaly| !anomaly.is_interleaving())
+            .map(|anomaly| anomaly.to_string())
+            .collect()
     }
 
     #[test]
@@ -188,7 +219,10 @@ mod tests {
     #[test]
     fn acks_1_may_lose_once_leadership_changed() {
         let context = Context { leader_changed: true, ..calm(Acks::One) };
-        assert_eq!(names(&context), ["lost-write", "unseen", "inconsistent-offsets", "nonmonotonic-send"]);
+        assert_eq!(
+            names(&context),
+            ["lost-write", "unseen", "inconsistent-offsets", "nonmonotonic-send"]
+        );
         assert!(names(&Context { acks: Acks::All, ..context }).is_empty());
     }
 
@@ -198,7 +232,10 @@ mod tests {
             let table = allowed(&Context { leader_changed: true, ..calm(acks) });
             table.iter().find(|row| row.anomaly == LostWrite).map(|row| row.is_certain)
         };
-        assert_eq!([Acks::Zero, Acks::One, Acks::All].map(is_certain), [Some(true), Some(false), None]);
+        assert_eq!(
+            [Acks::Zero, Acks::One, Acks::All].map(is_certain),
+            [Some(true), Some(false), None]
+        );
     }
 
     #[test]
@@ -212,7 +249,8 @@ mod tests {
 
     #[test]
     fn an_unclean_election_excuses_loss_but_no_duplicate() {
-        let context = Context { unclean_election: true, flushes_every_record: true, ..calm(Acks::All) };
+        let context =
+            Context { unclean_election: true, flushes_every_record: true, ..calm(Acks::All) };
         assert!(names(&context).contains(&"lost-write".to_owned()));
         assert!(!names(&context).contains(&"duplicate".to_owned()));
     }
@@ -228,7 +266,11 @@ mod tests {
     fn what_was_given_up_without_idempotence_may_come_late() {
         let context = Context { gave_up_without_idempotence: true, ..calm(Acks::All) };
         assert_eq!(names(&context), ["nonmonotonic-send", "int-nonmonotonic-send"]);
-        assert_eq!(names(&Context { several_in_flight: false, ..context }).len(), 2, "over a connection of its own");
+        assert_eq!(
+            names(&Context { several_in_flight: false, ..context }).len(),
+            2,
+            "over a connection of its own"
+        );
     }
 
     #[test]
@@ -245,7 +287,10 @@ mod tests {
     fn a_gap_within_a_poll_is_excused_by_compaction_only() {
         let retention = Context { records_expire: true, ..calm(Acks::All) };
         assert_eq!(names(&retention), ["poll-skip", "unseen", "lost-write", "committed-too-far"]);
-        assert!(names(&Context { records_compacted: true, ..retention }).contains(&"int-poll-skip".to_owned()));
+        assert!(
+            names(&Context { records_compacted: true, ..retention })
+                .contains(&"int-poll-skip".to_owned())
+        );
     }
 
     #[test]

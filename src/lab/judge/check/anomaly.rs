@@ -1,7 +1,18 @@
 //! The kinds of anomalies, under Jepsen's names.
 
 /// A kind of damage that a history shows. It prints and is serialized as its name, and sorts by it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, strum::IntoStaticStr, strum::VariantArray)]
+#[derive(
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Debug,
+    strum::IntoStaticStr,
+    strum::VariantArray
+)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Anomaly {
     #[strum(serialize = "G0")]
@@ -56,7 +67,10 @@ impl Anomaly {
 
     /// Whether interleaved sends are enough to cause it. No setting of Kafka prevents that.
     pub fn is_interleaving(self) -> bool {
-        matches!(self, Anomaly::IntSendSkip | Anomaly::G0 | Anomaly::G0Process | Anomaly::G0Realtime)
+        matches!(
+            self,
+            Anomaly::IntSendSkip | Anomaly::G0 | Anomaly::G0Process | Anomaly::G0Realtime
+        )
     }
 }
 

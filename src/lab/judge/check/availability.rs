@@ -1,4 +1,5 @@
-//! Measures how long sends were pending without a success, for `faultline check`. A history has no wishes to send.
+//! Measures how long sends were pending without a success, for `faultline check`. A history has no
+//! wishes to send.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,8 +34,8 @@ impl Partition {
     }
 }
 
-/// Key -> the stretches between two successful sends (or the first attempt and the first success, or the last
-/// success and the end). Without invocations nothing is known to be pending.
+/// Key -> the stretches between two successful sends (or the first attempt and the first success,
+/// or the last success and the end). Without invocations nothing is known to be pending.
 pub fn without_successful_send(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Duration>> {
     let mut partitions: FxHashMap<Name, Partition> = FxHashMap::default();
     let mut is_pending = RecordMap::with_capacity(history.len() / 2);

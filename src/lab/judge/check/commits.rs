@@ -1,8 +1,10 @@
-//! Detects `committed-too-far`: a group's committed position passed records that none of its members had received.
-//! After a crash or a rebalance the group resumes after them, so they are skipped forever.
+//! Detects `committed-too-far`: a group's committed position passed records that none of its
+//! members had received. After a crash or a rebalance the group resumes after them, so they are
+//! skipped forever.
 //!
-//! The rule comes from Jepsen's auto-commit workload for Redpanda (and KAFKA-18641). Inside a poll, Kafka commits the
-//! position after the records of earlier polls. It commits a later one only if the application asks.
+//! The rule comes from Jepsen's auto-commit workload for Redpanda (and KAFKA-18641). Inside a poll,
+//! Kafka commits the position after the records of earlier polls. It commits a later one only if
+//! the application asks.
 
 use faultline_trace::history::Operation;
 use rustc_hash::FxHashMap;
@@ -12,15 +14,16 @@ use super::facts::{Facts, KeyId, SeenRecord};
 use super::order::VersionOrders;
 use super::{Anomalies, Anomaly};
 
-/// A delivery to a group's member, or a commit. Deliveries sort first, because an operation may commit what it polled.
+/// A delivery to a group's member, or a commit. Deliveries sort first, because an operation may
+/// commit what it polled.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum GroupProgress {
     Handed(KeyId, i64),
     Committed(KeyId, i64),
 }
 
-/// Compares each commit with the highest offset that the group had received by then. Records count as received from the
-/// invocation of their poll, because the exact time is unknown.
+/// Compares each commit with the highest offset that the group had received by then. Records count
+/// as received from the invocation of their poll, because the exact time is unknown.
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
     if facts.ops.iter().all(|op| op.event.committed().is_none()) {
         return;
@@ -64,7 +67,9 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
                         committed,
                         handed,
                         passed: passed.len() as u64,
-                        skipped: first.map(|(_, value)| facts.value(*value).value.to_json()).collect(),
+                        skipped: first
+                            .map(|(_, value)| facts.value(*value).value.to_json())
+                            .collect(),
                     };
                     anomalies.add(Anomaly::CommittedTooFar, Evidence::CommittedTooFar(evidence));
                 }
@@ -79,7 +84,8 @@ mod tests {
     use crate::check::{Anomaly, analyze};
 
     const NOTHING: Vec<(&str, u64)> = Vec::new();
-    const FOUR_SENT: &str = "0 ok send x:a@0 x:b@1 x:c@2 x:d@5\n 9 ok poll group=audit x:a@0 x:b@1 x:c@2 x:d@5\n";
+    const FOUR_SENT: &str =
+        "0 ok send x:a@0 x:b@1 x:c@2 x:d@5\n 9 ok poll group=audit x:a@0 x:b@1 x:c@2 x:d@5\n";
 
     fn found_after_four(text: &str) -> Vec<(&'static str, u64)> {
         found(&format!("{FOUR_SENT}{text}"))
@@ -95,16 +101,23 @@ mod tests {
 
     #[test]
     fn the_evidence_names_what_was_passed_over() {
-        let text = format!("{FOUR_SENT}1 ok poll group=g x:a@0\n 2 fail poll group=g committed=x:6");
+        let text =
+            format!("{FOUR_SENT}1 ok poll group=g x:a@0\n 2 fail poll group=g committed=x:6");
         let anomalies = analyze(&history(&text));
         let evidence = anomalies.evidence(Anomaly::CommittedTooFar)[0].to_json();
         assert_eq!((&evidence["handed"], &evidence["committed"]), (&0.into(), &6.into()));
-        assert_eq!((&evidence["skipped"], &evidence["group"]), (&serde_json::json!(["b", "c", "d"]), &"g".into()));
+        assert_eq!(
+            (&evidence["skipped"], &evidence["group"]),
+            (&serde_json::json!(["b", "c", "d"]), &"g".into())
+        );
     }
 
     #[test]
     fn offsets_that_nobody_saw_may_be_passed_over() {
-        assert_eq!(found_after_four("1 ok poll x:a@0 x:b@1 x:c@2\n 1 ok poll committed=x:5"), NOTHING);
+        assert_eq!(
+            found_after_four("1 ok poll x:a@0 x:b@1 x:c@2\n 1 ok poll committed=x:5"),
+            NOTHING
+        );
         assert_eq!(
             found_after_four("1 ok poll x:a@0 x:b@1 x:c@2\n 1 ok poll committed=x:6"),
             [("committed-too-far", 1)]
@@ -113,7 +126,10 @@ mod tests {
 
     #[test]
     fn what_another_member_was_handed_counts_what_another_group_was_does_not() {
-        assert_eq!(found_after_four("1 ok poll group=g x:a@0 x:b@1\n 2 ok poll group=g committed=x:2"), NOTHING);
+        assert_eq!(
+            found_after_four("1 ok poll group=g x:a@0 x:b@1\n 2 ok poll group=g committed=x:2"),
+            NOTHING
+        );
         let other = "1 ok poll group=g x:a@0 x:b@1\n 2 ok poll group=h committed=x:2";
         assert_eq!(found_after_four(other), [("committed-too-far", 1)]);
     }

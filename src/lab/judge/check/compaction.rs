@@ -1,7 +1,9 @@
-//! Detects what compaction must not do: lose the latest value of a record key, or hide a delete from a consumer.
+//! Detects what compaction must not do: lose the latest value of a record key, or hide a delete
+//! from a consumer.
 //!
-//! Compaction may remove any value that a later one supersedes, so `unseen` and `poll-skip` prove nothing on a
-//! compacted topic. These checks replace them for histories whose sends name their record keys.
+//! Compaction may remove any value that a later one supersedes, so `unseen` and `poll-skip` prove
+//! nothing on a compacted topic. These checks replace them for histories whose sends name their
+//! record keys.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +22,8 @@ enum Latest {
         offset: i64,
         value: ValueId,
     },
-    /// An unread tombstone with an unknown outcome may have been the latest value, and compaction may have removed it.
+    /// An unread tombstone with an unknown outcome may have been the latest value, and compaction
+    /// may have removed it.
     Uncertain,
 }
 
@@ -47,7 +50,9 @@ fn latests<'a>(facts: &Facts<'a>, orders: &VersionOrders) -> Latests<'a> {
             (_, Some(Latest::Uncertain)) => {}
             (Some(offset), Some(Latest::Known { offset: other, .. })) if *other >= offset => {}
             (Some(offset), _) => drop(latests.insert(place, Latest::Known { offset, value: id })),
-            (None, _) if value.is_tombstone && !is_failed(facts, id) => drop(latests.insert(place, Latest::Uncertain)),
+            (None, _) if value.is_tombstone && !is_failed(facts, id) => {
+                latests.insert(place, Latest::Uncertain);
+            }
             (None, _) => {}
         }
     }
@@ -58,7 +63,8 @@ fn is_failed(facts: &Facts<'_>, value: ValueId) -> bool {
     facts.value(value).writer.is_some_and(|writer| facts.op(writer).event.kind == EventType::Fail)
 }
 
-/// `lost-latest`: the latest value of a record key was acknowledged, but no ok poll returned it. Tombstones are exempt.
+/// `lost-latest`: the latest value of a record key was acknowledged, but no ok poll returned it.
+/// Tombstones are exempt.
 fn lost_latest(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomalies) {
     for ((key, record_key), latest) in latests {
         let Latest::Known { offset, value } = *latest else { continue };
@@ -77,8 +83,8 @@ fn lost_latest(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomali
     }
 }
 
-/// `tombstone-missed`: a process read a value, and later read past the record key's final tombstone without seeing it.
-/// So the process keeps the deleted key.
+/// `tombstone-missed`: a process read a value, and later read past the record key's final tombstone
+/// without seeing it. So the process keeps the deleted key.
 fn tombstones_missed(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomalies) {
     /// A process's last read of a record key.
     struct Seen {
@@ -96,15 +102,22 @@ fn tombstones_missed(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut A
             *most = offset.max(*most);
             let Some(record_key) = facts.value(record.value).record_key else { continue };
             let read = Seen { offset, value: record.value, operation: op.event.index };
-            let last = seen.entry((process, record.key, record_key)).or_insert(Seen { offset: i64::MIN, ..read });
+            let last = seen
+                .entry((process, record.key, record_key))
+                .or_insert(Seen { offset: i64::MIN, ..read });
             if offset > last.offset {
                 *last = read;
             }
         }
     }
     for ((process, key, record_key), last) in seen {
-        let Some(Latest::Known { offset, value }) = latests.get(&(key, record_key)) else { continue };
-        if facts.value(*value).is_tombstone && last.offset < *offset && highest[&(process, key)] > *offset {
+        let Some(Latest::Known { offset, value }) = latests.get(&(key, record_key)) else {
+            continue;
+        };
+        if facts.value(*value).is_tombstone
+            && last.offset < *offset
+            && highest[&(process, key)] > *offset
+        {
             let evidence = TombstoneMissed {
                 key: facts.key(key).to_owned(),
                 record_key: record_key.to_owned(),
@@ -126,7 +139,10 @@ mod tests {
 
     /// Only what this module finds.
     fn compaction(text: &str) -> Vec<(&'static str, u64)> {
-        found(text).into_iter().filter(|(name, _)| ["lost-latest", "tombstone-missed"].contains(name)).collect()
+        found(text)
+            .into_iter()
+            .filter(|(name, _)| ["lost-latest", "tombstone-missed"].contains(name))
+            .collect()
     }
 
     const SENT: &str = "0 ok send x:a@0#k\n0 ok send x:b@1#l\n0 ok send x:c@2#k";
@@ -141,14 +157,20 @@ mod tests {
     #[test]
     fn a_later_value_counts_even_if_only_a_reader_knows_of_it() {
         assert_eq!(compaction("0 ok send x:a@0#k\n0 info send x:b#k\n1 ok poll x:b@1"), []);
-        assert_eq!(compaction("0 ok send x:a@0#k\n0 info send x:b#k\n1 ok poll"), [("lost-latest", 1)]);
+        assert_eq!(
+            compaction("0 ok send x:a@0#k\n0 info send x:b#k\n1 ok poll"),
+            [("lost-latest", 1)]
+        );
     }
 
     #[test]
     fn a_tombstone_that_may_have_been_and_gone_excuses_its_key() {
         assert_eq!(compaction("0 ok send x:a@0#k\n0 ok send x:b@1#k!\n1 ok poll x:c@9"), []);
         assert_eq!(compaction("0 ok send x:a@0#k\n0 info send x:b#k!\n1 ok poll x:c@9"), []);
-        assert_eq!(compaction("0 ok send x:a@0#k\n0 fail send x:b#k!\n1 ok poll x:c@9"), [("lost-latest", 1)]);
+        assert_eq!(
+            compaction("0 ok send x:a@0#k\n0 fail send x:b#k!\n1 ok poll x:c@9"),
+            [("lost-latest", 1)]
+        );
     }
 
     #[test]
@@ -157,7 +179,11 @@ mod tests {
         let missed = [("tombstone-missed", 1)];
         assert_eq!(compaction(&format!("{sent}\n1 ok poll x:a@0\n1 ok poll x:c@2")), missed);
         assert_eq!(compaction(&format!("{sent}\n1 ok poll x:a@0\n1 ok poll x:b@1 x:c@2")), []);
-        assert_eq!(compaction(&format!("{sent}\n1 ok poll x:a@0\n2 ok poll x:c@2")), [], "it may still come to it");
+        assert_eq!(
+            compaction(&format!("{sent}\n1 ok poll x:a@0\n2 ok poll x:c@2")),
+            [],
+            "it may still come to it"
+        );
         assert_eq!(compaction(&format!("{sent}\n1 ok poll x:c@2")), [], "it never knew of the key");
         let again = format!("{sent}\n0 ok send x:d@3#k\n1 ok poll x:a@0\n1 ok poll x:c@2 x:d@3");
         assert_eq!(compaction(&again), [], "the key is alive again");

@@ -1,4 +1,5 @@
-//! The settings and events that decide what a history may show, from its configuration line and its operations.
+//! The settings and events that decide what a history may show, from its configuration line and its
+//! operations.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,8 @@ pub struct Context {
     pub retries_without_idempotence: bool,
     /// A producer without idempotence gave up a batch that may still arrive.
     pub gave_up_without_idempotence: bool,
-    /// An idempotent producer resent batches in a new epoch, and the log may already hold them from the old epoch.
+    /// An idempotent producer resent batches in a new epoch, and the log may already hold them from
+    /// the old epoch.
     pub sequences_restated: bool,
     /// A leader may have received a batch from an idempotent producer whose state it had dropped.
     pub producers_forgotten: bool,
@@ -32,7 +34,8 @@ pub struct Context {
     pub leader_changed: bool,
     /// A leader was elected from outside the ISR (`unclean.leader.election.enable`).
     pub unclean_election: bool,
-    /// The most replicas of one partition that had, at the same time, lost power and not yet rejoined the ISR.
+    /// The most replicas of one partition that had, at the same time, lost power and not yet
+    /// rejoined the ISR.
     pub lossy_crashes: u32,
     pub min_insync_replicas: u32,
     /// `flush.messages=1`: nothing is acknowledged that is not on the disk.
@@ -53,15 +56,16 @@ pub struct Context {
     pub ww_deps: bool,
     /// Transactions are read with `isolation.level=read_uncommitted`.
     pub read_uncommitted: bool,
-    /// The anomalies that the judge of a simulated run allowed, with reasons. If this is set, no others are allowed.
+    /// The anomalies that the judge of a simulated run allowed, with reasons. If this is set, no
+    /// others are allowed.
     pub expected: Option<BTreeMap<String, String>>,
     /// Those of them on which that judge could not rule.
     pub not_known: Vec<String>,
 }
 
 impl Context {
-    /// The context of a saved history. Missing settings default to acks=all, idempotence and `read_committed`. Of the
-    /// events that clients cannot see, only a leader change is assumed.
+    /// The context of a saved history. Missing settings default to acks=all, idempotence and
+    /// `read_committed`. Of the events that clients cannot see, only a leader change is assumed.
     pub fn of_history(config: &HistoryConfig, history: &[HistoryEvent]) -> Context {
         let acks = match config.text("acks").as_deref() {
             Some("0") => Acks::Zero,
@@ -71,23 +75,32 @@ impl Context {
         let either = |a: &str, b: &str| config.flag(a).or(config.flag(b));
         let idempotence = either("idempotence", "enable_idempotence").unwrap_or(acks == Acks::All);
         let retries = config.number("retries").unwrap_or(i64::from(i32::MAX));
-        let in_flight = config.number("max_in_flight_requests_per_connection").or(config.number("max_in_flight"));
+        let in_flight = config
+            .number("max_in_flight_requests_per_connection")
+            .or(config.number("max_in_flight"));
         let count = |key: &str| config.number(key).and_then(|n| u32::try_from(n).ok());
         let seeks = |e: &HistoryEvent| e.seek_to_beginning == Some(true) && e.kind == EventType::Ok;
-        let records_compacted = config.text("cleanup_policy").is_some_and(|policy| policy.contains("compact"));
+        let records_compacted =
+            config.text("cleanup_policy").is_some_and(|policy| policy.contains("compact"));
         let expires = |key: &str| config.number(key).is_some_and(|n| n >= 0);
         Context {
             acks,
-            retries_without_idempotence: either("retries_without_idempotence", "duplicates_possible")
-                .unwrap_or(!idempotence && retries > 0 && acks != Acks::Zero),
+            retries_without_idempotence: either(
+                "retries_without_idempotence",
+                "duplicates_possible",
+            )
+            .unwrap_or(!idempotence && retries > 0 && acks != Acks::Zero),
             gave_up_without_idempotence: config.flag("gave_up_without_idempotence").unwrap_or(
-                !idempotence && acks != Acks::Zero && history.iter().map(Operation::of).any(is_unknown_send),
+                !idempotence
+                    && acks != Acks::Zero
+                    && history.iter().map(Operation::of).any(is_unknown_send),
             ),
             sequences_restated: config.flag("sequences_restated").unwrap_or(false),
             producers_forgotten: config.flag("producers_forgotten").unwrap_or(false),
             several_in_flight: in_flight.unwrap_or(5) > 1,
             leader_changed: config.flag("leader_changed").unwrap_or(true),
-            unclean_election: either("unclean_election", "unclean_leader_election_enable").unwrap_or(false),
+            unclean_election: either("unclean_election", "unclean_leader_election_enable")
+                .unwrap_or(false),
             lossy_crashes: count("lossy_crashes").unwrap_or(0),
             min_insync_replicas: count("min_insync_replicas").unwrap_or(1),
             flushes_every_record: config.number("flush_messages") == Some(1),
@@ -95,35 +108,48 @@ impl Context {
             records_expire: expires("retention_ms") || expires("retention_bytes"),
             records_compacted,
             has_record_keys: history.iter().map(Operation::of).any(names_record_key),
-            reads_from_beginning: config.flag("reads_from_beginning").unwrap_or(false) || history.iter().any(seeks),
+            reads_from_beginning: config.flag("reads_from_beginning").unwrap_or(false)
+                || history.iter().any(seeks),
             subscribes: match config.words("sub_via") {
                 Some(via) => via.iter().any(|word| word == "subscribe"),
                 None => history.iter().any(|e| e.f == Function::Subscribe),
             },
             ww_deps: config.flag("ww_deps").unwrap_or(false),
-            read_uncommitted: config.text("isolation_level").is_some_and(|l| l.replace('-', "_") == "read_uncommitted"),
+            read_uncommitted: config
+                .text("isolation_level")
+                .is_some_and(|l| l.replace('-', "_") == "read_uncommitted"),
             expected: config.texts("expected"),
             not_known: config.words("not_known").unwrap_or_default(),
         }
     }
 
-    /// The context of a run of which only the clients and the decisions of the controller are known.
+    /// The context of a run of which only the clients and the decisions of the controller are
+    /// known.
     pub fn of_run(variant: &Variant, outcome: &RunOutcome) -> Context {
         let trace = outcome.all_events();
-        let producers: Vec<&ProducerConfig> = variant.producers().map(|(.., config)| config).collect();
+        let producers: Vec<&ProducerConfig> =
+            variant.producers().map(|(.., config)| config).collect();
         let consumers = || variant.consumers().map(|(_, config, _)| config);
-        let strength =
-            |config: &&&ProducerConfig| [Acks::Zero, Acks::One, Acks::All].iter().position(|a| *a == config.acks);
-        let topics: Vec<_> = variant.topics.iter().map(|topic| topic.loosest_config(variant)).collect();
+        let strength = |config: &&&ProducerConfig| {
+            [Acks::Zero, Acks::One, Acks::All].iter().position(|a| *a == config.acks)
+        };
+        let topics: Vec<_> =
+            variant.topics.iter().map(|topic| topic.loosest_config(variant)).collect();
         let deletes = |action: &Action| {
-            matches!(action, Action::Admin(AdminAction::DeleteRecords { .. } | AdminAction::DeleteTopic { .. }))
+            matches!(
+                action,
+                Action::Admin(AdminAction::DeleteRecords { .. } | AdminAction::DeleteTopic { .. })
+            )
         };
         let records_expire = variant.faults.iter().any(|fault| deletes(&fault.action))
             || topics.iter().any(|config| {
-                (0..SHORT_RETENTION_MS).contains(&config.log.retention_ms) || config.log.retention_bytes >= 0
+                (0..SHORT_RETENTION_MS).contains(&config.log.retention_ms)
+                    || config.log.retention_bytes >= 0
             });
-        let is_plain = |config: &&ProducerConfig| !config.enable_idempotence && config.acks != Acks::Zero;
-        let is_restated = |event: &TraceEvent| matches!(event.what, TraceKind::BatchSent { restated: true, .. });
+        let is_plain =
+            |config: &&ProducerConfig| !config.enable_idempotence && config.acks != Acks::Zero;
+        let is_restated =
+            |event: &TraceEvent| matches!(event.what, TraceKind::BatchSent { restated: true, .. });
         let changes = |is_meant: fn(&ControllerEvent) -> bool| {
             trace.iter().any(|event| match &event.what {
                 TraceKind::Observed(Observation::Controller(event)) => is_meant(event),
@@ -132,16 +158,27 @@ impl Context {
         };
         Context {
             acks: producers.iter().min_by_key(strength).map_or(Acks::All, |config| config.acks),
-            retries_without_idempotence: producers.iter().any(|config| is_plain(config) && config.retries > 0),
-            gave_up_without_idempotence: producers.iter().any(is_plain) && outcome.history.iter().any(is_unknown_send),
+            retries_without_idempotence: producers
+                .iter()
+                .any(|config| is_plain(config) && config.retries > 0),
+            gave_up_without_idempotence: producers.iter().any(is_plain)
+                && outcome.history.iter().any(is_unknown_send),
             sequences_restated: trace.iter().any(is_restated),
             producers_forgotten: records_expire
-                || variant.cluster.config.producer_id_expiration.as_millis() < SHORT_RETENTION_MS.unsigned_abs().into(),
-            several_in_flight: producers.iter().any(|config| config.max_in_flight_requests_per_connection > 1),
-            leader_changed: changes(
-                |event| matches!(event, ControllerEvent::PartitionChanged { leader_epoch, .. } if leader_epoch.0 > 0),
-            ),
-            unclean_election: changes(|event| matches!(event, ControllerEvent::PartitionChanged { unclean: true, .. })),
+                || variant.cluster.config.producer_id_expiration.as_millis()
+                    < SHORT_RETENTION_MS.unsigned_abs().into(),
+            several_in_flight: producers
+                .iter()
+                .any(|config| config.max_in_flight_requests_per_connection > 1),
+            leader_changed: changes(|event| {
+                matches!(
+                    event,
+                    ControllerEvent::PartitionChanged { leader_epoch, .. } if leader_epoch.0 > 0
+                )
+            }),
+            unclean_election: changes(|event| {
+                matches!(event, ControllerEvent::PartitionChanged { unclean: true, .. })
+            }),
             lossy_crashes: lossy_crashes(trace.kept()),
             min_insync_replicas: topics
                 .iter()
@@ -150,7 +187,8 @@ impl Context {
                 .unwrap_or(1),
             flushes_every_record: topics.iter().all(|config| config.log.flush_messages == 1)
                 && !variant.faults.iter().any(|fault| matches!(fault.action, Action::Disk { .. })),
-            offset_reset_latest: consumers().any(|config| config.auto_offset_reset == OffsetReset::Latest),
+            offset_reset_latest: consumers()
+                .any(|config| config.auto_offset_reset == OffsetReset::Latest),
             records_expire,
             records_compacted: topics.iter().any(|config| config.log.cleanup_policy.compacts()),
             has_record_keys: outcome.history.iter().any(names_record_key),
@@ -173,13 +211,19 @@ fn lossy_crashes(trace: &[TraceEvent]) -> u32 {
     let (mut lacking, mut most) = (BTreeMap::new(), 0);
     for event in trace {
         match &event.what {
-            TraceKind::Stopped { power_lost: true } => drop(lacking.insert(event.machine.to_string(), false)),
+            TraceKind::Stopped { power_lost: true } => {
+                lacking.insert(event.machine.to_string(), false);
+            }
             TraceKind::Started => {
                 lacking.entry(event.machine.to_string()).and_modify(|is_back| *is_back = true);
             }
-            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged { isr, .. })) => {
-                lacking
-                    .retain(|machine, is_back| !*is_back || !isr.iter().any(|broker| machine_of(*broker) == *machine));
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+                isr,
+                ..
+            })) => {
+                lacking.retain(|machine, is_back| {
+                    !*is_back || !isr.iter().any(|broker| machine_of(*broker) == *machine)
+                });
             }
             _ => {}
         }
@@ -242,8 +286,10 @@ pub(super) mod tests {
         let mut config = HistoryConfig::default();
         config.set("acks", "1");
         config.set("expected", serde_json::json!({ "unseen": "acks=1" }));
-        let names: Vec<String> =
-            allowed(&Context::of_history(&config, &[])).into_iter().map(|row| row.anomaly.to_string()).collect();
+        let names: Vec<String> = allowed(&Context::of_history(&config, &[]))
+            .into_iter()
+            .map(|row| row.anomaly.to_string())
+            .collect();
         assert_eq!(names, ["unseen"]);
     }
 

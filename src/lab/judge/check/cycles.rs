@@ -1,9 +1,10 @@
-//! Finds cycles of dependencies between operations (Adya's G0 and G1c), as Elle does for Jepsen's Kafka workload.
-//! [`detect`] reports one case per strongly connected component.
+//! Finds cycles of dependencies between operations (Adya's G0 and G1c), as Elle does for Jepsen's
+//! Kafka workload. [`detect`] reports one case per strongly connected component.
 //!
-//! Operations are numbered in order of completion. Process and real-time dependencies always point forward, so every
-//! cycle has a write-write or write-read edge that points backward. All operations of a cycle lie within the ranges
-//! that such edges span. Only these ranges ([`Window`]) become graphs, and a healthy history has hardly any.
+//! Operations are numbered in order of completion. Process and real-time dependencies always point
+//! forward, so every cycle has a write-write or write-read edge that points backward. All
+//! operations of a cycle lie within the ranges that such edges span. Only these ranges ([`Window`])
+//! become graphs, and a healthy history has hardly any.
 
 use std::ops::RangeInclusive;
 
@@ -13,8 +14,8 @@ use super::graph::{Components, Edge, Link, Links, Window};
 use super::order::VersionOrders;
 use super::{Anomalies, Anomaly};
 
-/// Related anomalies, each over more kinds of links than the one before. A case is a cycle through a `closing` edge
-/// that lies on no cycle over the previous anomaly's links.
+/// Related anomalies, each over more kinds of links than the one before. A case is a cycle through
+/// a `closing` edge that lies on no cycle over the previous anomaly's links.
 struct Family {
     closing: Link,
     kinds: [(Anomaly, Links); 3],
@@ -22,7 +23,8 @@ struct Family {
 
 const ALL_LINKS: Links = &[Link::Ww, Link::Wr, Link::Process, Link::Realtime];
 
-/// Process order is part of real time here, so that `-realtime` means a cycle that process order alone does not close.
+/// Process order is part of real time here, so that `-realtime` means a cycle that process order
+/// alone does not close.
 const FAMILIES: [Family; 2] = [
     Family {
         closing: Link::Ww,
@@ -53,7 +55,10 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, ww_deps: bool, anomalie
     let mut windows: Vec<Vec<Edge>> = vec![Vec::new(); stretches.len()];
     for edge in edges {
         let at = stretches.partition_point(|stretch| *stretch.end() < edge.from.0);
-        if stretches.get(at).is_some_and(|stretch| stretch.contains(&edge.from.0) && stretch.contains(&edge.to.0)) {
+        if stretches
+            .get(at)
+            .is_some_and(|stretch| stretch.contains(&edge.from.0) && stretch.contains(&edge.to.0))
+        {
             windows[at].push(edge);
         }
     }
@@ -73,7 +78,9 @@ fn detect_family(facts: &Facts<'_>, window: &Window, family: &Family, anomalies:
     let mut before: Option<Components> = None;
     for (anomaly, links) in family.kinds {
         let components = window.components(links);
-        let is_new = |edge: &Edge| components.close(edge) && !before.as_ref().is_some_and(|before| before.close(edge));
+        let is_new = |edge: &Edge| {
+            components.close(edge) && !before.as_ref().is_some_and(|before| before.close(edge))
+        };
         let mut closing: Vec<(usize, &Edge)> = window
             .edges
             .iter()
@@ -96,8 +103,8 @@ fn detect_family(facts: &Facts<'_>, window: &Window, family: &Family, anomalies:
     }
 }
 
-/// Links the writers of neighbouring values in a key's version order. A value that has several offsets, or shares its
-/// offset, is skipped like a hole.
+/// Links the writers of neighbouring values in a key's version order. A value that has several
+/// offsets, or shares its offset, is skipped like a hole.
 fn write_write_edges(facts: &Facts<'_>, orders: &VersionOrders, edges: &mut Vec<Edge>) {
     for key in (0..facts.keys.len() as u32).map(KeyId) {
         let mut before: Option<ValueId> = None;
@@ -107,7 +114,9 @@ fn write_write_edges(facts: &Facts<'_>, orders: &VersionOrders, edges: &mut Vec<
                 continue;
             }
             let writer = |value: ValueId| facts.value(value).writer;
-            if let Some((from, to)) = before.and_then(writer).zip(writer(*value)).filter(|(from, to)| from != to) {
+            if let Some((from, to)) =
+                before.and_then(writer).zip(writer(*value)).filter(|(from, to)| from != to)
+            {
                 let value_before = before.expect("it has a writer");
                 edges.push(Edge { from, to, link: Link::Ww, value: value_before, next: *value });
             }
@@ -124,7 +133,13 @@ fn write_read_edges(facts: &Facts<'_>, edges: &mut Vec<Edge>) {
             let value = facts.value(record.value);
             let writer = value.writer.filter(|writer| *writer != to && !value.is_resent);
             if let Some(from) = writer.filter(|writer| last != Some(*writer)) {
-                edges.push(Edge { from, to, link: Link::Wr, value: record.value, next: record.value });
+                edges.push(Edge {
+                    from,
+                    to,
+                    link: Link::Wr,
+                    value: record.value,
+                    next: record.value,
+                });
             }
             last = writer;
         }
@@ -133,13 +148,18 @@ fn write_read_edges(facts: &Facts<'_>, edges: &mut Vec<Edge>) {
 
 /// The operations that backward edges span, as disjoint ascending ranges.
 fn backward_ranges(edges: &[Edge]) -> Vec<RangeInclusive<u32>> {
-    let mut back: Vec<(u32, u32)> =
-        edges.iter().filter(|edge| edge.from > edge.to).map(|edge| (edge.to.0, edge.from.0)).collect();
+    let mut back: Vec<(u32, u32)> = edges
+        .iter()
+        .filter(|edge| edge.from > edge.to)
+        .map(|edge| (edge.to.0, edge.from.0))
+        .collect();
     back.sort_unstable();
     let mut stretches: Vec<RangeInclusive<u32>> = Vec::new();
     for (first, last) in back {
         match stretches.last_mut() {
-            Some(stretch) if first <= *stretch.end() => *stretch = *stretch.start()..=last.max(*stretch.end()),
+            Some(stretch) if first <= *stretch.end() => {
+                *stretch = *stretch.start()..=last.max(*stretch.end())
+            }
             Some(_) | None => stretches.push(first..=last),
         }
     }
@@ -153,7 +173,9 @@ fn cycle(facts: &Facts<'_>, edges: &[Edge]) -> Cycle {
         from: facts.index(edge.from),
         to: facts.index(edge.to),
         because: match edge.link {
-            Link::Ww => Because::Ww { key: key(edge.value), value: text(edge.value), next: text(edge.next) },
+            Link::Ww => {
+                Because::Ww { key: key(edge.value), value: text(edge.value), next: text(edge.next) }
+            }
             Link::Wr => Because::Wr { key: key(edge.value), value: text(edge.value) },
             Link::Process => Because::Process,
             Link::Realtime => Because::Realtime,
@@ -194,7 +216,9 @@ mod tests {
     fn a_read_before_a_resend_needs_an_earlier_send_that_may_be_written() {
         let later = "1 invoke poll\n 1 ok poll x:a@0\n 2 invoke send x:a\n 2 ok send x:a@1";
         let cycles = |end: &str| {
-            let history = crate::check::testing::history(&format!("0 invoke send x:a\n 0 {end} send x:a\n {later}"));
+            let history = crate::check::testing::history(&format!(
+                "0 invoke send x:a\n 0 {end} send x:a\n {later}"
+            ));
             crate::check::analyze(&history).count(Anomaly::G1cRealtime)
         };
         assert_eq!(["ok", "info", "fail"].map(cycles), [0, 0, 1]);
@@ -285,7 +309,11 @@ mod tests {
             1 ok poll x:a@0
             0 ok send x:a@0";
         assert_eq!(found(near_miss), NOTHING);
-        assert_eq!(found("1 ok poll x:a@0\n 0 ok send x:a@0"), NOTHING, "without invocations nobody knows");
+        assert_eq!(
+            found("1 ok poll x:a@0\n 0 ok send x:a@0"),
+            NOTHING,
+            "without invocations nobody knows"
+        );
     }
 
     #[test]
@@ -358,10 +386,15 @@ mod tests {
 
     #[test]
     fn the_order_of_twenty_thousand_operations_in_flight_together_needs_no_edge_per_pair() {
-        // Quadratic edges would be 10^8 here: every send of the first half ends before any of the second begins.
-        let mut text = String::from("90000 invoke txn send y:b poll\n 90001 invoke poll\n 90001 ok poll y:b\n");
+        // Quadratic edges would be 10^8 here: every send of the first half ends before any of the
+        // second begins.
+        let mut text = String::from(
+            "90000 invoke txn send y:b poll\n 90001 invoke poll\n 90001 ok poll y:b\n",
+        );
         for half in 0..2 {
-            for (kind, process) in ["invoke", "ok"].iter().flat_map(|kind| (0..10_000).map(move |p| (kind, p))) {
+            for (kind, process) in
+                ["invoke", "ok"].iter().flat_map(|kind| (0..10_000).map(move |p| (kind, p)))
+            {
                 text += &format!("{process} {kind} send x:{half}-{process}\n");
             }
         }

@@ -1,5 +1,6 @@
-//! The evidence for an anomaly: operations (by their `index` in the history), keys, offsets and values. Each case is
-//! one flat object in JSON, and one line of text through [`std::fmt::Display`].
+//! The evidence for an anomaly: operations (by their `index` in the history), keys, offsets and
+//! values. Each case is one flat object in JSON, and one line of text through
+//! [`std::fmt::Display`].
 
 use std::fmt;
 
@@ -124,8 +125,8 @@ pub struct Phantom {
     pub reader: u64,
 }
 
-/// A skip or a step back between two records of a key, within one operation (`int-…`) or from one operation
-/// of a process to its next.
+/// A skip or a step back between two records of a key, within one operation (`int-…`) or from one
+/// operation of a process to its next.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Jump {
     pub key: String,
@@ -142,7 +143,8 @@ pub struct Jump {
     pub skipped: Vec<Value>,
 }
 
-/// `G0`, `G1c` and their variants: operations each of which happened before the next, and the last before the first.
+/// `G0`, `G1c` and their variants: operations each of which happened before the next, and the last
+/// before the first.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Cycle {
     /// Each once, in the order of the cycle.
@@ -220,15 +222,32 @@ pub struct TombstoneMissed {
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Evidence::LostWrite(LostWrite { key, value, offset, writer, highest_read_offset, reader }) => {
-                write!(f, "{key}: operation {writer} sent {}, and nobody read it", at(value, *offset))?;
+            Evidence::LostWrite(LostWrite {
+                key,
+                value,
+                offset,
+                writer,
+                highest_read_offset,
+                reader,
+            }) => {
+                write!(
+                    f,
+                    "{key}: operation {writer} sent {}, and nobody read it",
+                    at(value, *offset)
+                )?;
                 match (reader, highest_read_offset) {
-                    (Some(reader), Some(highest)) => write!(f, "; operation {reader} read offset {highest}"),
+                    (Some(reader), Some(highest)) => {
+                        write!(f, "; operation {reader} read offset {highest}")
+                    }
                     (Some(_), None) | (None, Some(_)) | (None, None) => Ok(()),
                 }
             }
             Evidence::Unseen(Unseen { key, value, offset, writer }) => {
-                write!(f, "{key}: operation {writer} sent {}, and no poll returned it", at(value, *offset))
+                write!(
+                    f,
+                    "{key}: operation {writer} sent {}, and no poll returned it",
+                    at(value, *offset)
+                )
             }
             Evidence::Duplicate(Duplicate { key, value, offsets, writer }) => {
                 write!(f, "{key}: {value} is at offsets {}", list(offsets))?;
@@ -237,27 +256,48 @@ impl fmt::Display for Evidence {
             Evidence::InconsistentOffsets(found) => inconsistent_offsets(found, f),
             Evidence::AbortedRead(AbortedRead { key, value, offset, writer, reader }) => {
                 let at = at(value, *offset);
-                write!(f, "{key}: operation {reader} read {at}, and operation {writer}, which sent it, failed")
+                write!(
+                    f,
+                    "{key}: operation {reader} read {at}, and operation {writer}, which sent it, \
+                     failed"
+                )
             }
             Evidence::PrecommittedRead(PrecommittedRead { key, value, offset, operation }) => {
-                write!(f, "{key}: operation {operation} read {}, which it had sent itself", at(value, *offset))
+                write!(
+                    f,
+                    "{key}: operation {operation} read {}, which it had sent itself",
+                    at(value, *offset)
+                )
             }
             Evidence::Phantom(Phantom { key, value, offset, reader }) => {
-                write!(f, "{key}: operation {reader} read {}, which nobody sent", at(value, *offset))
+                write!(
+                    f,
+                    "{key}: operation {reader} read {}, which nobody sent",
+                    at(value, *offset)
+                )
             }
             Evidence::Jump(found) => jump(found, f),
             Evidence::Cycle(Cycle { operations, steps }) => {
                 let first = operations.first().copied().unwrap_or_default();
                 write!(f, "operation {first}")?;
                 for (i, step) in steps.iter().enumerate() {
-                    write!(f, "{} {}", if i > 0 { ", which" } else { "" }, step.because.then(step.to))?;
+                    write!(
+                        f,
+                        "{} {}",
+                        if i > 0 { ", which" } else { "" },
+                        step.because.then(step.to)
+                    )?;
                 }
                 Ok(())
             }
             Evidence::CommittedTooFar(found) => committed_too_far(found, f),
             Evidence::LostLatest(LostLatest { key, record_key, value, offset, writer }) => {
                 let at = at(value, Some(*offset));
-                write!(f, "{key}: operation {writer} sent {at}, the latest of {record_key}, and no poll returned it")
+                write!(
+                    f,
+                    "{key}: operation {writer} sent {at}, the latest of {record_key}, and no poll \
+                     returned it"
+                )
             }
             Evidence::TombstoneMissed(found) => tombstone_missed(found, f),
         }
@@ -269,7 +309,9 @@ fn inconsistent_offsets(found: &InconsistentOffsets, f: &mut fmt::Formatter<'_>)
     write!(f, "{key}: offset {offset} holds ")?;
     for (i, value) in values.iter().enumerate() {
         let who = match (writers.get(i).copied().flatten(), readers.get(i).copied().flatten()) {
-            (Some(writer), Some(reader)) => format!(" (sent by operation {writer}, read by {reader})"),
+            (Some(writer), Some(reader)) => {
+                format!(" (sent by operation {writer}, read by {reader})")
+            }
             (Some(writer), None) => format!(" (sent by operation {writer})"),
             (None, Some(reader)) => format!(" (read by operation {reader})"),
             (None, None) => String::new(),
@@ -282,7 +324,11 @@ fn inconsistent_offsets(found: &InconsistentOffsets, f: &mut fmt::Formatter<'_>)
 fn jump(found: &Jump, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let Jump { key, process, operations, values, offsets, distance, skipped } = found;
     let from = operations.first().copied().unwrap_or_default();
-    write!(f, "{key}: process {process} went from {} (operation {from}) to ", at(&values[0], offsets[0]))?;
+    write!(
+        f,
+        "{key}: process {process} went from {} (operation {from}) to ",
+        at(&values[0], offsets[0])
+    )?;
     write!(f, "{}", at(&values[1], offsets[1]))?;
     if let [_, to] = operations.as_slice() {
         write!(f, " (operation {to})")?;
@@ -297,7 +343,11 @@ fn jump(found: &Jump, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 fn committed_too_far(found: &CommittedTooFar, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let CommittedTooFar { key, group, operation, committed, handed, passed, skipped } = found;
     let group = group.as_ref().map_or_else(String::new, |group| format!(" of group {group}"));
-    write!(f, "{key}: at operation {operation} offset {committed} was committed, while the members{group} ")?;
+    write!(
+        f,
+        "{key}: at operation {operation} offset {committed} was committed, while the \
+         members{group} "
+    )?;
     match handed {
         Some(handed) => write!(f, "had been handed records up to offset {handed}")?,
         None => f.write_str("had been handed nothing")?,
@@ -306,9 +356,22 @@ fn committed_too_far(found: &CommittedTooFar, f: &mut fmt::Formatter<'_>) -> fmt
 }
 
 fn tombstone_missed(found: &TombstoneMissed, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let TombstoneMissed { key, record_key, process, value, offset, operation, tombstone, tombstone_offset } = found;
+    let TombstoneMissed {
+        key,
+        record_key,
+        process,
+        value,
+        offset,
+        operation,
+        tombstone,
+        tombstone_offset,
+    } = found;
     let (at, tombstone) = (at(value, Some(*offset)), at(tombstone, Some(*tombstone_offset)));
-    write!(f, "{key}: process {process} read {at} of {record_key} (operation {operation}) and went on beyond ")?;
+    write!(
+        f,
+        "{key}: process {process} read {at} of {record_key} (operation {operation}) and went on \
+         beyond "
+    )?;
     write!(f, "the tombstone {tombstone} without reading it")
 }
 
@@ -316,7 +379,9 @@ impl Because {
     /// The rest of the sentence, which leads to operation `to`.
     fn then(&self, to: u64) -> String {
         match self {
-            Because::Ww { key, value, next } => format!("sent {value} to {key} before {next} by operation {to}"),
+            Because::Ww { key, value, next } => {
+                format!("sent {value} to {key} before {next} by operation {to}")
+            }
             Because::Wr { key, value } => format!("sent {value} to {key}, read by operation {to}"),
             Because::Process => format!("came before operation {to} of the same process"),
             Because::Realtime => format!("ended before the begin of operation {to}"),
@@ -340,5 +405,10 @@ fn list(items: &[impl ToString]) -> String {
 
 /// Formats a number of records and the first of their values: `20 records: 1, 2, …`.
 fn records_with(count: u64, first: &[Value]) -> String {
-    format!("{}: {}{}", records(count), list(first), if count > first.len() as u64 { ", …" } else { "" })
+    format!(
+        "{}: {}{}",
+        records(count),
+        list(first),
+        if count > first.len() as u64 { ", …" } else { "" }
+    )
 }

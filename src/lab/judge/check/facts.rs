@@ -1,10 +1,13 @@
-//! An index of a history, built in one pass: interned keys and values, completions with their records, and the writer
-//! and readers of each value. The detectors use it instead of the raw events.
+//! An index of a history, built in one pass: interned keys and values, completions with their
+//! records, and the writer and readers of each value. The detectors use it instead of the raw
+//! events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use faultline_trace::history::{EventType, Function, Operation, Operations, RecordMap, RecordValue, SentRecord};
+use faultline_trace::history::{
+    EventType, Function, Operation, Operations, RecordMap, RecordValue, SentRecord,
+};
 use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -83,8 +86,8 @@ pub struct Facts<'a> {
     key_ids: FxHashMap<Name, KeyId>,
 }
 
-/// Invocations of one process that have no completion yet, as positions in the history. A producer has
-/// several sends in flight.
+/// Invocations of one process that have no completion yet, as positions in the history. A producer
+/// has several sends in flight.
 #[derive(Default)]
 struct Open {
     sending: BTreeSet<usize>,
@@ -94,7 +97,8 @@ struct Open {
 
 impl<'a> Facts<'a> {
     pub fn of(history: &'a dyn Operations) -> Facts<'a> {
-        // Most records have two events. A vector that doubles would copy everything, and leave the old memory behind.
+        // Most records have two events. A vector that doubles would copy everything, and leave the
+        // old memory behind.
         let records = history.count() / 2;
         let (sends, polls) = (Vec::with_capacity(records), Vec::with_capacity(records));
         let (values, ops) = (RecordMap::with_capacity(records), Vec::with_capacity(records));
@@ -116,10 +120,13 @@ impl<'a> Facts<'a> {
             let invoked = facts.invocation_of(event, open, history);
             // A completion without a value inherits the sends of its invocation.
             let silent = !event.has_value() && event.kind != EventType::Ok;
-            let source = invoked.filter(|_| silent).map_or(event, |invoked| history.operation(invoked));
+            let source =
+                invoked.filter(|_| silent).map_or(event, |invoked| history.operation(invoked));
             facts.add_completion(position, event, invoked, Some(source));
         }
-        for (key, value) in open.values().flat_map(|open| &open.sending).flat_map(|at| sent(history.operation(*at))) {
+        for (key, value) in
+            open.values().flat_map(|open| &open.sending).flat_map(|at| sent(history.operation(*at)))
+        {
             facts.value_mut(key, value).has_open_send = true;
         }
         let read = facts.read_at_offsets_in_doubt();
@@ -166,7 +173,8 @@ impl<'a> Facts<'a> {
         &self.polls[op.polls.start as usize..op.polls.end as usize]
     }
 
-    /// An ok operation; or an info operation of which at least one sent record was read by an ok one.
+    /// An ok operation; or an info operation of which at least one sent record was read by an ok
+    /// one.
     pub fn is_committed(&self, op: OpId) -> bool {
         self.committed[op.0 as usize]
     }
@@ -184,8 +192,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// A value may be sent again after its transaction aborted. So only a read at the same offset proves that the first
-    /// send was committed.
+    /// A value may be sent again after its transaction aborted. So only a read at the same offset
+    /// proves that the first send was committed.
     fn read_at_offsets_in_doubt(&self) -> FxHashSet<(ValueId, i64)> {
         let of = |kind| self.ops.iter().filter(move |op| op.event.kind == kind);
         let place = |record: &SeenRecord| Some((record.value, record.offset?));
@@ -209,11 +217,19 @@ impl<'a> Facts<'a> {
         invocations.insert(position);
     }
 
-    /// Finds a completion's invocation: its process's last one with the same first sent value, or for a poll the last
-    /// open poll. A completion that names no value belongs to the only open invocation.
-    fn invocation_of(&mut self, event: Operation<'a>, open: &mut Open, history: &dyn Operations) -> Option<usize> {
+    /// Finds a completion's invocation: its process's last one with the same first sent value, or
+    /// for a poll the last open poll. A completion that names no value belongs to the only open
+    /// invocation.
+    fn invocation_of(
+        &mut self,
+        event: Operation<'a>,
+        open: &mut Open,
+        history: &dyn Operations,
+    ) -> Option<usize> {
         let first_sent = sent(event).next();
-        let named = first_sent.and_then(|(key, value)| self.value_mut(key, value).invoked).map(|at| at as usize);
+        let named = first_sent
+            .and_then(|(key, value)| self.value_mut(key, value).invoked)
+            .map(|at| at as usize);
         if named.is_some_and(|position| open.sending.remove(&position)) {
             return named;
         }
@@ -241,7 +257,8 @@ impl<'a> Facts<'a> {
             for SentRecord { key, value, offset, record_key, tombstone } in source.sends() {
                 let value = self.intern_value(key, value);
                 let facts = &mut self.values[value.0 as usize];
-                (facts.is_sent, facts.record_key, facts.is_tombstone) = (true, record_key, tombstone);
+                (facts.is_sent, facts.record_key, facts.is_tombstone) =
+                    (true, record_key, tombstone);
                 self.sends.push(SeenRecord { key: facts.key, value, offset });
                 self.add_writer(value, id, event.kind);
             }
@@ -271,9 +288,13 @@ impl<'a> Facts<'a> {
             EventType::Fail | EventType::Invoke => 0,
         };
         // The operation that is being added is not in `ops` yet.
-        let earlier = self.values[value.0 as usize].writer.filter(|writer| *writer != op).map(|it| self.op(it).event);
+        let earlier = self.values[value.0 as usize]
+            .writer
+            .filter(|writer| *writer != op)
+            .map(|it| self.op(it).event);
         let facts = &mut self.values[value.0 as usize];
-        facts.is_resent |= earlier.is_some_and(|it| it.kind != EventType::Fail && it.f == Function::Send);
+        facts.is_resent |=
+            earlier.is_some_and(|it| it.kind != EventType::Fail && it.f == Function::Send);
         if earlier.is_none_or(|it| rank(it.kind) <= rank(kind)) {
             facts.writer = Some(op);
         }

@@ -1,10 +1,12 @@
-//! The dependency graph of a range of operations. It finds the operations that share a cycle ([`Window::components`]),
-//! and the shortest cycle through given edges ([`Window::shortest_cycle`]).
+//! The dependency graph of a range of operations. It finds the operations that share a cycle
+//! ([`Window::components`]), and the shortest cycle through given edges
+//! ([`Window::shortest_cycle`]).
 //!
-//! An edge for every ordered pair would make process order and real time quadratic. So each order has a chain of
-//! instants, one per finished operation. An operation points to the instant of its end, and each instant to the next.
-//! The last instant before an operation begins points to that operation. The graph stays linear, and an operation
-//! reaches exactly those that began after it ended.
+//! An edge for every ordered pair would make process order and real time quadratic. So each order
+//! has a chain of instants, one per finished operation. An operation points to the instant of its
+//! end, and each instant to the next. The last instant before an operation begins points to that
+//! operation. The graph stays linear, and an operation reaches exactly those that began after it
+//! ended.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -17,8 +19,8 @@ use rustc_hash::FxHashMap;
 
 use super::facts::{Op, OpId, ValueId};
 
-/// The most edges to examine in one component. After that the shortest cycle found so far is reported, which is enough
-/// because a large component has a short cycle near any of its edges.
+/// The most edges to examine in one component. After that the shortest cycle found so far is
+/// reported, which is enough because a large component has a short cycle near any of its edges.
 const EDGES_SEARCHED_MAX: usize = 4_000_000;
 
 /// The reason one operation happened before another.
@@ -83,7 +85,8 @@ impl Components {
 }
 
 impl Window {
-    /// Builds the graph of `ops`, which start at `first`, from their write-write and write-read `edges`.
+    /// Builds the graph of `ops`, which start at `first`, from their write-write and write-read
+    /// `edges`.
     pub fn of(first: OpId, ops: &[Op<'_>], edges: Vec<Edge>) -> Window {
         let mut graph = DiGraph::with_capacity(ops.len(), edges.len());
         for _ in ops {
@@ -117,7 +120,8 @@ impl Window {
         let mut shortest: Option<Vec<Edge>> = None;
         for edge in closing {
             let length_max = shortest.as_ref().map_or(usize::MAX, |cycle| cycle.len() - 1);
-            if length_max < 2 || (shortest.is_some() && search.edges_searched > EDGES_SEARCHED_MAX) {
+            if length_max < 2 || (shortest.is_some() && search.edges_searched > EDGES_SEARCHED_MAX)
+            {
                 break;
             }
             if let Some(path) = search.path(edge.to, edge.from, length_max - 1) {
@@ -137,7 +141,8 @@ impl Window {
 
     /// Adds the chains of instants: one for real time, and one per process.
     fn add_orders(&mut self, ops: &[Op<'_>]) {
-        // (position, begins, operation): at one position an operation without invocation begins before it ends.
+        // (position, begins, operation): at one position an operation without invocation begins
+        // before it ends.
         let mut endpoints: Vec<(usize, Reverse<bool>, usize)> = Vec::with_capacity(2 * ops.len());
         for (at, op) in ops.iter().enumerate() {
             endpoints.push((op.began(), Reverse(true), at));
@@ -158,13 +163,19 @@ impl Window {
             } else if op.event.kind == EventType::Ok {
                 // Any other operation may take effect after its end.
                 now = Some(self.add_instant(node, now, Link::Realtime));
-                let of_process = self.add_instant(node, now_of.get(&op.event.process).copied(), Link::Process);
+                let of_process =
+                    self.add_instant(node, now_of.get(&op.event.process).copied(), Link::Process);
                 now_of.insert(op.event.process, of_process);
             }
         }
     }
 
-    fn add_instant(&mut self, ended: NodeIndex, before: Option<NodeIndex>, link: Link) -> NodeIndex {
+    fn add_instant(
+        &mut self,
+        ended: NodeIndex,
+        before: Option<NodeIndex>,
+        link: Link,
+    ) -> NodeIndex {
         let instant = self.graph.add_node(());
         self.graph.add_edge(ended, instant, Arc { link, edge: None });
         if let Some(before) = before {
@@ -174,8 +185,8 @@ impl Window {
     }
 }
 
-/// Breadth-first searches inside of a component. A step between operations counts once, however many
-/// instants it passes.
+/// Breadth-first searches inside of a component. A step between operations counts once, however
+/// many instants it passes.
 struct Search<'w> {
     window: &'w Window,
     components: &'w Components,
@@ -218,7 +229,9 @@ impl<'w> Search<'w> {
             for arc in self.window.graph.edges(node) {
                 self.edges_searched += 1;
                 let (target, link) = (arc.target(), arc.weight().link);
-                if !self.components.links.contains(&link) || self.components.component[target.index()] != component {
+                if !self.components.links.contains(&link)
+                    || self.components.component[target.index()] != component
+                {
                     continue;
                 }
                 let steps = steps + usize::from(node.index() < self.window.ops);
@@ -238,7 +251,9 @@ impl<'w> Search<'w> {
     }
 
     fn steps(&self, node: NodeIndex) -> Option<usize> {
-        self.reached[node.index()].filter(|reached| reached.round == self.round).map(|reached| reached.steps)
+        self.reached[node.index()]
+            .filter(|reached| reached.round == self.round)
+            .map(|reached| reached.steps)
     }
 
     /// The edges along which `goal` was reached.
@@ -249,7 +264,13 @@ impl<'w> Search<'w> {
             if let Some((from, to_op)) = self.window.op(before).zip(self.window.op(to)) {
                 edges.push(match arc.edge.filter(|_| node == to) {
                     Some(at) => self.window.edges[at as usize],
-                    None => Edge { from, to: to_op, link: arc.link, value: ValueId(0), next: ValueId(0) },
+                    None => Edge {
+                        from,
+                        to: to_op,
+                        link: arc.link,
+                        value: ValueId(0),
+                        next: ValueId(0),
+                    },
                 });
                 to = before;
             }

@@ -14,7 +14,8 @@ use super::order::VersionOrders;
 /// The number of skipped records that are listed.
 const FIRST_SKIPPED_MAX: usize = 8;
 
-/// One group that the history names. A record counts as processed when a successful poll returned it.
+/// One group that the history names. A record counts as processed when a successful poll returned
+/// it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct GroupFigures {
     pub group: String,
@@ -22,11 +23,12 @@ pub struct GroupFigures {
     pub processed: u64,
     /// Those that were processed more than once.
     pub reprocessed: u64,
-    /// Of these, those that the group found at several offsets, because a producer had sent them again.
+    /// Of these, those that the group found at several offsets, because a producer had sent them
+    /// again.
     pub written_twice: u64,
-    /// Acknowledged records between the group's first record and its position that no member processed. A record that
-    /// other consumers also missed is lost, and does not count here. Nor does one at whose offset the group found
-    /// another record.
+    /// Acknowledged records between the group's first record and its position that no member
+    /// processed. A record that other consumers also missed is lost, and does not count here. Nor
+    /// does one at whose offset the group found another record.
     pub skipped: u64,
     /// Of these, those that another consumer read, so Kafka has them.
     pub read_by_others: u64,
@@ -78,27 +80,36 @@ pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
     let mut spans: BTreeMap<KeyId, Vec<(Consumer<'_>, RangeInclusive<i64>)>> = BTreeMap::new();
     for ((key, consumer), records) in &mut read {
         records.sort_unstable();
-        let (first, last) = records.iter().fold((i64::MAX, i64::MIN), |(a, b), (_, at)| (a.min(*at), b.max(*at)));
+        let (first, last) =
+            records.iter().fold((i64::MAX, i64::MIN), |(a, b), (_, at)| (a.min(*at), b.max(*at)));
         spans.entry(*key).or_default().push((*consumer, first..=last));
     }
     let empty = |group: &str| GroupFigures { group: group.to_owned(), ..GroupFigures::default() };
-    let mut all: BTreeMap<&str, GroupFigures> = groups.values().map(|group| (*group, empty(group))).collect();
+    let mut all: BTreeMap<&str, GroupFigures> =
+        groups.values().map(|group| (*group, empty(group))).collect();
     for (key, spans) in &spans {
         for (consumer, span) in spans {
             let Consumer::Group(group) = *consumer else { continue };
             let figures = all.get_mut(group).expect("every group has figures");
             let records = &read[&(*key, *consumer)];
             figures.add_processed(records);
-            let position = committed.get(&(*key, group)).map_or(span.end() + 1, |offset| (span.end() + 1).max(*offset));
+            let position = committed
+                .get(&(*key, group))
+                .map_or(span.end() + 1, |offset| (span.end() + 1).max(*offset));
             let mut skipped: BTreeSet<ValueId> = BTreeSet::new();
             let visited: BTreeSet<i64> = records.iter().map(|record| record.1).collect();
             for (offset, id) in orders.key(*key).between(*span.start(), position) {
                 let value = facts.value(*id);
-                let is_acknowledged = value.writer.is_some_and(|writer| facts.op(writer).event.kind == EventType::Ok);
+                let is_acknowledged =
+                    value.writer.is_some_and(|writer| facts.op(writer).event.kind == EventType::Ok);
                 let is_processed = || records.binary_search_by_key(id, |record| record.0).is_ok();
                 let is_read = value.reader.is_some();
-                let is_missed =
-                    || !is_read && spans.iter().any(|(other, span)| other != consumer && span.contains(offset));
+                let is_missed = || {
+                    !is_read
+                        && spans
+                            .iter()
+                            .any(|(other, span)| other != consumer && span.contains(offset))
+                };
                 let is_lost = || visited.contains(offset) || is_missed();
                 if is_acknowledged && !is_processed() && !is_lost() && skipped.insert(*id) {
                     let record = SkippedRecord {
@@ -148,8 +159,8 @@ mod tests {
 
     #[test]
     fn members_process_reprocess_and_skip_together() {
-        let figures =
-            of("1 ok poll group=g x:a@0 x:b@1\n2 ok poll group=g x:b@1 x:d@5\n3 ok poll group=h x:a@0 x:b@1 x:c@2");
+        let figures = of("1 ok poll group=g x:a@0 x:b@1\n2 ok poll group=g x:b@1 x:d@5\n\
+             3 ok poll group=h x:a@0 x:b@1 x:c@2");
         assert_eq!(figures, [("g".to_owned(), [3, 1, 1]), ("h".to_owned(), [3, 0, 0])]);
         assert!(of("1 ok poll x:a@0").is_empty(), "no group is named");
     }
@@ -162,7 +173,8 @@ mod tests {
     /// A producer without idempotence sent `b` again.
     #[test]
     fn a_record_at_two_offsets_is_one_that_is_processed_twice() {
-        let history = history("0 ok send x:a@0 x:b@1 x:c@2\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:b@3");
+        let history =
+            history("0 ok send x:a@0 x:b@1 x:c@2\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:b@3");
         let figures = &figures(&Facts::of(&history))[0];
         assert_eq!((figures.processed, figures.reprocessed, figures.written_twice), (3, 1, 1));
     }
@@ -179,13 +191,18 @@ mod tests {
     /// Kafka lost `b`, and gave its offset to `e`.
     #[test]
     fn a_record_whose_offset_was_used_again_is_not_skipped() {
-        let skipped = |read: &str| of(&format!("0 ok send x:e@1\n1 ok poll group=g x:a@0 {read} x:c@2"))[0].1[2];
+        let skipped = |read: &str| {
+            of(&format!("0 ok send x:e@1\n1 ok poll group=g x:a@0 {read} x:c@2"))[0].1[2]
+        };
         assert_eq!((skipped("x:e@1"), skipped("")), (0, 2));
     }
 
     /// The outcome of the send is unknown.
     #[test]
     fn only_acknowledged_records_are_skipped() {
-        assert_eq!(of("0 info send x:e@3\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:d@5"), [("g".to_owned(), [4, 0, 0])]);
+        assert_eq!(
+            of("0 info send x:e@3\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:d@5"),
+            [("g".to_owned(), [4, 0, 0])]
+        );
     }
 }

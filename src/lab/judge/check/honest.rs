@@ -1,10 +1,12 @@
-//! A correct log for property tests, with pipelined producers, consumers that assign or subscribe, transactions,
-//! rebalances and unknown outcomes. proptest draws the clients' actions. The resulting history has no anomaly, except
-//! those that a rebalance explains.
+//! A correct log for property tests, with pipelined producers, consumers that assign or subscribe,
+//! transactions, rebalances and unknown outcomes. proptest draws the clients' actions. The
+//! resulting history has no anomaly, except those that a rebalance explains.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, Records, Value};
+use faultline_trace::history::{
+    EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, Records, Value,
+};
 use faultline_world::name::Name;
 use proptest::prelude::*;
 use serde_json::Value as Json;
@@ -35,14 +37,46 @@ pub enum Fate {
 /// A client's next action. Keys are bit sets or lists of numbers, taken modulo the number of keys.
 #[derive(Clone, Debug)]
 pub enum Action {
-    Send { client: usize, keys: Vec<usize>, again: bool, fate: Fate },
-    Poll { client: usize, records_max: usize, rebalanced: Option<usize>, offsets: bool, fate: Fate },
-    Txn { client: usize, keys: Vec<usize>, records_max: usize, fate: Fate },
-    Apply { client: usize },
-    Complete { client: usize },
-    Assign { client: usize, keys: usize, seek: bool, fate: Fate },
-    Subscribe { client: usize, keys: usize, fate: Fate },
-    Crash { client: usize },
+    Send {
+        client: usize,
+        keys: Vec<usize>,
+        again: bool,
+        fate: Fate,
+    },
+    Poll {
+        client: usize,
+        records_max: usize,
+        rebalanced: Option<usize>,
+        offsets: bool,
+        /// How the poll ends.
+        fate: Fate,
+    },
+    Txn {
+        client: usize,
+        keys: Vec<usize>,
+        records_max: usize,
+        fate: Fate,
+    },
+    Apply {
+        client: usize,
+    },
+    Complete {
+        client: usize,
+    },
+    Assign {
+        client: usize,
+        keys: usize,
+        seek: bool,
+        fate: Fate,
+    },
+    Subscribe {
+        client: usize,
+        keys: usize,
+        fate: Fate,
+    },
+    Crash {
+        client: usize,
+    },
 }
 
 /// The level of detail in the history.
@@ -64,13 +98,12 @@ pub struct Plan {
 
 pub fn plans(subscribes: bool) -> impl Strategy<Value = Plan> {
     let actions = prop::collection::vec(action(subscribes), 0..90);
-    let telling = (prop::bool::weighted(0.8), prop::bool::weighted(0.8))
-        .prop_map(|(invocations, values)| Telling { invocations, values_of_failures: values || !invocations });
-    (actions, telling, prop_oneof![Just(0i64), Just(1 << 40)]).prop_map(|(actions, telling, base_offset)| Plan {
-        actions,
-        telling,
-        base_offset,
-    })
+    let telling =
+        (prop::bool::weighted(0.8), prop::bool::weighted(0.8)).prop_map(|(invocations, values)| {
+            Telling { invocations, values_of_failures: values || !invocations }
+        });
+    (actions, telling, prop_oneof![Just(0i64), Just(1 << 40)])
+        .prop_map(|(actions, telling, base_offset)| Plan { actions, telling, base_offset })
 }
 
 fn fate() -> impl Strategy<Value = Fate> {
@@ -88,7 +121,8 @@ fn action(subscribes: bool) -> impl Strategy<Value = Action> {
     let client = 0..CLIENTS;
     let keys = prop::collection::vec(0..KEYS, 1..4);
     let key_set = 1usize..1 << KEYS;
-    let rebalanced = if subscribes { prop::option::weighted(0.3, 0..KEYS).boxed() } else { Just(None).boxed() };
+    let rebalanced =
+        if subscribes { prop::option::weighted(0.3, 0..KEYS).boxed() } else { Just(None).boxed() };
     prop_oneof![
         5 => (client.clone(), keys.clone(), prop::bool::weighted(0.3), fate())
             .prop_map(|(client, keys, again, fate)| Action::Send { client, keys, again, fate }),
@@ -98,7 +132,8 @@ fn action(subscribes: bool) -> impl Strategy<Value = Action> {
             }
         ),
         4 => (client.clone(), keys, 0usize..4, fate())
-            .prop_map(|(client, keys, records_max, fate)| Action::Txn { client, keys, records_max, fate }),
+            .prop_map(|(client, keys, records_max, fate)| Action::Txn { client, keys, records_max,
+                fate }),
         4 => client.clone().prop_map(|client| Action::Apply { client }),
         6 => client.clone().prop_map(|client| Action::Complete { client }),
         1 => (client.clone(), key_set.clone(), any::<bool>(), fate())
@@ -174,8 +209,8 @@ struct Simulation {
     history: Vec<HistoryEvent>,
 }
 
-/// The history of a plan. It begins with one of everything, so that any anomaly can be planted, and ends with a full
-/// read from the beginning.
+/// The history of a plan. It begins with one of everything, so that any anomaly can be planted, and
+/// ends with a full read from the beginning.
 pub fn history(plan: &Plan) -> Vec<HistoryEvent> {
     let clients = (0..CLIENTS as i64).map(Client::new).collect();
     let mut simulation = Simulation {
@@ -190,7 +225,8 @@ pub fn history(plan: &Plan) -> Vec<HistoryEvent> {
         history: Vec::new(),
     };
     let fate = Fate::Ok;
-    let poll = |client| Action::Poll { client, records_max: 3, rebalanced: None, offsets: true, fate };
+    let poll =
+        |client| Action::Poll { client, records_max: 3, rebalanced: None, offsets: true, fate };
     for action in [
         Action::Assign { client: 1, keys: 1, seek: false, fate },
         Action::Send { client: 0, keys: vec![0, 0, 0], again: false, fate },
@@ -227,7 +263,13 @@ pub fn key_name(key: usize) -> Name {
 impl Client {
     fn new(process: i64) -> Client {
         let positions = (0..KEYS).map(|key| (key, 0)).collect();
-        Client { process, in_flight: VecDeque::new(), is_subscribed: false, positions, failed: Vec::new() }
+        Client {
+            process,
+            in_flight: VecDeque::new(),
+            is_subscribed: false,
+            positions,
+            failed: Vec::new(),
+        }
     }
 }
 
@@ -261,10 +303,12 @@ impl Simulation {
     fn act(&mut self, action: &Action) {
         match action {
             Action::Send { client, keys, again, fate } => {
-                if self.clients[*client].in_flight.iter().any(|pending| pending.f != Function::Send) {
+                if self.clients[*client].in_flight.iter().any(|pending| pending.f != Function::Send)
+                {
                     self.complete_all(*client);
                 }
-                let mut sends: Vec<(usize, Json)> = keys.iter().map(|key| (*key, self.fresh_value())).collect();
+                let mut sends: Vec<(usize, Json)> =
+                    keys.iter().map(|key| (*key, self.fresh_value())).collect();
                 if let Some(failed) = self.clients[*client].failed.pop().filter(|_| *again) {
                     sends.insert(0, failed);
                 }
@@ -283,13 +327,16 @@ impl Simulation {
                 self.begin(*client, Pending::new(Function::Txn, *fate, sends, Some(poll)));
             }
             Action::Apply { client } => {
-                let oldest = self.clients[*client].in_flight.iter().position(|pending| !pending.is_applied);
+                let oldest =
+                    self.clients[*client].in_flight.iter().position(|pending| !pending.is_applied);
                 if let Some(at) = oldest {
                     self.apply(*client, at);
                 }
             }
             Action::Complete { client } => self.complete(*client),
-            Action::Assign { client, keys, seek, fate } => self.assign(*client, *keys, *seek, *fate),
+            Action::Assign { client, keys, seek, fate } => {
+                self.assign(*client, *keys, *seek, *fate)
+            }
             Action::Subscribe { client, keys, fate } => self.subscribe(*client, *keys, *fate),
             Action::Crash { client } => {
                 self.complete_all(*client);
@@ -302,7 +349,11 @@ impl Simulation {
 
     fn fresh_value(&mut self) -> Json {
         self.values += 1;
-        if self.values.is_multiple_of(5) { Json::from(format!("v{}", self.values)) } else { Json::from(self.values) }
+        if self.values.is_multiple_of(5) {
+            Json::from(format!("v{}", self.values))
+        } else {
+            Json::from(self.values)
+        }
     }
 
     fn offset(&self, slot: usize) -> i64 {
@@ -311,7 +362,8 @@ impl Simulation {
 
     fn begin(&mut self, client: usize, pending: Pending) {
         let sends = pending.sends.iter();
-        let send = |(key, value): &(usize, Json)| MicroOp::send(key_name(*key), value.clone(), None);
+        let send =
+            |(key, value): &(usize, Json)| MicroOp::send(key_name(*key), value.clone(), None);
         let mut ops: Ops = sends.map(send).collect();
         ops.extend(pending.poll.map(|_| MicroOp::Poll { records: Records::new() }));
         self.tell(client, EventType::Invoke, pending.f, Some(Value::Ops(ops)));
@@ -327,7 +379,9 @@ impl Simulation {
             pending.txn = Some(self.txns.len() - 1);
         }
         let appended = match (pending.txn, pending.fate) {
-            (Some(_), _) | (None, Fate::Ok | Fate::OkSomewhere | Fate::InfoApplied) => pending.sends.len(),
+            (Some(_), _) | (None, Fate::Ok | Fate::OkSomewhere | Fate::InfoApplied) => {
+                pending.sends.len()
+            }
             (None, Fate::InfoPartly) => 1,
             (None, Fate::Fail | Fate::InfoNot) => 0,
         };
@@ -347,7 +401,9 @@ impl Simulation {
         for key in keys {
             self.poll_key(client, key, pending, plan);
         }
-        if let Some(key) = plan.rebalanced.filter(|key| self.clients[client].positions.contains_key(key)) {
+        if let Some(key) =
+            plan.rebalanced.filter(|key| self.clients[client].positions.contains_key(key))
+        {
             let resumed = self.committed.get(&key).copied().unwrap_or(0);
             self.clients[client].positions.insert(key, resumed);
             pending.rebalance_log.push(Rebalance { keys: vec![key_name(key)] });
@@ -355,11 +411,14 @@ impl Simulation {
         }
     }
 
-    /// Reads up to the first record of an open transaction (the last stable offset), without what was aborted.
+    /// Reads up to the first record of an open transaction (the last stable offset), without what
+    /// was aborted.
     fn poll_key(&mut self, client: usize, key: usize, pending: &mut Pending, plan: PollPlan) {
         let mut position = self.clients[client].positions[&key];
         let mut records = Vec::new();
-        while let Some(slot) = self.logs[key].get(position).filter(|_| records.len() < plan.records_max) {
+        while let Some(slot) =
+            self.logs[key].get(position).filter(|_| records.len() < plan.records_max)
+        {
             if let Slot::Record { value, txn } = slot {
                 match txn.map(|txn| self.txns[txn]) {
                     None | Some(TxnState::Committed) => {
@@ -441,10 +500,13 @@ impl Simulation {
         }
         let is_told = kind == EventType::Ok || self.telling.values_of_failures;
         let is_member = self.clients[client].is_subscribed && pending.poll.is_some();
-        let offset_of = |(key, position): (&usize, &usize)| (key_name(*key), self.offset(*position));
+        let offset_of =
+            |(key, position): (&usize, &usize)| (key_name(*key), self.offset(*position));
         let committed: BTreeMap<Name, i64> = self.committed.iter().map(offset_of).collect();
-        if let Some(event) = self.tell(client, kind, pending.f, is_told.then_some(Value::Ops(ops))) {
-            event.rebalance_log = Some(pending.rebalance_log.into_boxed_slice()).filter(|log| !log.is_empty());
+        if let Some(event) = self.tell(client, kind, pending.f, is_told.then_some(Value::Ops(ops)))
+        {
+            event.rebalance_log =
+                Some(pending.rebalance_log.into_boxed_slice()).filter(|log| !log.is_empty());
             event.group = is_member.then(|| "group".into());
             event.committed = is_member.then(|| Box::new(committed));
         }
@@ -455,7 +517,9 @@ impl Simulation {
         let pending = Pending::new(Function::Assign, fate, Vec::new(), None);
         let names: Vec<Name> = bits(keys).map(key_name).collect();
         for kind in [EventType::Invoke, pending.kind()] {
-            if let Some(event) = self.tell(client, kind, Function::Assign, Some(Value::Keys(names.clone()))) {
+            if let Some(event) =
+                self.tell(client, kind, Function::Assign, Some(Value::Keys(names.clone())))
+            {
                 event.seek_to_beginning = seek.then_some(true);
             }
         }
@@ -482,7 +546,8 @@ impl Simulation {
         match pending.kind() {
             EventType::Ok => {
                 let resumed = |key: usize| self.committed.get(&key).copied().unwrap_or(0);
-                self.clients[client].positions = bits(keys).map(|key| (key, resumed(key))).collect();
+                self.clients[client].positions =
+                    bits(keys).map(|key| (key, resumed(key))).collect();
                 self.clients[client].is_subscribed = true;
             }
             EventType::Info => self.end_process(client),
@@ -508,7 +573,13 @@ impl Simulation {
     }
 
     /// Records an event, unless the history omits its kind.
-    fn tell(&mut self, client: usize, kind: EventType, f: Function, value: Option<Value>) -> Option<&mut HistoryEvent> {
+    fn tell(
+        &mut self,
+        client: usize,
+        kind: EventType,
+        f: Function,
+        value: Option<Value>,
+    ) -> Option<&mut HistoryEvent> {
         if kind == EventType::Invoke && !self.telling.invocations {
             return None;
         }

@@ -1,4 +1,5 @@
-//! Measures a history without judging it: lag, latency, repeated deliveries, and time without a successful send.
+//! Measures a history without judging it: lag, latency, repeated deliveries, and time without a
+//! successful send.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,14 +19,14 @@ const MOST_CONSUMED_MAX: usize = 8;
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Measured {
     pub values: Fates,
-    /// Jepsen's real-time lag: how long a consumer had been behind when it polled. Each key in a poll's result gives
-    /// one sample, and so does the last of a series of empty polls of an assigned key. A consumer that seeks to the
-    /// beginning counts once it has caught up.
+    /// Jepsen's real-time lag: how long a consumer had been behind when it polled. Each key in a
+    /// poll's result gives one sample, and so does the last of a series of empty polls of an
+    /// assigned key. A consumer that seeks to the beginning counts once it has caught up.
     pub realtime_lag_ms: Option<Percentiles>,
     /// The worst of them.
     pub worst_realtime_lag: Option<Lag>,
-    /// The time from the start of a send to the end of the first ok poll that returned it. Consumers that are still
-    /// catching up from the beginning do not count.
+    /// The time from the start of a send to the end of the first ok poll that returned it.
+    /// Consumers that are still catching up from the beginning do not count.
     pub end_to_end_latency_ms: Option<Percentiles>,
     /// Per key; the time between two successful sends during which a send was pending.
     pub without_successful_send_ms: BTreeMap<String, Percentiles>,
@@ -66,11 +67,12 @@ pub struct Lag {
     pub lag_ms: f64,
 }
 
-/// Delivery counts of groups, and of processes that subscribe without a named group. A consumer that assigns its own
-/// partitions is not counted, because it may reread freely.
+/// Delivery counts of groups, and of processes that subscribe without a named group. A consumer
+/// that assigns its own partitions is not counted, because it may reread freely.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct Consumed {
-    /// Maps a number of ok deliveries to the number of records that one consumer received that often.
+    /// Maps a number of ok deliveries to the number of records that one consumer received that
+    /// often.
     pub distribution: BTreeMap<u64, u64>,
     /// Those consumed more than once, the most often consumed first.
     pub most: Vec<MostConsumed>,
@@ -103,7 +105,9 @@ pub fn measure(history: &Vec<HistoryEvent>) -> Measured {
         without_successful_send_ms: without_successful_send(history)
             .into_iter()
             .filter_map(|(key, stretches)| {
-                let nanos = stretches.iter().map(|stretch| u64::try_from(stretch.as_nanos()).unwrap_or(u64::MAX));
+                let nanos = stretches
+                    .iter()
+                    .map(|stretch| u64::try_from(stretch.as_nanos()).unwrap_or(u64::MAX));
                 Some((key.to_owned(), Percentiles::of(nanos.collect())?))
             })
             .collect(),
@@ -117,7 +121,8 @@ impl Percentiles {
     pub fn of(mut nanos: Vec<u64>) -> Option<Percentiles> {
         nanos.sort_unstable();
         let max = *nanos.last()?;
-        let percentile = |percent: usize| millis(nanos[(nanos.len() * percent).div_ceil(100).max(1) - 1]);
+        let percentile =
+            |percent: usize| millis(nanos[(nanos.len() * percent).div_ceil(100).max(1) - 1]);
         Some(Percentiles {
             samples: nanos.len() as u64,
             p50: percentile(50),
@@ -178,7 +183,8 @@ fn consumed(facts: &Facts<'_>) -> Consumed {
         }
     }
     most.sort_by_key(|(times, consumer, value)| (std::cmp::Reverse(*times), *consumer, *value));
-    let by_number: BTreeMap<u32, String> = names.into_iter().map(|(name, number)| (number, name)).collect();
+    let by_number: BTreeMap<u32, String> =
+        names.into_iter().map(|(name, number)| (number, name)).collect();
     consumed.most = most
         .into_iter()
         .take(MOST_CONSUMED_MAX)
@@ -224,7 +230,8 @@ struct Consumer {
 struct Sampler<'f, 'a> {
     facts: &'f Facts<'a>,
     history: &'a [HistoryEvent],
-    /// For each key, every new highest offset and the time at which it became known, ascending in both.
+    /// For each key, every new highest offset and the time at which it became known, ascending in
+    /// both.
     ends: Vec<Vec<(i64, u64)>>,
     lags: Vec<LagSample>,
     latencies: Vec<u64>,
@@ -237,7 +244,9 @@ impl<'f, 'a> Sampler<'f, 'a> {
             let sends = if op.event.kind == EventType::Ok { facts.sends(op) } else { &[] };
             for record in sends.iter().chain(facts.polls(op)) {
                 let known = &mut ends[record.key.0 as usize];
-                if let Some(offset) = record.offset.filter(|offset| known.last().is_none_or(|last| last.0 < *offset)) {
+                if let Some(offset) =
+                    record.offset.filter(|offset| known.last().is_none_or(|last| last.0 < *offset))
+                {
                     known.push((offset, op.event.time));
                 }
             }
@@ -257,9 +266,15 @@ impl<'f, 'a> Sampler<'f, 'a> {
                 Function::Assign | Function::Subscribe => {
                     let consumer = consumers.entry(process).or_default();
                     self.finish(process, consumer);
-                    if op.event.f == Function::Assign { self.assign(op, consumer) } else { consumer.keys.clear() }
+                    if op.event.f == Function::Assign {
+                        self.assign(op, consumer)
+                    } else {
+                        consumer.keys.clear()
+                    }
                 }
-                Function::Poll | Function::Txn => self.poll(id, op, consumers.entry(process).or_default()),
+                Function::Poll | Function::Txn => {
+                    self.poll(id, op, consumers.entry(process).or_default())
+                }
                 Function::Send | Function::Crash => {}
             }
         }
@@ -272,9 +287,12 @@ impl<'f, 'a> Sampler<'f, 'a> {
     /// Applies an assignment. Keys that stay assigned keep their positions.
     fn assign(&self, op: &Op<'_>, consumer: &mut Consumer) {
         let from_beginning = op.event.seeks_to_beginning();
-        let keys: BTreeSet<KeyId> = op.event.keys().iter().filter_map(|key| self.facts.key_id(key)).collect();
+        let keys: BTreeSet<KeyId> =
+            op.event.keys().iter().filter_map(|key| self.facts.key_id(key)).collect();
         let fresh = Position { offset: -1, sampled: consumer.polls, catching_up: from_beginning };
-        let position = |key: &KeyId| consumer.keys.get(key).copied().filter(|_| !from_beginning).unwrap_or(fresh);
+        let position = |key: &KeyId| {
+            consumer.keys.get(key).copied().filter(|_| !from_beginning).unwrap_or(fresh)
+        };
         consumer.keys = keys.iter().map(|key| (*key, position(key))).collect();
     }
 
@@ -284,13 +302,17 @@ impl<'f, 'a> Sampler<'f, 'a> {
         let process = op.event.process;
         for records in facts.polls(op).chunk_by(|a, b| a.key == b.key) {
             let key = records[0].key;
-            let Some(offset) = records.iter().filter_map(|record| record.offset).max() else { continue };
+            let Some(offset) = records.iter().filter_map(|record| record.offset).max() else {
+                continue;
+            };
             let fresh = Position { offset: -1, sampled: consumer.polls, catching_up: false };
             let mut position = consumer.keys.get(&key).copied().unwrap_or(fresh);
             self.sample_quiet_stretch(key, process, &mut position, consumer);
             if !position.catching_up {
-                let first_read = records.iter().filter(|record| facts.value(record.value).reader == Some(id));
-                let latencies: Vec<u64> = first_read.filter_map(|record| self.latency(record.value, op)).collect();
+                let first_read =
+                    records.iter().filter(|record| facts.value(record.value).reader == Some(id));
+                let latencies: Vec<u64> =
+                    first_read.filter_map(|record| self.latency(record.value, op)).collect();
                 self.latencies.extend(latencies);
             }
             position.offset = offset.max(position.offset);
@@ -304,7 +326,8 @@ impl<'f, 'a> Sampler<'f, 'a> {
 
     fn latency(&self, value: ValueId, op: &Op<'_>) -> Option<u64> {
         let writer = self.facts.op(self.facts.value(value).writer?);
-        let sent_at = writer.invoked.map_or(writer.event.time, |position| self.history[position].time);
+        let sent_at =
+            writer.invoked.map_or(writer.event.time, |position| self.history[position].time);
         Some(op.event.time.saturating_sub(sent_at))
     }
 
@@ -316,14 +339,21 @@ impl<'f, 'a> Sampler<'f, 'a> {
         }
     }
 
-    fn sample_quiet_stretch(&mut self, key: KeyId, process: i64, position: &mut Position, consumer: &Consumer) {
+    fn sample_quiet_stretch(
+        &mut self,
+        key: KeyId,
+        process: i64,
+        position: &mut Position,
+        consumer: &Consumer,
+    ) {
         if position.sampled < consumer.polls {
             position.sampled = consumer.polls;
             self.sample(key, process, position, consumer.polled_at);
         }
     }
 
-    /// Samples the lag of a poll that began at `at`: the time since a record after the position was known to exist.
+    /// Samples the lag of a poll that began at `at`: the time since a record after the position was
+    /// known to exist.
     fn sample(&mut self, key: KeyId, process: i64, position: &mut Position, at: u64) {
         let known = &self.ends[key.0 as usize];
         let behind = known.get(known.partition_point(|(offset, _)| *offset <= position.offset));
@@ -351,7 +381,8 @@ mod tests {
 
     #[test]
     fn a_poll_lags_by_the_time_since_something_newer_is_known() {
-        // The record at offset 1 is known from time 4 on; the poll that does not return it begins at 7.
+        // The record at offset 1 is known from time 4 on; the poll that does not return it begins
+        // at 7.
         let text = "
             1 ok assign x
             0 ok send x:a@0
@@ -366,7 +397,10 @@ mod tests {
         let expected = Lag { key: "x".to_owned(), process: 1, at_ms: 7.0, lag_ms: 3.0 };
         assert_eq!(lag.worst_realtime_lag, Some(expected));
         assert_eq!(lag.realtime_lag_ms.map(|spread| (spread.samples, spread.p50)), Some((2, 0.0)));
-        assert_eq!(measured(&format!("{text} x:b@1")).realtime_lag_ms.map(|spread| spread.max), Some(0.0));
+        assert_eq!(
+            measured(&format!("{text} x:b@1")).realtime_lag_ms.map(|spread| spread.max),
+            Some(0.0)
+        );
     }
 
     #[test]
@@ -382,7 +416,10 @@ mod tests {
             1 ok poll x:c@2";
         let lag = measured(text);
         assert_eq!(lag.worst_realtime_lag.map(|lag| (lag.at_ms, lag.lag_ms)), Some((7.0, 1.0)));
-        assert_eq!(lag.end_to_end_latency_ms.map(|spread| (spread.samples, spread.max)), Some((1, 2.0)));
+        assert_eq!(
+            lag.end_to_end_latency_ms.map(|spread| (spread.samples, spread.max)),
+            Some((1, 2.0))
+        );
     }
 
     #[test]
@@ -425,7 +462,8 @@ mod tests {
             4 ok poll x:a@0";
         let consumed = measured(text).consumed;
         assert_eq!(consumed.distribution, BTreeMap::from([(1, 2), (2, 1)]));
-        let most: Vec<_> = consumed.most.iter().map(|most| (most.consumer.as_str(), most.times)).collect();
+        let most: Vec<_> =
+            consumed.most.iter().map(|most| (most.consumer.as_str(), most.times)).collect();
         assert_eq!(most, [("group g", 2)]);
     }
 
@@ -439,13 +477,15 @@ mod tests {
             0 ok send x:d@1
             1 ok poll x:b@0 x:d@1";
         let fates = measured(text).values;
-        let expected = Fates { sent: 4, acknowledged: 1, failed: 1, unknown: 2, read: 2, sent_and_missing: 1 };
+        let expected =
+            Fates { sent: 4, acknowledged: 1, failed: 1, unknown: 2, read: 2, sent_and_missing: 1 };
         assert_eq!(fates, expected);
     }
 
     #[test]
     fn percentiles_are_of_the_nearest_rank() {
-        let spread = Percentiles::of((1..=200).rev().map(|n| n * 1_000_000).collect()).expect("samples");
+        let spread =
+            Percentiles::of((1..=200).rev().map(|n| n * 1_000_000).collect()).expect("samples");
         assert_eq!((spread.p50, spread.p90, spread.p99, spread.max), (100.0, 180.0, 198.0, 200.0));
         assert_eq!(Percentiles::of(Vec::new()), None);
     }

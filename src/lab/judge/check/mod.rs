@@ -1,7 +1,9 @@
-//! Finds anomalies in a history, under Jepsen's names ([`analyze`]). These are pure functions that detect but do not
-//! judge. The [crate root](crate) judges simulated runs, and [`allowed()`] judges histories from elsewhere.
+//! Finds anomalies in a history, under Jepsen's names ([`analyze`]). These are pure functions that
+//! detect but do not judge. The [crate root](crate) judges simulated runs, and [`allowed()`] judges
+//! histories from elsewhere.
 //!
-//! The definitions follow Jepsen's Kafka workload. Every detector is linear or n log n in the history.
+//! The definitions follow Jepsen's Kafka workload. Every detector is linear or n log n in the
+//! history.
 
 mod allowed;
 mod anomaly;
@@ -25,8 +27,9 @@ pub use allowed::{Allowance, allowed};
 pub use anomaly::Anomaly;
 pub use context::{Context, acks_name};
 pub use evidence::{
-    AbortedRead, Because, CommittedTooFar, Cycle, Dependency, Duplicate, Evidence, InconsistentOffsets, Jump,
-    LostLatest, LostWrite, Phantom, PrecommittedRead, TombstoneMissed, Unseen, records,
+    AbortedRead, Because, CommittedTooFar, Cycle, Dependency, Duplicate, Evidence,
+    InconsistentOffsets, Jump, LostLatest, LostWrite, Phantom, PrecommittedRead, TombstoneMissed,
+    Unseen, records,
 };
 use faultline_trace::history::Operations;
 pub use groups::{GroupFigures, SkippedRecord};
@@ -65,7 +68,8 @@ impl Anomalies {
     }
 }
 
-/// Finds every anomaly of a history. Cycles are those of write-read edges, process order and real time.
+/// Finds every anomaly of a history. Cycles are those of write-read edges, process order and real
+/// time.
 pub fn analyze(history: &dyn Operations) -> Anomalies {
     analyze_with(history, Options::default())
 }
@@ -73,8 +77,8 @@ pub fn analyze(history: &dyn Operations) -> Anomalies {
 /// Optional kinds of evidence. An option can only add anomalies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Options {
-    /// Neighbours in the version order of a key depend on each other: G0 can be found then, and G1c follows
-    /// from interleaved writes. Jepsen's `ww-deps`.
+    /// Neighbours in the version order of a key depend on each other: G0 can be found then, and G1c
+    /// follows from interleaved writes. Jepsen's `ww-deps`.
     pub ww_deps: bool,
 }
 
@@ -108,8 +112,11 @@ mod tests {
 
     #[test]
     fn every_anomaly_can_be_expected_by_a_scenario() {
-        let mut metrics: Vec<&str> =
-            METRICS.iter().filter(|metric| metric.kind == MetricKind::Anomaly).map(|metric| metric.name).collect();
+        let mut metrics: Vec<&str> = METRICS
+            .iter()
+            .filter(|metric| metric.kind == MetricKind::Anomaly)
+            .map(|metric| metric.name)
+            .collect();
         metrics.sort_unstable();
         assert_eq!(metrics, Anomaly::ALL.iter().map(|anomaly| anomaly.name()).collect::<Vec<_>>());
         assert!(Anomaly::ALL.is_sorted());

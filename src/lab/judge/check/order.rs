@@ -1,5 +1,6 @@
-//! The version order of every key: which values are known at which offset, and the dense index of each
-//! offset. Offsets that nobody saw are holes, not errors: control records and compaction take offsets.
+//! The version order of every key: which values are known at which offset, and the dense index of
+//! each offset. Offsets that nobody saw are holes, not errors: control records and compaction take
+//! offsets.
 
 use faultline_trace::history::EventType;
 
@@ -54,12 +55,14 @@ impl VersionOrders {
         for value in facts.values.iter() {
             expected[value.key.0 as usize] += 2;
         }
-        let mut entries: Vec<Vec<(i64, ValueId)>> = expected.into_iter().map(Vec::with_capacity).collect();
+        let mut entries: Vec<Vec<(i64, ValueId)>> =
+            expected.into_iter().map(Vec::with_capacity).collect();
         for id in facts.op_ids() {
             let op = facts.op(id);
             let sends = if facts.is_committed(id) { facts.sends(op) } else { &[] };
             for record in sends.iter().chain(facts.polls(op)) {
-                entries[record.key.0 as usize].extend(record.offset.map(|offset| (offset, record.value)));
+                entries[record.key.0 as usize]
+                    .extend(record.offset.map(|offset| (offset, record.value)));
             }
         }
         let orders: Vec<KeyOrder> = entries.into_iter().map(KeyOrder::from_entries).collect();
@@ -68,7 +71,8 @@ impl VersionOrders {
             let mut index = 0;
             for (at, &(offset, value)) in order.entries.iter().enumerate() {
                 index += usize::from(at > 0 && order.entries[at - 1].0 != offset);
-                spans[value.0 as usize].get_or_insert(Span { first: index, last: index }).last = index;
+                spans[value.0 as usize].get_or_insert(Span { first: index, last: index }).last =
+                    index;
             }
         }
         VersionOrders { orders, spans }
@@ -83,8 +87,8 @@ impl VersionOrders {
         self.spans[value.0 as usize]
     }
 
-    /// Index distance from `a` to `b`, records of one key: `b` follows `a` directly at 1. Taken as 1 where
-    /// an index is unknown.
+    /// Index distance from `a` to `b`, records of one key: `b` follows `a` directly at 1. Taken as
+    /// 1 where an index is unknown.
     pub fn distance(&self, a: &SeenRecord, b: &SeenRecord) -> i64 {
         match (self.index(a), self.index(b)) {
             (Some(a), Some(b)) => b as i64 - a as i64,
@@ -100,8 +104,9 @@ impl VersionOrders {
         between.iter().map(|entry| entry.1).take(values_max).collect()
     }
 
-    /// A record's own offset decides, and without one its value's last index. A send that may not have committed has no
-    /// index if its value is known only at other offsets, because those are the copies of other sends.
+    /// A record's own offset decides, and without one its value's last index. A send that may not
+    /// have committed has no index if its value is known only at other offsets, because those are
+    /// the copies of other sends.
     fn index(&self, record: &SeenRecord) -> Option<usize> {
         let (span, order) = (self.span(record.value)?, self.key(record.key));
         match record.offset {
@@ -124,7 +129,8 @@ impl VersionOrders {
     }
 }
 
-/// For each key, the highest first index among the values that ok operations read, and a value with that index.
+/// For each key, the highest first index among the values that ok operations read, and a value with
+/// that index.
 pub fn read_bounds(facts: &Facts<'_>, orders: &VersionOrders) -> Vec<Option<(usize, ValueId)>> {
     let mut bounds: Vec<Option<(usize, ValueId)>> = vec![None; facts.keys.len()];
     for (position, value) in facts.values.iter().enumerate() {

@@ -49,13 +49,17 @@ impl Expected {
         let case = evidence.to_json();
         match self {
             Expected::About { key, what } => {
-                let mentioned = [&case["value"], &case["offset"], &case["values"][0], &case["values"][1]];
-                let skipped = case["skipped"].as_array().is_some_and(|skipped| skipped.contains(what));
+                let mentioned =
+                    [&case["value"], &case["offset"], &case["values"][0], &case["values"][1]];
+                let skipped =
+                    case["skipped"].as_array().is_some_and(|skipped| skipped.contains(what));
                 case["key"] == **key && (mentioned.contains(&what) || skipped)
             }
             Expected::CycleOf(processes) => {
                 let Evidence::Cycle(cycle) = evidence else { return false };
-                let process = |index: &u64| history.iter().find(|e| e.index == *index).map(|event| event.process);
+                let process = |index: &u64| {
+                    history.iter().find(|e| e.index == *index).map(|event| event.process)
+                };
                 let mut found: Vec<i64> = cycle.operations.iter().filter_map(process).collect();
                 found.sort_unstable();
                 found == *processes
@@ -106,7 +110,9 @@ struct Site {
 /// Sends of ok completions.
 fn ok_sends(history: &[HistoryEvent]) -> Vec<Site> {
     let mut sites = Vec::new();
-    for (event, completion) in history.iter().enumerate().filter(|(_, event)| event.kind == EventType::Ok) {
+    for (event, completion) in
+        history.iter().enumerate().filter(|(_, event)| event.kind == EventType::Ok)
+    {
         for op in completion.ops() {
             if let MicroOp::Send { key, value, offset, .. } = op {
                 sites.push(Site { event, key: *key, value: value.clone(), offset: *offset });
@@ -119,10 +125,16 @@ fn ok_sends(history: &[HistoryEvent]) -> Vec<Site> {
 /// Records of the final read: every key's log.
 fn logs(history: &[HistoryEvent]) -> BTreeMap<Name, Vec<Site>> {
     let mut logs: BTreeMap<Name, Vec<Site>> = BTreeMap::new();
-    for (event, poll) in history.iter().enumerate().filter(|(_, event)| event.process == FINAL_READER) {
+    for (event, poll) in
+        history.iter().enumerate().filter(|(_, event)| event.process == FINAL_READER)
+    {
         for (key, records) in polled(poll) {
-            let site =
-                |(offset, value): &(Option<i64>, Json)| Site { event, key, value: value.clone(), offset: *offset };
+            let site = |(offset, value): &(Option<i64>, Json)| Site {
+                event,
+                key,
+                value: value.clone(),
+                offset: *offset,
+            };
             logs.entry(key).or_default().extend(records.iter().map(site));
         }
     }
@@ -153,7 +165,10 @@ fn records_mut<'a>(event: &'a mut HistoryEvent, key: &str) -> &'a mut Vec<(Optio
     records.expect("the site is a poll of the key")
 }
 
-fn sends_mut<'a>(event: &'a mut HistoryEvent, key: &str) -> Vec<(&'a mut Json, &'a mut Option<i64>)> {
+fn sends_mut<'a>(
+    event: &'a mut HistoryEvent,
+    key: &str,
+) -> Vec<(&'a mut Json, &'a mut Option<i64>)> {
     let of_key = key.to_owned();
     let send = move |op: &'a mut MicroOp| match op {
         MicroOp::Send { key, value, offset, .. } if **key == *of_key => Some((value, offset)),
@@ -179,7 +194,9 @@ fn hide(history: &mut [HistoryEvent], site: &Site) {
 
 fn lost_write(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     let logs = logs(history);
-    let is_below = |site: &Site| site.offset.is_some_and(|o| logs[&site.key].last().and_then(|l| l.offset) > Some(o));
+    let is_below = |site: &Site| {
+        site.offset.is_some_and(|o| logs[&site.key].last().and_then(|l| l.offset) > Some(o))
+    };
     let sites: Vec<Site> = ok_sends(history).into_iter().filter(is_below).collect();
     let site = pick.one(&sites);
     hide(history, &site);
@@ -196,7 +213,9 @@ fn unseen(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
 fn name_record_key(history: &mut [HistoryEvent], site: &Site, is_tombstone: bool) {
     for op in ops_mut(&mut history[site.event]) {
         match op {
-            MicroOp::Send { key, value, record_key, tombstone, .. } if *key == site.key && *value == site.value => {
+            MicroOp::Send { key, value, record_key, tombstone, .. }
+                if *key == site.key && *value == site.value =>
+            {
                 *record_key = Some("user-1".into());
                 *tombstone = is_tombstone;
             }
@@ -206,20 +225,27 @@ fn name_record_key(history: &mut [HistoryEvent], site: &Site, is_tombstone: bool
 }
 
 fn lost_latest(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
-    let sites: Vec<Site> = ok_sends(history).into_iter().filter(|site| site.offset.is_some()).collect();
+    let sites: Vec<Site> =
+        ok_sends(history).into_iter().filter(|site| site.offset.is_some()).collect();
     let site = pick.one(&sites);
     name_record_key(history, &site, false);
     hide(history, &site);
     Expected::about(&site.key, site.value)
 }
 
-/// Of two values with one record key the later is a tombstone that nobody reads, while the final reader reads on.
+/// Of two values with one record key the later is a tombstone that nobody reads, while the final
+/// reader reads on.
 fn tombstone_missed(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     let logs = logs(history);
     let mut pairs: Vec<(Site, Site)> = Vec::new();
-    let sends: Vec<Site> = ok_sends(history).into_iter().filter(|site| site.offset.is_some()).collect();
-    for later in sends.iter().filter(|later| logs[&later.key].last().is_some_and(|last| last.offset > later.offset)) {
-        let before = sends.iter().filter(|site| site.key == later.key && site.offset < later.offset);
+    let sends: Vec<Site> =
+        ok_sends(history).into_iter().filter(|site| site.offset.is_some()).collect();
+    for later in sends
+        .iter()
+        .filter(|later| logs[&later.key].last().is_some_and(|last| last.offset > later.offset))
+    {
+        let before =
+            sends.iter().filter(|site| site.key == later.key && site.offset < later.offset);
         pairs.extend(before.map(|site| (site.clone(), later.clone())));
     }
     let (value, tombstone) = pick.one(&pairs);
@@ -241,9 +267,13 @@ fn duplicate(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
 fn inconsistent_offsets(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     let logs = logs(history);
     let is_one_of_several = |site: &Site| site.offset.is_some() && logs[&site.key].len() > 1;
-    let site = pick.one(&ok_sends(history).into_iter().filter(is_one_of_several).collect::<Vec<_>>());
-    let others: Vec<i64> =
-        logs[&site.key].iter().filter_map(|s| s.offset).filter(|o| Some(*o) != site.offset).collect();
+    let site =
+        pick.one(&ok_sends(history).into_iter().filter(is_one_of_several).collect::<Vec<_>>());
+    let others: Vec<i64> = logs[&site.key]
+        .iter()
+        .filter_map(|s| s.offset)
+        .filter(|o| Some(*o) != site.offset)
+        .collect();
     let offset = pick.one(&others);
     for (value, said) in sends_mut(&mut history[site.event], &site.key) {
         if *value == site.value {
@@ -278,12 +308,19 @@ fn phantom(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     Expected::about(&key, value)
 }
 
-/// The (event, key) of completions that polled at least `records_min` records of a key that no rebalance moved.
+/// The (event, key) of completions that polled at least `records_min` records of a key that no
+/// rebalance moved.
 fn poll_sites(history: &[HistoryEvent], records_min: usize) -> Vec<(usize, Name)> {
     let mut sites = Vec::new();
-    for (event, completion) in history.iter().enumerate().filter(|(_, event)| event.kind != EventType::Invoke) {
+    for (event, completion) in
+        history.iter().enumerate().filter(|(_, event)| event.kind != EventType::Invoke)
+    {
         for (key, records) in polled(completion) {
-            let is_moved = completion.rebalance_log.iter().flatten().any(|rebalance| rebalance.keys.contains(&key));
+            let is_moved = completion
+                .rebalance_log
+                .iter()
+                .flatten()
+                .any(|rebalance| rebalance.keys.contains(&key));
             if records.len() >= records_min && !is_moved {
                 sites.push((event, key));
             }
@@ -311,18 +348,22 @@ fn int_nonmonotonic_poll(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Ex
     Expected::about(&key, records[at].1.clone())
 }
 
-/// (event, event, key): an ok poll of a process and its next one, with nothing that resets it between. A
-/// process that subscribes is no longer looked at: rebalances move it.
+/// (event, event, key): an ok poll of a process and its next one, with nothing that resets it
+/// between. A process that subscribes is no longer looked at: rebalances move it.
 fn consecutive_polls(history: &[HistoryEvent]) -> Vec<(usize, usize, Name)> {
     let mut moved = BTreeSet::from([FINAL_READER]);
     let mut last: BTreeMap<(i64, Name), usize> = BTreeMap::new();
     let mut pairs = Vec::new();
-    for (at, event) in history.iter().enumerate().filter(|(_, event)| event.kind != EventType::Invoke) {
+    for (at, event) in
+        history.iter().enumerate().filter(|(_, event)| event.kind != EventType::Invoke)
+    {
         match event.f {
             Function::Subscribe => {
                 moved.insert(event.process);
             }
-            Function::Assign | Function::Crash => last.retain(|(process, _), _| *process != event.process),
+            Function::Assign | Function::Crash => {
+                last.retain(|(process, _), _| *process != event.process)
+            }
             Function::Send | Function::Poll | Function::Txn => {}
         }
         if moved.contains(&event.process) {
@@ -354,7 +395,8 @@ fn nonmonotonic_poll(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expect
     Expected::about(&key, again.1)
 }
 
-/// The (event, key) of ok operations that sent at least `sends_min` values to a key, all at known offsets.
+/// The (event, key) of ok operations that sent at least `sends_min` values to a key, all at known
+/// offsets.
 fn send_sites(history: &[HistoryEvent], sends_min: usize) -> Vec<(usize, Name)> {
     let mut counts: BTreeMap<(usize, Name), (usize, bool)> = BTreeMap::new();
     for site in ok_sends(history) {
@@ -362,14 +404,24 @@ fn send_sites(history: &[HistoryEvent], sends_min: usize) -> Vec<(usize, Name)> 
         *count += 1;
         *known &= site.offset.is_some();
     }
-    counts.into_iter().filter(|(_, (count, known))| *known && *count >= sends_min).map(|(site, _)| site).collect()
+    counts
+        .into_iter()
+        .filter(|(_, (count, known))| *known && *count >= sends_min)
+        .map(|(site, _)| site)
+        .collect()
 }
 
 fn int_send_skip(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     let (event, key) = pick.one(&send_sites(history, 3));
-    let values: Vec<Json> = sends_mut(&mut history[event], &key).into_iter().map(|(value, _)| value.clone()).collect();
+    let values: Vec<Json> =
+        sends_mut(&mut history[event], &key).into_iter().map(|(value, _)| value.clone()).collect();
     let value = values[1 + pick.below(values.len() - 2)].clone();
-    let is_it = |op: &MicroOp| matches!(op, MicroOp::Send { key: k, value: v, .. } if *k == key && *v == value);
+    let is_it = |op: &MicroOp| {
+        matches!(
+            op,
+            MicroOp::Send { key: k, value: v, .. } if *k == key && *v == value
+        )
+    };
     ops_mut(&mut history[event]).retain(|op| !is_it(op));
     Expected::about(&key, value)
 }
@@ -388,13 +440,18 @@ fn int_nonmonotonic_send(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Ex
 /// A later operation of a process at an offset before an earlier one's.
 fn nonmonotonic_send(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     let key = "orders-planted";
-    let text = format!("5000 ok send {key}:b@1\n 5000 {} send {key}:a@0", pick.one(&["ok", "info"]));
+    let text =
+        format!("5000 ok send {key}:b@1\n 5000 {} send {key}:a@0", pick.one(&["ok", "info"]));
     plant(history, pick, &format!("{text}\n 5001 ok poll {key}:a@0 {key}:b@1"));
     Expected::about(key, "a")
 }
 
 fn g0(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
-    plant(history, pick, "5000 ok send p:a@0 p:c@2\n 5001 ok send p:b@1\n 5002 ok poll p:a@0 p:b@1 p:c@2");
+    plant(
+        history,
+        pick,
+        "5000 ok send p:a@0 p:c@2\n 5001 ok send p:b@1\n 5002 ok poll p:a@0 p:b@1 p:c@2",
+    );
     Expected::CycleOf(vec![5000, 5001])
 }
 
@@ -448,8 +505,10 @@ fn committed_too_far(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expect
     let offset = handed.offset.expect("the final read knows offsets");
     let committed = passed.offset.expect("the final read knows offsets") + 1;
     let key = &passed.key;
-    let text =
-        format!("5000 ok poll group=planted {key}:x@{offset}\n 5000 ok poll group=planted committed={key}:{committed}");
+    let text = format!(
+        "5000 ok poll group=planted {key}:x@{offset}\n 5000 ok poll group=planted \
+         committed={key}:{committed}"
+    );
     plant(history, pick, &text);
     let event = history.iter_mut().find(|event| event.process == 5000).expect("just planted");
     records_mut(event, key)[0].1 = handed.value.clone();

@@ -36,7 +36,8 @@ impl Detector<'_, '_> {
             if distance == 1 || is_rebalanced(op, self.facts.key(pair[0].key)) {
                 continue;
             }
-            let anomaly = if distance > 1 { Anomaly::IntPollSkip } else { Anomaly::IntNonmonotonicPoll };
+            let anomaly =
+                if distance > 1 { Anomaly::IntPollSkip } else { Anomaly::IntNonmonotonicPoll };
             anomalies.add(anomaly, self.evidence(&pair[0], op, &pair[1], op, distance));
         }
     }
@@ -51,13 +52,14 @@ impl Detector<'_, '_> {
             if distance == 1 {
                 continue;
             }
-            let anomaly = if distance > 1 { Anomaly::IntSendSkip } else { Anomaly::IntNonmonotonicSend };
+            let anomaly =
+                if distance > 1 { Anomaly::IntSendSkip } else { Anomaly::IntNonmonotonicSend };
             anomalies.add(anomaly, self.evidence(&pair[0], op, &pair[1], op, distance));
         }
     }
 
-    /// Compares the last record of the last ok poll with the first of the next poll of any outcome. Only ok polls
-    /// advance the position, so an aborted transaction must rewind.
+    /// Compares the last record of the last ok poll with the first of the next poll of any outcome.
+    /// Only ok polls advance the position, so an aborted transaction must rewind.
     fn across_polls(&self, anomalies: &mut Anomalies) {
         let mut positions = Positions::default();
         for id in self.facts.op_ids() {
@@ -69,8 +71,15 @@ impl Detector<'_, '_> {
                 if let Some((before, before_op)) = keys.get(&first.key) {
                     let distance = self.orders.distance(before, first);
                     if distance != 1 {
-                        let anomaly = if distance > 1 { Anomaly::PollSkip } else { Anomaly::NonmonotonicPoll };
-                        anomalies.add(anomaly, self.evidence(before, self.facts.op(*before_op), first, op, distance));
+                        let anomaly = if distance > 1 {
+                            Anomaly::PollSkip
+                        } else {
+                            Anomaly::NonmonotonicPoll
+                        };
+                        anomalies.add(
+                            anomaly,
+                            self.evidence(before, self.facts.op(*before_op), first, op, distance),
+                        );
                     }
                 }
                 if op.event.kind == EventType::Ok {
@@ -80,8 +89,8 @@ impl Detector<'_, '_> {
         }
     }
 
-    /// Compares each operation's first sent value with the previous one's last, across ok and info operations. They are
-    /// ordered by invocation, because a producer has several sends in flight.
+    /// Compares each operation's first sent value with the previous one's last, across ok and info
+    /// operations. They are ordered by invocation, because a producer has several sends in flight.
     fn across_sends(&self, anomalies: &mut Anomalies) {
         let mut in_order: Vec<OpId> = self
             .facts
@@ -100,16 +109,18 @@ impl Detector<'_, '_> {
                     let distance = self.orders.distance(&before, first);
                     if distance < 1 {
                         let before_op = self.facts.op(before_op);
-                        anomalies
-                            .add(Anomaly::NonmonotonicSend, self.evidence(&before, before_op, first, op, distance));
+                        anomalies.add(
+                            Anomaly::NonmonotonicSend,
+                            self.evidence(&before, before_op, first, op, distance),
+                        );
                     }
                 }
             }
         }
     }
 
-    /// An ok or info assign or subscribe forgets the keys that it does not contain, and all of them if it
-    /// seeks to the beginning. A crash ends the process.
+    /// An ok or info assign or subscribe forgets the keys that it does not contain, and all of them
+    /// if it seeks to the beginning. A crash ends the process.
     fn forget(&self, op: &Op<'_>, positions: &mut Positions) {
         let event = op.event;
         match event.f {
@@ -117,18 +128,30 @@ impl Detector<'_, '_> {
                 if event.seeks_to_beginning() {
                     positions.remove(&event.process);
                 } else if let Some(keys) = positions.get_mut(&event.process) {
-                    let kept: BTreeSet<KeyId> = event.keys().iter().filter_map(|k| self.facts.key_id(k)).collect();
+                    let kept: BTreeSet<KeyId> =
+                        event.keys().iter().filter_map(|k| self.facts.key_id(k)).collect();
                     keys.retain(|key, _| kept.contains(key));
                 }
             }
             Function::Crash => {
                 positions.remove(&event.process);
             }
-            Function::Send | Function::Poll | Function::Txn | Function::Assign | Function::Subscribe => {}
+            Function::Send
+            | Function::Poll
+            | Function::Txn
+            | Function::Assign
+            | Function::Subscribe => {}
         }
     }
 
-    fn evidence(&self, a: &SeenRecord, a_op: &Op<'_>, b: &SeenRecord, b_op: &Op<'_>, distance: i64) -> Evidence {
+    fn evidence(
+        &self,
+        a: &SeenRecord,
+        a_op: &Op<'_>,
+        b: &SeenRecord,
+        b_op: &Op<'_>,
+        distance: i64,
+    ) -> Evidence {
         let mut operations = vec![a_op.event.index, b_op.event.index];
         operations.dedup();
         let value = |record: &SeenRecord| self.facts.value(record.value).value.to_json();
@@ -159,8 +182,8 @@ mod tests {
     use crate::check::{Anomaly, analyze};
 
     const NOTHING: Vec<(&str, u64)> = Vec::new();
-    const SIX_SENT: &str =
-        "0 ok send x:a@0 x:b@1 x:c@2 x:d@3 x:e@5 x:f@6\n 9 ok poll x:a@0 x:b@1 x:c@2 x:d@3 x:e@5 x:f@6\n";
+    const SIX_SENT: &str = "0 ok send x:a@0 x:b@1 x:c@2 x:d@3 x:e@5 x:f@6\n 9 ok poll x:a@0 x:b@1 \
+         x:c@2 x:d@3 x:e@5 x:f@6\n";
 
     fn found_after_six(text: &str) -> Vec<(&'static str, u64)> {
         found(&format!("{SIX_SENT}{text}"))
@@ -172,7 +195,10 @@ mod tests {
         assert_eq!(found(&bad), [("int-poll-skip", 1)]);
         let anomalies = analyze(&history(&bad));
         let evidence = anomalies.evidence(Anomaly::IntPollSkip)[0].to_json();
-        assert_eq!((&evidence["skipped"], &evidence["distance"]), (&serde_json::json!(["b"]), &2.into()));
+        assert_eq!(
+            (&evidence["skipped"], &evidence["distance"]),
+            (&serde_json::json!(["b"]), &2.into())
+        );
         assert_eq!(evidence["operations"], serde_json::json!([2]));
     }
 
@@ -213,14 +239,19 @@ mod tests {
 
     #[test]
     fn a_process_that_reads_again_is_nonmonotonic() {
-        assert_eq!(found_after_six("1 ok poll x:a@0 x:b@1\n 1 ok poll x:b@1"), [("nonmonotonic-poll", 1)]);
+        assert_eq!(
+            found_after_six("1 ok poll x:a@0 x:b@1\n 1 ok poll x:b@1"),
+            [("nonmonotonic-poll", 1)]
+        );
     }
 
     #[test]
     fn a_poll_that_did_not_succeed_does_not_advance_the_position() {
-        let rewinds = "1 ok poll x:a@0\n 1 fail txn poll x:b@1 x:c@2\n 1 info txn poll x:b@1\n 1 ok txn poll x:b@1";
+        let rewinds = "1 ok poll x:a@0\n 1 fail txn poll x:b@1 x:c@2\n 1 info txn poll x:b@1\n 1 \
+             ok txn poll x:b@1";
         assert_eq!(found_after_six(rewinds), NOTHING);
-        let goes_on = "1 ok poll x:a@0\n 1 fail txn poll x:b@1 x:c@2\n 1 fail txn poll x:d@3\n 1 ok txn poll x:e@5";
+        let goes_on = "1 ok poll x:a@0\n 1 fail txn poll x:b@1 x:c@2\n 1 fail txn poll x:d@3\n 1 \
+             ok txn poll x:e@5";
         assert_eq!(found_after_six(goes_on), [("poll-skip", 2)]);
     }
 
@@ -246,7 +277,10 @@ mod tests {
     fn sends_of_one_operation_may_be_interleaved_but_not_reversed() {
         let others = "1 ok poll x:a@0 x:b@1 x:c@2";
         assert_eq!(found(&format!("0 ok send x:a@0 x:b@1\n 2 ok send x:c@2\n {others}")), NOTHING);
-        assert_eq!(found(&format!("0 ok send x:a@0 x:c@2\n 2 ok send x:b@1\n {others}")), [("int-send-skip", 1)]);
+        assert_eq!(
+            found(&format!("0 ok send x:a@0 x:c@2\n 2 ok send x:b@1\n {others}")),
+            [("int-send-skip", 1)]
+        );
         assert_eq!(
             found(&format!("0 ok send x:b@1 x:a@0 x:c@2\n {others}")),
             [("int-nonmonotonic-send", 1), ("int-send-skip", 1)]
@@ -255,8 +289,11 @@ mod tests {
 
     #[test]
     fn a_failed_operation_whose_values_are_sent_again_reverses_nothing() {
-        let text =
-            |kind: &str| format!("0 {kind} send x:a x:b\n 0 ok send x:b@0\n 0 ok send x:a@1\n 1 ok poll x:b@0 x:a@1");
+        let text = |kind: &str| {
+            format!(
+                "0 {kind} send x:a x:b\n 0 ok send x:b@0\n 0 ok send x:a@1\n 1 ok poll x:b@0 x:a@1"
+            )
+        };
         assert_eq!(found(&text("fail")), NOTHING);
         assert!(found(&text("info")).contains(&("int-nonmonotonic-send", 1)));
     }
@@ -265,8 +302,14 @@ mod tests {
     fn a_transaction_in_doubt_does_not_stand_at_the_copies_of_its_successor() {
         use itertools::Itertools as _;
         for order in ["a", "b", "c"].into_iter().permutations(3) {
-            let again = order.iter().zip(4..).map(|(value, offset)| format!("x:{value}@{offset}")).join(" ");
-            let text = |first| format!("0 info txn send {first}\n 1 ok txn send {again}\n 2 ok poll {again}");
+            let again = order
+                .iter()
+                .zip(4..)
+                .map(|(value, offset)| format!("x:{value}@{offset}"))
+                .join(" ");
+            let text = |first| {
+                format!("0 info txn send {first}\n 1 ok txn send {again}\n 2 ok poll {again}")
+            };
             assert_eq!(found(&text("x:a@0 x:b@1 x:c@2")), NOTHING, "{again}");
             let was_read = text("x:a@1 x:b@0") + "\n 3 ok poll x:b@0 x:a@1";
             assert!(found(&was_read).contains(&("int-nonmonotonic-send", 1)), "{again}");
@@ -276,10 +319,19 @@ mod tests {
     #[test]
     fn a_later_send_at_an_earlier_offset_is_nonmonotonic() {
         let read = "1 ok poll x:a@0 x:b@1";
-        assert_eq!(found(&format!("0 ok send x:b@1\n 0 ok send x:a@0\n {read}")), [("nonmonotonic-send", 1)]);
-        assert_eq!(found(&format!("0 ok send x:b@1\n 0 info send x:a\n {read}")), [("nonmonotonic-send", 1)]);
+        assert_eq!(
+            found(&format!("0 ok send x:b@1\n 0 ok send x:a@0\n {read}")),
+            [("nonmonotonic-send", 1)]
+        );
+        assert_eq!(
+            found(&format!("0 ok send x:b@1\n 0 info send x:a\n {read}")),
+            [("nonmonotonic-send", 1)]
+        );
         assert_eq!(found(&format!("0 ok send x:b@1\n 2 ok send x:a@0\n {read}")), NOTHING);
-        assert_eq!(found(&format!("0 ok send x:b@1\n 0 ok assign y\n 0 ok send x:a@0\n {read}")), NOTHING);
+        assert_eq!(
+            found(&format!("0 ok send x:b@1\n 0 ok assign y\n 0 ok send x:a@0\n {read}")),
+            NOTHING
+        );
     }
 
     #[test]

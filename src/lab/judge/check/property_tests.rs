@@ -18,14 +18,20 @@ fn not_allowed(history: &[HistoryEvent], ww_deps: bool) -> (Anomalies, Vec<Anoma
     let context = Context { ww_deps, ..Context::of_history(&HistoryConfig::default(), history) };
     let table: Vec<Anomaly> = allowed(&context).into_iter().map(|row| row.anomaly).collect();
     let anomalies = analyze_with(&history.to_vec(), Options { ww_deps });
-    let names = anomalies.iter().map(|(name, _)| name).filter(|name| table.iter().all(|row| row != name)).collect();
+    let names = anomalies
+        .iter()
+        .map(|(name, _)| name)
+        .filter(|name| table.iter().all(|row| row != name))
+        .collect();
     (anomalies, names)
 }
 
 fn told(history: &[HistoryEvent], anomalies: &Anomalies) -> String {
     let mut lines = Vec::new();
     write(&mut lines, &HistoryConfig::default(), history).expect("memory takes everything");
-    let cases = anomalies.iter().flat_map(|(name, cases)| cases.iter().map(move |case| format!("{name}: {case}\n")));
+    let cases = anomalies
+        .iter()
+        .flat_map(|(name, cases)| cases.iter().map(move |case| format!("{name}: {case}\n")));
     cases.collect::<String>() + &String::from_utf8_lossy(&lines)
 }
 
@@ -33,7 +39,11 @@ fn honest_histories_pass(subscribes: bool, ww_deps: bool) {
     let passes = |plan: Plan| {
         let history = history(&plan);
         let (anomalies, names) = not_allowed(&history, ww_deps);
-        prop_assert!(names.is_empty(), "{names:?} in an honest history\n{}", told(&history, &anomalies));
+        prop_assert!(
+            names.is_empty(),
+            "{names:?} in an honest history\n{}",
+            told(&history, &anomalies)
+        );
         let values = measure(&history).values;
         prop_assert_eq!(values.sent, values.acknowledged + values.failed + values.unknown);
         Ok(())
@@ -71,9 +81,12 @@ fn a_planted_anomaly_is_found_wherever_it_is() {
             let expected = plant(&mut history, &mut Pick(place));
             let anomalies = analyze_with(
                 &history,
-                Options { ww_deps: matches!(name, Anomaly::G0 | Anomaly::G0Process | Anomaly::G0Realtime) },
+                Options {
+                    ww_deps: matches!(name, Anomaly::G0 | Anomaly::G0Process | Anomaly::G0Realtime),
+                },
             );
-            let found = anomalies.evidence(*name).iter().any(|evidence| expected.is(evidence, &history));
+            let found =
+                anomalies.evidence(*name).iter().any(|evidence| expected.is(evidence, &history));
             prop_assert!(found, "{name} was planted and not found\n{}", told(&history, &anomalies));
             Ok(())
         };

@@ -16,8 +16,8 @@ impl Evidence {
 
 /// Parses lines like `0 ok send x:a@0 x:b@1`, `1 ok poll x:a@0`, `1 ok txn send x:a@0 poll y:b@1`,
 /// `1 ok assign x y`, `1 ok assign! x` (seeks to the beginning), `0 fail poll x:a@0 rebalanced x`.
-/// `x:a@0#k` names the record key, `x:a@0#k!` is a tombstone of it. An offset `?` is unknown. Any line may say
-/// `group=g` and `committed=x:3`.
+/// `x:a@0#k` names the record key, `x:a@0#k!` is a tombstone of it. An offset `?` is unknown. Any
+/// line may say `group=g` and `committed=x:3`.
 pub fn history(text: &str) -> Vec<HistoryEvent> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     lines.enumerate().map(|(index, line)| event(index as u64, line)).collect()
@@ -25,7 +25,10 @@ pub fn history(text: &str) -> Vec<HistoryEvent> {
 
 /// Names and counts of what is found.
 pub fn found(text: &str) -> Vec<(&'static str, u64)> {
-    analyze(&history(text)).iter().map(|(name, evidence)| (name.name(), evidence.len() as u64)).collect()
+    analyze(&history(text))
+        .iter()
+        .map(|(name, evidence)| (name.name(), evidence.len() as u64))
+        .collect()
 }
 
 fn event(index: u64, line: &str) -> HistoryEvent {
@@ -69,7 +72,9 @@ fn event(index: u64, line: &str) -> HistoryEvent {
     let strings = |words: &[&str]| words.iter().map(|w| Name::of(w)).collect::<Vec<Name>>();
     let value = match f {
         Function::Assign | Function::Subscribe => Value::Keys(strings(&rest)),
-        Function::Send | Function::Poll | Function::Txn | Function::Crash => Value::Ops(micro_ops(f, &rest)),
+        Function::Send | Function::Poll | Function::Txn | Function::Crash => {
+            Value::Ops(micro_ops(f, &rest))
+        }
     };
     HistoryEvent {
         index,
@@ -83,7 +88,8 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         seek_to_beginning: name.ends_with('!').then_some(true),
         group: group.map(Name::from),
         committed: (!committed.is_empty()).then(|| Box::new(committed)),
-        rebalance_log: (!rebalanced.is_empty()).then(|| [Rebalance { keys: strings(&rebalanced) }].into()),
+        rebalance_log: (!rebalanced.is_empty())
+            .then(|| [Rebalance { keys: strings(&rebalanced) }].into()),
     }
 }
 
@@ -103,12 +109,19 @@ fn micro_ops(f: Function, words: &[&str]) -> Ops {
                     None => (record, None),
                 };
                 let tombstone = record_key.is_some_and(|record_key| record_key.ends_with('!'));
-                let record_key = record_key.map(|record_key| record_key.trim_end_matches('!').into());
+                let record_key =
+                    record_key.map(|record_key| record_key.trim_end_matches('!').into());
                 let (key, rest) = record.split_once(':').expect("key:value");
                 let (value, offset) = rest.split_once('@').unwrap_or((rest, "?"));
                 let (value, offset) = (serde_json::Value::from(value), offset.parse().ok());
                 if is_send {
-                    ops.push(MicroOp::Send { key: key.to_owned().into(), value, offset, record_key, tombstone });
+                    ops.push(MicroOp::Send {
+                        key: key.to_owned().into(),
+                        value,
+                        offset,
+                        record_key,
+                        tombstone,
+                    });
                     continue;
                 }
                 if !matches!(ops.last(), Some(MicroOp::Poll { .. })) {

@@ -1,10 +1,11 @@
-//! Anomalies of single values: lost, unseen, duplicated, at a contested offset, read though aborted, read
-//! before the commit, read though never sent.
+//! Anomalies of single values: lost, unseen, duplicated, at a contested offset, read though
+//! aborted, read before the commit, read though never sent.
 
 use faultline_trace::history::EventType;
 
 use super::evidence::{
-    AbortedRead, Duplicate, Evidence, InconsistentOffsets, LostWrite, Phantom, PrecommittedRead, Unseen,
+    AbortedRead, Duplicate, Evidence, InconsistentOffsets, LostWrite, Phantom, PrecommittedRead,
+    Unseen,
 };
 use super::facts::{Facts, KeyId, OpId, ValueId};
 use super::order::{VersionOrders, read_bounds};
@@ -19,22 +20,27 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
     phantoms(facts, anomalies);
 }
 
-/// A value whose last index is at or below the highest index that an ok operation read of its key, that no
-/// ok operation read and whose writer must have committed.
+/// A value whose last index is at or below the highest index that an ok operation read of its key,
+/// that no ok operation read and whose writer must have committed.
 fn lost_writes(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
     let bounds = read_bounds(facts, orders);
     let mut lost: Vec<(KeyId, usize, ValueId, OpId)> = Vec::new();
     for (position, value) in facts.values.iter().enumerate() {
         let id = ValueId(position as u32);
-        let (Some((bound, _)), Some(span)) = (bounds[value.key.0 as usize], orders.span(id)) else { continue };
-        let Some(writer) = value.writer.filter(|writer| facts.is_committed(*writer)) else { continue };
+        let (Some((bound, _)), Some(span)) = (bounds[value.key.0 as usize], orders.span(id)) else {
+            continue;
+        };
+        let Some(writer) = value.writer.filter(|writer| facts.is_committed(*writer)) else {
+            continue;
+        };
         if span.last <= bound && value.reader.is_none() {
             lost.push((value.key, span.last, id, writer));
         }
     }
     lost.sort_unstable();
     for (key, index, id, writer) in lost {
-        let (bound, highest) = bounds[key.0 as usize].expect("a lost value lies below the bound of its key");
+        let (bound, highest) =
+            bounds[key.0 as usize].expect("a lost value lies below the bound of its key");
         let evidence = LostWrite {
             key: facts.key(key).to_owned(),
             value: facts.value(id).value.to_json(),
@@ -49,10 +55,13 @@ fn lost_writes(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomal
 
 /// Values of ok sends that no ok poll ever returned.
 fn unseen(facts: &Facts<'_>, anomalies: &mut Anomalies) {
-    for (position, value) in facts.values.iter().enumerate().filter(|(_, value)| value.reader.is_none()) {
+    for (position, value) in
+        facts.values.iter().enumerate().filter(|(_, value)| value.reader.is_none())
+    {
         let Some(writer) = value.writer.map(|writer| facts.op(writer)) else { continue };
         if writer.event.kind == EventType::Ok {
-            let sent = facts.sends(writer).iter().find(|record| record.value.0 as usize == position);
+            let sent =
+                facts.sends(writer).iter().find(|record| record.value.0 as usize == position);
             let evidence = Unseen {
                 key: facts.key(value.key).to_owned(),
                 value: value.value.to_json(),
@@ -64,7 +73,11 @@ fn unseen(facts: &Facts<'_>, anomalies: &mut Anomalies) {
     }
 }
 
-fn duplicates_and_inconsistent_offsets(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
+fn duplicates_and_inconsistent_offsets(
+    facts: &Facts<'_>,
+    orders: &VersionOrders,
+    anomalies: &mut Anomalies,
+) {
     for key in (0..facts.keys.len() as u32).map(KeyId) {
         let entries = &orders.key(key).entries;
         for group in entries.chunk_by(|a, b| a.0 == b.0).filter(|group| group.len() > 1) {
@@ -117,12 +130,17 @@ fn aborted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
     }
 }
 
-/// One operation read a value that it sent itself: sent values are invisible until their transaction commits.
+/// One operation read a value that it sent itself: sent values are invisible until their
+/// transaction commits.
 fn precommitted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
-    for op in facts.ops.iter().filter(|op| !facts.sends(op).is_empty() && !facts.polls(op).is_empty()) {
+    for op in
+        facts.ops.iter().filter(|op| !facts.sends(op).is_empty() && !facts.polls(op).is_empty())
+    {
         let mut sent: Vec<ValueId> = facts.sends(op).iter().map(|record| record.value).collect();
         sent.sort_unstable();
-        for record in facts.polls(op).iter().filter(|record| sent.binary_search(&record.value).is_ok()) {
+        for record in
+            facts.polls(op).iter().filter(|record| sent.binary_search(&record.value).is_ok())
+        {
             let evidence = PrecommittedRead {
                 key: facts.key(record.key).to_owned(),
                 value: facts.value(record.value).value.to_json(),

@@ -1,8 +1,9 @@
-//! The rules, one in each file. A file has the rule's name and sentence (`RULE`), what it demands (`check`), and what
-//! may allow a breach (`allowance`). A rule without an `allowance` holds whatever happens.
+//! The rules, one in each file. A file has the rule's name and sentence (`RULE`), what it demands
+//! (`check`), and what may allow a breach (`allowance`). A rule without an `allowance` holds
+//! whatever happens.
 //!
-//! [`ClusterState`] calls each `check` at the event that could break it. The rules in `history/` have no `check`,
-//! because [`crate::check`] finds their anomalies after the run.
+//! [`ClusterState`] calls each `check` at the event that could break it. The rules in `history/`
+//! have no `check`, because [`crate::check`] finds their anomalies after the run.
 
 pub(crate) mod controller;
 pub(crate) mod groups;
@@ -34,7 +35,9 @@ pub(crate) mod prelude {
     pub(crate) use crate::state::FileKind;
     pub(crate) use crate::state::partition::{Partition, Replica};
     pub(crate) use crate::state::settings::Client;
-    pub(crate) use crate::{Allowance, Cause, ClusterState, EventId, Judge, Ruling, Setting, Subject};
+    pub(crate) use crate::{
+        Allowance, Cause, ClusterState, EventId, Judge, Ruling, Setting, Subject,
+    };
 }
 
 /// The time that heartbeats, round trips and periodic checks may add to a configured time.
@@ -178,7 +181,8 @@ pub(crate) struct Case<'a> {
     pub state: &'a ClusterState,
     pub subject: Subject,
     pub breach: &'a Breach,
-    /// The event since which the damage has built up. It is the current one, except for waits and the like.
+    /// The event since which the damage has built up. It is the current one, except for waits and
+    /// the like.
     pub since: EventId,
 }
 
@@ -191,7 +195,9 @@ impl<'a> Case<'a> {
     pub fn site(&self) -> String {
         let Breach::LeaderLacks { broker, from, .. } = *self.breach else { return String::new() };
         let leader = self.partition().and_then(|partition| partition.replica(broker));
-        leader.map(|leader| format!("leader's record {}", leader.log.gone(from).text())).unwrap_or_default()
+        leader
+            .map(|leader| format!("leader's record {}", leader.log.gone(from).text()))
+            .unwrap_or_default()
     }
 
     fn partition(&self) -> Option<&'a Partition> {

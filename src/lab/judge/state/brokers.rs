@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use faultline_protocol::BrokerEpoch;
-use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_protocol::observe::{
+    BrokerEvent, ControllerEvent, Observation, ReplicaEvent, ResponseEvent,
+};
 use faultline_trace::{Gone, broker_of, is_controller, machine_of};
 
 use super::partition::Election;
@@ -18,7 +20,8 @@ pub(crate) struct Brokers {
     pub dead_since: BTreeMap<BrokerId, Time>,
     /// The faults in force that may keep the controller from deciding.
     controller_faults: u32,
-    /// When the controller last fenced or unfenced a broker. It changes the partitions concerned at the same time.
+    /// When the controller last fenced or unfenced a broker. It changes the partitions concerned at
+    /// the same time.
     unchecked_since: Option<Time>,
     /// The brokers that registered at that time without an orderly shutdown.
     pub returned_uncleanly: Vec<BrokerId>,
@@ -68,7 +71,9 @@ impl Brokers {
     pub(super) fn is_check_due(&self, now: Time, session_timeout: Duration) -> bool {
         let is_overdue = |since: &Time| not_fenced::is_overdue(now.since(*since), session_timeout);
         self.unchecked_since.is_some_and(|since| since < now)
-            || (!self.dead_since.is_empty() && self.controller_faults == 0 && self.dead_since.values().any(is_overdue))
+            || (!self.dead_since.is_empty()
+                && self.controller_faults == 0
+                && self.dead_since.values().any(is_overdue))
     }
 }
 
@@ -80,12 +85,20 @@ impl ClusterState {
 
     /// The machines of the brokers that run with a failed log directory.
     pub fn with_failed_dirs(&self) -> Vec<String> {
-        self.brokers.ids().filter(|broker| self.brokers.get(*broker).has_failed_dir).map(machine_of).collect()
+        self.brokers
+            .ids()
+            .filter(|broker| self.brokers.get(*broker).has_failed_dir)
+            .map(machine_of)
+            .collect()
     }
 
-    /// Notes that a replica's log is gone, because its disk was replaced while the machine had no power.
+    /// Notes that a replica's log is gone, because its disk was replaced while the machine had no
+    /// power.
     pub fn log_is_gone(&mut self, machine: &str, partition: &TopicPartition) {
-        let Some((broker, partition)) = broker_of(machine).zip(self.partitions.get_mut(partition)) else { return };
+        let Some((broker, partition)) = broker_of(machine).zip(self.partitions.get_mut(partition))
+        else {
+            return;
+        };
         let replica = partition.replica_mut(broker);
         replica.log.remove_from(Offset::ZERO, Gone::FlushedAndLost);
         replica.start_over();
@@ -108,7 +121,9 @@ impl ClusterState {
             self.brokers.dead_since.insert(broker, self.now.at);
         }
 
-        for partition in self.partitions.values_mut().filter(|partition| partition.replica(broker).is_some()) {
+        for partition in
+            self.partitions.values_mut().filter(|partition| partition.replica(broker).is_some())
+        {
             let replica = partition.replica_mut(broker);
             (replica.leads, replica.is_loaded) = (None, false);
             replica.log.power_lost |= power_lost;
@@ -145,25 +160,40 @@ impl ClusterState {
         }
     }
 
-    fn replicas_of(&mut self, broker: BrokerId) -> impl Iterator<Item = &mut super::partition::Replica> {
+    fn replicas_of(
+        &mut self,
+        broker: BrokerId,
+    ) -> impl Iterator<Item = &mut super::partition::Replica> {
         let all = self.partitions.values_mut().flat_map(|partition| &mut partition.logs);
         all.filter(move |replica| replica.broker == broker)
     }
 
-    /// The controller rejects another incarnation only while the registered one has a session, and a fenced broker has
-    /// none (`ClusterControlManager.registerBroker`). So a late request of a dead process can replace the living one.
+    /// The controller rejects another incarnation only while the registered one has a session, and
+    /// a fenced broker has none (`ClusterControlManager.registerBroker`). So a late request of a
+    /// dead process can replace the living one.
     fn note_registration(&mut self, id: BrokerId) {
-        let Broker { epoch, own_epoch, replaced_while_fenced, unregistered, .. } = self.brokers.get(id);
+        let Broker { epoch, own_epoch, replaced_while_fenced, unregistered, .. } =
+            self.brokers.get(id);
         let is_locked_out = own_epoch.is_some() && own_epoch < epoch && replaced_while_fenced;
         self.ledger.set(self.now, Progress, Subject::Broker(id), Cause::LockedOut, is_locked_out);
         let is_unregistered = own_epoch.is_some() && own_epoch <= unregistered;
-        self.ledger.set(self.now, Progress, Subject::Broker(id), Cause::Unregistered, is_unregistered);
+        self.ledger.set(
+            self.now,
+            Progress,
+            Subject::Broker(id),
+            Cause::Unregistered,
+            is_unregistered,
+        );
     }
 
     pub(super) fn observe_controller(&mut self, event: &ControllerEvent) {
         match *event {
-            ControllerEvent::PartitionChanged { partition, .. } => self.partition_changed(partition, event),
-            ControllerEvent::PartitionDeleted { partition, .. } => self.partition_deleted(partition),
+            ControllerEvent::PartitionChanged { partition, .. } => {
+                self.partition_changed(partition, event)
+            }
+            ControllerEvent::PartitionDeleted { partition, .. } => {
+                self.partition_deleted(partition)
+            }
             ControllerEvent::ElrCleared { partition: id } => {
                 let at = self.index_of(id);
                 let partition = &mut self.partitions[at];
@@ -176,7 +206,9 @@ impl ClusterState {
                     partition.isr.is_empty(),
                 );
             }
-            ControllerEvent::Fenced { broker, broker_epoch, fenced } => self.fenced(broker, broker_epoch, fenced),
+            ControllerEvent::Fenced { broker, broker_epoch, fenced } => {
+                self.fenced(broker, broker_epoch, fenced)
+            }
             ControllerEvent::Unregistered { broker } => {
                 let known = self.brokers.entry(broker);
                 known.unregistered = known.epoch;
@@ -227,14 +259,26 @@ impl ClusterState {
     }
 
     fn partition_changed(&mut self, id: TopicPartition, change: &ControllerEvent) {
-        let ControllerEvent::PartitionChanged { leader, leader_epoch, partition_epoch, isr, replicas, unclean, .. } =
-            change
+        let ControllerEvent::PartitionChanged {
+            leader,
+            leader_epoch,
+            partition_epoch,
+            isr,
+            replicas,
+            unclean,
+            ..
+        } = change
         else {
             return;
         };
         if self.partitions.get(&id).is_none_or(|known| !known.is_made()) {
             self.groups.created(self.now, &id.plain());
-            self.ledger.end(self.now, NoDuplicates, Subject::Partition(id.plain()), Cause::TopicDeleted);
+            self.ledger.end(
+                self.now,
+                NoDuplicates,
+                Subject::Partition(id.plain()),
+                Cause::TopicDeleted,
+            );
         }
         let at = self.index_of(id);
         let partition = &mut self.partitions[at];
@@ -243,7 +287,8 @@ impl ClusterState {
         }
         let went_back = partition_epoch_went_back::check(partition, *partition_epoch);
         // The product's word is not enough: the new leader must really have had no right to lead.
-        let is_outsider = |broker: &BrokerId| !partition.isr.contains(broker) && !partition.elr.contains(broker);
+        let is_outsider =
+            |broker: &BrokerId| !partition.isr.contains(broker) && !partition.elr.contains(broker);
         // A cancellation that removes every member of the ISR puts another replica there
         // (`PartitionReassignmentRevert`).
         let is_forced = isr.iter().any(is_outsider)
@@ -253,9 +298,11 @@ impl ClusterState {
             && *leader == BrokerId::NONE;
         let is_unclean = (*unclean && is_outsider(leader)) || is_forced;
         // The last leader is elected again whatever it has lost, if nobody else may be.
-        let is_last_resort =
-            partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_leader.is_some();
-        let added: Vec<BrokerId> = isr.iter().copied().filter(|member| !partition.isr.contains(member)).collect();
+        let is_last_resort = partition.isr.is_empty()
+            && partition.elr.is_empty()
+            && partition.last_known_leader.is_some();
+        let added: Vec<BrokerId> =
+            isr.iter().copied().filter(|member| !partition.isr.contains(member)).collect();
         // Only without eligible leader replicas does a partition without a leader keep its ISR.
         if partition.leader == BrokerId::NONE && !partition.isr.is_empty() && isr.is_empty() {
             self.ledger.begin(self.now, Progress, Subject::Partition(id), Cause::ElrEnabledLate);
@@ -264,7 +311,8 @@ impl ClusterState {
             self.ledger.begin(self.now, Durability, Subject::Partition(id), Cause::GrantedLate);
         }
         if *leader != BrokerId::NONE && *leader_epoch > partition.elected_epoch() {
-            let election = Election { epoch: *leader_epoch, leader: *leader, event: self.now.event };
+            let election =
+                Election { epoch: *leader_epoch, leader: *leader, event: self.now.event };
             partition.elections.push(election);
         }
         partition.change(self.now, change);
@@ -287,23 +335,43 @@ impl ClusterState {
         if leader != BrokerId::NONE {
             ledger.restore(now, Progress, Subject::Partition(id));
         }
-        let has_moved = isr.is_empty() && !elr.is_empty() && elr.iter().all(|member| !replicas.contains(member));
+        let has_moved = isr.is_empty()
+            && !elr.is_empty()
+            && elr.iter().all(|member| !replicas.contains(member));
         ledger.set(now, Progress, Subject::Partition(id), Cause::EligibleButMoved, has_moved);
         for index in 0..partition.logs.len() {
             let broker = partition.logs[index].broker;
-            // Its log is deleted. If it is added again while it is eligible, it may be elected without any record.
+            // Its log is deleted. If it is added again while it is eligible, it may be elected
+            // without any record.
             if partition.may_lead(broker) && !partition.replicas.contains(&broker) {
-                ledger.begin(now, Durability, Subject::Replica(id, broker), Cause::EligibleButMoved);
+                ledger.begin(
+                    now,
+                    Durability,
+                    Subject::Replica(id, broker),
+                    Cause::EligibleButMoved,
+                );
             }
-            if !partition.may_lead(broker) || (partition.isr.contains(&broker) && partition.isr.len() > 1) {
+            if !partition.may_lead(broker)
+                || (partition.isr.contains(&broker) && partition.isr.len() > 1)
+            {
                 ledger.end(now, Durability, Subject::Replica(id, broker), Cause::EligibleButMoved);
             }
             if !partition.may_lead(broker) {
-                ledger.end(now, Durability, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
+                ledger.end(
+                    now,
+                    Durability,
+                    Subject::Replica(id, broker),
+                    Cause::InSyncReplicaLostPower,
+                );
             } else if partition.logs[index].is_loss_unheard {
-                // Its leader has added it for its earlier fetches, and the controller had no reason to object
-                // (KIP-903).
-                ledger.begin(now, Durability, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
+                // Its leader has added it for its earlier fetches, and the controller had no reason
+                // to object (KIP-903).
+                ledger.begin(
+                    now,
+                    Durability,
+                    Subject::Replica(id, broker),
+                    Cause::InSyncReplicaLostPower,
+                );
             }
         }
     }
@@ -312,16 +380,27 @@ impl ClusterState {
         let partition = self.partitions.shift_remove(&id).unwrap_or_else(|| Partition::new(id));
         self.groups.partition_deleted(self.now.at, &id.plain());
         self.ledger.begin(self.now, Durability, Subject::Removed(id), Cause::TopicDeleted);
-        self.ledger.begin(self.now, NoDuplicates, Subject::Partition(id.plain()), Cause::TopicDeleted);
+        self.ledger.begin(
+            self.now,
+            NoDuplicates,
+            Subject::Partition(id.plain()),
+            Cause::TopicDeleted,
+        );
         self.deleted.insert(id, partition);
         let namesakes = self.deleted.values().filter(|known| known.id.plain() == id.plain());
-        let end = namesakes.map(|known| known.high_watermark.max(known.reached)).max().unwrap_or(Offset::ZERO);
+        let end = namesakes
+            .map(|known| known.high_watermark.max(known.reached))
+            .max()
+            .unwrap_or(Offset::ZERO);
         self.note_inherited_positions(id, end);
     }
 
     /// A broker that has not heard of the deletion still lets consumers advance.
     pub(super) fn observe_deleted(&mut self, observation: &Observation) {
-        if let Observation::Replica(id, ReplicaEvent::HighWatermark { offset, as_leader: true, .. })
+        if let Observation::Replica(
+            id,
+            ReplicaEvent::HighWatermark { offset, as_leader: true, .. },
+        )
         | Observation::Response(
             id,
             ResponseEvent::Served { to: offset, .. } | ResponseEvent::LatestOffset { offset },
@@ -334,9 +413,15 @@ impl ClusterState {
         }
     }
 
-    /// Consumers know partitions by name, so they take positions up to `end` into the next topic of that name.
+    /// Consumers know partitions by name, so they take positions up to `end` into the next topic of
+    /// that name.
     fn note_inherited_positions(&mut self, deleted: TopicPartition, end: Offset) {
-        let latest = self.deleted.keys().filter(|known| known.topic == deleted.topic).map(|known| known.nth).max();
+        let latest = self
+            .deleted
+            .keys()
+            .filter(|known| known.topic == deleted.topic)
+            .map(|known| known.nth)
+            .max();
         let successor = Subject::Offsets(deleted.of_nth(latest.unwrap_or(deleted.nth) + 1));
         self.ledger.note(self.now, Order, successor, Cause::TopicRecreated).over(Offset::ZERO..end);
     }

@@ -12,15 +12,16 @@ use faultline_world::Time;
 /// A frozen clock loses a million parts per million.
 const MILLION: i64 = 1_000_000;
 
-/// A coordinator reports a decision a little after it has read its clock, because it waits for a commit.
+/// A coordinator reports a decision a little after it has read its clock, because it waits for a
+/// commit.
 const READING_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The errors of each machine's clock.
 #[derive(Default)]
 pub(crate) struct Clocks(BTreeMap<String, Vec<ClockError>>);
 
-/// A step and a drift, which are negative for a clock that is behind. The end of a fault takes a step back, but leaves
-/// what a drift has added up.
+/// A step and a drift, which are negative for a clock that is behind. The end of a fault takes a
+/// step back, but leaves what a drift has added up.
 struct ClockError {
     fault: Option<usize>,
     since: Time,
@@ -33,7 +34,16 @@ impl Clocks {
     pub fn of(variant: &Variant) -> Clocks {
         let errors = topology::machines(variant).into_iter().map(|(machine, model)| {
             let (step_ns, drift_ppm) = (model.clock_offset_ns, model.clock_drift_ppm);
-            (machine, vec![ClockError { fault: None, since: Time::ZERO, until: None, step_ns, drift_ppm }])
+            (
+                machine,
+                vec![ClockError {
+                    fault: None,
+                    since: Time::ZERO,
+                    until: None,
+                    step_ns,
+                    drift_ppm,
+                }],
+            )
         });
         Clocks(errors.collect())
     }
@@ -50,7 +60,12 @@ impl Clocks {
 
     /// A step without a duration ends as it begins, and stays.
     pub fn end(&mut self, fault: usize, now: Time) {
-        for error in self.0.values_mut().flatten().filter(|error| error.fault == Some(fault) && error.since < now) {
+        for error in self
+            .0
+            .values_mut()
+            .flatten()
+            .filter(|error| error.fault == Some(fault) && error.since < now)
+        {
             error.until.get_or_insert(now);
         }
     }
@@ -62,7 +77,8 @@ impl Clocks {
         }
     }
 
-    /// The most by which a broker's clock is ahead. Retention and the cleaner read it as they decide.
+    /// The most by which a broker's clock is ahead. Retention and the cleaner read it as they
+    /// decide.
     pub fn ahead(&self, broker: BrokerId, now: Time) -> Duration {
         self.error(&machine_of(broker), 1, now..=now)
     }
@@ -72,23 +88,36 @@ impl Clocks {
         self.error(machine, -1, period)
     }
 
-    /// The most by which two readings of brokers' clocks since `from` can overstate the time between them.
+    /// The most by which two readings of brokers' clocks since `from` can overstate the time
+    /// between them.
     pub fn spread(&self, from: Time, now: Time) -> Duration {
         let from = Time::ZERO + from.since(Time::ZERO + READING_AGE_MAX);
         let brokers = || self.0.keys().filter(|machine| broker_of(machine).is_some());
-        let most = |sign| brokers().map(|broker| self.error(broker, sign, from..=now)).max().unwrap_or_default();
+        let most = |sign| {
+            brokers().map(|broker| self.error(broker, sign, from..=now)).max().unwrap_or_default()
+        };
         most(1) + most(-1)
     }
 
     /// The sum of a machine's errors in one direction that were in force within a period.
     fn error(&self, machine: &str, sign: i64, period: RangeInclusive<Time>) -> Duration {
         let (from, to) = period.into_inner();
-        let parts = self.0.get(machine).into_iter().flatten().filter(|error| error.since <= to).flat_map(|error| {
-            let is_stepped = error.until.is_none_or(|until| from <= until);
-            let drifted = error.until.map_or(to, |until| until.min(to)).since(error.since);
-            let drifted_ms = i64::try_from(drifted.as_millis()).unwrap_or(i64::MAX).saturating_add(1);
-            [if is_stepped { error.step_ns } else { 0 }, drifted_ms.saturating_mul(error.drift_ppm)]
-        });
-        parts.filter(|ns| ns.signum() == sign).map(|ns| Duration::from_nanos(ns.unsigned_abs())).sum()
+        let parts =
+            self.0.get(machine).into_iter().flatten().filter(|error| error.since <= to).flat_map(
+                |error| {
+                    let is_stepped = error.until.is_none_or(|until| from <= until);
+                    let drifted = error.until.map_or(to, |until| until.min(to)).since(error.since);
+                    let drifted_ms =
+                        i64::try_from(drifted.as_millis()).unwrap_or(i64::MAX).saturating_add(1);
+                    [
+                        if is_stepped { error.step_ns } else { 0 },
+                        drifted_ms.saturating_mul(error.drift_ppm),
+                    ]
+                },
+            );
+        parts
+            .filter(|ns| ns.signum() == sign)
+            .map(|ns| Duration::from_nanos(ns.unsigned_abs()))
+            .sum()
     }
 }

@@ -1,4 +1,5 @@
-//! Applies what consumers and their coordinators do, and asks the rules of groups. [`super::groups`] keeps the books.
+//! Applies what consumers and their coordinators do, and asks the rules of groups.
+//! [`super::groups`] keeps the books.
 
 use faultline_protocol::observe::GroupEvent;
 use faultline_protocol::{ErrorCode, ResetReason};
@@ -14,31 +15,42 @@ impl ClusterState {
         let subject = Subject::Group(Name::of(group));
         match *event {
             GroupEvent::Deleted => {
-                let members = self.decisions.members.values_mut().filter(|member| *member.group == *group);
+                let members =
+                    self.decisions.members.values_mut().filter(|member| *member.group == *group);
                 for member in members {
                     member.is_group_deleted = true;
                 }
                 self.groups.deleted(self.now.at, group);
             }
-            GroupEvent::UnawaitedSync => self.report(subject, Some(Breach::UnawaitedSync { broker })),
+            GroupEvent::UnawaitedSync => {
+                self.report(subject, Some(Breach::UnawaitedSync { broker }))
+            }
             GroupEvent::RefusedJoin => self.report(subject, Some(Breach::RefusedJoin { broker })),
-            GroupEvent::ExpiredEarly => self.report(subject, Some(Breach::SessionEndedEarly { broker })),
+            GroupEvent::ExpiredEarly => {
+                self.report(subject, Some(Breach::SessionEndedEarly { broker }))
+            }
             GroupEvent::OffsetExpired { partition, offset, is_rebalancing } => {
                 if offset_rewind::may_expire(self, group, partition) {
                     self.groups.expired(group, &partition, offset);
                     self.ledger.note(self.now, NoDuplicates, subject, Cause::OffsetsExpired);
                 }
-                let breach = Breach::ExpiredInRebalance { broker, group: group.to_owned(), committed: offset };
+                let breach = Breach::ExpiredInRebalance {
+                    broker,
+                    group: group.to_owned(),
+                    committed: offset,
+                };
                 self.report(partition, is_rebalancing.then_some(breach));
             }
             GroupEvent::Downgraded { generation } => {
                 self.groups.downgrades.insert(Name::of(group), (self.now.at, generation));
             }
             GroupEvent::AssignmentAwaitsClock => {
-                // The coordinator waits until its clock has made up for all errors of clocks so far.
+                // The coordinator waits until its clock has made up for all errors of clocks so
+                // far.
                 let at = self.now.at + self.clocks.spread(Time::ZERO, self.now.at);
-                self.ledger.note(self.now, Progress, subject, Cause::CoordinatorClockBehind).ended =
-                    Some(Moment { at, ..self.now });
+                self.ledger
+                    .note(self.now, Progress, subject, Cause::CoordinatorClockBehind)
+                    .ended = Some(Moment { at, ..self.now });
             }
             GroupEvent::Unclaimed { partition } => {
                 self.ledger.begin(
@@ -54,8 +66,9 @@ impl ClusterState {
 
     /// A broker has begun to lead a partition, and loads the groups or transactions in it.
     ///
-    /// A group that has just returned to the classic protocol is rebalancing only in its coordinator's memory
-    /// (`GroupMetadataManager.convertToClassicGroup`). The next coordinator loads it as stable.
+    /// A group that has just returned to the classic protocol is rebalancing only in its
+    /// coordinator's memory (`GroupMetadataManager.convertToClassicGroup`). The next coordinator
+    /// loads it as stable.
     pub(super) fn coordinator_moved(&mut self, at: usize, broker: BrokerId) {
         let id = self.partitions[at].id;
         if self.settings.topic(id).is_none()
@@ -64,21 +77,31 @@ impl ClusterState {
             self.ledger.follow(self.now, Order, Subject::Offsets(id), corruption);
         }
         for (group, (since, _)) in &self.groups.downgrades {
-            let timeout = self.settings.members(*group).map(|(_, member)| member.max_poll_interval).max();
-            let is_its_log = self.coordinator_log(OFFSETS_TOPIC, group).is_some_and(|log| log.id == id);
+            let timeout =
+                self.settings.members(*group).map(|(_, member)| member.max_poll_interval).max();
+            let is_its_log =
+                self.coordinator_log(OFFSETS_TOPIC, group).is_some_and(|log| log.id == id);
             if is_its_log && Some(self.now.at.since(*since)) <= timeout {
-                self.ledger.begin(self.now, Progress, Subject::Group(*group), Cause::RebalanceForgotten);
+                self.ledger.begin(
+                    self.now,
+                    Progress,
+                    Subject::Group(*group),
+                    Cause::RebalanceForgotten,
+                );
             }
         }
     }
 
-    /// A coordinator that hears late of the deletion of a topic also removes the commits for the next topic of that
-    /// name (`OffsetMetadataManager.onPartitionsDeleted`).
+    /// A coordinator that hears late of the deletion of a topic also removes the commits for the
+    /// next topic of that name (`OffsetMetadataManager.onPartitionsDeleted`).
     pub(super) fn offsets_deleted(&mut self, machine: Name, topic: Name) {
         let broker = self.broker_id(machine);
         let groups = self.settings.clients.values().filter_map(|client| client.group);
-        let coordinated: Vec<Name> = groups.filter(|group| self.coordinator_epoch(group, broker).is_some()).collect();
-        for partition in self.partitions_of(&topic).into_iter().filter(|partition| partition.nth > 1) {
+        let coordinated: Vec<Name> =
+            groups.filter(|group| self.coordinator_epoch(group, broker).is_some()).collect();
+        for partition in
+            self.partitions_of(&topic).into_iter().filter(|partition| partition.nth > 1)
+        {
             for group in &coordinated {
                 self.ledger.note(
                     self.now,
@@ -90,7 +113,13 @@ impl ClusterState {
         }
     }
 
-    pub(super) fn processing_failed(&mut self, member: Name, partition: Name, offset: Offset, then: Handling) {
+    pub(super) fn processing_failed(
+        &mut self,
+        member: Name,
+        partition: Name,
+        offset: Offset,
+        then: Handling,
+    ) {
         let group = self.settings.clients.get(&member).and_then(|client| client.group);
         if let Some((group, partition)) = group.zip(self.partition_named(partition)) {
             self.groups.failed((&group, &member), partition, offset, then);
@@ -105,33 +134,59 @@ impl ClusterState {
 
     pub(super) fn generation_joined(&mut self, client: Name, generation: i32) {
         self.decisions.members.entry(client).and_modify(|member| member.has_joined = true);
-        let Some(group) = self.settings.clients.get(&client).and_then(|client| client.group) else { return };
-        if self.groups.downgrades.get(&group).is_some_and(|(_, downgraded)| generation > *downgraded) {
+        let Some(group) = self.settings.clients.get(&client).and_then(|client| client.group) else {
+            return;
+        };
+        if self
+            .groups
+            .downgrades
+            .get(&group)
+            .is_some_and(|(_, downgraded)| generation > *downgraded)
+        {
             self.groups.downgrades.remove(&group);
             self.ledger.end(self.now, Progress, Subject::Group(group), Cause::RebalanceForgotten);
         }
         for id in self.groups.subscribed(&group) {
             let is_forgotten = self.groups.is_forgotten(&group, &id);
-            self.ledger.set(self.now, Progress, Subject::Assignment(id, group), Cause::HandoverForgotten, is_forgotten);
+            self.ledger.set(
+                self.now,
+                Progress,
+                Subject::Assignment(id, group),
+                Cause::HandoverForgotten,
+                is_forgotten,
+            );
         }
-        // A static member of the classic protocol may return into the current generation without a rebalance (KIP-345).
+        // A static member of the classic protocol may return into the current generation without a
+        // rebalance (KIP-345).
         let before = self.groups.last_joined.insert(client, Some(generation));
-        let has_returned = before.is_some_and(|before| before.is_none_or(|before| before == generation));
-        if has_returned && self.settings.is(client, |of| of.is_static && !of.uses_consumer_protocol) {
-            // As the group's leader, it overlooks the partitions that it had not known at the last assignment.
+        let has_returned =
+            before.is_some_and(|before| before.is_none_or(|before| before == generation));
+        if has_returned && self.settings.is(client, |of| of.is_static && !of.uses_consumer_protocol)
+        {
+            // As the group's leader, it overlooks the partitions that it had not known at the last
+            // assignment.
             for id in self.groups.subscribed(&group) {
                 if self.is_unnoticed(&group, id) {
-                    self.ledger.begin(self.now, Progress, Subject::Assignment(id, group), Cause::ReturningLeader);
+                    self.ledger.begin(
+                        self.now,
+                        Progress,
+                        Subject::Assignment(id, group),
+                        Cause::ReturningLeader,
+                    );
                 }
             }
         }
     }
 
-    /// Whether a partition was created during the run, and the group owns none of its topic that is as new.
+    /// Whether a partition was created during the run, and the group owns none of its topic that is
+    /// as new.
     fn is_unnoticed(&self, group: &str, id: TopicPartition) -> bool {
         let Some(partition) = self.existing(&id) else { return false };
-        let named_at = |id: TopicPartition| (1..=id.nth).find_map(|nth| Some(self.known(id.of_nth(nth))?.created?.at));
-        let mut as_new = self.of_topic(&id.topic).filter(|other| named_at(other.id) >= named_at(partition.id));
+        let named_at = |id: TopicPartition| {
+            (1..=id.nth).find_map(|nth| Some(self.known(id.of_nth(nth))?.created?.at))
+        };
+        let mut as_new =
+            self.of_topic(&id.topic).filter(|other| named_at(other.id) >= named_at(partition.id));
         self.workloads_began <= partition.created.map(|of| of.at)
             && as_new.all(|other| self.groups.owners(group, &other.id.plain()) == 0)
     }
@@ -154,7 +209,9 @@ impl ClusterState {
             ResetReason::OutOfRangeAtFollower => Some(Cause::LateResponse),
             ResetReason::StaleLeader => Some(Cause::EpochForgotten),
             ResetReason::OutOfRange if self.cannot_detect_deposed_leader(client, id) => {
-                let is_short = |of: &Partition| of.leaders_before(of.leader_epoch).any(|it| it.log.log_end() < from);
+                let is_short = |of: &Partition| {
+                    of.leaders_before(of.leader_epoch).any(|it| it.log.log_end() < from)
+                };
                 self.known(id).is_some_and(is_short).then_some(Cause::BelievedDeposed)
             }
             ResetReason::OutOfRange | ResetReason::Truncation => None,
@@ -163,10 +220,17 @@ impl ClusterState {
             self.ledger.note(self.now, Order, position, defect).over(passed);
             return;
         }
-        let reused =
-            |offset| self.suspension(Order, Subject::Offsets(id)).since(EventId::FIRST).covering(offset).find();
-        // A consumer must return to the leader if only a follower has deleted its position (KIP-392).
-        let is_gone = self.known(id).is_some_and(|known| known.leader_starts.iter().any(|start| from < start.offset));
+        let reused = |offset| {
+            self.suspension(Order, Subject::Offsets(id))
+                .since(EventId::FIRST)
+                .covering(offset)
+                .find()
+        };
+        // A consumer must return to the leader if only a follower has deleted its position
+        // (KIP-392).
+        let is_gone = self
+            .known(id)
+            .is_some_and(|known| known.leader_starts.iter().any(|start| from < start.offset));
         let expiry = self.removal(id, Cause::Expired, self.now.event).covering(from).find();
         let expired = expiry.filter(|_| is_gone && reason == ResetReason::OutOfRange);
         let justified = match expired {
@@ -176,8 +240,10 @@ impl ClusterState {
             }
             _ => reused(from + -1).or_else(|| reused(from)),
         };
-        let rejected =
-            || self.rejection(client, ErrorCode::OffsetOutOfRange).filter(|_| reason == ResetReason::OutOfRange);
+        let rejected = || {
+            self.rejection(client, ErrorCode::OffsetOutOfRange)
+                .filter(|_| reason == ResetReason::OutOfRange)
+        };
         let justified = justified.or_else(rejected);
         // A loss that is a bug has its own report.
         if let Some(justified) = justified {
@@ -188,18 +254,27 @@ impl ClusterState {
         }
     }
 
-    /// Whether the client keeps no leader epochs, or has just asked an old leader for a position that has none.
+    /// Whether the client keeps no leader epochs, or has just asked an old leader for a position
+    /// that has none.
     fn cannot_detect_deposed_leader(&self, client: Name, id: TopicPartition) -> bool {
-        let believed = self.decisions.positions.get(&(client, id.plain())).and_then(|position| position.believed);
+        let believed = self
+            .decisions
+            .positions
+            .get(&(client, id.plain()))
+            .and_then(|position| position.believed);
         self.settings.is(client, |of| of.skips_validation)
-            || believed.zip(self.known(id)).is_some_and(|(believed, partition)| believed < partition.leader_epoch)
+            || believed
+                .zip(self.known(id))
+                .is_some_and(|(believed, partition)| believed < partition.leader_epoch)
     }
 
-    /// An operator has asked to move a group to `to` in a topic or a partition. That may take effect although the
-    /// response is lost. A move forwards allows the group to pass the records below `to` that exist now.
+    /// An operator has asked to move a group to `to` in a topic or a partition. That may take
+    /// effect although the response is lost. A move forwards allows the group to pass the records
+    /// below `to` that exist now.
     pub(super) fn reset_began(&mut self, group: Name, of: &str, to: Offset) {
         let partitions = self.partitions.values().filter(|partition| partition.id.is_of(of));
-        for (id, to) in partitions.map(|of| (of.id, to.min(of.high_watermark))).collect::<Vec<_>>() {
+        for (id, to) in partitions.map(|of| (of.id, to.min(of.high_watermark))).collect::<Vec<_>>()
+        {
             self.allow_reset(group, id, to);
         }
     }
@@ -215,19 +290,33 @@ impl ClusterState {
         self.groups.sought_back(&group, &partition, to);
         let from = self.groups.committed_offset(&group, &partition).unwrap_or(Offset::ZERO).min(to);
         for (member, _) in self.settings.members(group) {
-            self.ledger.note(self.now, Order, Subject::Position(partition, member), Cause::OffsetsReset).over(from..to);
+            self.ledger
+                .note(self.now, Order, Subject::Position(partition, member), Cause::OffsetsReset)
+                .over(from..to);
         }
     }
 
-    /// Notes that the application of a member has moved its position: back to an offset, or to the end.
-    pub fn sought(&mut self, (group, member): (&str, &str), partition: &TopicPartition, back_to: Option<Offset>) {
-        self.ledger.note(self.now, Order, Subject::Position(*partition, Name::of(member)), Cause::Sought);
+    /// Notes that the application of a member has moved its position: back to an offset, or to the
+    /// end.
+    pub fn sought(
+        &mut self,
+        (group, member): (&str, &str),
+        partition: &TopicPartition,
+        back_to: Option<Offset>,
+    ) {
+        self.ledger.note(
+            self.now,
+            Order,
+            Subject::Position(*partition, Name::of(member)),
+            Cause::Sought,
+        );
         if let Some(to) = back_to {
             self.groups.sought_back(group, partition, to);
         }
     }
 
-    /// A group's coordinator, and the leader epoch in which it leads the group's partition of `__consumer_offsets`.
+    /// A group's coordinator, and the leader epoch in which it leads the group's partition of
+    /// `__consumer_offsets`.
     pub fn coordinator_epoch(&self, group: &str, broker: BrokerId) -> Option<CoordinatorEpoch> {
         Some((broker, self.coordinator_log(OFFSETS_TOPIC, group)?.replica(broker)?.leads?))
     }
@@ -239,7 +328,13 @@ impl ClusterState {
     }
 
     /// Notes that a member was assigned partitions.
-    pub fn owned(&mut self, at: Time, who: (&str, &str), generation: i32, partitions: &[TopicPartition]) {
+    pub fn owned(
+        &mut self,
+        at: Time,
+        who: (&str, &str),
+        generation: i32,
+        partitions: &[TopicPartition],
+    ) {
         for partition in partitions {
             self.groups.inherited(who, partition);
         }
@@ -265,8 +360,14 @@ impl ClusterState {
     pub fn released(&mut self, at: Time, who: (&str, &str), partitions: &[TopicPartition]) {
         let now = self.moment(at);
         self.groups.released(now, who, Some(partitions));
-        for partition in partitions.iter().filter(|partition| self.groups.owners(who.0, partition) <= 1) {
-            self.ledger.restore(now, NoDuplicates, Subject::Assignment(*partition, Name::of(who.0)));
+        for partition in
+            partitions.iter().filter(|partition| self.groups.owners(who.0, partition) <= 1)
+        {
+            self.ledger.restore(
+                now,
+                NoDuplicates,
+                Subject::Assignment(*partition, Name::of(who.0)),
+            );
         }
     }
 
@@ -276,7 +377,8 @@ impl ClusterState {
         self.groups.remove_member(now, who);
     }
 
-    /// Notes that the coordinator has stored the assignment of a member's generation, which is -1 if it is in none.
+    /// Notes that the coordinator has stored the assignment of a member's generation, which is -1
+    /// if it is in none.
     pub fn assignment_stored(&mut self, at: Time, who: (&str, &str), generation: i32) {
         self.now.at = at;
         self.groups.stored(who, generation);
@@ -286,17 +388,32 @@ impl ClusterState {
     fn check_owners(&mut self, group: &str) {
         for (since, partition, breach) in self.groups.confirm_suspicions(group) {
             self.report_in_group(since, partition, breach);
-            // Two owners that were allowed both process and commit, until one of them releases the partition.
-            if let Some(allowance) = self.violations.last().and_then(|violation| violation.ruling.allowance()) {
+            // Two owners that were allowed both process and commit, until one of them releases the
+            // partition.
+            if let Some(allowance) =
+                self.violations.last().and_then(|violation| violation.ruling.allowance())
+            {
                 self.ledger
-                    .follow(self.now, NoDuplicates, Subject::Assignment(partition, Name::of(group)), allowance)
+                    .follow(
+                        self.now,
+                        NoDuplicates,
+                        Subject::Assignment(partition, Name::of(group)),
+                        allowance,
+                    )
                     .lasting();
             }
         }
     }
 
     /// Notes the offset at which a member begins to read a partition that it was assigned.
-    pub fn began(&mut self, at: Time, who: (&str, &str), generation: i32, partition: &TopicPartition, offset: Offset) {
+    pub fn began(
+        &mut self,
+        at: Time,
+        who: (&str, &str),
+        generation: i32,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) {
         self.now.at = at;
         if let Some(rewind) = self.groups.began(who, generation, partition, offset)
             && let Some(breach) = offset_rewind::check(self, who, offset, &rewind)
@@ -308,8 +425,12 @@ impl ClusterState {
     /// Notes that a commit of a group was acknowledged.
     pub fn committed(&mut self, at: Time, group: &str, partition: &TopicPartition, offset: Offset) {
         let now = self.moment(at);
-        // A commit within a transaction has the date of its request, which may be long before the acknowledgement.
-        let ids = self.settings.members(Name::of(group)).filter_map(|(_, member)| member.transactional_id.as_ref());
+        // A commit within a transaction has the date of its request, which may be long before the
+        // acknowledgement.
+        let ids = self
+            .settings
+            .members(Name::of(group))
+            .filter_map(|(_, member)| member.transactional_id.as_ref());
         let at = ids.filter_map(|id| self.transactions.all.get(id)?.began).fold(at, Time::min);
         self.groups.committed(Moment { at, ..now }, group, partition, offset);
     }
@@ -320,7 +441,8 @@ impl ClusterState {
         self.report_since(since, existing.into(), breach);
     }
 
-    /// Reports the groups that have not become stable, or have not read to the end, after everything was healed.
+    /// Reports the groups that have not become stable, or have not read to the end, after
+    /// everything was healed.
     pub fn check_groups(&mut self, at: Time, is_settled: bool, is_caught_up: bool) {
         let now = self.moment(at);
         for (partition, is_forgotten, breach) in self.groups.without_one_owner() {
@@ -328,9 +450,12 @@ impl ClusterState {
                 self.report_in_group(now.event, partition, breach);
             }
         }
-        for (partition, _, breach) in self.groups.behind(self).into_iter().filter(|_| !is_caught_up) {
-            let is_promised =
-                breach.group().and_then(|group| self.groups.guarantee(group)).is_some_and(|of| of.reaches_end);
+        for (partition, _, breach) in self.groups.behind(self).into_iter().filter(|_| !is_caught_up)
+        {
+            let is_promised = breach
+                .group()
+                .and_then(|group| self.groups.guarantee(group))
+                .is_some_and(|of| of.reaches_end);
             self.report(partition, is_promised.then_some(breach));
         }
     }

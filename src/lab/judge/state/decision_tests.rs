@@ -1,11 +1,13 @@
-//! Each kind of breach in a single decision has a history that shows it, beside a correct one that does not.
+//! Each kind of breach in a single decision has a history that shows it, beside a correct one that
+//! does not.
 
 use std::time::Duration;
 
 use faultline_protocol::detail::*;
 use faultline_protocol::observe::{Observation, QuorumEvent, ReplicaEvent};
 use faultline_protocol::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, ReplicaKey, ResetReason, TopicPartition,
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, ReplicaKey, ResetReason,
+    TopicPartition,
 };
 use faultline_trace::{TraceEvent, TraceKind};
 use faultline_world::Time;
@@ -21,13 +23,17 @@ impl Run {
     fn new() -> Run {
         let mut state = ClusterState::default();
         state.settings.brokers.broker_session_timeout = Duration::from_secs(9);
-        state.settings.clients =
-            ["producer-1", "consumer-1", "consumer-2"].map(|name| (Name::of(name), Default::default())).into();
+        state.settings.clients = ["producer-1", "consumer-1", "consumer-2"]
+            .map(|name| (Name::of(name), Default::default()))
+            .into();
         Run(state, Time::ZERO)
     }
 
     fn event(mut self, machine: &str, what: TraceKind) -> Run {
-        self.0.apply(EventId::FIRST, &TraceEvent { at: self.1, machine: Name::of(machine), what, because: None });
+        self.0.apply(
+            EventId::FIRST,
+            &TraceEvent { at: self.1, machine: Name::of(machine), what, because: None },
+        );
         self
     }
 
@@ -76,7 +82,8 @@ mod quorum {
     }
 
     fn standing(role: Role, epoch: i32, leader: Option<i32>, voted: Option<i32>) -> Standing {
-        let (epoch, leader, voted) = (LeaderEpoch(epoch), leader.map(BrokerId), voted.map(BrokerId));
+        let (epoch, leader, voted) =
+            (LeaderEpoch(epoch), leader.map(BrokerId), voted.map(BrokerId));
         Standing { role, epoch, leader, voted, high_watermark: None, is_shutting_down: false }
     }
 
@@ -86,27 +93,52 @@ mod quorum {
         }
 
         fn opens(self, node: i32) -> Run {
-            self.step(node, RaftStep::Opened { key: key(node), voters: [1, 2, 3].map(key).to_vec() })
+            self.step(
+                node,
+                RaftStep::Opened { key: key(node), voters: [1, 2, 3].map(key).to_vec() },
+            )
         }
 
-        fn stands(self, node: i32, role: Role, epoch: i32, leader: Option<i32>, voted: Option<i32>) -> Run {
+        fn stands(
+            self,
+            node: i32,
+            role: Role,
+            epoch: i32,
+            leader: Option<i32>,
+            voted: Option<i32>,
+        ) -> Run {
             self.step(node, RaftStep::Stands(standing(role, epoch, leader, voted)))
         }
 
-        fn grants(self, node: i32, candidate: i32, epoch: i32, log: (i32, i64), is_pre_vote: bool) -> Run {
-            let (candidate, epoch, log) = (key(candidate), LeaderEpoch(epoch), (LeaderEpoch(log.0), Offset(log.1)));
+        fn grants(
+            self,
+            node: i32,
+            candidate: i32,
+            epoch: i32,
+            log: (i32, i64),
+            is_pre_vote: bool,
+        ) -> Run {
+            let (candidate, epoch, log) =
+                (key(candidate), LeaderEpoch(epoch), (LeaderEpoch(log.0), Offset(log.1)));
             self.step(node, RaftStep::Granted { candidate, epoch, log, is_pre_vote })
         }
 
         fn stores(self, node: i32, epoch: i32, end: i64) -> Run {
-            let stored = QuorumEvent::Stored { log_end: Offset(end), last_epoch: LeaderEpoch(epoch) };
-            self.event(&format!("controller-{node}"), TraceKind::Observed(Observation::Quorum(stored)))
+            let stored =
+                QuorumEvent::Stored { log_end: Offset(end), last_epoch: LeaderEpoch(epoch) };
+            self.event(
+                &format!("controller-{node}"),
+                TraceKind::Observed(Observation::Quorum(stored)),
+            )
         }
 
         fn commits(self, node: i32, epoch: i32, leader: i32, end: i64) -> Run {
             let role = if node == leader { Leader } else { Follower };
             let voted = (node == 2 && role == Follower).then_some(leader);
-            let next = Standing { high_watermark: Some(Offset(end)), ..standing(role, epoch, Some(leader), voted) };
+            let next = Standing {
+                high_watermark: Some(Offset(end)),
+                ..standing(role, epoch, Some(leader), voted)
+            };
             self.step(node, RaftStep::Stands(next))
         }
 
@@ -118,7 +150,8 @@ mod quorum {
 
     /// Nodes 1 to 3 are voters, and node 4 is an observer.
     fn started() -> Run {
-        (1..=4).fold(Run::new(), |run, node| run.opens(node).stands(node, Unattached, 0, None, None))
+        (1..=4)
+            .fold(Run::new(), |run, node| run.opens(node).stands(node, Unattached, 0, None, None))
     }
 
     fn candidate() -> Run {
@@ -137,7 +170,11 @@ mod quorum {
 
     #[test]
     fn a_controller_votes_once_in_an_epoch_and_remembers_that() {
-        voted().grants(2, 1, 1, (0, 0), false).opens(2).stands(2, Unattached, 1, None, Some(1)).breaks_nothing();
+        voted()
+            .grants(2, 1, 1, (0, 0), false)
+            .opens(2)
+            .stands(2, Unattached, 1, None, Some(1))
+            .breaks_nothing();
         voted().grants(2, 3, 1, (0, 0), false).breaks("has stored another vote");
         voted().opens(2).stands(2, Unattached, 1, None, None).breaks("forgot its vote");
         voted().opens(2).stands(2, Unattached, 0, None, None).breaks("went back from epoch 1");
@@ -148,7 +185,10 @@ mod quorum {
         led().grants(2, 3, 1, (1, 3), true).breaks_nothing();
         led().grants(2, 3, 1, (1, 2), true).breaks("whose log is behind");
         led().step(2, RaftStep::Fetched).waits(2).grants(2, 3, 1, (1, 3), true).breaks_nothing();
-        led().step(2, RaftStep::Fetched).grants(2, 3, 1, (1, 3), true).breaks("its own leader is alive");
+        led()
+            .step(2, RaftStep::Fetched)
+            .grants(2, 3, 1, (1, 3), true)
+            .breaks("its own leader is alive");
         let resigned = led().step(2, RaftStep::Fetched).stands(1, Resigned, 1, Some(1), None);
         resigned.grants(2, 3, 1, (1, 3), true).breaks_nothing();
     }
@@ -156,7 +196,8 @@ mod quorum {
     #[test]
     fn a_majority_of_the_voters_elects_one_leader_once() {
         started().stands(1, Candidate, 1, None, Some(1)).breaks("without the pre-votes");
-        let by_observer = candidate().stands(4, Unattached, 1, None, Some(1)).grants(4, 1, 1, (0, 0), false);
+        let by_observer =
+            candidate().stands(4, Unattached, 1, None, Some(1)).grants(4, 1, 1, (0, 0), false);
         by_observer.stands(1, Leader, 1, Some(1), None).breaks("without the votes");
         led().opens(1).stands(1, Leader, 1, Some(1), None).breaks("for the second time");
         led().stands(3, Follower, 1, Some(2), None).breaks("was not elected");
@@ -164,7 +205,12 @@ mod quorum {
 
     #[test]
     fn a_candidate_that_is_shutting_down_may_win_and_resign_at_once() {
-        let resigned = || RaftStep::Stands(Standing { is_shutting_down: true, ..standing(Resigned, 1, Some(1), None) });
+        let resigned = || {
+            RaftStep::Stands(Standing {
+                is_shutting_down: true,
+                ..standing(Resigned, 1, Some(1), None)
+            })
+        };
         voted().step(1, resigned()).stands(2, Follower, 1, Some(1), Some(1)).breaks_nothing();
         candidate().step(1, resigned()).breaks("without the votes");
     }
@@ -187,20 +233,27 @@ mod quorum {
         led().stores(4, 1, 5).commits(1, 1, 1, 4).breaks("no majority");
         led().commits(1, 1, 1, 3).commits(1, 1, 1, 2).breaks("lowered its high watermark");
         led().commits(1, 1, 1, 2).commits(2, 1, 1, 3).breaks("only its records below 2");
-        let seen = led().commits(1, 1, 1, 2).detail("broker-1", Detail::Published(Offset(2))).breaks_nothing();
+        let seen = led()
+            .commits(1, 1, 1, 2)
+            .detail("broker-1", Detail::Published(Offset(2)))
+            .breaks_nothing();
         seen.detail("broker-1", Detail::Published(Offset(3))).breaks("only its records below 2");
         let run = led().grants(3, 2, 1, (1, 3), true).stands(2, Candidate, 2, None, Some(2));
         let run = run.stands(3, Unattached, 2, None, Some(2)).grants(3, 2, 2, (1, 3), false);
-        run.stands(2, Leader, 2, Some(2), None).commits(2, 2, 2, 3).breaks("no record of its own epoch");
+        run.stands(2, Leader, 2, Some(2), None)
+            .commits(2, 2, 2, 3)
+            .breaks("no record of its own epoch");
     }
 
     #[test]
     fn a_disk_that_was_replaced_counts_for_the_records_that_it_had() {
         let commits = |offset| {
             let new = ReplicaKey { directory: Uuid::max(), ..key(2) };
-            let mut run = led().step(2, RaftStep::Opened { key: new, voters: Vec::new() }).stores(2, 0, 0);
+            let mut run =
+                led().step(2, RaftStep::Opened { key: new, voters: Vec::new() }).stores(2, 0, 0);
             run.0.quorum.voters = 3;
-            let committed = QuorumEvent::Committed { offset, leader_epoch: LeaderEpoch(1), as_leader: true };
+            let committed =
+                QuorumEvent::Committed { offset, leader_epoch: LeaderEpoch(1), as_leader: true };
             run.event("controller-1", TraceKind::Observed(Observation::Quorum(committed)))
         };
         commits(Offset(2)).breaks_nothing();
@@ -221,7 +274,10 @@ mod quorum {
         committed().appends_voters(5, &[1, 2, 3, 4]).breaks("has not caught up");
         committed().appends_voters(5, &[1]).breaks("several voters");
         led().appends_voters(5, &[1, 2]).breaks("before its epoch and the last change");
-        committed().appends_voters(5, &[1, 2]).appends_voters(6, &[1]).breaks("before its epoch and the last change");
+        committed()
+            .appends_voters(5, &[1, 2])
+            .appends_voters(6, &[1])
+            .breaks("before its epoch and the last change");
     }
 }
 
@@ -230,7 +286,14 @@ mod controller {
 
     fn broker(id: i32) -> Registration {
         let (id, incarnation, epoch) = (BrokerId(id), Uuid::nil(), BrokerEpoch(1));
-        Registration { id, incarnation, epoch, is_fenced: false, is_shutting_down: false, log_dirs: 1 }
+        Registration {
+            id,
+            incarnation,
+            epoch,
+            is_fenced: false,
+            is_shutting_down: false,
+            log_dirs: 1,
+        }
     }
 
     fn fenced(id: i32) -> Registration {
@@ -243,10 +306,19 @@ mod controller {
 
     /// A decision that changes broker 1. Brokers 2 to 4 are active.
     fn decision(trigger: Trigger, before: Registration, after: Registration) -> Decision {
-        let [brokers_before, brokers_after] = [before, after].map(|first| vec![first, broker(2), broker(3), broker(4)]);
+        let [brokers_before, brokers_after] =
+            [before, after].map(|first| vec![first, broker(2), broker(3), broker(4)]);
         let broker_epoch = matches!(trigger, Trigger::Heartbeat { .. }).then_some(before.epoch);
         let (broker, log_end, partitions) = (Some(BrokerId(1)), Offset(11), Vec::new());
-        Decision { trigger, broker, broker_epoch, log_end, brokers_before, brokers_after, partitions }
+        Decision {
+            trigger,
+            broker,
+            broker_epoch,
+            log_end,
+            brokers_before,
+            brokers_after,
+            partitions,
+        }
     }
 
     fn heartbeat(wants_shutdown: bool, applied: i64) -> Trigger {
@@ -278,16 +350,32 @@ mod controller {
         }
     }
 
-    fn transition(request: Option<PartitionRequest>, before: Assignment, after: Assignment) -> Transition {
+    fn transition(
+        request: Option<PartitionRequest>,
+        before: Assignment,
+        after: Assignment,
+    ) -> Transition {
         let (partition, before, offline) = (orders(), Some(before), Vec::new());
         let (min_isr, replication_factor, allows_unclean) = (Some(2), 3, false);
-        Transition { partition, request, before, after, offline, min_isr, replication_factor, allows_unclean }
+        Transition {
+            partition,
+            request,
+            before,
+            after,
+            offline,
+            min_isr,
+            replication_factor,
+            allows_unclean,
+        }
     }
 
     /// The session of broker 1 ends.
     fn fences(before: Assignment, after: Assignment) -> Run {
         let partitions = vec![transition(None, before, after)];
-        active().waits(9).decides(Decision { partitions, ..decision(Trigger::SessionCheck, broker(1), fenced(1)) })
+        active().waits(9).decides(Decision {
+            partitions,
+            ..decision(Trigger::SessionCheck, broker(1), fenced(1))
+        })
     }
 
     fn grants(request: PartitionRequest, before: Assignment, after: Assignment) -> Run {
@@ -297,14 +385,20 @@ mod controller {
 
     #[test]
     fn a_session_protects_a_broker() {
-        let heard = || active().waits(5).decides(decision(heartbeat(false, 0), broker(1), broker(1)));
+        let heard =
+            || active().waits(5).decides(decision(heartbeat(false, 0), broker(1), broker(1)));
         let expires = || decision(Trigger::SessionCheck, broker(1), fenced(1));
         heard().waits(9).decides(expires()).breaks_nothing();
         heard().waits(8).decides(expires()).breaks("fenced during its session");
-        let registers = |after| decision(Trigger::Registration { clean_epoch: BrokerEpoch::NONE }, broker(1), after);
+        let registers = |after| {
+            decision(Trigger::Registration { clean_epoch: BrokerEpoch::NONE }, broker(1), after)
+        };
         heard().waits(9).decides(registers(restarted(1))).breaks_nothing();
         heard().decides(registers(restarted(1))).breaks("still had a session");
-        heard().waits(9).decides(registers(Registration { is_fenced: false, ..restarted(1) })).breaks("as a fenced");
+        heard()
+            .waits(9)
+            .decides(registers(Registration { is_fenced: false, ..restarted(1) }))
+            .breaks("as a fenced");
     }
 
     #[test]
@@ -324,14 +418,18 @@ mod controller {
     fn a_controlled_shutdown_ends_when_every_broker_knows_the_new_leaders() {
         let leaving = Registration { is_shutting_down: true, ..broker(1) };
         let applied = |offset| {
-            (2..=4).fold(active().decides(decision(heartbeat(true, 0), broker(1), leaving)), |run, id| {
-                run.decides(Decision {
-                    broker: Some(BrokerId(id)),
-                    ..decision(heartbeat(false, offset), leaving, leaving)
-                })
-            })
+            (2..=4).fold(
+                active().decides(decision(heartbeat(true, 0), broker(1), leaving)),
+                |run, id| {
+                    run.decides(Decision {
+                        broker: Some(BrokerId(id)),
+                        ..decision(heartbeat(false, offset), leaving, leaving)
+                    })
+                },
+            )
         };
-        let ends = || decision(heartbeat(true, 0), leaving, Registration { is_fenced: true, ..leaving });
+        let ends =
+            || decision(heartbeat(true, 0), leaving, Registration { is_fenced: true, ..leaving });
         applied(10).decides(ends()).breaks_nothing();
         applied(9).decides(ends()).breaks("broker 2 has not applied");
         let partitions = vec![transition(None, state(1, &[1, 2, 3], &[]), state(2, &[2, 3], &[]))];
@@ -356,8 +454,14 @@ mod controller {
     fn a_fenced_broker_that_only_reports_its_directories_stays_in_the_isr() {
         let keeps = |trigger| {
             let kept = transition(None, state(2, &[1, 2, 3], &[]), state(2, &[1, 2, 3], &[]));
-            let kept = Transition { after: Assignment { partition_epoch: PartitionEpoch(1), ..kept.after }, ..kept };
-            active().decides(Decision { partitions: vec![kept], ..decision(trigger, fenced(1), fenced(1)) })
+            let kept = Transition {
+                after: Assignment { partition_epoch: PartitionEpoch(1), ..kept.after },
+                ..kept
+            };
+            active().decides(Decision {
+                partitions: vec![kept],
+                ..decision(trigger, fenced(1), fenced(1))
+            })
         };
         keeps(Trigger::Other).breaks_nothing();
         keeps(Trigger::SessionCheck).breaks("[1, 2, 3] as the ISR");
@@ -369,9 +473,15 @@ mod controller {
         fences(state(2, &[1, 2], &[]), state(2, &[2], &[])).breaks("[] as the ELR");
         fences(state(2, &[1, 2, 3], &[]), state(2, &[2, 3], &[1])).breaks("[1] as the ELR");
         let returns = |run: Run, clean_epoch, min_isr| {
-            let kept = Transition { min_isr, ..transition(None, state(2, &[2], &[1]), state(2, &[2], &[1])) };
+            let kept = Transition {
+                min_isr,
+                ..transition(None, state(2, &[2], &[1]), state(2, &[2], &[1]))
+            };
             let trigger = Trigger::Registration { clean_epoch: BrokerEpoch(clean_epoch) };
-            run.decides(Decision { partitions: vec![kept], ..decision(trigger, fenced(1), restarted(1)) })
+            run.decides(Decision {
+                partitions: vec![kept],
+                ..decision(trigger, fenced(1), restarted(1))
+            })
         };
         let eligible = || fences(state(2, &[1, 2], &[]), state(2, &[2], &[1]));
         returns(eligible(), 1, Some(2)).breaks_nothing();
@@ -382,7 +492,8 @@ mod controller {
     #[test]
     fn the_isr_grows_only_by_a_current_proposal() {
         let proposes = |partition_epoch, broker_epoch, isr: &[i32]| {
-            let members = vec![(BrokerId(1), BrokerEpoch(1)), (BrokerId(2), BrokerEpoch(broker_epoch))];
+            let members =
+                vec![(BrokerId(1), BrokerEpoch(1)), (BrokerId(2), BrokerEpoch(broker_epoch))];
             let (leader_epoch, partition_epoch) = (LeaderEpoch(1), PartitionEpoch(partition_epoch));
             let request = PartitionRequest::Isr { leader_epoch, partition_epoch, members };
             grants(request, state(1, &[1], &[2]), state(1, isr, &[]))
@@ -395,22 +506,30 @@ mod controller {
 
     #[test]
     fn a_reassignment_ends_only_with_replicas_in_sync() {
-        let shrunk = |isr| Assignment { replicas: ids(&[1, 2]), leader_epoch: LeaderEpoch(2), ..state(1, isr, &[]) };
+        let shrunk = |isr| Assignment {
+            replicas: ids(&[1, 2]),
+            leader_epoch: LeaderEpoch(2),
+            ..state(1, isr, &[])
+        };
         let shrinks = || PartitionRequest::Reassign(ids(&[1, 2]));
         grants(shrinks(), state(1, &[1, 2, 3], &[]), shrunk(&[1, 2])).breaks_nothing();
         grants(shrinks(), state(1, &[1, 3], &[]), shrunk(&[1])).breaks("[1, 2] as the replicas");
         let moving = |isr| Assignment { adding: ids(&[3]), ..state(3, isr, &[]) };
         let reverted = |isr| Assignment { leader_epoch: LeaderEpoch(4), ..shrunk(isr) };
         grants(PartitionRequest::Cancel, moving(&[1, 2, 3]), reverted(&[1, 2])).breaks_nothing();
-        grants(PartitionRequest::Cancel, moving(&[3]), reverted(&[1])).breaks("cancelled a reassignment");
+        grants(PartitionRequest::Cancel, moving(&[3]), reverted(&[1]))
+            .breaks("cancelled a reassignment");
     }
 
     #[test]
     fn a_broker_leads_only_in_a_committed_epoch() {
         let leads = |epoch| {
             let committed = faultline_testkit::partition_changed(orders(), 1, (1, 1), &[1], false);
-            let led =
-                ReplicaEvent::BecameLeader { leader_epoch: LeaderEpoch(epoch), log_end: Offset(0), isr: ids(&[1]) };
+            let led = ReplicaEvent::BecameLeader {
+                leader_epoch: LeaderEpoch(epoch),
+                log_end: Offset(0),
+                isr: ids(&[1]),
+            };
             let run = Run::new().event("controller", TraceKind::Observed(committed));
             run.event("broker-1", TraceKind::Observed(Observation::Replica(orders(), led)))
         };
@@ -425,15 +544,20 @@ mod clients {
     /// The consumer has read up to offset 10 in epoch 1, and then takes these steps.
     fn consumes(steps: &[PositionStep]) -> Run {
         let read = PositionStep::Read { epoch: LeaderEpoch(1), leader_epoch: LeaderEpoch(1) };
-        [read]
-            .iter()
-            .chain(steps)
-            .fold(Run::new(), |run, step| run.detail("consumer-1", Detail::Position(orders(), *step)))
+        [read].iter().chain(steps).fold(Run::new(), |run, step| {
+            run.detail("consumer-1", Detail::Position(orders(), *step))
+        })
     }
 
     fn validated(epoch: i32, end: i64, next: i64) -> PositionStep {
         let (epoch, leader_epoch, next) = (LeaderEpoch(epoch), LeaderEpoch(2), Some(Offset(next)));
-        PositionStep::Validated { epoch, leader_epoch, end: (epoch, Offset(end)), position: Offset(10), next }
+        PositionStep::Validated {
+            epoch,
+            leader_epoch,
+            end: (epoch, Offset(end)),
+            position: Offset(10),
+            next,
+        }
     }
 
     #[test]
@@ -442,8 +566,11 @@ mod clients {
         consumes(&[validated(1, 12, 10), fetches]).breaks_nothing();
         consumes(&[validated(1, 7, 7), fetches]).breaks_nothing();
         let by = faultline_protocol::Placement::Sought;
-        consumes(&[PositionStep::Placed { epoch: LeaderEpoch::NONE, offset: Offset::ZERO, by }, fetches])
-            .breaks_nothing();
+        consumes(&[
+            PositionStep::Placed { epoch: LeaderEpoch::NONE, offset: Offset::ZERO, by },
+            fetches,
+        ])
+        .breaks_nothing();
         consumes(&[fetches]).breaks("without validating");
         consumes(&[validated(1, 7, 10)]).breaks("did not continue at the lower one");
         consumes(&[validated(0, 12, 10)]).breaks("validated epoch 0");
@@ -451,38 +578,55 @@ mod clients {
 
     #[test]
     fn a_consumer_gives_its_position_up_only_for_a_reason() {
-        let out_of_range = |is_kept| PositionStep::OutOfRange { is_from_preferred_replica: true, is_kept };
+        let out_of_range =
+            |is_kept| PositionStep::OutOfRange { is_from_preferred_replica: true, is_kept };
         consumes(&[out_of_range(true)]).breaks_nothing();
         consumes(&[out_of_range(false)]).breaks("only a follower");
-        let reset =
-            TraceKind::PositionReset { partition: orders().name, from: 10, to: 0, reason: ResetReason::OutOfRange };
-        consumes(&[]).event("consumer-1", reset).breaks("no committed record there was deleted or lost");
+        let reset = TraceKind::PositionReset {
+            partition: orders().name,
+            from: 10,
+            to: 0,
+            reason: ResetReason::OutOfRange,
+        };
+        consumes(&[])
+            .event("consumer-1", reset)
+            .breaks("no committed record there was deleted or lost");
     }
 
     #[test]
     fn a_producer_is_fenced_only_after_its_epoch_was_ended() {
         let fails = |producer_epoch, error| {
             let transactional_id = Name::of("job");
-            let run =
-                Run::new().detail("broker-1", Detail::Fencing { transactional_id, producer_id: 7, producer_epoch });
+            let run = Run::new().detail(
+                "broker-1",
+                Detail::Fencing { transactional_id, producer_id: 7, producer_epoch },
+            );
             run.detail("producer-1", Detail::producer_failed(transactional_id, (7, 3), error))
         };
         fails(3, ErrorCode::ProducerFenced).breaks_nothing();
         fails(2, ErrorCode::ProducerFenced).breaks("stopped with the fatal error PRODUCER_FENCED");
-        fails(2, ErrorCode::InvalidTxnState).breaks("stopped with the fatal error INVALID_TXN_STATE");
-        fails(3, ErrorCode::ConcurrentTransactions).breaks("stopped with the fatal error CONCURRENT_TRANSACTIONS");
+        fails(2, ErrorCode::InvalidTxnState)
+            .breaks("stopped with the fatal error INVALID_TXN_STATE");
+        fails(3, ErrorCode::ConcurrentTransactions)
+            .breaks("stopped with the fatal error CONCURRENT_TRANSACTIONS");
     }
 
     #[test]
     fn a_static_member_is_fenced_only_after_another_took_its_place() {
         let (group, instance) = (Name::of("billing"), Name::of("one"));
-        let starts = |run: Run, name| run.detail(name, Detail::MemberStarted { group, instance: Some(instance) });
-        let replaced = |run: Run| run.detail("broker-1", Detail::MemberReplaced { group, instance });
-        let fails = |run: Run, error: ErrorCode| run.detail("consumer-1", Detail::MemberFailed { error: error.code() });
+        let starts = |run: Run, name| {
+            run.detail(name, Detail::MemberStarted { group, instance: Some(instance) })
+        };
+        let replaced =
+            |run: Run| run.detail("broker-1", Detail::MemberReplaced { group, instance });
+        let fails = |run: Run, error: ErrorCode| {
+            run.detail("consumer-1", Detail::MemberFailed { error: error.code() })
+        };
         let lone = || starts(Run::new(), "consumer-1");
         fails(starts(lone(), "consumer-2"), ErrorCode::FencedInstanceId).breaks_nothing();
         fails(replaced(lone()), ErrorCode::FencedInstanceId).breaks_nothing();
-        fails(replaced(starts(lone(), "consumer-1")), ErrorCode::FencedInstanceId).breaks("FENCED_INSTANCE_ID");
+        fails(replaced(starts(lone(), "consumer-1")), ErrorCode::FencedInstanceId)
+            .breaks("FENCED_INSTANCE_ID");
         fails(lone(), ErrorCode::UnreleasedInstanceId).breaks("UNRELEASED_INSTANCE_ID");
         fails(lone(), ErrorCode::GroupIdNotFound).breaks("GROUP_ID_NOT_FOUND");
         fails(lone(), ErrorCode::UnknownServerError).breaks("UNKNOWN_SERVER_ERROR");

@@ -1,5 +1,5 @@
-//! Applies the [`Detail`]s of single decisions, and asks their rules. It keeps the facts that later decisions depend
-//! on.
+//! Applies the [`Detail`]s of single decisions, and asks their rules. It keeps the facts that later
+//! decisions depend on.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,8 @@ pub(crate) struct Decisions {
     sessions: BTreeMap<Name, Sessions>,
     /// The offset of each registration in the metadata log.
     pub registered: BTreeMap<(BrokerId, BrokerEpoch), Offset>,
-    /// The controller that last changed each partition, and the `min.insync.replicas` that it knew then.
+    /// The controller that last changed each partition, and the `min.insync.replicas` that it knew
+    /// then.
     min_isr: BTreeMap<TopicPartition, (Name, Option<usize>)>,
     pub positions: BTreeMap<(Name, TopicPartition), Position>,
     /// The producer ids and epochs that coordinators have begun to end, by transactional id.
@@ -50,7 +51,9 @@ pub(crate) struct Sessions {
 
 /// The registrations of a decision's broker before and after it.
 pub(crate) fn registrations(decision: &Decision) -> [Option<Registration>; 2] {
-    let find = |all: &Vec<Registration>| all.iter().find(|known| Some(known.id) == decision.broker).copied();
+    let find = |all: &Vec<Registration>| {
+        all.iter().find(|known| Some(known.id) == decision.broker).copied()
+    };
     [&decision.brokers_before, &decision.brokers_after].map(find)
 }
 
@@ -66,12 +69,19 @@ impl ClusterState {
             }
             Detail::Decided(ref decision) => self.controller_decided(machine, decision),
             Detail::Position(partition, step) => {
-                let wrong = positions.entry((machine, partition.plain())).or_insert(Position::UNKNOWN).check(step);
+                let wrong = positions
+                    .entry((machine, partition.plain()))
+                    .or_insert(Position::UNKNOWN)
+                    .check(step);
                 let is_promised = |wrong: &Wrong| {
-                    !matches!(wrong, Wrong::NotValidated(_)) || !self.settings.is(machine, |of| of.skips_validation)
+                    !matches!(wrong, Wrong::NotValidated(_))
+                        || !self.settings.is(machine, |of| of.skips_validation)
                 };
                 let wrong = wrong.filter(is_promised);
-                self.report(partition, wrong.map(|wrong| Breach::ConsumerPosition { consumer: machine, wrong }));
+                self.report(
+                    partition,
+                    wrong.map(|wrong| Breach::ConsumerPosition { consumer: machine, wrong }),
+                );
             }
             Detail::Fencing { transactional_id, producer_id, producer_epoch } => {
                 fencings.entry(transactional_id).or_default().push((producer_id, producer_epoch));
@@ -79,12 +89,23 @@ impl ClusterState {
             Detail::EpochBump { transactional_id } => {
                 self.transactions.bumps.entry(transactional_id).or_insert(self.now.event);
             }
-            Detail::TransactionRejected { transactional_id } => self.transaction_rejected(machine, transactional_id),
+            Detail::TransactionRejected { transactional_id } => {
+                self.transaction_rejected(machine, transactional_id)
+            }
             Detail::StaleCommit { group, generation, current } => {
-                self.report(Subject::Group(group), Some(Breach::StaleCommit { generation, current }));
+                self.report(
+                    Subject::Group(group),
+                    Some(Breach::StaleCommit { generation, current }),
+                );
             }
             Detail::ProducerFailed { transactional_id: id, producer_id, producer_epoch, error } => {
-                let breach = fatal_error::check_producer(self, machine, id, (producer_id, producer_epoch), error);
+                let breach = fatal_error::check_producer(
+                    self,
+                    machine,
+                    id,
+                    (producer_id, producer_epoch),
+                    error,
+                );
                 self.report(Subject::Client(machine), breach);
             }
             Detail::MemberStarted { group, instance } => {
@@ -100,30 +121,44 @@ impl ClusterState {
                 members.insert(machine, member);
             }
             Detail::MemberReplaced { group, instance } => {
-                let replaced = members.values_mut().filter(|of| (of.group, of.instance) == (group, Some(instance)));
+                let replaced = members
+                    .values_mut()
+                    .filter(|of| (of.group, of.instance) == (group, Some(instance)));
                 for member in replaced {
                     member.replacements += 1;
                 }
             }
             Detail::OffsetsDeleted { topic } => self.offsets_deleted(machine, topic),
             Detail::MemberFailed { error } => {
-                self.report(Subject::Client(machine), fatal_error::check_member(self, machine, error));
+                self.report(
+                    Subject::Client(machine),
+                    fatal_error::check_member(self, machine, error),
+                );
             }
         }
     }
 
     fn controller_decided(&mut self, controller: Name, decision: &Decision) {
         for transition in &decision.partitions {
-            let last = self.decisions.min_isr.insert(transition.partition, (controller, transition.min_isr));
-            let min_isr_before = last.filter(|(by, _)| *by == controller).and_then(|(_, min_isr)| min_isr);
+            let last = self
+                .decisions
+                .min_isr
+                .insert(transition.partition, (controller, transition.min_isr));
+            let min_isr_before =
+                last.filter(|(by, _)| *by == controller).and_then(|(_, min_isr)| min_isr);
             let wrong = partition_change::check(decision, transition, min_isr_before);
             self.report(transition.partition, wrong.map(|wrong| Breach::PartitionChange { wrong }));
         }
-        let (Some(broker), Some(sessions)) = (decision.broker, self.decisions.sessions.get(&controller)) else {
+        let (Some(broker), Some(sessions)) =
+            (decision.broker, self.decisions.sessions.get(&controller))
+        else {
             return;
         };
         let wrong = broker_change::check(self, sessions, decision);
-        self.report(Subject::Broker(broker), wrong.map(|wrong| Breach::BrokerChange { broker, wrong }));
+        self.report(
+            Subject::Broker(broker),
+            wrong.map(|wrong| Breach::BrokerChange { broker, wrong }),
+        );
         let [before, Some(after)] = registrations(decision) else { return };
         let sessions = self.decisions.sessions.entry(controller).or_default();
         let (key, last_offset) = ((broker, after.epoch), decision.log_end + -1);
@@ -135,7 +170,8 @@ impl ClusterState {
                 }
             }
             Trigger::Registration { .. } if before != Some(after) => {
-                // Two controllers may give out the same epoch, and only one of their records is committed.
+                // Two controllers may give out the same epoch, and only one of their records is
+                // committed.
                 let offset = self.decisions.registered.entry(key).or_insert(last_offset);
                 *offset = last_offset.min(*offset);
             }

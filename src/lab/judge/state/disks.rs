@@ -1,7 +1,8 @@
 //! The files that a bad disk has damaged: their kind, their replica and their offsets.
 //!
-//! The simulated disk knows which confirmed writes it has not kept, and reports them when that shows. So a lie suspends
-//! nothing by itself, and nothing that an honest fsync or the kernel has written since.
+//! The simulated disk knows which confirmed writes it has not kept, and reports them when that
+//! shows. So a lie suspends nothing by itself, and nothing that an honest fsync or the kernel has
+//! written since.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +51,8 @@ pub(crate) struct Disks {
 }
 
 impl ClusterState {
-    /// `place` says where rot has hit, for example `data/orders-0/00000000000000000000.log byte 75`.
+    /// `place` says where rot has hit, for example `data/orders-0/00000000000000000000.log byte
+    /// 75`.
     pub(super) fn disturb_disk(&mut self, broker: BrokerId, action: &DiskAction, place: &str) {
         use DiskFault::{SyncFail, SyncLie, WriteLost, WriteMisdirected};
         let fault = Allowance::of_event(self.now, Cause::UntrustedDisk);
@@ -73,8 +75,9 @@ impl ClusterState {
         self.disks.lies.contains_key(&broker)
     }
 
-    /// Notes that such a disk has lost a confirmed write. `offsets` are the records concerned, if they are known.
-    /// Unlike rot, this can leave a hole that no CRC shows, and that consumers pass.
+    /// Notes that such a disk has lost a confirmed write. `offsets` are the records concerned, if
+    /// they are known. Unlike rot, this can leave a hole that no CRC shows, and that consumers
+    /// pass.
     pub fn write_is_lost(&mut self, broker: BrokerId, path: &str, offsets: Option<Range<Offset>>) {
         self.damage(&[Durability, Order], broker, path, offsets, self.disks.lies[&broker]);
     }
@@ -92,21 +95,30 @@ impl ClusterState {
         let Some(directory) = parts.next() else { return };
         let name = parts.next().unwrap_or(directory);
         // A replica that moves between log directories is copied to `orders-0.<id>-future`.
-        let directory =
-            directory.strip_suffix("-future").and_then(|of| of.rsplit_once('.')).map_or(directory, |of| of.0);
+        let directory = directory
+            .strip_suffix("-future")
+            .and_then(|of| of.rsplit_once('.'))
+            .map_or(directory, |of| of.0);
         let partition = TopicPartition::parse(directory).and_then(|id| self.existing(&id));
         let kind = match NAMES.iter().find(|(part, _)| name.contains(part)) {
             _ if partition.is_some() && name == directory => FileKind::Log,
-            Some((_, FileKind::Log | FileKind::Index | FileKind::LeaderEpochs)) if partition.is_none() => return,
+            Some((_, FileKind::Log | FileKind::Index | FileKind::LeaderEpochs))
+                if partition.is_none() =>
+            {
+                return;
+            }
             Some((_, kind)) => *kind,
             None => FileKind::Other,
         };
         // The name of an empty segment is the only trace of the offset before it.
         let base = name.split_once('.').and_then(|(base, _)| base.parse().ok());
-        let of_segment =
-            base.zip(partition).map(|(base, of)| Offset(base).min(of.log_end(broker) + -1)..of.log_end(broker) + 1);
-        let (file, offsets) =
-            (Subject::File(broker, partition.map(|of| of.id), kind), offsets.or(of_segment).unwrap_or(ALL_OFFSETS));
+        let of_segment = base
+            .zip(partition)
+            .map(|(base, of)| Offset(base).min(of.log_end(broker) + -1)..of.log_end(broker) + 1);
+        let (file, offsets) = (
+            Subject::File(broker, partition.map(|of| of.id), kind),
+            offsets.or(of_segment).unwrap_or(ALL_OFFSETS),
+        );
         for promise in promises.iter().chain(name.contains(".txnindex").then_some(&Atomicity)) {
             self.ledger.follow(self.now, *promise, file, fault).over(offsets.clone()).lasting();
         }
@@ -120,7 +132,9 @@ impl ClusterState {
         kinds: &[FileKind],
         offsets: Range<Offset>,
     ) -> Option<Allowance> {
-        let mut files = kinds.iter().flat_map(|kind| [Some(id), None].map(|of| Subject::File(broker, of, *kind)));
+        let mut files = kinds
+            .iter()
+            .flat_map(|kind| [Some(id), None].map(|of| Subject::File(broker, of, *kind)));
         files.find_map(|file| self.suspension(Durability, file).overlapping(offsets.clone()).find())
     }
 }

@@ -29,8 +29,14 @@ struct Disturbance {
 }
 
 impl Faults {
-    /// Whether a fault of the servers or of a chosen client has been in force within a time before `now`.
-    pub fn has_touched(&self, now: Time, within: Duration, is_chosen: impl Fn(&Name) -> bool) -> bool {
+    /// Whether a fault of the servers or of a chosen client has been in force within a time before
+    /// `now`.
+    pub fn has_touched(
+        &self,
+        now: Time,
+        within: Duration,
+        is_chosen: impl Fn(&Name) -> bool,
+    ) -> bool {
         let mut recent = self
             .disturbances
             .iter()
@@ -43,8 +49,11 @@ impl ClusterState {
     /// `targets` are machines, or files with their machine before a colon.
     pub(super) fn fault_started(&mut self, index: usize, targets: &[String]) {
         let action = self.settings.actions[index].clone();
-        if !matches!(action, Action::Network(NetworkAction::Delay { by, jitter, .. }) if by + jitter <= HARMLESS_DELAY)
-        {
+        if !matches!(
+            action,
+            Action::Network(NetworkAction::Delay { by, jitter, .. })
+                if by + jitter <= HARMLESS_DELAY
+        ) {
             let is_client = |target: &String| self.settings.clients.contains_key(target.as_str());
             let clients = (!targets.is_empty() && targets.iter().all(is_client))
                 .then(|| targets.iter().map(|it| Name::of(it)).collect());
@@ -54,9 +63,16 @@ impl ClusterState {
         for target in targets {
             let (machine, file) = target.split_once(':').unwrap_or((target, ""));
             match (&action, broker_of(machine)) {
-                (Action::Clock(action), _) => self.clocks.disturb(index, self.now.at, action, machine),
+                (Action::Clock(action), _) => {
+                    self.clocks.disturb(index, self.now.at, action, machine)
+                }
                 (Action::Process(ProcessAction::ChangeId { .. }), Some(broker)) => {
-                    self.ledger.begin(self.now, Progress, Subject::Broker(broker), Cause::IdChanged);
+                    self.ledger.begin(
+                        self.now,
+                        Progress,
+                        Subject::Broker(broker),
+                        Cause::IdChanged,
+                    );
                 }
                 (Action::Disk { what, .. }, Some(broker)) => self.disturb_disk(broker, what, file),
                 _ => {}
@@ -68,18 +84,23 @@ impl ClusterState {
         self.settings.start(index, action);
     }
 
-    /// Whether a client has sane settings, and no fault so far has touched it, its group or a server.
+    /// Whether a client has sane settings, and no fault so far has touched it, its group or a
+    /// server.
     pub(crate) fn is_undisturbed(&self, name: Name) -> bool {
         let client = &self.settings.clients[&name];
         let is_related = |other: &Name| {
-            *other == name || (client.group.is_some() && self.settings.clients[other].group == client.group)
+            *other == name
+                || (client.group.is_some() && self.settings.clients[other].group == client.group)
         };
-        client.hostile_setting.is_none() && !self.faults.has_touched(self.now.at, Duration::MAX, is_related)
+        client.hostile_setting.is_none()
+            && !self.faults.has_touched(self.now.at, Duration::MAX, is_related)
     }
 
     /// A fault has hit a message of a client, and may have rejected it.
     pub(super) fn fault_hit(&mut self, index: usize, client: Name) {
-        let Some(error) = self.settings.actions[index].rejection().map(|of| of.error) else { return };
+        let Some(error) = self.settings.actions[index].rejection().map(|of| of.error) else {
+            return;
+        };
         self.faults.rejections.insert((client, error.code()), self.now);
         // The producer believes that its sequences have a gap.
         if error == ErrorCode::OutOfOrderSequenceNumber {
@@ -87,12 +108,14 @@ impl ClusterState {
         }
     }
 
-    /// The rejection of a request of this client with this error, if the client may only now have got the response.
+    /// The rejection of a request of this client with this error, if the client may only now have
+    /// got the response.
     pub(crate) fn rejection(&self, client: Name, error: ErrorCode) -> Option<Allowance> {
         let hit = self.faults.rejections.get(&(client, error.code()))?;
-        let is_of_process = self.decisions.members.get(&client).is_none_or(|it| it.started.event <= hit.event);
-        let is_recent =
-            self.now.at < hit.at + RECOVERY || self.faults.has_touched(self.now.at, RECOVERY, |other| *other == client);
+        let is_of_process =
+            self.decisions.members.get(&client).is_none_or(|it| it.started.event <= hit.event);
+        let is_recent = self.now.at < hit.at + RECOVERY
+            || self.faults.has_touched(self.now.at, RECOVERY, |other| *other == client);
         (is_of_process && is_recent).then(|| Allowance::of_event(*hit, Cause::RequestRejected))
     }
 

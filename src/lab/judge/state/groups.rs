@@ -1,5 +1,6 @@
-//! Tracks which member of a consumer group owned each partition, and which records the group processed and committed.
-//! The history cannot do this, because it does not distinguish a polled record from a processed one.
+//! Tracks which member of a consumer group owned each partition, and which records the group
+//! processed and committed. The history cannot do this, because it does not distinguish a polled
+//! record from a processed one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -48,7 +49,13 @@ impl Owners {
     }
 
     /// Records an owner in a generation. Any other owner in that generation becomes a suspicion.
-    fn own(&mut self, partition: &TopicPartition, member: &str, generation: i32, suspicions: &mut Vec<Suspicion>) {
+    fn own(
+        &mut self,
+        partition: &TopicPartition,
+        member: &str,
+        generation: i32,
+        suspicions: &mut Vec<Suspicion>,
+    ) {
         self.members.insert(member.to_owned(), generation);
         let is_same = |of: i32| of == generation && of != EARLIER;
         let others = self.members.iter().filter(|(other, of)| *other != member && is_same(**of));
@@ -67,7 +74,8 @@ struct Joined {
     generation: i32,
     /// The coordinator and its leader epoch at the time of the join.
     coordinator: Option<CoordinatorEpoch>,
-    /// The leader epoch of the coordinator that gave out the id, until an assignment is stored with it.
+    /// The leader epoch of the coordinator that gave out the id, until an assignment is stored with
+    /// it.
     unstored_from: Option<LeaderEpoch>,
     /// The member's process had another id before.
     is_new_id: bool,
@@ -76,23 +84,26 @@ struct Joined {
 /// The guarantees that follow from the settings of a group's applications.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DeliveryGuarantee {
-    /// The records of a poll are processed within `max.poll.interval.ms`, so the group becomes stable.
+    /// The records of a poll are processed within `max.poll.interval.ms`, so the group becomes
+    /// stable.
     pub keeps_up: bool,
     /// The group reads from the beginning, and commits no record before processing it.
     pub is_at_least_once: bool,
     /// Its members reach the end of every partition, wherever they begin.
     pub reaches_end: bool,
-    /// The longest normal rebalance: the session of a member that may have died, plus the time for the others to join.
+    /// The longest normal rebalance: the session of a member that may have died, plus the time for
+    /// the others to join.
     pub rebalance_max: Duration,
-    /// The greatest age of the metadata behind an assignment: `metadata.max.age.ms`, or zero if the coordinator
-    /// assigns.
+    /// The greatest age of the metadata behind an assignment: `metadata.max.age.ms`, or zero if the
+    /// coordinator assigns.
     pub metadata_age: Duration,
 }
 
 /// The committed offset of a partition, and the lowest offset at which its next owner may begin.
 ///
-/// The last acknowledged commit counts, unless an earlier one of the same generation was retried or got no response. A
-/// copy of that one may still arrive. The coordinator rejects it once another generation has begun.
+/// The last acknowledged commit counts, unless an earlier one of the same generation was retried or
+/// got no response. A copy of that one may still arrive. The coordinator rejects it once another
+/// generation has begun.
 #[derive(Default)]
 struct Progress {
     generation: i32,
@@ -104,9 +115,11 @@ struct Progress {
     /// The members that subscribed to the topic at the last acknowledged commit.
     witnesses: MemberIds,
     committed_at: Time,
-    /// The last two acknowledged commits. The request for the later one was sent after the earlier one had been.
+    /// The last two acknowledged commits. The request for the later one was sent after the earlier
+    /// one had been.
     commits: [EventId; 2],
-    /// The bound when each member got the partition. It cannot know of a later commit by a former owner.
+    /// The bound when each member got the partition. It cannot know of a later commit by a former
+    /// owner.
     inherited: BTreeMap<String, i64>,
 }
 
@@ -115,7 +128,8 @@ pub(crate) struct Rewind {
     pub committed: i64,
     /// An event before that commit was written.
     pub since: EventId,
-    /// The time of the commit, if a coordinator has removed it as expired and the group has been empty.
+    /// The time of the commit, if a coordinator has removed it as expired and the group has been
+    /// empty.
     pub expired_commit: Option<Time>,
 }
 
@@ -127,7 +141,8 @@ pub(crate) struct Skipped {
     pub offsets: Vec<Offset>,
 }
 
-/// Membership ids are never reused, so a member that still has its id was in the group without a break.
+/// Membership ids are never reused, so a member that still has its id was in the group without a
+/// break.
 type MemberIds = Arc<BTreeSet<String>>;
 
 impl Progress {
@@ -136,9 +151,11 @@ impl Progress {
         self.floor.max(self.late.map_or(acknowledged, |late| late.min(acknowledged)))
     }
 
-    /// Notes that an owner begins at `offset`. Returns the previous bound if the offset is below it.
+    /// Notes that an owner begins at `offset`. Returns the previous bound if the offset is below
+    /// it.
     fn begin(&mut self, generation: i32, offset: i64) -> Option<i64> {
-        // This member does not know yet that it has lost the partition, and its commits are rejected.
+        // This member does not know yet that it has lost the partition, and its commits are
+        // rejected.
         if generation < self.generation {
             return None;
         }
@@ -187,8 +204,8 @@ struct Group {
     given_up: BTreeMap<(TopicPartition, i64), Handling>,
     /// The records in the retry topic, each with the member that put it there.
     retried: BTreeMap<(TopicPartition, i64), String>,
-    /// The last polled records that each member still works on. The list is empty for a member that is down and will
-    /// restart.
+    /// The last polled records that each member still works on. The list is empty for a member that
+    /// is down and will restart.
     at_work: BTreeMap<String, Vec<Batch>>,
     windows: u64,
     broken_windows: u64,
@@ -197,15 +214,16 @@ struct Group {
 /// Records of one partition that a poll returned.
 pub type Batch = (TopicPartition, RangeInclusive<i64>);
 
-/// All groups of a run. Ownership goes by the name of a partition, even if its topic is recreated. Processed records
-/// and commits belong to one incarnation of the topic.
+/// All groups of a run. Ownership goes by the name of a partition, even if its topic is recreated.
+/// Processed records and commits belong to one incarnation of the topic.
 #[derive(Default)]
 pub struct Groups {
     groups: BTreeMap<String, Group>,
     /// The partitions of topics that were deleted and not recreated. They need no owner.
     deleted: BTreeSet<TopicPartition>,
     has_ended: bool,
-    /// The time and generation of each group's return to the classic protocol, until it has rebalanced.
+    /// The time and generation of each group's return to the classic protocol, until it has
+    /// rebalanced.
     pub(super) downgrades: BTreeMap<Name, (Time, i32)>,
     pub(crate) first_started: BTreeMap<Name, Moment>,
     /// The last generation of each member, or `None` if it has restarted since.
@@ -213,8 +231,8 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Notes that a member subscribes to these partitions. `keeps_place` means that it is static and rebalances
-    /// cooperatively.
+    /// Notes that a member subscribes to these partitions. `keeps_place` means that it is static
+    /// and rebalances cooperatively.
     pub fn add_member(
         &mut self,
         (group, member): (&str, &str),
@@ -245,7 +263,8 @@ impl Groups {
         });
     }
 
-    /// A topic got another partition, or was created again. Its readers have to read that partition too.
+    /// A topic got another partition, or was created again. Its readers have to read that partition
+    /// too.
     pub(super) fn created(&mut self, Moment { at, .. }: Moment, partition: &TopicPartition) {
         self.deleted.remove(partition);
         for group in self.groups.values_mut() {
@@ -260,7 +279,8 @@ impl Groups {
                 if owners.members.is_empty() {
                     owners.unowned_since = (group.has_begun && !self.has_ended).then_some(at);
                 }
-                // A group leader hears of the partition only with its next metadata, and a run does not wait that long.
+                // A group leader hears of the partition only with its next metadata, and a run does
+                // not wait that long.
                 if let Some(guarantee) =
                     group.guarantee.as_mut().filter(|of| of.metadata_age > Duration::from_secs(300))
                 {
@@ -308,10 +328,13 @@ impl Groups {
         partition: &TopicPartition,
         offset: Offset,
     ) -> Option<Rewind> {
-        let group = self.groups.get_mut(group).filter(|group| !group.is_of_earlier_group(member))?;
+        let group =
+            self.groups.get_mut(group).filter(|group| !group.is_of_earlier_group(member))?;
         let progress = group.progress.entry(*partition).or_default();
         let inherited = progress.inherited.remove(member);
-        let committed = progress.begin(generation, offset.0).filter(|_| inherited.is_none_or(|it| offset.0 < it))?;
+        let committed = progress
+            .begin(generation, offset.0)
+            .filter(|_| inherited.is_none_or(|it| offset.0 < it))?;
         let (witnesses, committed_at, since) =
             (std::mem::take(&mut progress.witnesses), progress.committed_at, progress.commits[0]);
         let has_expired = group.expired.get(partition).is_some_and(|expired| *expired >= committed);
@@ -326,8 +349,8 @@ impl Groups {
         *expired = offset.0.max(*expired);
     }
 
-    /// Notes that the coordinator deleted an empty group, so generation ids start again. A member that has not noticed
-    /// this shares no generation with a new member.
+    /// Notes that the coordinator deleted an empty group, so generation ids start again. A member
+    /// that has not noticed this shares no generation with a new member.
     pub(super) fn deleted(&mut self, at: Time, group: &str) {
         let Some(group) = self.groups.get_mut(group) else { return };
         group.deletions += 1;
@@ -342,9 +365,9 @@ impl Groups {
         }
     }
 
-    /// Notes that a member has joined a generation, and keeps its partitions in it. `id` stays the same while the
-    /// member is in the group without a break. If the group was deleted after `asked_at`, the member may have joined
-    /// the old group.
+    /// Notes that a member has joined a generation, and keeps its partitions in it. `id` stays the
+    /// same while the member is in the group without a break. If the group was deleted after
+    /// `asked_at`, the member may have joined the old group.
     pub fn joined(
         &mut self,
         (group_id, member): (&str, &str),
@@ -357,35 +380,44 @@ impl Groups {
         let may_be_gone = group.deleted_at.is_some_and(|deleted_at| asked_at <= deleted_at);
         let generation = if may_be_gone { EARLIER } else { generation };
         if group.away.remove(member) {
-            let left = group.owners.values_mut().filter(|owners| owners.last.as_deref() == Some(member));
+            let left =
+                group.owners.values_mut().filter(|owners| owners.last.as_deref() == Some(member));
             for owners in left {
                 owners.returned_in = Some(generation);
             }
         }
         match group.joined.get_mut(member) {
-            Some(known) if known.id == id => (known.generation, known.coordinator) = (generation, coordinator),
+            Some(known) if known.id == id => {
+                (known.generation, known.coordinator) = (generation, coordinator)
+            }
             known => {
                 let (id, is_new_id) = (id.to_owned(), known.is_some());
                 let unstored_from = Some(coordinator.map_or(LeaderEpoch::NONE, |(_, epoch)| epoch));
-                group
-                    .joined
-                    .insert(member.to_owned(), Joined { id, generation, coordinator, unstored_from, is_new_id });
+                group.joined.insert(
+                    member.to_owned(),
+                    Joined { id, generation, coordinator, unstored_from, is_new_id },
+                );
                 group.list_ids();
             }
         }
         let Group { owners, suspicions, .. } = group;
-        for (partition, owners) in owners.iter_mut().filter(|(_, owners)| owners.members.contains_key(member)) {
+        for (partition, owners) in
+            owners.iter_mut().filter(|(_, owners)| owners.members.contains_key(member))
+        {
             owners.own(partition, member, generation, suspicions);
         }
     }
 
-    /// Notes that the coordinator has stored the assignment of a member's generation, which is -1 if it is in none.
-    /// Until then, another coordinator may form a different generation with the same id. So two owners violate
-    /// `owned-twice` only if both joined under one coordinator, or once both have an assignment.
+    /// Notes that the coordinator has stored the assignment of a member's generation, which is -1
+    /// if it is in none. Until then, another coordinator may form a different generation with the
+    /// same id. So two owners violate `owned-twice` only if both joined under one coordinator, or
+    /// once both have an assignment.
     pub(super) fn stored(&mut self, (group_id, member): (&str, &str), generation: i32) {
         let Some(group) = self.groups.get_mut(group_id) else { return };
         let before = group.stored.insert(member.to_owned(), generation);
-        if let Some(joined) = group.joined.get_mut(member).filter(|of| generation >= 0 && of.generation == generation) {
+        if let Some(joined) =
+            group.joined.get_mut(member).filter(|of| generation >= 0 && of.generation == generation)
+        {
             joined.unstored_from = None;
         }
         // The member has left its generation.
@@ -394,14 +426,26 @@ impl Groups {
         }
     }
 
-    /// The leader epoch in which a member got an id that replaces an earlier one, if that id may not be stored yet.
-    pub(crate) fn unstored_id(&self, group: &str, member: &str, has_predecessor: bool) -> Option<LeaderEpoch> {
-        self.groups.get(group)?.joined.get(member).filter(|of| of.is_new_id || has_predecessor)?.unstored_from
+    /// The leader epoch in which a member got an id that replaces an earlier one, if that id may
+    /// not be stored yet.
+    pub(crate) fn unstored_id(
+        &self,
+        group: &str,
+        member: &str,
+        has_predecessor: bool,
+    ) -> Option<LeaderEpoch> {
+        self.groups
+            .get(group)?
+            .joined
+            .get(member)
+            .filter(|of| of.is_new_id || has_predecessor)?
+            .unstored_from
     }
 
     /// Whether a group's last poll or last commit in a partition has ended at this offset.
     pub(crate) fn ended_at(&self, group: &str, partition: &TopicPartition, offset: Offset) -> bool {
-        let ends = self.groups.get(group).into_iter().flat_map(|group| [&group.polled, &group.committed]);
+        let ends =
+            self.groups.get(group).into_iter().flat_map(|group| [&group.polled, &group.committed]);
         ends.filter_map(|ends| ends.get(partition)).any(|end| *end == offset.0)
     }
 
@@ -409,7 +453,8 @@ impl Groups {
         self.groups[group].is_forgotten(partition)
     }
 
-    /// Notes that every record below `next` was polled or need not be. Returns whether the position has advanced.
+    /// Notes that every record below `next` was polled or need not be. Returns whether the position
+    /// has advanced.
     pub fn polled(&mut self, group: &str, partition: &TopicPartition, next: Offset) -> bool {
         let Some(group) = self.groups.get_mut(group) else { return false };
         let polled = group.polled.entry(*partition).or_default();
@@ -418,7 +463,8 @@ impl Groups {
         is_further
     }
 
-    /// Notes that a member also works on these polled records. An empty list means that it is down and will restart.
+    /// Notes that a member also works on these polled records. An empty list means that it is down
+    /// and will restart.
     pub fn began_work(&mut self, (group, member): (&str, &str), batches: Vec<Batch>) {
         if let Some(group) = self.groups.get_mut(group) {
             let at_work = group.at_work.entry(member.to_owned()).or_default();
@@ -434,7 +480,13 @@ impl Groups {
     }
 
     /// Notes that a member could not process a record.
-    pub(super) fn failed(&mut self, (group, member): (&str, &str), of: TopicPartition, offset: Offset, then: Handling) {
+    pub(super) fn failed(
+        &mut self,
+        (group, member): (&str, &str),
+        of: TopicPartition,
+        offset: Offset,
+        then: Handling,
+    ) {
         let Some(group) = self.groups.get_mut(group) else { return };
         match then {
             Handling::RetryTopic => drop(group.retried.insert((of, offset.0), member.to_owned())),
@@ -448,19 +500,24 @@ impl Groups {
 
     /// Whether no member is working, none is about to restart, and none has records to retry.
     pub fn are_idle(&self) -> bool {
-        self.groups.values().all(|of| of.at_work.is_empty() && (of.retried.is_empty() || of.present.is_empty()))
+        self.groups
+            .values()
+            .all(|of| of.at_work.is_empty() && (of.retried.is_empty() || of.present.is_empty()))
     }
 
     /// The records that members still work on, or that wait in a retry topic.
     pub fn unfinished(&self) -> Vec<(String, Batch)> {
         let of_members = self.groups.values().flat_map(|group| &group.at_work);
-        let polled = of_members.flat_map(|(member, all)| all.iter().map(|batch| (member.clone(), batch.clone())));
+        let polled = of_members
+            .flat_map(|(member, all)| all.iter().map(|batch| (member.clone(), batch.clone())));
         let retried = self.groups.values().flat_map(|group| &group.retried);
-        polled.chain(retried.map(|((of, offset), member)| (member.clone(), (*of, *offset..=*offset)))).collect()
+        polled
+            .chain(retried.map(|((of, offset), member)| (member.clone(), (*of, *offset..=*offset))))
+            .collect()
     }
 
-    /// Notes that the records from this offset on are to be polled again, unless they were committed. A member has
-    /// ended before it finished them, or its position was reset.
+    /// Notes that the records from this offset on are to be polled again, unless they were
+    /// committed. A member has ended before it finished them, or its position was reset.
     pub fn polls_again(&mut self, group: &str, partition: &TopicPartition, from: Offset) {
         let polled = self.groups.get_mut(group).and_then(|group| group.polled.get_mut(partition));
         if let Some(polled) = polled {
@@ -476,7 +533,8 @@ impl Groups {
         progress.late = Some(progress.late.map_or(to.0, |late| late.min(to.0)));
     }
 
-    /// Notes that an operator has set the group's offset. If a member has begun from there already, its state is newer.
+    /// Notes that an operator has set the group's offset. If a member has begun from there already,
+    /// its state is newer.
     pub(super) fn reset(&mut self, group: &str, partition: TopicPartition, to: Offset) {
         let is_unowned = self.owners(group, &partition.plain()) == 0;
         if let Some(group) = self.groups.get_mut(group).filter(|_| is_unowned) {
@@ -485,7 +543,11 @@ impl Groups {
         }
     }
 
-    pub(super) fn committed_offset(&self, group: &str, partition: &TopicPartition) -> Option<Offset> {
+    pub(super) fn committed_offset(
+        &self,
+        group: &str,
+        partition: &TopicPartition,
+    ) -> Option<Offset> {
         self.groups.get(group)?.committed.get(partition).copied().map(Offset)
     }
 
@@ -496,11 +558,14 @@ impl Groups {
         progress.late = Some(progress.late.map_or(offset.0, |late| late.min(offset.0)));
     }
 
-    /// Notes that a group need not become stable or reach the end. Either a member keeps failing at one record, or the
-    /// full group has rejected a member (`group.max.size`). If that is the last awaited member, the group waits until
-    /// the rebalance timeout (`GroupMetadataManager.classicGroupJoinToClassicGroup`).
+    /// Notes that a group need not become stable or reach the end. Either a member keeps failing at
+    /// one record, or the full group has rejected a member (`group.max.size`). If that is the last
+    /// awaited member, the group waits until the rebalance timeout
+    /// (`GroupMetadataManager.classicGroupJoinToClassicGroup`).
     pub fn may_stall(&mut self, group: &str) {
-        if let Some(guarantee) = self.groups.get_mut(group).and_then(|group| group.guarantee.as_mut()) {
+        if let Some(guarantee) =
+            self.groups.get_mut(group).and_then(|group| group.guarantee.as_mut())
+        {
             guarantee.keeps_up = false;
         }
     }
@@ -510,19 +575,28 @@ impl Groups {
         self.has_ended
     }
 
-    /// Whether every partition has exactly one owner, except those that Kafka has forgotten to assign.
+    /// Whether every partition has exactly one owner, except those that Kafka has forgotten to
+    /// assign.
     pub fn are_settled(&self) -> bool {
         self.without_one_owner().iter().all(|(_, is_forgotten, _)| *is_forgotten)
     }
 
-    /// The subscribed partitions that do not have exactly one owner. The flag says whether Kafka has forgotten one.
+    /// The subscribed partitions that do not have exactly one owner. The flag says whether Kafka
+    /// has forgotten one.
     pub(super) fn without_one_owner(&self) -> Vec<(TopicPartition, bool, Breach)> {
         let mut unsettled = Vec::new();
         for (id, group) in self.stable_groups() {
-            for partition in group.subscribed().into_iter().filter(|partition| !self.deleted.contains(partition)) {
+            for partition in
+                group.subscribed().into_iter().filter(|partition| !self.deleted.contains(partition))
+            {
                 if self.owners(id, partition) != 1 {
-                    let owners = group.owners.get(partition).into_iter().flat_map(|owners| owners.members.keys());
-                    let (members, owners) = (group.present.keys().cloned().collect(), owners.cloned().collect());
+                    let owners = group
+                        .owners
+                        .get(partition)
+                        .into_iter()
+                        .flat_map(|owners| owners.members.keys());
+                    let (members, owners) =
+                        (group.present.keys().cloned().collect(), owners.cloned().collect());
                     let breach = Breach::Unsettled { group: id.clone(), members, owners };
                     unsettled.push((*partition, group.is_forgotten(partition), breach));
                 }
@@ -543,7 +617,10 @@ impl Groups {
 
     /// The number of members that own a partition.
     pub(crate) fn owners(&self, group: &str, partition: &TopicPartition) -> usize {
-        self.groups.get(group).and_then(|group| group.owners.get(partition)).map_or(0, |owners| owners.members.len())
+        self.groups
+            .get(group)
+            .and_then(|group| group.owners.get(partition))
+            .map_or(0, |owners| owners.members.len())
     }
 
     /// The partitions that members of a group have subscribed to.
@@ -555,17 +632,20 @@ impl Groups {
         self.groups.get(group)?.guarantee
     }
 
-    /// Finds the partitions that groups have not read to the end, each with the number of offsets that are left.
+    /// Finds the partitions that groups have not read to the end, each with the number of offsets
+    /// that are left.
     pub fn behind(&self, state: &ClusterState) -> Vec<(TopicPartition, u64, Breach)> {
         Self::behind_of(self.stable_groups(), state)
     }
 
-    /// Whether every group, however slow, has polled and finished all records that its running members subscribe to.
+    /// Whether every group, however slow, has polled and finished all records that its running
+    /// members subscribe to.
     pub fn are_done(&self, state: &ClusterState) -> bool {
         self.are_idle() && Self::behind_of(self.groups.iter(), state).is_empty()
     }
 
-    /// Whether the members of some group may need longer than `max.poll.interval.ms`, or stand still on purpose.
+    /// Whether the members of some group may need longer than `max.poll.interval.ms`, or stand
+    /// still on purpose.
     pub fn has_slow_group(&self) -> bool {
         self.stable_groups().count() < self.groups.len()
     }
@@ -582,12 +662,18 @@ impl Groups {
         let mut behind = Vec::new();
         for (id, group) in groups {
             for partition in group.subscribed() {
-                let Some(existing) = state.existing(partition).map(|existing| existing.id) else { continue };
+                let Some(existing) = state.existing(partition).map(|existing| existing.id) else {
+                    continue;
+                };
                 let polled = group.polled.get(&existing).copied().unwrap_or(0);
                 let end = state.readable_end(&existing).0;
                 let is_read = polled >= end || state.has_nothing_from(&existing, Offset(polled));
                 if !is_read && !group.is_forgotten(partition) {
-                    let breach = Breach::GroupBehind { group: id.clone(), position: Offset(polled), end: Offset(end) };
+                    let breach = Breach::GroupBehind {
+                        group: id.clone(),
+                        position: Offset(polled),
+                        end: Offset(end),
+                    };
                     behind.push((existing, polled.abs_diff(end), breach));
                 }
             }
@@ -595,20 +681,26 @@ impl Groups {
         behind
     }
 
-    /// The sum of all committed offsets. It grows while members work on records that they polled earlier.
+    /// The sum of all committed offsets. It grows while members work on records that they polled
+    /// earlier.
     pub fn committed_sum(&self) -> i64 {
         self.groups.values().flat_map(|group| group.committed.values()).sum()
     }
 
     fn stable_groups(&self) -> impl Iterator<Item = (&String, &Group)> {
-        self.groups.iter().filter(|(_, group)| group.guarantee.is_some_and(|guarantee| guarantee.keeps_up))
+        self.groups
+            .iter()
+            .filter(|(_, group)| group.guarantee.is_some_and(|guarantee| guarantee.keeps_up))
     }
 
-    /// Finds the acknowledged records that an at-least-once group has committed past without processing them. An
-    /// application may skip a record on purpose.
+    /// Finds the acknowledged records that an at-least-once group has committed past without
+    /// processing them. An application may skip a record on purpose.
     pub(crate) fn skipped(&self, history: &History) -> Vec<Skipped> {
         let acknowledged = std::cell::LazyCell::new(|| acknowledged(history));
-        let careful = self.groups.iter().filter(|(_, group)| group.guarantee.is_some_and(|of| of.is_at_least_once));
+        let careful = self
+            .groups
+            .iter()
+            .filter(|(_, group)| group.guarantee.is_some_and(|of| of.is_at_least_once));
         let skipped = careful.flat_map(|(id, group)| {
             group.passed(&acknowledged).map(|(partition, passed)| Skipped {
                 group: id.clone(),
@@ -624,7 +716,8 @@ impl Groups {
         skipped.filter(|skipped| !skipped.offsets.is_empty()).collect()
     }
 
-    /// Notes that a member was assigned partitions. Returns those that were awaited, each with the start of the wait.
+    /// Notes that a member was assigned partitions. Returns those that were awaited, each with the
+    /// start of the wait.
     pub(super) fn owned(
         &mut self,
         Moment { event, at }: Moment,
@@ -656,18 +749,29 @@ impl Groups {
         awaited
     }
 
-    /// A suspicion becomes a breach when both members have an assignment of its generation, or have joined under one
-    /// coordinator. It is dropped when a member is in another generation. Each breach comes with the older assignment.
-    pub(super) fn confirm_suspicions(&mut self, group_id: &str) -> Vec<(EventId, TopicPartition, Breach)> {
+    /// A suspicion becomes a breach when both members have an assignment of its generation, or have
+    /// joined under one coordinator. It is dropped when a member is in another generation. Each
+    /// breach comes with the older assignment.
+    pub(super) fn confirm_suspicions(
+        &mut self,
+        group_id: &str,
+    ) -> Vec<(EventId, TopicPartition, Breach)> {
         let mut confirmed = Vec::new();
-        let Some(Group { suspicions, stored, joined, owners, .. }) = self.groups.get_mut(group_id) else {
+        let Some(Group { suspicions, stored, joined, owners, .. }) = self.groups.get_mut(group_id)
+        else {
             return confirmed;
         };
         suspicions.retain(|Suspicion { members, generation, partition }| {
-            let coordinator = |member| joined.get(member).filter(|of| of.generation == *generation)?.coordinator;
+            let coordinator =
+                |member| joined.get(member).filter(|of| of.generation == *generation)?.coordinator;
             let [one, other] = members.each_ref().map(coordinator);
-            if (one.is_some() && one == other) || members.iter().all(|member| stored.get(member) == Some(generation)) {
-                let since = members.iter().filter_map(|member| owners[partition].assigned.get(member)).min();
+            if (one.is_some() && one == other)
+                || members.iter().all(|member| stored.get(member) == Some(generation))
+            {
+                let since = members
+                    .iter()
+                    .filter_map(|member| owners[partition].assigned.get(member))
+                    .min();
                 let breach = Breach::OwnedTwice {
                     group: group_id.to_owned(),
                     members: members.clone(),
@@ -676,7 +780,9 @@ impl Groups {
                 confirmed.push((since.copied().unwrap_or_default(), *partition, breach));
                 return false;
             }
-            members.iter().all(|member| joined.get(member).is_none_or(|joined| joined.generation == *generation))
+            members.iter().all(|member| {
+                joined.get(member).is_none_or(|joined| joined.generation == *generation)
+            })
         });
         confirmed
     }
@@ -700,30 +806,47 @@ impl Groups {
         }
     }
 
-    pub fn processed(&mut self, group: &str, partition: &TopicPartition, offset: Offset, value: Option<u64>) {
+    pub fn processed(
+        &mut self,
+        group: &str,
+        partition: &TopicPartition,
+        offset: Offset,
+        value: Option<u64>,
+    ) {
         let Some(group) = self.groups.get_mut(group) else { return };
         group.retried.remove(&(*partition, offset.0));
         group.processed.entry(*partition).or_default().insert((offset.0, value));
     }
 
-    /// Notes that a member printed the average and maximum of these records. The flag says whether a value was the one
-    /// sent.
+    /// Notes that a member printed the average and maximum of these records. The flag says whether
+    /// a value was the one sent.
     pub fn printed(&mut self, group: &str, records: &[(TopicPartition, Offset, bool)]) {
         let Some(group) = self.groups.get_mut(group) else { return };
-        let follows = |pair: &[(TopicPartition, Offset, bool)]| pair[0].0 == pair[1].0 && pair[0].1 + 1 == pair[1].1;
-        let is_whole = records.windows(2).all(follows) && records.iter().all(|(.., is_right)| *is_right);
+        let follows = |pair: &[(TopicPartition, Offset, bool)]| {
+            pair[0].0 == pair[1].0 && pair[0].1 + 1 == pair[1].1
+        };
+        let is_whole =
+            records.windows(2).all(follows) && records.iter().all(|(.., is_right)| *is_right);
         group.windows += 1;
         group.broken_windows += u64::from(!is_whole);
     }
 
-    pub(super) fn committed(&mut self, now: Moment, group: &str, partition: &TopicPartition, offset: Offset) {
+    pub(super) fn committed(
+        &mut self,
+        now: Moment,
+        group: &str,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) {
         let Some(group) = self.groups.get_mut(group) else { return };
         group.committed.insert(*partition, offset.0);
         let progress = group.progress.entry(*partition).or_default();
         progress.acknowledged = Some(offset.0);
-        // A member that has polled no record yet commits its starting position. That does not renew a higher commit.
+        // A member that has polled no record yet commits its starting position. That does not renew
+        // a higher commit.
         if offset.0 >= progress.floor {
-            progress.witnesses = group.ids_by_topic.get(partition.topic.0.as_str()).cloned().unwrap_or_default();
+            progress.witnesses =
+                group.ids_by_topic.get(partition.topic.0.as_str()).cloned().unwrap_or_default();
             (progress.committed_at, progress.commits) = (now.at, [progress.commits[1], now.event]);
         }
     }
@@ -736,15 +859,17 @@ impl Groups {
         }
     }
 
-    /// The rebalances, the windows and the time without an owner of all groups, or `None` if the run has no group.
-    /// Members report these only to the judge. The timeline counts the records.
+    /// The rebalances, the windows and the time without an owner of all groups, or `None` if the
+    /// run has no group. Members report these only to the judge. The timeline counts the records.
     pub fn figures(&self) -> Option<GroupFigures> {
         let mut all = GroupFigures::default();
         for group in self.groups.values() {
             all.rebalances += group.generations.len() as u64;
             all.windows += group.windows;
             all.broken_windows += group.broken_windows;
-            all.unowned_ms += group.owners.values().map(|owners| owners.unowned).sum::<Duration>().as_millis() as u64;
+            all.unowned_ms +=
+                group.owners.values().map(|owners| owners.unowned).sum::<Duration>().as_millis()
+                    as u64;
         }
         (!self.groups.is_empty()).then_some(all)
     }
@@ -757,8 +882,14 @@ impl Group {
     }
 
     /// Whether one of `witnesses` is in this generation, and still subscribed.
-    fn has_member_of(&self, witnesses: &MemberIds, generation: i32, partition: &TopicPartition) -> bool {
-        let subscribes = |member| self.present.get(member).is_some_and(|all| all.contains(&partition.plain()));
+    fn has_member_of(
+        &self,
+        witnesses: &MemberIds,
+        generation: i32,
+        partition: &TopicPartition,
+    ) -> bool {
+        let subscribes =
+            |member| self.present.get(member).is_some_and(|all| all.contains(&partition.plain()));
         let mut members = self.joined.iter().filter(|(_, joined)| joined.generation == generation);
         members.any(|(member, joined)| witnesses.contains(&joined.id) && subscribes(member))
     }
@@ -770,18 +901,22 @@ impl Group {
                 by_topic.entry(Name::of(&partition.topic)).or_default().insert(id.clone());
             }
         }
-        self.ids_by_topic = by_topic.into_iter().map(|(topic, ids)| (topic, Arc::new(ids))).collect();
+        self.ids_by_topic =
+            by_topic.into_iter().map(|(topic, ids)| (topic, Arc::new(ids))).collect();
     }
 
     fn forget_suspicions(&mut self, member: &str) {
         self.suspicions.retain(|suspicion| suspicion.members.iter().all(|of| of != member));
     }
 
-    /// Whether Kafka has forgotten to assign a partition. In a cooperative rebalance its owner had to revoke it and
-    /// then rejoin (KIP-429), but ended in between. As a static member (KIP-345) it came back to its stored assignment,
-    /// so the second rebalance never happens.
+    /// Whether Kafka has forgotten to assign a partition. In a cooperative rebalance its owner had
+    /// to revoke it and then rejoin (KIP-429), but ended in between. As a static member (KIP-345)
+    /// it came back to its stored assignment, so the second rebalance never happens.
     fn is_forgotten(&self, partition: &TopicPartition) -> bool {
-        let Some(owners) = self.owners.get(partition).filter(|owners| owners.members.is_empty()) else { return false };
+        let Some(owners) = self.owners.get(partition).filter(|owners| owners.members.is_empty())
+        else {
+            return false;
+        };
         let latest = self.joined.values().map(|joined| joined.generation).max();
         owners.returned_in.is_some() && owners.returned_in == latest
     }
@@ -791,8 +926,8 @@ impl Group {
         self.present.values().flatten().collect()
     }
 
-    /// By partition, the acknowledged records below the committed offset that nobody has processed or still works on,
-    /// and that are in no retry topic or dead letter topic.
+    /// By partition, the acknowledged records below the committed offset that nobody has processed
+    /// or still works on, and that are in no retry topic or dead letter topic.
     fn passed<'a>(
         &'a self,
         acknowledged: &'a Acknowledged<'_>,
@@ -807,17 +942,21 @@ impl Group {
             let at_work = || self.at_work.values().flatten().filter(|(of, _)| of == partition);
             let is_at_work = |offset: &i64| at_work().any(|(_, offsets)| offsets.contains(offset));
             let is_moved = |record| {
-                self.retried.contains_key(&record) || self.given_up.get(&record) == Some(&Handling::DeadLetter)
+                self.retried.contains_key(&record)
+                    || self.given_up.get(&record) == Some(&Handling::DeadLetter)
             };
-            let passed = acknowledged.range(..committed).filter(|(offset, value)| !is_processed(**offset, **value));
-            let passed = passed.map(|(offset, _)| *offset).filter(|offset| !is_moved((*partition, *offset)));
+            let passed = acknowledged
+                .range(..committed)
+                .filter(|(offset, value)| !is_processed(**offset, **value));
+            let passed =
+                passed.map(|(offset, _)| *offset).filter(|offset| !is_moved((*partition, *offset)));
             Some((partition, passed.filter(|offset| !is_at_work(offset)).collect()))
         })
     }
 }
 
-/// The offsets of acknowledged records, by partition. An offset has the value of its record if that is the one which
-/// was read there last. An unclean election can give an offset to a second record.
+/// The offsets of acknowledged records, by partition. An offset has the value of its record if that
+/// is the one which was read there last. An unclean election can give an offset to a second record.
 type Acknowledged<'a> = BTreeMap<&'a str, BTreeMap<i64, Option<u64>>>;
 
 fn acknowledged(history: &History) -> Acknowledged<'_> {
@@ -830,9 +969,13 @@ fn acknowledged(history: &History) -> Acknowledged<'_> {
         }
     }
     for (key, offset, value) in succeeded().flat_map(Operation::polled) {
-        let (Some(offset), Some(offsets)) = (offset, acknowledged.get_mut(key.as_str())) else { continue };
+        let (Some(offset), Some(offsets)) = (offset, acknowledged.get_mut(key.as_str())) else {
+            continue;
+        };
         let value = value.as_u64();
-        offsets.entry(offset).and_modify(|last| *last = value.filter(|_| sent.contains(&(key, offset, value))));
+        offsets
+            .entry(offset)
+            .and_modify(|last| *last = value.filter(|_| sent.contains(&(key, offset, value))));
     }
     acknowledged
 }

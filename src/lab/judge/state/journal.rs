@@ -1,5 +1,6 @@
-//! The facts about single records that a ruling on an anomaly may need. They are taken from the stream of events, and
-//! only appended. [`Judge`](crate::Judge) indexes them if the run has an anomaly.
+//! The facts about single records that a ruling on an anomaly may need. They are taken from the
+//! stream of events, and only appended. [`Judge`](crate::Judge) indexes them if the run has an
+//! anomaly.
 
 use faultline_protocol::observe::{LogEvent, Observation, Sequences};
 use faultline_timeline::logs::is_internal;
@@ -23,7 +24,8 @@ pub(crate) struct Entry {
     pub fact: Fact,
 }
 
-/// The numbers are values of records. The facts about whole batches are boxed to keep the others small.
+/// The numbers are values of records. The facts about whole batches are boxed to keep the others
+/// small.
 pub(crate) enum Fact {
     Sent(u64),
     /// Of consecutive acknowledgements for one client, only the last is kept.
@@ -68,7 +70,8 @@ impl Journal {
         match *what {
             TraceKind::Process { process } => self.processes.push((at.event, machine, process)),
             TraceKind::Acked { .. } => {
-                self.entries.pop_if(|last| last.machine == machine && matches!(last.fact, Fact::Acked(_)));
+                self.entries
+                    .pop_if(|last| last.machine == machine && matches!(last.fact, Fact::Acked(_)));
             }
             _ => {}
         }
@@ -77,26 +80,33 @@ impl Journal {
             TraceKind::Sent { partition, value } => add(partition, Fact::Sent(value)),
             TraceKind::Acked { partition, value, .. } => add(partition, Fact::Acked(value)),
             TraceKind::Unknown { partition, value, .. } => add(partition, Fact::InDoubt(value)),
-            TraceKind::Committed { partition, offset } => add(partition, Fact::Committed(Offset(offset))),
+            TraceKind::Committed { partition, offset } => {
+                add(partition, Fact::Committed(Offset(offset)))
+            }
             TraceKind::BatchSent { partition, crc, ref values, broker, .. } => {
                 let first = self.values.len();
                 self.values.extend_from_slice(values);
-                add(partition, BatchFact::Sent { crc, broker, values: first..self.values.len() }.into());
+                add(
+                    partition,
+                    BatchFact::Sent { crc, broker, values: first..self.values.len() }.into(),
+                );
             }
-            TraceKind::Observed(Observation::Log(id, ref change)) if !is_internal(&id.name) => match *change {
-                LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
-                    for batch in batches {
-                        add(id.name, BatchFact::Appended(*batch, sequences).into());
+            TraceKind::Observed(Observation::Log(id, ref change)) if !is_internal(&id.name) => {
+                match *change {
+                    LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
+                        for batch in batches {
+                            add(id.name, BatchFact::Appended(*batch, sequences).into());
+                        }
                     }
+                    LogEvent::Loaded { ref batches, .. } if let Some(last) = batches.last() => {
+                        add(id.name, BatchFact::Loaded(*last).into())
+                    }
+                    LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
+                        add(id.name, BatchFact::Marker { offset, producer_id, is_commit }.into())
+                    }
+                    _ => {}
                 }
-                LogEvent::Loaded { ref batches, .. } if let Some(last) = batches.last() => {
-                    add(id.name, BatchFact::Loaded(*last).into())
-                }
-                LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
-                    add(id.name, BatchFact::Marker { offset, producer_id, is_commit }.into())
-                }
-                _ => {}
-            },
+            }
             _ => {}
         }
     }

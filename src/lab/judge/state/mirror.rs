@@ -17,10 +17,12 @@ pub(crate) struct Mirror {
     /// The rules need a mirror's positions and translations, which a command does not report.
     is_judged: bool,
     is_exactly_once: bool,
-    /// The partitions of the target that have lost committed records. They may hold positions or transactions.
+    /// The partitions of the target that have lost committed records. They may hold positions or
+    /// transactions.
     damaged: BTreeSet<Name>,
     is_target_unreadable: bool,
-    /// The mirror knows partitions by name, so a recreated topic continues the flows of the deleted one.
+    /// The mirror knows partitions by name, so a recreated topic continues the flows of the deleted
+    /// one.
     flows: BTreeMap<TopicPartition, Flow>,
     /// The partition of the source that each one of the target is a copy of.
     sources: BTreeMap<Name, Name>,
@@ -61,7 +63,8 @@ impl Mirror {
         }))
     }
 
-    /// Applies what concerns the whole mirror, and returns the partition of the source that an event is about.
+    /// Applies what concerns the whole mirror, and returns the partition of the source that an
+    /// event is about.
     fn route(&mut self, event: &TraceEvent) -> Option<Name> {
         use MirrorEvent::*;
         match event.what {
@@ -75,14 +78,23 @@ impl Mirror {
                 self.damaged.insert(copy);
                 None
             }
-            TraceKind::Mirror(Copied { partition, copy, .. }) => Some(*self.sources.entry(copy).or_insert(partition)),
+            TraceKind::Mirror(Copied { partition, copy, .. }) => {
+                Some(*self.sources.entry(copy).or_insert(partition))
+            }
             TraceKind::Mirror(Held { copy, .. } | Begins { copy, .. } | Synced { copy, .. }) => {
                 self.sources.get(&copy).copied()
             }
-            TraceKind::Mirror(Placed { partition, .. } | SyncRead { partition, .. } | Translated { partition, .. })
+            TraceKind::Mirror(
+                Placed { partition, .. }
+                | SyncRead { partition, .. }
+                | Translated { partition, .. },
+            )
             | TraceKind::Acked { partition, .. } => Some(partition),
             TraceKind::Observed(
-                Observation::Log(partition, LogEvent::StartMoved { .. } | LogEvent::Truncated { .. })
+                Observation::Log(
+                    partition,
+                    LogEvent::StartMoved { .. } | LogEvent::Truncated { .. },
+                )
                 | Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }),
             ) => Some(partition.name),
             _ => None,
@@ -93,7 +105,9 @@ impl Mirror {
 impl Flow {
     fn apply(&mut self, what: &TraceKind, is_exactly_once: bool) -> Option<Breach> {
         match *what {
-            TraceKind::Acked { offset, .. } => self.uncopied.extend(offset.filter(|it| !self.copied.contains(it))),
+            TraceKind::Acked { offset, .. } => {
+                self.uncopied.extend(offset.filter(|it| !self.copied.contains(it)))
+            }
             TraceKind::Observed(Observation::Log(_, LogEvent::StartMoved { to, .. })) => {
                 self.deleted_below = self.deleted_below.max(to.0);
             }
@@ -117,18 +131,22 @@ impl Flow {
             TraceKind::Mirror(MirrorEvent::Translated { group, offset, to, .. }) => {
                 let Some(to) = to else { return untranslated::check(self, group, offset) };
                 self.translations.insert((group, to));
-                let ahead = offset_ahead::check(self, group, offset, to).filter(|_| !self.has_target_reused_offsets);
+                let ahead = offset_ahead::check(self, group, offset, to)
+                    .filter(|_| !self.has_target_reused_offsets);
                 return offset_beyond_end::check(self, group, offset, to).or(ahead);
             }
             TraceKind::Mirror(MirrorEvent::Synced { group, to, .. }) => {
                 return offset_ahead::check_synced(self, group, to);
             }
-            TraceKind::Mirror(MirrorEvent::Begins { to, .. }) => self.unseen = self.unseen.split_off(&to),
+            TraceKind::Mirror(MirrorEvent::Begins { to, .. }) => {
+                self.unseen = self.unseen.split_off(&to)
+            }
             TraceKind::Mirror(MirrorEvent::Held { to, value, .. }) => {
                 if self.unseen.get(&to) == Some(&value) {
                     self.unseen.remove(&to);
                 }
-                let breach = exactly_once::check(self, to).filter(|_| is_exactly_once && !self.has_rewound);
+                let breach =
+                    exactly_once::check(self, to).filter(|_| is_exactly_once && !self.has_rewound);
                 self.held.extend(self.origins.get(&to));
                 return breach;
             }
@@ -174,8 +192,11 @@ impl ClusterState {
         for (copy, source) in self.mirror.as_ref()?.sources.clone() {
             let id = self.partition_named(source)?.plain();
             let Mirror { is_exactly_once, damaged, flows, .. } = self.mirror.as_deref()?;
-            let is_whole = if *is_exactly_once { damaged.is_empty() } else { !damaged.contains(&copy) };
-            if let Some(breach) = order::check_end(&flows[&id], *is_exactly_once).filter(|_| is_whole) {
+            let is_whole =
+                if *is_exactly_once { damaged.is_empty() } else { !damaged.contains(&copy) };
+            if let Some(breach) =
+                order::check_end(&flows[&id], *is_exactly_once).filter(|_| is_whole)
+            {
                 self.report_of_flow(id, breach);
             }
         }
@@ -194,39 +215,57 @@ impl ClusterState {
     /// Tells the judge of a target that a mirror writes to this topic in transactions.
     pub fn add_mirror(&mut self, transactional_id: String, topic: String) {
         let name = Name::of(&format!("{MIRROR} of {topic}"));
-        let writer = Client { transactional_id: Some(transactional_id), output: Some(topic), ..Client::default() };
+        let writer = Client {
+            transactional_id: Some(transactional_id),
+            output: Some(topic),
+            ..Client::default()
+        };
         self.settings.clients.insert(name, writer);
     }
 
-    /// Whether the final read of the target has failed. Its ruling is among those that were adopted.
+    /// Whether the final read of the target has failed. Its ruling is among those that were
+    /// adopted.
     pub(crate) fn is_target_unreadable(&self) -> bool {
         self.mirror.as_ref().is_some_and(|mirror| mirror.is_target_unreadable)
     }
 
-    /// Takes over the violations of the target, and the anomalies that its clients have seen. The history lacks the
-    /// sends of the mirror, so the topics in `copies` are left to the mirror's own rules.
+    /// Takes over the violations of the target, and the anomalies that its clients have seen. The
+    /// history lacks the sends of the mirror, so the topics in `copies` are left to the mirror's
+    /// own rules.
     pub fn adopt(&mut self, target: &ClusterState, history: &History, copies: &[String]) {
         for Violation { subject, breach, ruling, rule, .. } in &target.violations {
-            self.adopt_case(*subject, rule.name(), ruling, Breach::OnTarget { breach: Box::new(breach.clone()) });
+            self.adopt_case(
+                *subject,
+                rule.name(),
+                ruling,
+                Breach::OnTarget { breach: Box::new(breach.clone()) },
+            );
         }
         if let Some(mirror) = &mut self.mirror {
-            mirror.is_target_unreadable = target.violations.iter().any(|it| it.rule == Rule::Unreadable);
+            mirror.is_target_unreadable =
+                target.violations.iter().any(|it| it.rule == Rule::Unreadable);
         }
         let judge = std::cell::LazyCell::new(|| Judge::new(target, history));
         for (anomaly, cases) in check::analyze(history).iter() {
-            let placed = cases.iter().filter_map(|case| Some((TopicPartition::parse(case.key()?)?, case)));
+            let placed =
+                cases.iter().filter_map(|case| Some((TopicPartition::parse(case.key()?)?, case)));
             for (id, case) in placed.filter(|(id, _)| !copies.iter().any(|copy| id.is_of(copy))) {
-                let breach = Breach::SeenOnTarget { anomaly: anomaly.name(), case: case.to_string() };
+                let breach =
+                    Breach::SeenOnTarget { anomaly: anomaly.name(), case: case.to_string() };
                 self.adopt_case(id.into(), anomaly.name(), &judge.anomaly(anomaly, case), breach);
             }
         }
     }
 
-    /// Drops what the settings or the operator allow. The events that show a known defect are not in this trace, so its
-    /// ruling is not known here.
+    /// Drops what the settings or the operator allow. The events that show a known defect are not
+    /// in this trace, so its ruling is not known here.
     fn adopt_case(&mut self, subject: Subject, rule: &str, ruling: &Ruling, breach: Breach) {
         if ruling.severity().is_some() {
-            self.record(subject, breach, if ruling.is_bug() { Ruling::Bug(rule.to_owned()) } else { Ruling::Unknown });
+            self.record(
+                subject,
+                breach,
+                if ruling.is_bug() { Ruling::Bug(rule.to_owned()) } else { Ruling::Unknown },
+            );
         }
     }
 }

@@ -1,9 +1,10 @@
-//! This is the only model of a running cluster. It has the leaders, the logs of all replicas, and the committed
-//! records.
+//! This is the only model of a running cluster. It has the leaders, the logs of all replicas, and
+//! the committed records.
 //!
-//! [`ClusterState::apply`] takes each event once, in the order of the trace. It updates the model, files suspensions in
-//! the ledger, and asks the rules that the event could break. The runner also reports what only its clients know, such
-//! as the assignments of a member, and reads the model for the conditions of faults.
+//! [`ClusterState::apply`] takes each event once, in the order of the trace. It updates the model,
+//! files suspensions in the ledger, and asks the rules that the event could break. The runner also
+//! reports what only its clients know, such as the assignments of a member, and reads the model for
+//! the conditions of faults.
 
 mod brokers;
 pub(crate) mod clocks;
@@ -52,7 +53,8 @@ pub struct ClusterState {
     pub(crate) settings: settings::Settings,
     /// The partitions of existing topics, in the order in which they were heard of.
     pub partitions: IndexMap<TopicPartition, Partition, FxBuildHasher>,
-    /// The partitions of deleted topics, as they were then. Brokers that have not heard of it continue with them.
+    /// The partitions of deleted topics, as they were then. Brokers that have not heard of it
+    /// continue with them.
     pub(crate) deleted: BTreeMap<TopicPartition, Partition>,
     pub(crate) brokers: Brokers,
     pub quorum: quorum::Quorum,
@@ -73,8 +75,8 @@ pub struct ClusterState {
     pub(crate) stuck: Vec<(Rule, TopicPartition)>,
     /// The cluster consists of real processes, see `outside.rs`.
     pub is_outside: bool,
-    /// The offset at which the final reader had to begin in each partition. From outside, only this shows deleted
-    /// records.
+    /// The offset at which the final reader had to begin in each partition. From outside, only this
+    /// shows deleted records.
     pub final_read_from: BTreeMap<Name, Offset>,
     pub(crate) workloads_began: Option<Time>,
     pub(crate) final_read: Option<EventId>,
@@ -93,7 +95,12 @@ impl ClusterState {
     /// The state before the first event of a run.
     pub fn new(variant: &Variant) -> ClusterState {
         let (settings, clocks) = (settings::Settings::of(variant), clocks::Clocks::of(variant));
-        ClusterState { settings, clocks, mirror: mirror::Mirror::of(variant), ..ClusterState::default() }
+        ClusterState {
+            settings,
+            clocks,
+            mirror: mirror::Mirror::of(variant),
+            ..ClusterState::default()
+        }
     }
 
     /// Reserves addresses for so many records, because a vector that doubles copies everything.
@@ -110,8 +117,8 @@ impl ClusterState {
         state
     }
 
-    /// Applies one event, and rules on every invariant that it breaks. An observation that is left out of the trace
-    /// has the id of the event before it.
+    /// Applies one event, and rules on every invariant that it breaks. An observation that is left
+    /// out of the trace has the id of the event before it.
     pub fn apply(&mut self, id: EventId, event: &TraceEvent) {
         assert!(self.now.event <= id, "events come in the order of the trace");
         self.now = Moment { event: id, at: event.at };
@@ -124,13 +131,17 @@ impl ClusterState {
         let machine = event.machine;
         match &event.what {
             TraceKind::Observed(observation) => self.observe(machine, observation),
-            TraceKind::Sent { partition, value } => self.sent_in_transaction(machine, *partition, *value),
+            TraceKind::Sent { partition, value } => {
+                self.sent_in_transaction(machine, *partition, *value)
+            }
             TraceKind::BatchSent { partition, crc, values, attempt, restated, .. } => {
                 self.batch_sent(machine, *partition, *crc, values, *attempt, *restated);
             }
             TraceKind::BatchRetried { partition, crc, .. } => self.batch_retried(*partition, *crc),
             TraceKind::Failed { .. } => self.producer_gave_up(machine),
-            TraceKind::Unknown { partition, value, .. } => self.outcome_unknown(machine, *partition, *value),
+            TraceKind::Unknown { partition, value, .. } => {
+                self.outcome_unknown(machine, *partition, *value)
+            }
             TraceKind::Transaction { id, call } => self.transaction_called(machine, *id, *call),
             TraceKind::PositionReset { partition, from, to, reason } => {
                 self.position_reset(machine, *partition, Offset(*from), Offset(*to), *reason);
@@ -138,9 +149,13 @@ impl ClusterState {
             TraceKind::OffsetReset { group, partition, offset } => {
                 self.offset_reset(*group, *partition, Offset(*offset))
             }
-            &TraceKind::Send(faultline_trace::SendEvent::Resumed { from, reached }) => self.resumed(from..reached),
+            &TraceKind::Send(faultline_trace::SendEvent::Resumed { from, reached }) => {
+                self.resumed(from..reached)
+            }
             TraceKind::Resent { partition, value } => self.resent(*partition, *value),
-            TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, then, .. }) => {
+            TraceKind::Member(MemberEvent::ProcessingFailed {
+                partition, offset, then, ..
+            }) => {
                 self.processing_failed(machine, *partition, Offset(*offset), *then);
             }
             TraceKind::Process { .. } => self.client_started(machine),
@@ -151,7 +166,10 @@ impl ClusterState {
             &TraceKind::Command(faultline_trace::CommandEvent::Stamped { first, last, age_ms }) => {
                 self.settings.learn_age(machine, first..=last, age_ms);
             }
-            &TraceKind::Command(faultline_trace::CommandEvent::AskedToDelete { partition, offset }) => {
+            &TraceKind::Command(faultline_trace::CommandEvent::AskedToDelete {
+                partition,
+                offset,
+            }) => {
                 let highest = self.settings.purged.entry(partition).or_default();
                 *highest = if offset < 0 { i64::MAX } else { offset.max(*highest) };
             }
@@ -160,7 +178,9 @@ impl ClusterState {
             TraceKind::FaultStarted { index, targets } => self.fault_started(*index, targets),
             TraceKind::FaultEnded { index, targets } => self.fault_ended(*index, targets),
             TraceKind::FaultHit { index, .. } => self.fault_hit(*index, machine),
-            TraceKind::ReadFailed { partition: Some(partition), .. } => self.read_failed(*partition),
+            TraceKind::ReadFailed { partition: Some(partition), .. } => {
+                self.read_failed(*partition)
+            }
             TraceKind::Phase(Phase::Workload) => self.workloads_began = Some(event.at),
             TraceKind::Phase(Phase::Healed) => {
                 self.faults.healed_at = Some(event.at);
@@ -188,19 +208,28 @@ impl ClusterState {
             Observation::Quorum(event) => return self.observe_quorum(machine, event),
             Observation::Detail(detail) => return self.observe_detail(machine, detail),
             _ if self.is_outside => return self.observe_from_outside(observation),
-            _ if self.brokers.is_check_due(self.now.at, self.settings.brokers.broker_session_timeout) => {
+            _ if self
+                .brokers
+                .is_check_due(self.now.at, self.settings.brokers.broker_session_timeout) =>
+            {
                 self.check_controller()
             }
             _ => {}
         }
         let broker = self.broker_id(machine);
-        if !self.deleted.is_empty() && observation.partition().is_some_and(|of| self.deleted.contains_key(&of)) {
+        if !self.deleted.is_empty()
+            && observation.partition().is_some_and(|of| self.deleted.contains_key(&of))
+        {
             return self.observe_deleted(observation);
         }
         match observation {
             Observation::Log(partition, event) => self.observe_log(broker, *partition, event),
-            Observation::Replica(partition, event) => self.observe_replica(broker, *partition, event),
-            Observation::Response(partition, event) => self.observe_response(broker, *partition, event),
+            Observation::Replica(partition, event) => {
+                self.observe_replica(broker, *partition, event)
+            }
+            Observation::Response(partition, event) => {
+                self.observe_response(broker, *partition, event)
+            }
             Observation::Controller(event) => self.observe_controller(event),
             Observation::Broker(event) => self.observe_broker(broker, event),
             Observation::Group(group, event) => self.observe_group(broker, group, event),
@@ -211,7 +240,8 @@ impl ClusterState {
 
     /// Records a breach that the runner has seen at the time `at`, and rules on it.
     pub fn violate(&mut self, at: Time, subject: impl Into<Subject>, breach: Breach) {
-        // The runner looks after the last event, so a condition that this event has ended excuses nothing.
+        // The runner looks after the last event, so a condition that this event has ended excuses
+        // nothing.
         let (subject, last) = (subject.into(), self.now.event);
         self.now = Moment { event: EventId(last.0 + 1), at };
         let case = Case { state: self, subject, breach: &breach, since: self.now.event };
@@ -240,7 +270,10 @@ impl ClusterState {
         let Moment { event, at } = self.now;
         let rule = breach.rule();
         self.stuck.extend(
-            subject.partition().filter(|_| matches!(rule, Rule::Liveness | Rule::Unreadable)).map(|of| (rule, of)),
+            subject
+                .partition()
+                .filter(|_| matches!(rule, Rule::Liveness | Rule::Unreadable))
+                .map(|of| (rule, of)),
         );
         self.violations.push(Violation { rule, event, at, subject, breach, ruling });
     }
@@ -252,12 +285,17 @@ impl ClusterState {
 
     /// The takeovers by leaders that lacked committed records.
     pub(crate) fn losses(&self, id: TopicPartition) -> impl Iterator<Item = &Violation> {
-        self.violations.iter().filter(move |found| found.rule == Rule::LeaderCompleteness && found.subject == id.into())
+        self.violations.iter().filter(move |found| {
+            found.rule == Rule::LeaderCompleteness && found.subject == id.into()
+        })
     }
 
     /// Searches for a deletion or a compaction of records at any time up to `date`.
     pub(crate) fn removal(&self, id: TopicPartition, cause: Cause, date: EventId) -> Search<'_> {
-        self.ledger.search(date, Promise::Durability, Subject::Removed(id)).by(cause).since(EventId::FIRST)
+        self.ledger
+            .search(date, Promise::Durability, Subject::Removed(id))
+            .by(cause)
+            .since(EventId::FIRST)
     }
 
     /// The deletion of a partition's topic, if that came by `date`.
@@ -267,7 +305,8 @@ impl ClusterState {
 
     /// The partition of the topic that has this name now, or `None` if there is no such topic.
     pub fn existing(&self, partition: &TopicPartition) -> Option<&Partition> {
-        let namesake = || self.partitions.values().find(|known| known.id.plain() == partition.plain());
+        let namesake =
+            || self.partitions.values().find(|known| known.id.plain() == partition.plain());
         self.partitions.get(partition).or_else(namesake)
     }
 
@@ -276,27 +315,34 @@ impl ClusterState {
         self.partitions.get(&partition).or_else(|| self.deleted.get(&partition))
     }
 
-    /// A deleted partition of the same name that had reached a higher leader epoch than this one has now.
+    /// A deleted partition of the same name that had reached a higher leader epoch than this one
+    /// has now.
     pub(crate) fn namesake_with_higher_epoch(&self, partition: &Partition) -> Option<&Partition> {
-        let mut namesakes = self.deleted.values().filter(|known| known.id.plain() == partition.id.plain());
+        let mut namesakes =
+            self.deleted.values().filter(|known| known.id.plain() == partition.id.plain());
         namesakes.find(|known| partition.leader_epoch < known.leader_epoch)
     }
 
     /// The partitions that the controller has made for a topic so far, in order.
     pub fn partitions_of(&self, topic: &str) -> Vec<TopicPartition> {
-        let mut partitions: Vec<TopicPartition> = self.of_topic(topic).map(|partition| partition.id).collect();
+        let mut partitions: Vec<TopicPartition> =
+            self.of_topic(topic).map(|partition| partition.id).collect();
         partitions.sort();
         partitions
     }
 
     pub(crate) fn of_topic<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Partition> {
-        self.partitions.values().filter(move |partition| partition.id.topic.0.as_str() == topic && partition.is_made())
+        self.partitions
+            .values()
+            .filter(move |partition| partition.id.topic.0.as_str() == topic && partition.is_made())
     }
 
     /// The partition of an internal topic that a group or a transactional id belongs to.
     pub(crate) fn coordinator_log(&self, topic: &str, id: &str) -> Option<&Partition> {
-        let partitions = i32::try_from(self.of_topic(topic).count()).ok().filter(|count| *count > 0)?;
-        self.partitions.get(&TopicPartition::new(topic, coordinators::partition_for(id, partitions)))
+        let partitions =
+            i32::try_from(self.of_topic(topic).count()).ok().filter(|count| *count > 0)?;
+        self.partitions
+            .get(&TopicPartition::new(topic, coordinators::partition_for(id, partitions)))
     }
 
     /// The index of a partition in `partitions`. A partition that is new gets one.
@@ -313,7 +359,9 @@ impl ClusterState {
     /// Returns [`BrokerId::NONE`] for a machine that is no broker.
     fn broker_id(&mut self, machine: Name) -> BrokerId {
         let known = self.machines.iter().find(|(known, _)| *known == machine).map(|(_, id)| *id);
-        known.unwrap_or_else(|| self.machines.push_mut((machine, broker_of(&machine).unwrap_or(BrokerId::NONE))).1)
+        known.unwrap_or_else(|| {
+            self.machines.push_mut((machine, broker_of(&machine).unwrap_or(BrokerId::NONE))).1
+        })
     }
 
     fn partition_named(&mut self, name: Name) -> Option<TopicPartition> {

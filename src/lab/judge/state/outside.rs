@@ -1,5 +1,6 @@
-//! The state of a cluster of real processes. They report nothing about themselves, so only their disks are known: the
-//! decisions of the controller, and where logs end. No invariant of the brokers is checked.
+//! The state of a cluster of real processes. They report nothing about themselves, so only their
+//! disks are known: the decisions of the controller, and where logs end. No invariant of the
+//! brokers is checked.
 
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
@@ -21,13 +22,18 @@ impl ClusterState {
                     self.partitions[at].replica_mut(leader).leads = Some(leader_epoch);
                 }
             }
-            ControllerEvent::PartitionDeleted { partition, .. } => self.partition_deleted(partition),
-            ControllerEvent::Fenced { broker, fenced, .. } => self.brokers.entry(broker).is_unfenced = !fenced,
+            ControllerEvent::PartitionDeleted { partition, .. } => {
+                self.partition_deleted(partition)
+            }
+            ControllerEvent::Fenced { broker, fenced, .. } => {
+                self.brokers.entry(broker).is_unfenced = !fenced
+            }
             ControllerEvent::ElrCleared { .. } | ControllerEvent::Unregistered { .. } => {}
         }
     }
 
-    /// Notes that the leader's log ends at `log_end`, and that every in-sync replica has what is below `committed`.
+    /// Notes that the leader's log ends at `log_end`, and that every in-sync replica has what is
+    /// below `committed`.
     pub fn note_ends(&mut self, partition: &TopicPartition, log_end: Offset, committed: Offset) {
         let Some(partition) = self.partitions.get_mut(partition) else { return };
         partition.high_watermark = committed;

@@ -1,4 +1,5 @@
-//! The batches of idempotent producers in one partition: who sent them, their sequences, and which are committed.
+//! The batches of idempotent producers in one partition: who sent them, their sequences, and which
+//! are committed.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +21,8 @@ pub(crate) struct Producers {
     last: FxHashMap<i64, usize>,
     /// How often each batch was rejected as out of sequence, by its CRC.
     pub refusals: BTreeMap<u32, u32>,
-    /// A leader that did not know these clients took a later batch first, so it rejects the earlier ones for good (a
-    /// known issue of KIP-98). The client is `None` if it is not known.
+    /// A leader that did not know these clients took a later batch first, so it rejects the earlier
+    /// ones for good (a known issue of KIP-98). The client is `None` if it is not known.
     pub late_beginners: Vec<Option<Name>>,
 }
 
@@ -29,9 +30,11 @@ pub(crate) struct Producers {
 pub(crate) struct Attempt {
     pub client: Name,
     pub event: EventId,
-    /// The number of the batch's first record, if the application numbers its records in the order of their sends.
+    /// The number of the batch's first record, if the application numbers its records in the order
+    /// of their sends.
     pub first_value: Option<u64>,
-    /// The first value of the batch, until the attempt has failed and the producer has decided to retry.
+    /// The first value of the batch, until the attempt has failed and the producer has decided to
+    /// retry.
     pending: Option<u64>,
 }
 
@@ -44,7 +47,8 @@ pub(crate) struct Committed {
     pub attempt: Option<Attempt>,
 }
 
-/// A list that is mostly asked in the order in which it was filled. No tree and no hash table is as fast at that.
+/// A list that is mostly asked in the order in which it was filled. No tree and no hash table is as
+/// fast at that.
 struct Recent<K, V> {
     entries: Vec<(K, V)>,
     /// The entry behind the last one that was found.
@@ -60,7 +64,11 @@ impl<K, V> Default for Recent<K, V> {
 impl<K: PartialEq, V: Copy> Recent<K, V> {
     fn position(&self, key: &K) -> Option<usize> {
         let is_next = self.entries.get(self.next).is_some_and(|(next, _)| next == key);
-        if is_next { Some(self.next) } else { self.entries.iter().rposition(|(known, _)| known == key) }
+        if is_next {
+            Some(self.next)
+        } else {
+            self.entries.iter().rposition(|(known, _)| known == key)
+        }
     }
 
     fn get(&self, key: &K) -> Option<V> {
@@ -74,11 +82,19 @@ impl<K: PartialEq, V: Copy> Recent<K, V> {
 }
 
 impl Producers {
-    /// Returns the client whose earlier batches the leader will reject, because it has accepted this one first.
-    pub fn appended(&mut self, batch: &BatchInfo, sequences: Option<Sequences>, event: EventId) -> Option<Name> {
+    /// Returns the client whose earlier batches the leader will reject, because it has accepted
+    /// this one first.
+    pub fn appended(
+        &mut self,
+        batch: &BatchInfo,
+        sequences: Option<Sequences>,
+        event: EventId,
+    ) -> Option<Name> {
         let overtaken = sequences.and_then(|sequences| self.overtaken(batch.crc, sequences));
         if sequences.is_some() || !self.appends.entries.is_empty() {
-            self.appends.entries.push(((batch.base_offset, batch.leader_epoch), sequences.map(|of| (of, event))));
+            self.appends
+                .entries
+                .push(((batch.base_offset, batch.leader_epoch), sequences.map(|of| (of, event))));
         }
         overtaken
     }
@@ -89,10 +105,21 @@ impl Producers {
     }
 
     /// The places of a producer's batches that leaders have appended after an event.
-    pub fn batches_since(&self, event: EventId, producer_id: i64) -> impl Iterator<Item = (Offset, LeaderEpoch)> {
-        let idempotent = self.appends.entries.iter().rev().filter_map(|(place, append)| Some((*place, (*append)?)));
+    pub fn batches_since(
+        &self,
+        event: EventId,
+        producer_id: i64,
+    ) -> impl Iterator<Item = (Offset, LeaderEpoch)> {
+        let idempotent = self
+            .appends
+            .entries
+            .iter()
+            .rev()
+            .filter_map(|(place, append)| Some((*place, (*append)?)));
         let later = idempotent.take_while(move |(_, (_, appended))| *appended > event);
-        later.filter(move |(_, (sequences, _))| sequences.producer_id == producer_id).map(|(place, _)| place)
+        later
+            .filter(move |(_, (sequences, _))| sequences.producer_id == producer_id)
+            .map(|(place, _)| place)
     }
 
     pub fn sender_of(&self, crc: u32) -> Option<Name> {
@@ -101,19 +128,29 @@ impl Producers {
 
     /// The batches that a client has sent here, in that order.
     pub fn attempts_of(&self, client: Name) -> impl Iterator<Item = &Attempt> {
-        self.attempts.entries.iter().map(|(_, attempt)| attempt).filter(move |attempt| attempt.client == client)
+        self.attempts
+            .entries
+            .iter()
+            .map(|(_, attempt)| attempt)
+            .filter(move |attempt| attempt.client == client)
     }
 
     /// The offsets at which leaders have appended the batch whose sequences end right before these.
     pub fn predecessors(&self, next: Sequences) -> impl Iterator<Item = Offset> {
         let precedes = move |of: Sequences| {
-            (of.producer_id, of.producer_epoch, of.last) == (next.producer_id, next.producer_epoch, next.first - 1)
+            (of.producer_id, of.producer_epoch, of.last)
+                == (next.producer_id, next.producer_epoch, next.first - 1)
         };
-        let found = self.appends.entries.iter().filter(move |(_, append)| append.is_some_and(|(of, _)| precedes(of)));
+        let found = self
+            .appends
+            .entries
+            .iter()
+            .filter(move |(_, append)| append.is_some_and(|(of, _)| precedes(of)));
         found.map(|((offset, _), _)| *offset)
     }
 
-    /// The client whose batch a leader is about to append as the first of its producer, although it has sent others.
+    /// The client whose batch a leader is about to append as the first of its producer, although it
+    /// has sent others.
     fn overtaken(&self, crc: u32, Sequences { producer_id, first, .. }: Sequences) -> Option<Name> {
         if first == 0 || self.batches_since(EventId::FIRST, producer_id).next().is_some() {
             return None;
@@ -122,12 +159,16 @@ impl Producers {
         self.attempts_of(client).any(|earlier| earlier.event < event).then_some(client)
     }
 
-    /// Commits batches. Returns those that do not continue their producer's last batch, each with the append of that
-    /// one. A producer's first batch may have any sequence, as it may for a leader.
+    /// Commits batches. Returns those that do not continue their producer's last batch, each with
+    /// the append of that one. A producer's first batch may have any sequence, as it may for a
+    /// leader.
     pub fn commit(&mut self, batches: &[BatchInfo]) -> Vec<(EventId, Breach)> {
         let mut breaches = Vec::new();
-        for batch in batches.iter().take(if self.appends.entries.is_empty() { 0 } else { usize::MAX }) {
-            let Some(append) = self.appends.advance_to(&(batch.base_offset, batch.leader_epoch)) else {
+        for batch in
+            batches.iter().take(if self.appends.entries.is_empty() { 0 } else { usize::MAX })
+        {
+            let Some(append) = self.appends.advance_to(&(batch.base_offset, batch.leader_epoch))
+            else {
                 // Its leader failed during the append, so nobody heard whose batch it is.
                 self.last.clear();
                 continue;
@@ -139,11 +180,18 @@ impl Producers {
                 appended,
                 attempt: self.attempts.advance_to(&batch.crc),
             };
-            match self.last.insert(sequences.producer_id, self.committed.len()).map(|last| &self.committed[last]) {
-                None => self.late_beginners.extend((sequences.first != 0).then_some(next.attempt.map(|of| of.client))),
+            match self
+                .last
+                .insert(sequences.producer_id, self.committed.len())
+                .map(|last| &self.committed[last])
+            {
+                None => self
+                    .late_beginners
+                    .extend((sequences.first != 0).then_some(next.attempt.map(|of| of.client))),
                 Some(last) => {
-                    let found =
-                        sequence_order::check(last, &next).into_iter().chain(producer_sequence::check(last, &next));
+                    let found = sequence_order::check(last, &next)
+                        .into_iter()
+                        .chain(producer_sequence::check(last, &next));
                     breaches.extend(found.map(|breach| (last.appended, breach)));
                 }
             }
@@ -155,7 +203,12 @@ impl Producers {
     /// Forgets the committed batches from `from` on, which a new leader lacks.
     pub fn truncate(&mut self, from: Offset) {
         self.committed.retain(|batch| batch.offset < from);
-        self.last = self.committed.iter().enumerate().map(|(at, batch)| (batch.sequences.producer_id, at)).collect();
+        self.last = self
+            .committed
+            .iter()
+            .enumerate()
+            .map(|(at, batch)| (batch.sequences.producer_id, at))
+            .collect();
     }
 }
 
@@ -170,30 +223,47 @@ impl ClusterState {
         is_restated: bool,
     ) {
         // The rules on sequences describe Kafka's own producer, and a command may have any other.
-        let Some(settings) = self.settings.clients.get(&client).filter(|of| of.is_idempotent && !of.is_command) else {
+        let Some(settings) =
+            self.settings.clients.get(&client).filter(|of| of.is_idempotent && !of.is_command)
+        else {
             return;
         };
         let is_member = settings.group.is_some();
         // A producer that has not heard of the deletion of its topic still sends to it.
-        let Some(at) = self.partition_named(partition).and_then(|id| self.partitions.get_index_of(&id)) else { return };
-        // A member of a group writes the values that it has read, and a resent record keeps its old number.
-        let is_resent = |value: u64| self.resend_of(self.partitions[at].id, value, self.now.event).is_some();
+        let Some(at) =
+            self.partition_named(partition).and_then(|id| self.partitions.get_index_of(&id))
+        else {
+            return;
+        };
+        // A member of a group writes the values that it has read, and a resent record keeps its old
+        // number.
+        let is_resent =
+            |value: u64| self.resend_of(self.partitions[at].id, value, self.now.event).is_some();
         let first_value = values.first().copied().filter(|value| !is_member && !is_resent(*value));
         let attempts = &mut self.partitions[at].producers.attempts;
         let pending = values.first().copied().filter(|_| attempt == 1);
-        attempts.entries.push((crc, Attempt { client, event: self.now.event, first_value, pending }));
+        attempts
+            .entries
+            .push((crc, Attempt { client, event: self.now.event, first_value, pending }));
         self.batch_sent_in_transaction(client, crc, values);
         let partition = &self.partitions[at];
-        if is_restated && let Some(reason) = sequence_refused::why_new_epoch(self, partition, client, first_value) {
+        if is_restated
+            && let Some(reason) =
+                sequence_refused::why_new_epoch(self, partition, client, first_value)
+        {
             for (promise, value) in itertools::iproduct!([Order, NoDuplicates], values) {
-                self.ledger.follow(self.now, promise, Subject::Record(partition.id, *value), reason).lasting();
+                self.ledger
+                    .follow(self.now, promise, Subject::Record(partition.id, *value), reason)
+                    .lasting();
             }
         }
     }
 
     pub(super) fn batch_retried(&mut self, partition: Name, crc: u32) {
         let Some(id) = self.partition_named(partition) else { return };
-        let Some(attempts) = self.partitions.get_mut(&id).map(|partition| &mut partition.producers.attempts) else {
+        let Some(attempts) =
+            self.partitions.get_mut(&id).map(|partition| &mut partition.producers.attempts)
+        else {
             return;
         };
         if let Some(at) = attempts.position(&crc) {
@@ -201,24 +271,53 @@ impl ClusterState {
         }
     }
 
-    /// A producer does not know what became of a record. That may be the first of a batch in its first attempt.
+    /// A producer does not know what became of a record. That may be the first of a batch in its
+    /// first attempt.
     pub(super) fn outcome_unknown(&mut self, client: Name, partition: Name, value: u64) {
         self.producer_gave_up(client);
-        let Some(partition) = self.partition_named(partition).and_then(|id| self.partitions.get(&id)) else { return };
-        let own = partition.producers.attempts.entries.iter().rev().filter(|(_, attempt)| attempt.client == client);
-        if own.take(producer_sequence::KNOWN_BATCHES).any(|(_, attempt)| attempt.pending == Some(value)) {
-            self.ledger.note(self.now, Order, Subject::Position(partition.id, client), Cause::ExpiredInFlight);
+        let Some(partition) =
+            self.partition_named(partition).and_then(|id| self.partitions.get(&id))
+        else {
+            return;
+        };
+        let own = partition
+            .producers
+            .attempts
+            .entries
+            .iter()
+            .rev()
+            .filter(|(_, attempt)| attempt.client == client);
+        if own
+            .take(producer_sequence::KNOWN_BATCHES)
+            .any(|(_, attempt)| attempt.pending == Some(value))
+        {
+            self.ledger.note(
+                self.now,
+                Order,
+                Subject::Position(partition.id, client),
+                Cause::ExpiredInFlight,
+            );
         }
     }
 
     pub(super) fn resent(&mut self, partition: Name, value: u64) {
         if let Some(id) = self.partition_named(partition) {
-            self.ledger.begin(self.now, NoDuplicates, Subject::Record(id.plain(), value), Cause::Resent);
+            self.ledger.begin(
+                self.now,
+                NoDuplicates,
+                Subject::Record(id.plain(), value),
+                Cause::Resent,
+            );
         }
     }
 
     /// The application's first resend of a record, if that came by `date`.
-    pub(crate) fn resend_of(&self, partition: TopicPartition, value: u64, date: EventId) -> Option<Allowance> {
+    pub(crate) fn resend_of(
+        &self,
+        partition: TopicPartition,
+        value: u64,
+        date: EventId,
+    ) -> Option<Allowance> {
         self.ledger
             .search(date, NoDuplicates, Subject::Record(partition.plain(), value))
             .by(Cause::Resent)
@@ -232,24 +331,35 @@ impl ClusterState {
 
     /// The restart after which a producer sent this value again, if that came by `date`.
     pub(crate) fn resumption_of(&self, value: u64, date: EventId) -> Option<Allowance> {
-        let (restart, _) = self.resumptions.iter().find(|(at, values)| at.event <= date && values.contains(&value))?;
+        let (restart, _) = self
+            .resumptions
+            .iter()
+            .find(|(at, values)| at.event <= date && values.contains(&value))?;
         Some(Allowance::of_event(*restart, Cause::Resumed))
     }
 
     /// An idempotent producer that stops retrying a batch begins a new epoch (KIP-360).
     pub(super) fn producer_gave_up(&mut self, client: Name) {
         if self.settings.is(client, |of| of.is_idempotent && of.transactional_id.is_none()) {
-            self.ledger.note(self.now, NoDuplicates, Subject::Client(client), Cause::NewProducerEpoch);
+            self.ledger.note(
+                self.now,
+                NoDuplicates,
+                Subject::Client(client),
+                Cause::NewProducerEpoch,
+            );
         }
     }
 
-    /// A replica has built its state of producers again from snapshots and its log. It knows only the last batch of
-    /// each producer, and may know nothing of those whose batches lie below its log start.
+    /// A replica has built its state of producers again from snapshots and its log. It knows only
+    /// the last batch of each producer, and may know nothing of those whose batches lie below its
+    /// log start.
     pub(super) fn note_producers_reloaded(&mut self, at: usize, broker: BrokerId) {
         let partition = &mut self.partitions[at];
         let (replica, log_start) =
             (Subject::Replica(partition.id, broker), partition.replica_mut(broker).log.log_start());
         self.ledger.note(self.now, NoDuplicates, replica, Cause::NewProducerEpoch);
-        self.ledger.note(self.now, NoDuplicates, replica, Cause::ProducerForgotten).over(Offset::ZERO..log_start);
+        self.ledger
+            .note(self.now, NoDuplicates, replica, Cause::ProducerForgotten)
+            .over(Offset::ZERO..log_start);
     }
 }

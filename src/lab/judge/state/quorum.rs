@@ -1,5 +1,5 @@
-//! Several controllers: what each has on disk, and what is committed. Committed metadata is never lost, and is the same
-//! everywhere; an epoch has one leader (KIP-595).
+//! Several controllers: what each has on disk, and what is committed. Committed metadata is never
+//! lost, and is the same everywhere; an epoch has one leader (KIP-595).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,11 +29,14 @@ pub struct Quorum {
     named: BTreeMap<Name, Vec<Name>>,
     /// The epoch of each committed record.
     committed: BTreeMap<Offset, LeaderEpoch>,
-    /// What the snapshot of the metadata before an offset says, and the controller that had it first.
+    /// What the snapshot of the metadata before an offset says, and the controller that had it
+    /// first.
     snapshots: BTreeMap<Offset, (u32, Name)>,
-    /// Where the log of each controller ends: the epoch of the last record, and the offset after it.
+    /// Where the log of each controller ends: the epoch of the last record, and the offset after
+    /// it.
     logs: BTreeMap<Name, (LeaderEpoch, Offset)>,
-    /// The same for the disks that were replaced. A leader may still receive a fetch that confirms such a log.
+    /// The same for the disks that were replaced. A leader may still receive a fetch that confirms
+    /// such a log.
     pub(super) replaced: BTreeMap<Name, (LeaderEpoch, Offset)>,
     /// Controllers that state what another one has stated before.
     repeating: BTreeSet<Name>,
@@ -44,8 +47,11 @@ impl Quorum {
     pub(super) fn note_for_resignations(&mut self, event: &TraceEvent) {
         use QuorumEvent::{Deposed, Elected};
         use TraceKind::{FaultEnded, FaultStarted, Observed, Stopped};
-        let is_election = matches!(event.what, Observed(Observation::Quorum(Elected { .. } | Deposed { .. })));
-        if is_election || matches!(event.what, FaultStarted { .. } | FaultEnded { .. } | Stopped { .. }) {
+        let is_election =
+            matches!(event.what, Observed(Observation::Quorum(Elected { .. } | Deposed { .. })));
+        if is_election
+            || matches!(event.what, FaultStarted { .. } | FaultEnded { .. } | Stopped { .. })
+        {
             self.terms.push(event.clone());
         }
     }
@@ -67,13 +73,20 @@ impl Quorum {
         self.leader.take_if(|leader| *leader == machine);
     }
 
-    fn elect(&mut self, controller: Name, epoch: LeaderEpoch, log @ (_, log_end): LogEnd) -> Option<Breach> {
+    fn elect(
+        &mut self,
+        controller: Name,
+        epoch: LeaderEpoch,
+        log @ (_, log_end): LogEnd,
+    ) -> Option<Breach> {
         // Late votes can elect a candidate whose epoch is over. It can commit nothing.
         if self.leaders.last_key_value().is_none_or(|(latest, _)| *latest <= epoch) {
             self.leader = Some(controller);
         }
         self.named.remove(&controller);
-        if let Some(other) = self.leaders.insert(epoch, controller).filter(|other| *other != controller) {
+        if let Some(other) =
+            self.leaders.insert(epoch, controller).filter(|other| *other != controller)
+        {
             return Some(Breach::TwoControllers { controller, other, epoch });
         }
         let last = self.committed.last_key_value().map(|(offset, epoch)| (*epoch, *offset + 1));
@@ -82,7 +95,13 @@ impl Quorum {
         Some(Breach::ElectedWithout { controller, log_end, committed })
     }
 
-    fn snapshot(&mut self, controller: Name, end: Offset, epoch: LeaderEpoch, crc: u32) -> Option<Breach> {
+    fn snapshot(
+        &mut self,
+        controller: Name,
+        end: Offset,
+        epoch: LeaderEpoch,
+        crc: u32,
+    ) -> Option<Breach> {
         let (known, other) = *self.snapshots.entry(end).or_insert((crc, controller));
         if known != crc {
             return Some(Breach::SnapshotsDiffer { controller, other, end });
@@ -91,7 +110,13 @@ impl Quorum {
         (!is_committed).then_some(Breach::SnapshotUncommitted { controller, end, epoch })
     }
 
-    fn commit(&mut self, controller: Name, offset: Offset, epoch: LeaderEpoch, as_leader: bool) -> Option<Breach> {
+    fn commit(
+        &mut self,
+        controller: Name,
+        offset: Offset,
+        epoch: LeaderEpoch,
+        as_leader: bool,
+    ) -> Option<Breach> {
         let known = self.committed.insert(offset, epoch);
         if known == Some(epoch) {
             self.repeating.insert(controller);
@@ -102,33 +127,41 @@ impl Quorum {
             return Some(Breach::MetadataOverwritten { controller, offset, epoch, before });
         }
         let (named, end) = (self.named.get(&controller), (epoch, offset + 1));
-        let logs = self.logs.iter().filter(|(of, _)| named.is_none_or(|voters| voters.contains(of)));
-        let holders = logs.filter(|(of, log)| **log >= end || self.replaced.get(*of) >= Some(&end)).count();
+        let logs =
+            self.logs.iter().filter(|(of, _)| named.is_none_or(|voters| voters.contains(of)));
+        let holders =
+            logs.filter(|(of, log)| **log >= end || self.replaced.get(*of) >= Some(&end)).count();
         let is_minority = holders <= named.map_or(self.voters, Vec::len) / 2;
-        (as_leader && is_minority).then_some(Breach::CommittedByMinority { controller, offset, holders })
+        (as_leader && is_minority).then_some(Breach::CommittedByMinority {
+            controller,
+            offset,
+            holders,
+        })
     }
 }
 
 impl ClusterState {
-    /// Why no controller can be elected. The last one has left its own removal uncommitted. The only other voter needs
-    /// its vote, and does not get it with a shorter log.
+    /// Why no controller can be elected. The last one has left its own removal uncommitted. The
+    /// only other voter needs its vote, and does not get it with a shorter log.
     pub(crate) fn why_no_controller(&self) -> Option<Allowance> {
         let Quorum { leader, named, logs, .. } = &self.quorum;
-        let is_needed =
-            |(removed, voters): (&Name, &Vec<Name>)| voters.len() == 1 && logs.get(&voters[0]) < logs.get(removed);
+        let is_needed = |(removed, voters): (&Name, &Vec<Name>)| {
+            voters.len() == 1 && logs.get(&voters[0]) < logs.get(removed)
+        };
         let removal = self.suspension(Progress, Subject::Partition(metadata()));
         removal.find().filter(|_| leader.is_none() && named.iter().any(is_needed))
     }
 
     /// Every fault has ended, and some controller still lacks metadata.
     pub fn note_stuck_controllers(&mut self, at: Time) {
-        let log_ends = self.quorum.logs.iter().map(|(machine, (_, end))| (*machine, *end)).collect();
+        let log_ends =
+            self.quorum.logs.iter().map(|(machine, (_, end))| (*machine, *end)).collect();
         self.violate(at, metadata(), Breach::ControllersBehind { log_ends });
     }
 
-    /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's
-    /// election (`LeaderState.timeUntilCheckQuorumExpires`). A delay of its links adds to that time. A controller that
-    /// was slowed down by an unknown amount is not checked.
+    /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before
+    /// its successor's election (`LeaderState.timeUntilCheckQuorumExpires`). A delay of its links
+    /// adds to that time. A controller that was slowed down by an unknown amount is not checked.
     pub fn check_resignations(&mut self, variant: &Variant) {
         // A fault of a combined node names only its broker.
         if self.quorum.leaders.len() < 2 || variant.cluster.is_combined {
@@ -142,22 +175,32 @@ impl ClusterState {
         let terms = std::mem::take(&mut self.quorum.terms);
         let mut slowed: BTreeSet<&str> = BTreeSet::new();
         for TraceEvent { at, machine, what, .. } in &terms {
-            let limit = |controller: &Name| longer.get(controller.as_str()).copied().unwrap_or(usual);
+            let limit =
+                |controller: &Name| longer.get(controller.as_str()).copied().unwrap_or(usual);
             match what {
-                TraceKind::FaultStarted { index, targets } => match &variant.faults[*index].action {
-                    Action::Network(NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Heal)
-                    | Action::Network(NetworkAction::DropMessage { .. } | NetworkAction::RejectClient(_))
-                    | Action::Process(ProcessAction::Crash | ProcessAction::PowerLoss(_))
-                    | Action::Admin(_) => {}
-                    _ if targets.is_empty() => return,
-                    Action::Network(NetworkAction::Delay { by, jitter, .. }) => {
-                        // A fetch on a new connection follows the round trips of TCP and ApiVersions.
-                        for target in targets {
-                            *longer.entry(target).or_insert(usual) += (*by + *jitter) * 5;
+                TraceKind::FaultStarted { index, targets } => {
+                    match &variant.faults[*index].action {
+                        Action::Network(
+                            NetworkAction::Isolate
+                            | NetworkAction::Partition { .. }
+                            | NetworkAction::Heal,
+                        )
+                        | Action::Network(
+                            NetworkAction::DropMessage { .. } | NetworkAction::RejectClient(_),
+                        )
+                        | Action::Process(ProcessAction::Crash | ProcessAction::PowerLoss(_))
+                        | Action::Admin(_) => {}
+                        _ if targets.is_empty() => return,
+                        Action::Network(NetworkAction::Delay { by, jitter, .. }) => {
+                            // A fetch on a new connection follows the round trips of TCP and
+                            // ApiVersions.
+                            for target in targets {
+                                *longer.entry(target).or_insert(usual) += (*by + *jitter) * 5;
+                            }
                         }
+                        _ => slowed.extend(targets.iter().map(String::as_str)),
                     }
-                    _ => slowed.extend(targets.iter().map(String::as_str)),
-                },
+                }
                 // Fetches that a partition has held back arrive now.
                 TraceKind::FaultEnded { .. } => {
                     for (controller, since) in &mut active {
@@ -166,22 +209,28 @@ impl ClusterState {
                         }
                     }
                 }
-                TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { leader_epoch, .. }))
-                    if *leader_epoch > latest =>
-                {
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected {
+                    leader_epoch,
+                    ..
+                })) if *leader_epoch > latest => {
                     latest = *leader_epoch;
                     for since in active.values_mut() {
                         *since = since.or(Some(*at));
                     }
                     active.insert(*machine, None);
                 }
-                TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) | TraceKind::Stopped { .. } => {
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. }))
+                | TraceKind::Stopped { .. } => {
                     let stayed = active.remove(machine).flatten().map(|since| at.since(since));
-                    if let Some(stayed) =
-                        stayed.filter(|stayed| *stayed > limit(machine) && !slowed.contains(machine.as_str()))
-                    {
+                    if let Some(stayed) = stayed.filter(|stayed| {
+                        *stayed > limit(machine) && !slowed.contains(machine.as_str())
+                    }) {
                         let ms = stayed.as_millis() as u64;
-                        self.violate(*at, metadata(), Breach::NotResigned { controller: *machine, ms });
+                        self.violate(
+                            *at,
+                            metadata(),
+                            Breach::NotResigned { controller: *machine, ms },
+                        );
                     }
                 }
                 _ => {}
@@ -192,7 +241,9 @@ impl ClusterState {
     pub(super) fn observe_quorum(&mut self, machine: Name, event: &QuorumEvent) {
         let (quorum, subject) = (&mut self.quorum, Subject::Partition(metadata()));
         match event {
-            QuorumEvent::Voters { machines } if !machines.iter().any(|voter| *voter == *machine) => {
+            QuorumEvent::Voters { machines }
+                if !machines.iter().any(|voter| *voter == *machine) =>
+            {
                 self.ledger.begin(self.now, Progress, subject, Cause::RemovedLeaderNeeded);
             }
             QuorumEvent::Elected { .. } | QuorumEvent::Committed { as_leader: true, .. } => {
@@ -205,7 +256,9 @@ impl ClusterState {
                 quorum.elect(machine, leader_epoch, (last_epoch, log_end))
             }
             QuorumEvent::Voters { ref machines } => {
-                quorum.named.insert(machine, machines.iter().map(|voter| Name::of(voter)).collect());
+                quorum
+                    .named
+                    .insert(machine, machines.iter().map(|voter| Name::of(voter)).collect());
                 None
             }
             QuorumEvent::Deposed { .. } => {
@@ -216,7 +269,9 @@ impl ClusterState {
                 quorum.logs.insert(machine, (last_epoch, log_end));
                 return self.metadata_stored(machine, (last_epoch, log_end));
             }
-            QuorumEvent::Snapshot { offset, last_epoch, crc } => quorum.snapshot(machine, offset, last_epoch, crc),
+            QuorumEvent::Snapshot { offset, last_epoch, crc } => {
+                quorum.snapshot(machine, offset, last_epoch, crc)
+            }
             QuorumEvent::Committed { offset, leader_epoch, as_leader } => {
                 quorum.commit(machine, offset, leader_epoch, as_leader)
             }

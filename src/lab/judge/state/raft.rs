@@ -1,6 +1,7 @@
 //! The metadata log of each controller, its votes, and the leader of each epoch.
 //!
-//! Each epoch continues the log that its leader had at the election. So the end of a log names all its records.
+//! Each epoch continues the log that its leader had at the election. So the end of a log names all
+//! its records.
 
 use std::collections::BTreeMap;
 
@@ -57,22 +58,28 @@ pub(crate) struct Epoch {
 impl Raft {
     /// The parts of a log from its last epoch to its first, each given by its end.
     fn parts(&self, log: LogEnd) -> impl Iterator<Item = LogEnd> {
-        let before = |(epoch, _): &LogEnd| self.epochs.get(epoch)?.follows.filter(|(older, _)| older < epoch);
+        let before = |(epoch, _): &LogEnd| {
+            self.epochs.get(epoch)?.follows.filter(|(older, _)| older < epoch)
+        };
         std::iter::successors(Some(log), before)
     }
 
     /// The offset below which two logs have the same records.
     pub fn common(&self, one: LogEnd, other: LogEnd) -> Offset {
-        let shared = |(epoch, end): LogEnd| Some(self.parts(other).find(|part| part.0 == epoch)?.1.min(end));
+        let shared =
+            |(epoch, end): LogEnd| Some(self.parts(other).find(|part| part.0 == epoch)?.1.min(end));
         self.parts(one).find_map(shared).unwrap_or(Offset::ZERO)
     }
 
-    /// The last voters in a controller's log, committed or not, and the offset of their record (KIP-853).
+    /// The last voters in a controller's log, committed or not, and the offset of their record
+    /// (KIP-853).
     pub fn voters<'a>(&'a self, node: &'a Node) -> (Option<Offset>, &'a [ReplicaKey]) {
         let leads = node.standing.filter(|standing| standing.role == Role::Leader);
-        let last = self
-            .parts(leads.map_or(node.log, |leads| (leads.epoch, OPEN_END)))
-            .find_map(|(epoch, end)| self.epochs.get(&epoch)?.voters.iter().rfind(|(offset, _)| *offset < end));
+        let last = self.parts(leads.map_or(node.log, |leads| (leads.epoch, OPEN_END))).find_map(
+            |(epoch, end)| {
+                self.epochs.get(&epoch)?.voters.iter().rfind(|(offset, _)| *offset < end)
+            },
+        );
         last.map_or((None, &node.initial_voters), |(offset, voters)| (Some(*offset), voters))
     }
 
@@ -80,10 +87,17 @@ impl Raft {
         self.voters(node).1.iter().any(|voter| voter.names(node.key))
     }
 
-    /// Whether these replicas are a majority of a controller's voters. A broker has no directory, and never counts.
-    pub fn is_majority(&self, node: &Node, replicas: impl Iterator<Item = ReplicaKey> + Clone) -> bool {
+    /// Whether these replicas are a majority of a controller's voters. A broker has no directory,
+    /// and never counts.
+    pub fn is_majority(
+        &self,
+        node: &Node,
+        replicas: impl Iterator<Item = ReplicaKey> + Clone,
+    ) -> bool {
         let (_, voters) = self.voters(node);
-        let is_there = |voter: &&ReplicaKey| replicas.clone().any(|of| !of.directory.is_nil() && voter.names(of));
+        let is_there = |voter: &&ReplicaKey| {
+            replicas.clone().any(|of| !of.directory.is_nil() && voter.names(of))
+        };
         voters.iter().filter(is_there).count() > voters.len() / 2
     }
 
@@ -91,12 +105,16 @@ impl Raft {
         let Some(node) = self.nodes.get_mut(&machine) else { return };
         let before = node.standing.replace(next).filter(|_| !node.is_starting);
         node.is_starting = false;
-        let is_new = before.is_none_or(|before| (before.role, before.epoch) != (next.role, next.epoch));
+        let is_new =
+            before.is_none_or(|before| (before.role, before.epoch) != (next.role, next.epoch));
         if is_new {
             (node.since, node.has_fetched) = (at, false);
         }
         if next.role == Role::Leader && is_new {
-            self.epochs.insert(next.epoch, Epoch { leader: next.leader, follows: Some(node.log), ..Epoch::default() });
+            self.epochs.insert(
+                next.epoch,
+                Epoch { leader: next.leader, follows: Some(node.log), ..Epoch::default() },
+            );
         }
         match next.role {
             Role::Leader => self.committed = self.committed.max(next.high_watermark),
@@ -108,9 +126,18 @@ impl Raft {
     fn apply(&mut self, at: Time, machine: Name, step: &RaftStep) {
         if let RaftStep::Opened { key, voters } = step {
             let known = self.nodes.remove(&machine).filter(|known| known.key == *key);
-            let (log, standing) = known.map_or(((LeaderEpoch(0), Offset::ZERO), None), |of| (of.log, of.standing));
+            let (log, standing) =
+                known.map_or(((LeaderEpoch(0), Offset::ZERO), None), |of| (of.log, of.standing));
             let (key, initial_voters) = (*key, voters.clone());
-            let node = Node { key, initial_voters, log, standing, is_starting: true, since: at, has_fetched: false };
+            let node = Node {
+                key,
+                initial_voters,
+                log,
+                standing,
+                is_starting: true,
+                since: at,
+                has_fetched: false,
+            };
             self.nodes.insert(machine, node);
         }
         let Some(node) = self.nodes.get_mut(&machine) else { return };
@@ -127,7 +154,10 @@ impl Raft {
                 epoch.voters.push((*offset, voters.clone()));
                 epoch.fetched.clear();
             }
-            (RaftStep::Opened { .. } | RaftStep::FetchedBy(_) | RaftStep::AppendedVoters { .. }, _) => {}
+            (
+                RaftStep::Opened { .. } | RaftStep::FetchedBy(_) | RaftStep::AppendedVoters { .. },
+                _,
+            ) => {}
         }
     }
 }
@@ -137,28 +167,43 @@ impl ClusterState {
         // A candidate that is shutting down resigns in the same step in which it wins
         // (`KafkaRaftClient.pollCandidate`).
         let before = self.raft.nodes.get(&controller).and_then(|node| node.standing);
-        if let RaftStep::Stands(next @ Standing { role: Role::Resigned, is_shutting_down: true, .. }) = *step
+        if let RaftStep::Stands(
+            next @ Standing { role: Role::Resigned, is_shutting_down: true, .. },
+        ) = *step
             && before.is_some_and(|before| before.role == Role::Candidate)
         {
-            self.observe_raft(controller, &RaftStep::Stands(Standing { role: Role::Leader, ..next }));
+            self.observe_raft(
+                controller,
+                &RaftStep::Stands(Standing { role: Role::Leader, ..next }),
+            );
         }
         if let Some(node) = self.raft.nodes.get(&controller) {
-            let election =
-                quorum_election::check(&self.raft, node, step, self.now.at, self.settings.brokers.quorum.fetch_timeout);
+            let election = quorum_election::check(
+                &self.raft,
+                node,
+                step,
+                self.now.at,
+                self.settings.brokers.quorum.fetch_timeout,
+            );
             let log = quorum_log::check(&self.raft, node, step);
             if matches!(step, RaftStep::Opened { key, .. } if *key != node.key) {
                 self.quorum.replaced.insert(controller, node.log);
             }
-            self.report(metadata(), election.map(|wrong| Breach::QuorumElection { controller, wrong }));
+            self.report(
+                metadata(),
+                election.map(|wrong| Breach::QuorumElection { controller, wrong }),
+            );
             self.report(metadata(), log.map(|wrong| Breach::QuorumLog { controller, wrong }));
         }
         self.raft.apply(self.now.at, controller, step);
     }
 
-    /// A broker observes the quorum, and must not get ahead of it either. A sole controller reports no commits.
+    /// A broker observes the quorum, and must not get ahead of it either. A sole controller reports
+    /// no commits.
     pub(super) fn metadata_published(&mut self, broker: Name, end: Offset) {
         let committed = self.raft.committed.filter(|committed| *committed < end);
-        let wrong = committed.map(|committed| quorum_log::Wrong::BelievesUncommitted(end, committed));
+        let wrong =
+            committed.map(|committed| quorum_log::Wrong::BelievesUncommitted(end, committed));
         self.report(metadata(), wrong.map(|wrong| Breach::QuorumLog { controller: broker, wrong }));
     }
 
@@ -168,7 +213,8 @@ impl ClusterState {
         let (key, wrong) = (node.key, quorum_log::check_stored(&self.raft, node, log));
         self.report(metadata(), wrong.map(|wrong| Breach::QuorumLog { controller, wrong }));
         self.raft.nodes.entry(controller).and_modify(|node| node.log = log);
-        let reached = self.raft.epochs.entry(log.0).or_default().reached.entry(key).or_insert(log.1);
+        let reached =
+            self.raft.epochs.entry(log.0).or_default().reached.entry(key).or_insert(log.1);
         *reached = log.1.max(*reached);
     }
 }

@@ -1,4 +1,5 @@
-//! The settings that the rules depend on. A change counts from the start of the fault that makes it, and not before.
+//! The settings that the rules depend on. A change counts from the start of the fault that makes
+//! it, and not before.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -6,7 +7,9 @@ use std::ops::RangeInclusive;
 use faultline_config::{Acks, BrokerConfig, GroupProtocol, Isolation, OffsetReset, Trait};
 use faultline_log::TimestampType;
 use faultline_protocol::coordinators;
-use faultline_scenario::{Action, AdminAction, CommitStyle, ProcessAction, SeekTo, Topic, Variant, Workload};
+use faultline_scenario::{
+    Action, AdminAction, CommitStyle, ProcessAction, SeekTo, Topic, Variant, Workload,
+};
 
 use crate::rules::prelude::*;
 use crate::sanity::hostile_setting;
@@ -24,10 +27,11 @@ pub(crate) struct Settings {
     pub actions: Vec<Action>,
     /// The faults that have started, in that order.
     pub started: Vec<Action>,
-    /// The faults that change or reset [`UNCLEAN`] or [`MIN_ISR`], and that the cluster has not confirmed. Each says
-    /// whether it began while no other one was under way.
+    /// The faults that change or reset [`UNCLEAN`] or [`MIN_ISR`], and that the cluster has not
+    /// confirmed. Each says whether it began while no other one was under way.
     unconfirmed: BTreeMap<(&'static str, usize), bool>,
-    /// The values that the controller certainly has, each since an event. The topic `None` is the brokers' default.
+    /// The values that the controller certainly has, each since an event. The topic `None` is the
+    /// brokers' default.
     confirmed: BTreeMap<(&'static str, Option<String>), (EventId, String)>,
     /// The highest offset below which a command has asked to delete the records of a partition.
     pub purged: BTreeMap<Name, i64>,
@@ -73,7 +77,8 @@ pub(crate) struct Client {
     pub reads_uncommitted: bool,
     /// Its library waits for the end of transactions, but does not drop the aborted ones.
     pub returns_aborted: bool,
-    /// Its library keeps its offset after a change of leader, without asking whether the log was truncated.
+    /// Its library keeps its offset after a change of leader, without asking whether the log was
+    /// truncated.
     pub skips_validation: bool,
     /// The setting by which it lacks the promise of progress.
     pub hostile_setting: Option<Setting>,
@@ -88,7 +93,10 @@ impl Settings {
             true => (Name::of(workload.name()), Client { is_command: true, ..Client::default() }),
             false => (
                 Name::of(workload.name()),
-                Client { hostile_setting: hostile_setting(variant, workload), ..Client::of(workload) },
+                Client {
+                    hostile_setting: hostile_setting(variant, workload),
+                    ..Client::of(workload)
+                },
             ),
         };
         let mut settings = Settings {
@@ -103,7 +111,8 @@ impl Settings {
         settings
     }
 
-    /// Notes the settings in a command's Produce request. If it has several producers, the weakest settings count.
+    /// Notes the settings in a command's Produce request. If it has several producers, the weakest
+    /// settings count.
     pub fn learn(&mut self, command: Name, acks: i16, is_idempotent: bool) {
         let client = self.clients.entry(command).or_default();
         client.is_idempotent = is_idempotent && (client.is_idempotent || client.acks.is_none());
@@ -117,7 +126,8 @@ impl Settings {
 
     /// Notes how old the timestamps of a command's records were when it sent them.
     pub fn learn_age(&mut self, command: Name, values: RangeInclusive<u64>, age_ms: u64) {
-        let (client, age) = (self.clients.entry(command).or_default(), Duration::from_millis(age_ms));
+        let (client, age) =
+            (self.clients.entry(command).or_default(), Duration::from_millis(age_ms));
         client.backdated = client.backdated.max(age);
         client.ages.extend(values.map(|value| (value, age)));
     }
@@ -125,38 +135,56 @@ impl Settings {
     /// Notes that a fault has started, which may change settings.
     pub fn start(&mut self, fault: usize, action: Action) {
         let is_reset = matches!(action, Action::Admin(AdminAction::DeleteTopic { .. }));
-        for key in [UNCLEAN, MIN_ISR].into_iter().filter(|key| is_reset || change_of(key, &action).is_some()) {
+        for key in [UNCLEAN, MIN_ISR]
+            .into_iter()
+            .filter(|key| is_reset || change_of(key, &action).is_some())
+        {
             let is_alone = self.unconfirmed.keys().all(|(of, _)| *of != key);
             self.unconfirmed.insert((key, fault), is_alone);
             self.confirmed.retain(|(of, _), _| *of != key);
         }
-        let is_change = matches!(action, Action::Admin(_) | Action::Process(ProcessAction::Restart { .. }));
+        let is_change =
+            matches!(action, Action::Admin(_) | Action::Process(ProcessAction::Restart { .. }));
         self.started.push(action);
         if is_change {
             self.update_topics();
         }
     }
 
-    /// The controller obeys a change once it has confirmed it. Changes that overlap may be applied in any order.
+    /// The controller obeys a change once it has confirmed it. Changes that overlap may be applied
+    /// in any order.
     pub fn confirm(&mut self, fault: usize, now: EventId) {
         for key in [UNCLEAN, MIN_ISR] {
             let last = self.started.iter().rfind(|action| change_of(key, action).is_some());
             let is_alone = self.unconfirmed.remove(&(key, fault)) == Some(true)
                 && self.unconfirmed.keys().all(|(of, _)| *of != key);
-            let change =
-                change_of(key, &self.actions[fault]).filter(|_| is_alone && last == Some(&self.actions[fault]));
-            self.confirmed.extend(change.map(|(topic, value)| ((key, topic.clone()), (now, value.clone()))));
+            let change = change_of(key, &self.actions[fault])
+                .filter(|_| is_alone && last == Some(&self.actions[fault]));
+            self.confirmed
+                .extend(change.map(|(topic, value)| ((key, topic.clone()), (now, value.clone()))));
         }
     }
 
-    fn confirmed(&self, key: &'static str, partition: TopicPartition) -> Option<&(EventId, String)> {
+    fn confirmed(
+        &self,
+        key: &'static str,
+        partition: TopicPartition,
+    ) -> Option<&(EventId, String)> {
         let name = Some(partition.topic.0.to_string());
-        let has_own = self.declared.iter().any(|of| Some(&of.name) == name.as_ref() && of.config.contains_key(key))
-            || self.started.iter().filter_map(|action| change_of(key, action)).any(|(topic, _)| *topic == name);
+        let has_own = self
+            .declared
+            .iter()
+            .any(|of| Some(&of.name) == name.as_ref() && of.config.contains_key(key))
+            || self
+                .started
+                .iter()
+                .filter_map(|action| change_of(key, action))
+                .any(|(topic, _)| *topic == name);
         self.confirmed.get(&(key, name.filter(|_| has_own)))
     }
 
-    /// The `min.insync.replicas` that a leader must know of, because the metadata log has it before the election.
+    /// The `min.insync.replicas` that a leader must know of, because the metadata log has it before
+    /// the election.
     pub fn min_isr_before(&self, partition: TopicPartition, election: EventId) -> Option<usize> {
         self.confirmed(MIN_ISR, partition).filter(|(since, _)| *since < election)?.1.parse().ok()
     }
@@ -164,7 +192,8 @@ impl Settings {
     /// The highest `min.insync.replicas` that a partition may have now.
     pub fn highest_min_isr(&self, partition: TopicPartition) -> usize {
         let declared = self.declared.iter().find(|topic| topic.name == partition.topic.0.as_str());
-        let first = declared.map(|topic| topic.effective_config(&self.brokers).min_insync_replicas as usize);
+        let first = declared
+            .map(|topic| topic.effective_config(&self.brokers).min_insync_replicas as usize);
         let changes = self.started.iter().filter_map(|action| match action {
             Action::Process(ProcessAction::Restart { config }) => config.get(MIN_ISR),
             action => change_of(MIN_ISR, action).map(|(_, value)| value),
@@ -176,7 +205,9 @@ impl Settings {
 
     fn update_topics(&mut self) {
         let restarts = self.started.iter().filter_map(|action| match action {
-            Action::Process(ProcessAction::Restart { config }) => config.get(MIN_ISR)?.parse::<usize>().ok(),
+            Action::Process(ProcessAction::Restart { config }) => {
+                config.get(MIN_ISR)?.parse::<usize>().ok()
+            }
             _ => None,
         });
         let of_restarts = restarts.min();
@@ -186,10 +217,12 @@ impl Settings {
             let of_restarts = of_restarts.filter(|_| !topic.config.contains_key(MIN_ISR));
             TopicSettings {
                 name: topic.name.clone(),
-                min_insync_replicas: of_restarts.map_or(min_isr, |restarted| restarted.min(min_isr)),
+                min_insync_replicas: of_restarts
+                    .map_or(min_isr, |restarted| restarted.min(min_isr)),
                 may_elect_uncleanly: config.unclean_leader_election_enable,
                 flush_messages: config.log.flush_messages,
-                has_log_append_time: config.log.message_timestamp_type == TimestampType::LogAppendTime,
+                has_log_append_time: config.log.message_timestamp_type
+                    == TimestampType::LogAppendTime,
                 compacts: config.log.cleanup_policy.compacts(),
                 retention_ms: config.log.retention_ms,
                 retention_bytes: config.log.retention_bytes,
@@ -206,10 +239,13 @@ impl Settings {
         self.started.iter().any(|action| change_of(MIN_ISR, action).is_some())
     }
 
-    /// Whether a fault has asked to raise the `min.insync.replicas` of a partition above this size of its ISR.
+    /// Whether a fault has asked to raise the `min.insync.replicas` of a partition above this size
+    /// of its ISR.
     pub fn has_raised_min_isr(&self, partition: TopicPartition, isr_size: usize) -> bool {
         let changes = self.started.iter().filter_map(|action| change_of(MIN_ISR, action));
-        let mut own = changes.filter(|(topic, _)| topic.as_deref().is_none_or(|it| it == partition.topic.0.as_str()));
+        let mut own = changes.filter(|(topic, _)| {
+            topic.as_deref().is_none_or(|it| it == partition.topic.0.as_str())
+        });
         self.min_insync_replicas(partition) <= isr_size
             && own.any(|(_, value)| value.parse().is_ok_and(|raised: usize| isr_size < raised))
     }
@@ -224,21 +260,30 @@ impl Settings {
             coordinators::TRANSACTION_TOPIC => self.brokers.transactions.topic_min_isr,
             _ => self.brokers.min_insync_replicas,
         };
-        self.topic(partition).map_or(usize::try_from(of_internal).unwrap_or(1), |topic| topic.min_insync_replicas)
+        self.topic(partition)
+            .map_or(usize::try_from(of_internal).unwrap_or(1), |topic| topic.min_insync_replicas)
     }
 
     pub fn may_elect_uncleanly(&self, partition: TopicPartition) -> bool {
-        let switches_on =
-            |action| change_of(UNCLEAN, action).is_some_and(|(topic, value)| topic.is_none() && value == "true");
-        let of_brokers = self.brokers.unclean_leader_election_enable || self.started.iter().any(switches_on);
-        // The transaction log is created with the setting off. Other undeclared topics follow the brokers' default.
-        let of_internal = of_brokers && partition.topic.0.as_str() != coordinators::TRANSACTION_TOPIC;
+        let switches_on = |action| {
+            change_of(UNCLEAN, action)
+                .is_some_and(|(topic, value)| topic.is_none() && value == "true")
+        };
+        let of_brokers =
+            self.brokers.unclean_leader_election_enable || self.started.iter().any(switches_on);
+        // The transaction log is created with the setting off. Other undeclared topics follow the
+        // brokers' default.
+        let of_internal =
+            of_brokers && partition.topic.0.as_str() != coordinators::TRANSACTION_TOPIC;
         let is_off = self.confirmed(UNCLEAN, partition).is_some_and(|(_, value)| value == "false");
         !is_off && self.topic(partition).map_or(of_internal, |topic| topic.may_elect_uncleanly)
     }
 
     pub fn members(&self, group: Name) -> impl Iterator<Item = (Name, &Client)> {
-        self.clients.iter().filter(move |(_, client)| client.group == Some(group)).map(|(name, client)| (*name, client))
+        self.clients
+            .iter()
+            .filter(move |(_, client)| client.group == Some(group))
+            .map(|(name, client)| (*name, client))
     }
 
     /// The clients that write in transactions.
@@ -249,8 +294,13 @@ impl Settings {
             .map(|(name, client)| (*name, client))
     }
 
-    pub fn writers_with<'a>(&'a self, transactional_id: &'a str) -> impl Iterator<Item = &'a Client> {
-        self.clients.values().filter(move |client| client.transactional_id.as_deref() == Some(transactional_id))
+    pub fn writers_with<'a>(
+        &'a self,
+        transactional_id: &'a str,
+    ) -> impl Iterator<Item = &'a Client> {
+        self.clients
+            .values()
+            .filter(move |client| client.transactional_id.as_deref() == Some(transactional_id))
     }
 
     /// Whether a client has a property. An unknown client has none.

@@ -39,13 +39,22 @@ fn every_rule_of_the_state_is_seen_as_a_bug() {
         waiting::ALL,
     ];
     let versions: Vec<String> = areas.concat().into_iter().flat_map(story::versions).collect();
-    let expected: Vec<&str> =
-        versions.iter().flat_map(|text| story::steps(text)).flat_map(|step| step.expected).collect();
-    let unseen: Vec<Rule> = Rule::ALL.iter().copied().filter(|rule| !expected.contains(&rule.name())).collect();
+    let expected: Vec<&str> = versions
+        .iter()
+        .flat_map(|text| story::steps(text))
+        .flat_map(|step| step.expected)
+        .collect();
+    let unseen: Vec<Rule> =
+        Rule::ALL.iter().copied().filter(|rule| !expected.contains(&rule.name())).collect();
     let with_a_loop = [Rule::LaggardInIsr];
     let of_the_runner = [Rule::KeyMoved];
-    let in_decision_tests = [Rule::QuorumElection, Rule::QuorumLog, Rule::BrokerChange, Rule::PartitionChange];
+    let in_decision_tests =
+        [Rule::QuorumElection, Rule::QuorumLog, Rule::BrokerChange, Rule::PartitionChange];
     // tests/lab/mirror.rs breaks these.
-    let of_mirrors = Vec::from_iter(Rule::ALL.iter().copied().filter(|rule| rule.name().starts_with("mirror-")));
-    assert_eq!(unseen, [&with_a_loop[..], &of_the_runner, &in_decision_tests, &of_mirrors].concat());
+    let of_mirrors =
+        Vec::from_iter(Rule::ALL.iter().copied().filter(|rule| rule.name().starts_with("mirror-")));
+    assert_eq!(
+        unseen,
+        [&with_a_loop[..], &of_the_runner, &in_decision_tests, &of_mirrors].concat()
+    );
 }

@@ -1,4 +1,5 @@
-//! Logs, their leaders and their ISRs. In a `healthy` partition broker 1 leads, and all have the committed `a` and `b`.
+//! Logs, their leaders and their ISRs. In a `healthy` partition broker 1 leads, and all have the
+//! committed `a` and `b`.
 
 stories! {
     a_healthy_partition_violates_nothing: "healthy; b2 hw 2; b3 hw 1; elect 2/1 23";
@@ -8,16 +9,20 @@ stories! {
         b3 hw {2 ! log-matching|2 ! log-matching|2|1}";
 
     only_what_the_leader_has_deleted_is_not_compared: "
-        healthy; b3 truncates 1; b3 appends x@1; {b1|b2} deletes 2 by-size; b3 hw 2 {|! log-matching}";
+        healthy; b3 truncates 1; b3 appends x@1; {b1|b2} deletes 2 by-size; b3 hw 2 \
+        {|! log-matching}";
 
     what_the_leader_has_deleted_keeps_nobody_out_of_the_isr: "
-        healthy; isr 1/0 12; b3 truncates 1; b3 appends x@1; {b1|b2} deletes 2 by-age; isr 1/0 123 {|! strong-isr}";
+        healthy; isr 1/0 12; b3 truncates 1; b3 appends x@1; {b1|b2} deletes 2 by-age; isr 1/0 123 \
+        {|! strong-isr}";
 
     a_follower_may_begin_within_a_batch: "
-        elect 1/0 1; b1 appends ab@0; b1 hw 2; b1 deletes 1 requested; b2 deletes 1 as-follower; b2 hw 1";
+        elect 1/0 1; b1 appends ab@0; b1 hw 2; b1 deletes 1 requested; b2 deletes 1 as-follower; \
+        b2 hw 1";
 
     a_log_may_begin_only_where_retention_made_some_log_begin: "
-        healthy; {b1 deletes 1 by-age|}; b2 deletes 1 as-follower; elect 2/1 123 {; b3 hw 2|! leader-completeness}";
+        healthy; {b1 deletes 1 by-age|}; b2 deletes 1 as-follower; elect 2/1 123 {; b3 hw 2|! \
+        leader-completeness}";
 
     a_record_that_a_log_held_before_is_compared_once_its_high_watermark_passes: "
         healthy; b12 appends c@2; isr 1/0 12; b1 hw 3
@@ -26,11 +31,13 @@ stories! {
     deleted_records_are_not_compared_after_the_leader_has_forgotten_the_deletion: "
         healthy; b12 appends c@2; isr 1/0 12; b1 hw 3; b3 truncates 1; b3 appends x@1 c@2
         {|b1 deletes 2 requested||b1 deletes 2 requested}
-        b1 loads a@0 {b@1|b@1||} c@2 hw=3; elect 1/1 1 {||! leader-completeness|}; b3 hw 3 {! log-matching|||}";
+        b1 loads a@0 {b@1|b@1||} c@2 hw=3; elect 1/1 1 {||! leader-completeness|}; b3 hw 3 \
+        {! log-matching|||}";
 
     a_high_watermark_that_goes_down_with_the_log_shows_nothing: "
         healthy; b3 hw 2; b3 appends c@2; b2 truncates 1; elect 2/1 2 ! leader-completeness
-        b2 appends x@1e1; b2 hw 2; b3 truncates 2; b3 hw 2; {|b3 truncates 1; b3 hw 1; b3 appends x@1e1}
+        b2 appends x@1e1; b2 hw 2; b3 truncates 2; b3 hw 2; {|b3 truncates 1; b3 hw 1; b3 appends \
+        x@1e1}
         b2 appends y@2e1; b2 hw 3; b3 appends y@2e1; b3 hw 3 {! log-matching|}";
 
     a_leader_without_a_committed_record_is_reported_once: "
@@ -40,7 +47,8 @@ stories! {
         healthy; b1 deletes {2|1} requested; b3 truncates 0; elect 3/1 3 {|! leader-completeness}";
 
     records_at_deleted_offsets_count_again: "
-        healthy; b1 deletes 2 requested; b3 truncates 0; elect 3/1 3; b3 appends x@0e1; b3 hw 1; b2 truncates 0
+        healthy; b1 deletes 2 requested; b3 truncates 0; elect 3/1 3; b3 appends x@0e1; b3 hw 1; \
+        b2 truncates 0
         isr 2/2 2 ! candidate-completeness; b2 leads 2 ! leader-completeness";
 
     a_leader_that_finds_no_log_begins_a_new_one: "
@@ -81,20 +89,24 @@ stories! {
         elect 1/3 1; b1 appends a@0e2 b@1e3; b1 appends {c@2e2 ! leader-epoch-went-back|c@2e3}";
 
     a_visible_record_has_min_insync_replicas_copies: "
-        set orders min.insync.replicas 2; elect 1/0 {1|12}; b12 appends a@0; b1 hw 1 {! committed-under-min-isr|}";
+        set orders min.insync.replicas 2; elect 1/0 {1|12}; b12 appends a@0; b1 hw 1 \
+        {! committed-under-min-isr|}";
 
     a_deposed_leader_counts_only_the_replicas_that_it_has_heard_of: "
-        set orders min.insync.replicas 2; elect 1/0 1 replicas=1; {elect 2/1 23|isr 1/0 12; b1 views 12 12; isr 1/0 1; \
-        b1 views 1 1}
-        b1 appends a@0; b1 hw 1 {! candidate-completeness candidate-completeness|! committed-under-min-isr}";
+        set orders min.insync.replicas 2; elect 1/0 1 replicas=1; {elect 2/1 23|isr 1/0 12; b1 \
+        views 12 12; isr 1/0 1; b1 views 1 1}
+        b1 appends a@0; b1 hw 1 {! candidate-completeness candidate-completeness|! \
+        committed-under-min-isr}";
 
     a_record_that_was_taken_for_a_duplicate_may_be_missing_only_from_an_aborted_transaction: "
-        elect 1/0 1; p4 sends a; b1 appends a@0 sequence=0; p4 sends b; p4 {unsure|unsure|succeeded} b@0
+        elect 1/0 1; p4 sends a; b1 appends a@0 sequence=0; p4 sends b; p4 \
+        {unsure|unsure|succeeded} b@0
         b1 marks m@1 {|commit|}; b1 hw 2; lost b@0 {! lost=Aborted|! lost|! lost}";
 
     a_batch_that_was_committed_after_an_expiry_shows_that_it_left_no_gap: "
         elect 1/0 1; p1 sends a; p1 abandons a; p1 sends b; {|b1 appends b@0 sequence=0; b1 hw 1}
-        p1 sends c; repeat 19 b1 rejects c; b1 rejects c {! sequence-stuck=ExpiredInFlight|! sequence-stuck}";
+        p1 sends c; repeat 19 b1 rejects c; b1 rejects c {! sequence-stuck=ExpiredInFlight|! \
+        sequence-stuck}";
 
     the_leader_waits_for_everyone_who_may_be_elected: "
         healthy; {b1 views 12 12 ! quorum-superset|b1 views 12 123|elect 2/1 23; b1 views 1 1}";
@@ -106,7 +118,8 @@ stories! {
         healthy; b1 acks 1; b{12|123} appends c@2; b1 acks 2 {! acknowledged-incomplete|}";
 
     a_deposed_leader_acknowledges_nothing_that_its_successor_replaced: "
-        healthy; elect 2/1 23; b1 appends c@2; b23 appends {x@2e1|c@2}; b1 acks 2 {! acknowledged-incomplete|}";
+        healthy; elect 2/1 23; b1 appends c@2; b23 appends {x@2e1|c@2}; b1 acks 2 \
+        {! acknowledged-incomplete|}";
 
     a_record_that_a_candidate_deleted_as_expired_is_not_missing: "
         healthy; b12 appends c@2; elect 2/1 2; b2 deletes {3 by-age|2 by-age|3 as-follower}
@@ -124,14 +137,17 @@ stories! {
 
     a_deposed_leader_does_not_change_the_committed_log: "
         healthy; b1 appends cd@2; elect 2/1 2; b2 appends x@2e1; b2 hw 3
-        b1 hw 4 ! log-matching candidate-completeness; b1 follows 1; b1 truncates 2; b1 appends x@2e1; b1 hw 3";
+        b1 hw 4 ! log-matching candidate-completeness; b1 follows 1; b1 truncates 2; b1 appends \
+        x@2e1; b1 hw 3";
 
     what_a_deposed_leader_has_deleted_is_not_committed_where_its_successor_ends: "
-        healthy; b1 deletes 2 by-age; b2 truncates 1; elect 2/1 2; b1 appends c@2; b1 hw 3 ! candidate-completeness
+        healthy; b1 deletes 2 by-age; b2 truncates 1; elect 2/1 2; b1 appends c@2; b1 hw 3 ! \
+        candidate-completeness
         b2 appends x@1e1 y@2e1 z@3e1; b2 hw 4
         b3 truncates 1; b3 appends x@1e1 y@2e1 {z|w}@3e1; b3 hw 4 {|! log-matching}";
 
-    a_leader_sends_consumers_to_in_sync_replicas: "healthy; isr 1/0 12; b1 refers {3 ! referred-outside-isr|2}";
+    a_leader_sends_consumers_to_in_sync_replicas: "healthy; isr 1/0 12; b1 refers {3 ! \
+        referred-outside-isr|2}";
 
     a_leader_wakes_a_waiting_fetch: "healthy; b1 {oversleeps ! fetch-not-woken|serves 2}";
 
@@ -139,19 +155,24 @@ stories! {
         healthy; b1 appends c@2; wait {29|30}; b1 views 123 123 pending {! isr-shrunk-early|}";
 
     a_follower_truncates_only_a_few_times_for_one_leader: "
-        healthy; repeat 199 b2 truncates 2; {|b2 follows 1}; b2 truncates 2 {! endless-truncation|}";
+        healthy; repeat 199 b2 truncates 2; {|b2 follows 1}; b2 truncates 2 \
+        {! endless-truncation|}";
 
     a_leader_that_was_elected_after_min_insync_replicas_rose_again_knows_that: "
-        set orders min.insync.replicas 2; fault min-isr-1 lab; confirm min-isr-1; elect 1/0 1; fault min-isr-2 lab
-        {confirm min-isr-2; elect 1/1 1|confirm min-isr-2|elect 1/1 1|elect 1/1 1; confirm min-isr-2}
+        set orders min.insync.replicas 2; fault min-isr-1 lab; confirm min-isr-1; elect 1/0 1; \
+        fault min-isr-2 lab
+        {confirm min-isr-2; elect 1/1 1|confirm min-isr-2|elect 1/1 1|elect 1/1 1; confirm \
+        min-isr-2}
         b1 appends a@0; b1 hw 1 {! committed-under-min-isr|||}";
 
     two_changes_of_a_setting_that_overlap_may_be_applied_in_any_order: "
-        fault min-isr-1 lab; {confirm min-isr-1; fault min-isr-2 lab|fault min-isr-2 lab; confirm min-isr-1}
+        fault min-isr-1 lab; {confirm min-isr-1; fault min-isr-2 lab|fault min-isr-2 lab; confirm \
+        min-isr-1}
         confirm min-isr-2; elect 1/0 1; b1 appends a@0; b1 hw 1 {! committed-under-min-isr|}";
 
     an_eligible_replica_has_all_that_is_committed: "
-        healthy; isr 1/0 1 elr={2|2|4}; {b1|b12|b1} appends c@2; b1 hw 3 {! candidate-completeness||}";
+        healthy; isr 1/0 1 elr={2|2|4}; {b1|b12|b1} appends c@2; b1 hw 3 \
+        {! candidate-completeness||}";
 
     only_the_elected_broker_leads_an_epoch: "
         healthy; isr 2/1 123; {b2 leads 1|b3 leads 1 ! one-leader-per-epoch}";
@@ -164,11 +185,14 @@ stories! {
 use super::story::{self, Story};
 use crate::Rule;
 
-/// The leader appends a record each second, and then `each` happens. `OFFSET` stands for the record's offset.
+/// The leader appends a record each second, and then `each` happens. `OFFSET` stands for the
+/// record's offset.
 fn lagging(seconds: i64, each: &str) -> Vec<Rule> {
     let mut story = story::told("elect 1/0 12");
     for offset in 0..seconds {
-        story.also(&format!("b1 appends a@OFFSET; {each}; wait 1").replace("OFFSET", &offset.to_string()));
+        story.also(
+            &format!("b1 appends a@OFFSET; {each}; wait 1").replace("OFFSET", &offset.to_string()),
+        );
     }
     story.state.violations.iter().map(|violation| violation.rule).collect()
 }

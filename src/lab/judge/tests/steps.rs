@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::*;
-use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, ResetReason};
+use faultline_protocol::{
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, ResetReason,
+};
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Rebalance, Value};
 use faultline_trace::{Handling, MemberEvent, Phase, TraceKind, TransactionCall, machine_of};
 use faultline_world::Time;
@@ -17,7 +19,8 @@ use crate::state::groups::DeliveryGuarantee;
 use crate::state::partition::Replica;
 use crate::{Judge, check};
 
-const HEALTHY: &str = "elect 1/0 123; p1 sends a b; b123 appends a@0 b@1; b1 hw 2; p1 acked a@0 b@1";
+const HEALTHY: &str =
+    "elect 1/0 123; p1 sends a b; b123 appends a@0 b@1; b1 hw 2; p1 acked a@0 b@1";
 
 const GUARANTEE: DeliveryGuarantee = DeliveryGuarantee {
     keeps_up: true,
@@ -46,16 +49,28 @@ impl Story {
         Vec::new()
     }
 
-    /// `lost` rules on records that nobody finds any more, and `finds` on all cases of an anomaly in the history.
+    /// `lost` rules on records that nobody finds any more, and `finds` on all cases of an anomaly
+    /// in the history.
     fn anomalies(&self, step: &Step) -> Vec<Verdict> {
         let (judge, partition) = (Judge::new(&self.state, &self.history), step.partition());
-        let verdict = |rule: &str, ruling| Verdict { rule: rule.to_owned(), partition: Some(partition), ruling };
+        let verdict = |rule: &str, ruling| Verdict {
+            rule: rule.to_owned(),
+            partition: Some(partition),
+            ruling,
+        };
         if step.words[0] == "lost" {
-            let lost = |(value, offset): (u64, i64)| judge.lost(&partition.name, Some(offset), &value.into());
+            let lost = |(value, offset): (u64, i64)| {
+                judge.lost(&partition.name, Some(offset), &value.into())
+            };
             return records(step).map(|record| verdict("lost", lost(record))).collect();
         }
-        let (anomaly, found) = (Anomaly::named(step.words[1]).expect("an anomaly"), check::analyze(&self.history));
-        found.evidence(anomaly).iter().map(|case| verdict(anomaly.name(), judge.anomaly(anomaly, case))).collect()
+        let (anomaly, found) =
+            (Anomaly::named(step.words[1]).expect("an anomaly"), check::analyze(&self.history));
+        found
+            .evidence(anomaly)
+            .iter()
+            .map(|case| verdict(anomaly.name(), judge.anomaly(anomaly, case)))
+            .collect()
     }
 
     fn observe(&mut self, machine: &str, observation: Observation) {
@@ -80,14 +95,21 @@ impl Story {
             ["at", _] => self.now = Time::from_millis(step.at(1)),
             ["wait", _] => {
                 self.now += Duration::from_secs(step.at(1));
-                self.observe("broker-4", Observation::Response(id, ResponseEvent::Refused { error_code: 0 }));
+                self.observe(
+                    "broker-4",
+                    Observation::Response(id, ResponseEvent::Refused { error_code: 0 }),
+                );
             }
             ["phase", "workload"] => self.push("lab", TraceKind::Phase(Phase::Workload)),
             ["phase", "healed"] => self.push("lab", TraceKind::Phase(Phase::Healed)),
             ["phase", "final-read"] => self.push("lab", TraceKind::Phase(Phase::FinalRead)),
             [verb @ ("fault" | "begin" | "end"), name, machine, ..] => {
-                let index = FAULTS.iter().position(|fault| *fault == name).expect("a fault of the scenario");
-                let file = if name == "rot" { format!(":data/{id}/0.log byte 7") } else { String::new() };
+                let index = FAULTS
+                    .iter()
+                    .position(|fault| *fault == name)
+                    .expect("a fault of the scenario");
+                let file =
+                    if name == "rot" { format!(":data/{id}/0.log byte 7") } else { String::new() };
                 let targets = vec![format!("{machine}{file}")];
                 if verb != "end" {
                     self.push("lab", TraceKind::FaultStarted { index, targets: targets.clone() });
@@ -97,14 +119,26 @@ impl Story {
                 }
             }
             ["reject", client, name] => {
-                let index = FAULTS.iter().position(|fault| *fault == name).expect("a fault of the scenario");
+                let index = FAULTS
+                    .iter()
+                    .position(|fault| *fault == name)
+                    .expect("a fault of the scenario");
                 self.push(
                     client,
-                    TraceKind::FaultHit { index, detail: String::new(), from: client.into(), to: "broker-1".into() },
+                    TraceKind::FaultHit {
+                        index,
+                        detail: String::new(),
+                        from: client.into(),
+                        to: "broker-1".into(),
+                    },
                 );
             }
-            ["confirm", name] => self.state.confirmed(FAULTS.iter().position(|of| *of == name).expect("a fault")),
-            ["check", "whole", ..] => self.state.violate(now, id, self.state.partitions[&id].why_not_whole()),
+            ["confirm", name] => {
+                self.state.confirmed(FAULTS.iter().position(|of| *of == name).expect("a fault"))
+            }
+            ["check", "whole", ..] => {
+                self.state.violate(now, id, self.state.partitions[&id].why_not_whole())
+            }
             ["check", "readable", ..] => {
                 if self.state.final_read.is_none() {
                     self.also("phase final-read");
@@ -128,7 +162,8 @@ impl Story {
             "isr" | "elect" => return self.change_partition(step),
             verb @ ("fence" | "unfence") => {
                 let broker = BrokerId(step.at(1));
-                let epoch = step.option("epoch").map(BrokerEpoch).or(self.state.brokers.get(broker).epoch);
+                let epoch =
+                    step.option("epoch").map(BrokerEpoch).or(self.state.brokers.get(broker).epoch);
                 ControllerEvent::Fenced {
                     broker,
                     broker_epoch: epoch.unwrap_or(BrokerEpoch(1)),
@@ -137,14 +172,16 @@ impl Story {
             }
             "unregister" => ControllerEvent::Unregistered { broker: BrokerId(step.at(1)) },
             "clear-elr" => ControllerEvent::ElrCleared { partition },
-            "delete" => ControllerEvent::PartitionDeleted { partition, topic_id: uuid::Uuid::nil() },
+            "delete" => {
+                ControllerEvent::PartitionDeleted { partition, topic_id: uuid::Uuid::nil() }
+            }
             _ => panic!("no such step: {:?}", step.words),
         };
         self.observe("controller", Observation::Controller(event));
     }
 
-    /// `isr LEADER/EPOCH MEMBERS` is the controller's decision. With `elect`, the leader also takes over. A leader that
-    /// stays hears of its new ISR, unless that is `unheard`.
+    /// `isr LEADER/EPOCH MEMBERS` is the controller's decision. With `elect`, the leader also takes
+    /// over. A leader that stays hears of its new ISR, unless that is `unheard`.
     fn change_partition(&mut self, step: &Step) {
         let (partition, members) = (step.partition(), step.words[2]);
         let (leader, epoch) = step.words[1].split_once('/').expect("leader/epoch");
@@ -152,7 +189,8 @@ impl Story {
         let leader_epoch = LeaderEpoch(epoch.parse().expect("an epoch"));
         let known = self.state.partitions.get(&partition);
         let next = known.map_or(0, |known| known.partition_epoch.0 + 1);
-        let stays = known.is_some_and(|known| known.is_led_by(leader) && known.leader_epoch == leader_epoch);
+        let stays = known
+            .is_some_and(|known| known.is_led_by(leader) && known.leader_epoch == leader_epoch);
         let hears = stays && !step.has("unheard");
         let list = |name| step.option::<String>(name).map(|digits| brokers(&digits));
         let change = ControllerEvent::PartitionChanged {
@@ -181,19 +219,26 @@ impl Story {
         self.state.known(step.partition())?.replica(broker)
     }
 
-    /// A disk that has lied loses its marker of a clean shutdown, and its records from the offset `unkept` on.
+    /// A disk that has lied loses its marker of a clean shutdown, and its records from the offset
+    /// `unkept` on.
     fn expose_lie(&mut self, broker: BrokerId, step: &Step) {
         if self.state.has_lied(broker) {
             let offsets = Offset(step.option("unkept").unwrap_or(0))
                 ..self.replica(broker, step).map_or(Offset::ZERO, |of| of.log.log_end());
-            self.state.write_is_lost(broker, &format!("data/{}/0.log", step.partition()), Some(offsets));
+            self.state.write_is_lost(
+                broker,
+                &format!("data/{}/0.log", step.partition()),
+                Some(offsets),
+            );
             self.state.write_is_lost(broker, "data/.kafka_cleanshutdown", None);
         }
     }
 
     fn of_broker(&mut self, broker: BrokerId, step: &Step) {
         let (machine, id) = (machine_of(broker), step.partition());
-        let registered = |epoch| Observation::Broker(BrokerEvent::Registered { broker_epoch: BrokerEpoch(epoch) });
+        let registered = |epoch| {
+            Observation::Broker(BrokerEvent::Registered { broker_epoch: BrokerEpoch(epoch) })
+        };
         match step.words[1] {
             "starts" => self.push(&machine, TraceKind::Started),
             "crashes" => self.push(&machine, TraceKind::Stopped { power_lost: false }),
@@ -205,35 +250,52 @@ impl Story {
             "drops-cache" => self.expose_lie(broker, step),
             "loses-disk" => self.state.log_is_gone(&machine, &id),
             "shuts-down" => self.observe(&machine, Observation::Broker(BrokerEvent::CleanShutdown)),
-            "loses-dir" => {
-                self.observe(&machine, Observation::Broker(BrokerEvent::LogDirFailed { log_dir: "data".into() }))
-            }
+            "loses-dir" => self.observe(
+                &machine,
+                Observation::Broker(BrokerEvent::LogDirFailed { log_dir: "data".into() }),
+            ),
             "registered" => self.observe(&machine, registered(step.at(2))),
-            "holds-corrupt" => {
-                self.state.violate(self.now, id, Breach::CorruptCopy { broker, offset: Offset(step.at(2)) })
+            "holds-corrupt" => self.state.violate(
+                self.now,
+                id,
+                Breach::CorruptCopy { broker, offset: Offset(step.at(2)) },
+            ),
+            "leads" | "follows" | "views" | "hw" | "stops-fetching" => {
+                self.of_replica(broker, step)
             }
-            "leads" | "follows" | "views" | "hw" | "stops-fetching" => self.of_replica(broker, step),
             "acks" | "serves" | "refers" | "ends-at" | "rejects" | "oversleeps" => {
                 self.observe(&machine, Observation::Response(id, response(step)));
             }
             "marks" => {
                 self.also(&format!("b{broker} appends {} in={}", step.words[2], alias(step)));
-                let (offset, producer_id) = (batches(step)[0].base_offset, step.option("producer").unwrap_or(7));
-                let ended = LogEvent::TransactionEnded { offset, producer_id, is_commit: step.has("commit") };
+                let (offset, producer_id) =
+                    (batches(step)[0].base_offset, step.option("producer").unwrap_or(7));
+                let ended = LogEvent::TransactionEnded {
+                    offset,
+                    producer_id,
+                    is_commit: step.has("commit"),
+                };
                 self.observe(&machine, Observation::Log(id, ended));
             }
             _ => {
                 if step.words[1] == "deletes" && step.has("requested") {
                     self.also(&format!("fault delete-{} lab", id.topic.0.as_str()));
                 }
-                self.observe(&machine, Observation::Log(id, log_change(self.replica(broker, step), step)));
+                self.observe(
+                    &machine,
+                    Observation::Log(id, log_change(self.replica(broker, step), step)),
+                );
             }
         }
     }
 
     fn of_replica(&mut self, broker: BrokerId, step: &Step) {
         let (id, replica) = (step.partition(), self.replica(broker, step));
-        let log_end = step.option("end").map(Offset).or(replica.map(|of| of.log.log_end())).unwrap_or(Offset::ZERO);
+        let log_end = step
+            .option("end")
+            .map(Offset)
+            .or(replica.map(|of| of.log.log_end()))
+            .unwrap_or(Offset::ZERO);
         let as_leader = replica.is_some_and(|replica| replica.leads.is_some());
         let view = |isr, maximal_isr| ReplicaEvent::IsrView {
             isr,
@@ -243,9 +305,16 @@ impl Story {
         };
         let events = match step.words[1] {
             "leads" => {
-                let isr = self.state.known(id).map(|known| known.isr.clone()).filter(|isr| isr.contains(&broker));
+                let isr = self
+                    .state
+                    .known(id)
+                    .map(|known| known.isr.clone())
+                    .filter(|isr| isr.contains(&broker));
                 let (isr, leader_epoch) = (isr.unwrap_or(vec![broker]), LeaderEpoch(step.at(2)));
-                vec![ReplicaEvent::BecameLeader { leader_epoch, log_end, isr: isr.clone() }, view(isr.clone(), isr)]
+                vec![
+                    ReplicaEvent::BecameLeader { leader_epoch, log_end, isr: isr.clone() },
+                    view(isr.clone(), isr),
+                ]
             }
             "follows" => {
                 vec![ReplicaEvent::BecameFollower {
@@ -255,7 +324,11 @@ impl Story {
                 }]
             }
             "views" => vec![view(brokers(step.words[2]), brokers(step.words[3]))],
-            "hw" => vec![ReplicaEvent::HighWatermark { offset: Offset(step.at(2)), as_leader, follower: None }],
+            "hw" => vec![ReplicaEvent::HighWatermark {
+                offset: Offset(step.at(2)),
+                as_leader,
+                follower: None,
+            }],
             _ if step.has("beyond-segment") => vec![ReplicaEvent::BeyondSegment],
             _ => vec![ReplicaEvent::BeforeLogEnd],
         };
@@ -267,11 +340,17 @@ impl Story {
     fn of_voter(&mut self, machine: &str, step: &Step) {
         let epoch = LeaderEpoch(step.at(2));
         let event = match step.words[1] {
-            "elected" => {
-                QuorumEvent::Elected { leader_epoch: epoch, log_end: Offset(step.at(3)), last_epoch: LeaderEpoch(1) }
-            }
+            "elected" => QuorumEvent::Elected {
+                leader_epoch: epoch,
+                log_end: Offset(step.at(3)),
+                last_epoch: LeaderEpoch(1),
+            },
             "stores" => QuorumEvent::Stored { log_end: Offset(step.at(3)), last_epoch: epoch },
-            "commits" => QuorumEvent::Committed { offset: Offset(step.at(3)), leader_epoch: epoch, as_leader: true },
+            "commits" => QuorumEvent::Committed {
+                offset: Offset(step.at(3)),
+                leader_epoch: epoch,
+                as_leader: true,
+            },
             "keeps" => QuorumEvent::Voters { machines: vec![format!("controller-{epoch}")] },
             "resigns" => QuorumEvent::Deposed { leader_epoch: epoch },
             _ => panic!("no such step: {:?}", step.words),
@@ -284,7 +363,8 @@ impl Story {
         let partition = step.partition();
         let event = match step.words[1] {
             "accepts-stale" => {
-                let accepted = Detail::StaleCommit { group: Name::of("billing"), generation: 1, current: 2 };
+                let accepted =
+                    Detail::StaleCommit { group: Name::of("billing"), generation: 1, current: 2 };
                 return self.observe("broker-1", Observation::Detail(accepted));
             }
             "deleted" => GroupEvent::Deleted,
@@ -301,26 +381,44 @@ impl Story {
             },
             _ => panic!("no such step: {:?}", step.words),
         };
-        self.observe("broker-1", Observation::Group(step.option("of").unwrap_or("billing".to_owned()), event));
+        self.observe(
+            "broker-1",
+            Observation::Group(step.option("of").unwrap_or("billing".to_owned()), event),
+        );
     }
 
     /// The transactional id `job` has the producer id 7.
     fn of_transaction_coordinator(&mut self, step: &Step) {
-        let (producer_id, producer_epoch, partitions) =
-            (step.option("producer").unwrap_or(7), step.option("epoch").unwrap_or(0), vec![step.partition()]);
+        let (producer_id, producer_epoch, partitions) = (
+            step.option("producer").unwrap_or(7),
+            step.option("epoch").unwrap_or(0),
+            vec![step.partition()],
+        );
         let log = self.state.coordinator_log("__transaction_state", "job");
         let coordinator = step.option("on").map(BrokerId).or(log.map(|log| log.leader));
-        let (machine, transactional_id) = (machine_of(coordinator.unwrap_or(BrokerId(1))), Name::of("job"));
+        let (machine, transactional_id) =
+            (machine_of(coordinator.unwrap_or(BrokerId(1))), Name::of("job"));
         let decided = |by| TransactionEvent::Decided { is_commit: step.words[1] == "commits", by };
         let event = match step.words[1] {
-            "bumps" => return self.observe(&machine, Observation::Detail(Detail::EpochBump { transactional_id })),
+            "bumps" => {
+                return self.observe(
+                    &machine,
+                    Observation::Detail(Detail::EpochBump { transactional_id }),
+                );
+            }
             "rejects" => {
-                return self.observe(&machine, Observation::Detail(Detail::TransactionRejected { transactional_id }));
+                return self.observe(
+                    &machine,
+                    Observation::Detail(Detail::TransactionRejected { transactional_id }),
+                );
             }
             "initialized" => TransactionEvent::Initialized { producer_id, producer_epoch },
-            "begins" | "adds" => {
-                TransactionEvent::Added { producer_id, producer_epoch, partitions, begins: step.has("begins") }
-            }
+            "begins" | "adds" => TransactionEvent::Added {
+                producer_id,
+                producer_epoch,
+                partitions,
+                begins: step.has("begins"),
+            },
             "commits" | "aborts" => decided(EndedBy::Producer),
             "times-out" => decided(EndedBy::Timeout),
             "fenced" => decided(EndedBy::Successor),
@@ -329,7 +427,10 @@ impl Story {
             "completed" => TransactionEvent::Completed,
             _ => panic!("no such step: {:?}", step.words),
         };
-        self.observe(&machine, Observation::Transaction(step.option("of").unwrap_or("job".to_owned()), event));
+        self.observe(
+            &machine,
+            Observation::Transaction(step.option("of").unwrap_or("job".to_owned()), event),
+        );
     }
 
     /// A client starts with its first step, and again with each step `starts`.
@@ -344,8 +445,15 @@ impl Story {
         let (id, producer, partition) = (step.partition(), Name::of(client), step.partition().name);
         let calls = |call| TraceKind::Transaction { id: Name::of("job"), call };
         let send = |(value, offset): (u64, i64)| {
-            let (record_key, tombstone) = (step.option::<String>("key").map(Into::into), step.has("tombstone"));
-            MicroOp::Send { key: partition, value: value.into(), offset: Some(offset), record_key, tombstone }
+            let (record_key, tombstone) =
+                (step.option::<String>("key").map(Into::into), step.has("tombstone"));
+            MicroOp::Send {
+                key: partition,
+                value: value.into(),
+                offset: Some(offset),
+                record_key,
+                tombstone,
+            }
         };
         let operation = |kind, f, ops| HistoryEvent::new(process, kind, f, Some(Value::Ops(ops)));
         match step.words[1] {
@@ -357,14 +465,29 @@ impl Story {
                             self.push(client, TraceKind::Sent { partition, value });
                         }
                     }
-                    let (values, broker, restated) = (values.collect(), BrokerId(1), verb == "renumbers");
-                    self.push(client, TraceKind::BatchSent { partition, crc, values, attempt: 1, broker, restated });
+                    let (values, broker, restated) =
+                        (values.collect(), BrokerId(1), verb == "renumbers");
+                    self.push(
+                        client,
+                        TraceKind::BatchSent {
+                            partition,
+                            crc,
+                            values,
+                            attempt: 1,
+                            broker,
+                            restated,
+                        },
+                    );
                 }
             }
             "acked" => {
                 for (value, offset) in records(step) {
                     self.push(client, TraceKind::Acked { partition, value, offset: Some(offset) });
-                    self.record(operation(EventType::Ok, Function::Send, [send((value, offset))].into()));
+                    self.record(operation(
+                        EventType::Ok,
+                        Function::Send,
+                        [send((value, offset))].into(),
+                    ));
                 }
             }
             "requeues" => {
@@ -383,19 +506,36 @@ impl Story {
                 let value = step.words[2].as_bytes()[0].into();
                 self.push(
                     client,
-                    TraceKind::Unknown { partition, value, error: faultline_trace::OperationError::TIMEOUT },
+                    TraceKind::Unknown {
+                        partition,
+                        value,
+                        error: faultline_trace::OperationError::TIMEOUT,
+                    },
                 );
             }
             "backdates" => {
                 let value = step.words[2].as_bytes()[0].into();
-                let stamped = faultline_trace::CommandEvent::Stamped { first: value, last: value, age_ms: step.at(3) };
+                let stamped = faultline_trace::CommandEvent::Stamped {
+                    first: value,
+                    last: value,
+                    age_ms: step.at(3),
+                };
                 self.push(client, TraceKind::Command(stamped));
             }
             "resumes" => {
                 let from = step.words[2].as_bytes()[0].into();
-                self.push(client, TraceKind::Send(faultline_trace::SendEvent::Resumed { from, reached: from + 1 }));
+                self.push(
+                    client,
+                    TraceKind::Send(faultline_trace::SendEvent::Resumed {
+                        from,
+                        reached: from + 1,
+                    }),
+                );
             }
-            "resends" => self.push(client, TraceKind::Resent { partition, value: step.words[2].as_bytes()[0].into() }),
+            "resends" => self.push(
+                client,
+                TraceKind::Resent { partition, value: step.words[2].as_bytes()[0].into() },
+            ),
             "begins" => self.push(client, calls(TransactionCall::Begin)),
             "commits" => self.push(client, calls(TransactionCall::Commit)),
             "requests-commit" => self.push(client, calls(TransactionCall::CommitSent)),
@@ -414,12 +554,25 @@ impl Story {
                 };
                 self.observe(client, Observation::Detail(failed));
             }
-            "succeeded" => self.record(operation(EventType::Ok, Function::Txn, records(step).map(send).collect())),
-            "failed" => self.record(operation(EventType::Fail, Function::Txn, records(step).map(send).collect())),
-            "unsure" => self.record(operation(EventType::Info, Function::Txn, records(step).map(send).collect())),
+            "succeeded" => self.record(operation(
+                EventType::Ok,
+                Function::Txn,
+                records(step).map(send).collect(),
+            )),
+            "failed" => self.record(operation(
+                EventType::Fail,
+                Function::Txn,
+                records(step).map(send).collect(),
+            )),
+            "unsure" => self.record(operation(
+                EventType::Info,
+                Function::Txn,
+                records(step).map(send).collect(),
+            )),
             "blocked" => self.state.violate(self.now, id, Breach::ProducerBlocked { producer }),
             "refused" => {
-                let breach = Breach::SequenceRefused { producer, records: 1, ms: 1, error: String::new() };
+                let breach =
+                    Breach::SequenceRefused { producer, records: 1, ms: 1, error: String::new() };
                 self.state.violate(self.now, id, breach);
             }
             _ => panic!("no such step: {:?}", step.words),
@@ -434,13 +587,23 @@ impl Story {
             "starts" => {}
             "sends" | "succeeded" => self.of_producer(client, process, step),
             "polls" => {
-                let polled = records(step).map(|(value, offset)| (Some(offset), value.into())).collect();
+                let polled =
+                    records(step).map(|(value, offset)| (Some(offset), value.into())).collect();
                 let ops = [MicroOp::Poll { records: [(partition, polled)].into() }].into();
                 self.record(HistoryEvent {
                     group,
-                    committed: step.option("committed").map(|offset| Box::new([(partition, offset)].into())),
-                    rebalance_log: step.has("rebalanced").then(|| [Rebalance { keys: vec![partition] }].into()),
-                    ..HistoryEvent::new(process, EventType::Ok, Function::Poll, Some(Value::Ops(ops)))
+                    committed: step
+                        .option("committed")
+                        .map(|offset| Box::new([(partition, offset)].into())),
+                    rebalance_log: step
+                        .has("rebalanced")
+                        .then(|| [Rebalance { keys: vec![partition] }].into()),
+                    ..HistoryEvent::new(
+                        process,
+                        EventType::Ok,
+                        Function::Poll,
+                        Some(Value::Ops(ops)),
+                    )
                 });
             }
             "resets" => {
@@ -450,17 +613,37 @@ impl Story {
                     "by-stale-leader" => ResetReason::StaleLeader,
                     _ => ResetReason::Truncation,
                 };
-                self.push(client, TraceKind::PositionReset { partition, from: step.at(2), to: step.at(3), reason });
+                self.push(
+                    client,
+                    TraceKind::PositionReset {
+                        partition,
+                        from: step.at(2),
+                        to: step.at(3),
+                        reason,
+                    },
+                );
             }
             "is-reset" => self.push(
                 "admin-2",
-                TraceKind::OffsetReset { group: group.expect("a member"), partition: id.name, offset: step.at(2) },
+                TraceKind::OffsetReset {
+                    group: group.expect("a member"),
+                    partition: id.name,
+                    offset: step.at(2),
+                },
             ),
-            "seeks" => self.state.sought((&group.expect("a member"), client), &id, Some(Offset(step.at(2)))),
-            "is-command" => self.state.settings.clients.entry(consumer).or_default().is_command = true,
-            "stays-at" => {
-                self.state.violate(self.now, id, Breach::ConsumerBehind { consumer, position: Offset(step.at(2)) })
+            "seeks" => self.state.sought(
+                (&group.expect("a member"), client),
+                &id,
+                Some(Offset(step.at(2))),
+            ),
+            "is-command" => {
+                self.state.settings.clients.entry(consumer).or_default().is_command = true
             }
+            "stays-at" => self.state.violate(
+                self.now,
+                id,
+                Breach::ConsumerBehind { consumer, position: Offset(step.at(2)) },
+            ),
             _ => self.of_member((&group.expect("a member"), client), step),
         }
     }
@@ -477,12 +660,18 @@ impl Story {
                 self.push(who.1, TraceKind::Joined { generation: step.at(2) });
             }
             "is-static" => {
-                let started = Detail::MemberStarted { group: Name::of(group), instance: Some(Name::of(who.1)) };
+                let started = Detail::MemberStarted {
+                    group: Name::of(group),
+                    instance: Some(Name::of(who.1)),
+                };
                 self.observe(who.1, Observation::Detail(started));
             }
             "fails" => {
                 let mut errors = (-1..200).filter_map(ErrorCode::try_from_code);
-                let error = errors.find(|error| format!("{error:?}") == step.words[2]).expect("an error").code();
+                let error = errors
+                    .find(|error| format!("{error:?}") == step.words[2])
+                    .expect("an error")
+                    .code();
                 self.observe(who.1, Observation::Detail(Detail::MemberFailed { error }));
             }
             "rejected" => state.groups.may_stall(group),
@@ -490,12 +679,21 @@ impl Story {
             "owns" => state.owned(now, who, step.at(2), &[id]),
             "releases" => state.released(now, who, &[id]),
             "ends" => state.member_ended(now, who),
-            "begins" => state.began(now, who, step.at(2), &id, Offset(step.option("offset").expect("an offset"))),
+            "begins" => state.began(
+                now,
+                who,
+                step.at(2),
+                &id,
+                Offset(step.option("offset").expect("an offset")),
+            ),
             "processes" => {
                 for (value, offset) in records(step) {
                     self.state.groups.polled(group, &id, Offset(offset + 1));
                     self.state.groups.processed(group, &id, Offset(offset), Some(value));
-                    self.push(who.1, TraceKind::Processed { partition: id.name, offset, value: Some(value) });
+                    self.push(
+                        who.1,
+                        TraceKind::Processed { partition: id.name, offset, value: Some(value) },
+                    );
                 }
             }
             verb @ ("skips" | "dead-letters" | "postpones" | "retries") => {
@@ -505,7 +703,12 @@ impl Story {
                     "postpones" => Handling::RetryTopic,
                     _ => Handling::Retry,
                 };
-                let failed = MemberEvent::ProcessingFailed { partition: id.name, offset: step.at(2), attempt: 1, then };
+                let failed = MemberEvent::ProcessingFailed {
+                    partition: id.name,
+                    offset: step.at(2),
+                    attempt: 1,
+                    then,
+                };
                 self.push(who.1, TraceKind::Member(failed));
             }
             "may-commit" => state.groups.maybe_committed(group, &id, Offset(step.at(2))),
@@ -524,7 +727,14 @@ fn log_change(replica: Option<&Replica>, step: &Step) -> LogEvent {
         replica.map_or((Offset::ZERO, Offset::ZERO), |of| (of.log.log_start(), of.log.log_end()));
     let loaded = |log_start, log_end, batches| {
         let high_watermark = offset("hw").unwrap_or(Offset::ZERO);
-        LogEvent::Loaded { log_start, log_end, high_watermark, batches, dropped_bytes: 0, clean: step.has("clean") }
+        LogEvent::Loaded {
+            log_start,
+            log_end,
+            high_watermark,
+            batches,
+            dropped_bytes: 0,
+            clean: step.has("clean"),
+        }
     };
     match step.words[1] {
         "appends" => {
@@ -535,16 +745,27 @@ fn log_change(replica: Option<&Replica>, step: &Step) -> LogEvent {
                 last: first + (batches[0].last_offset - batches[0].base_offset) as i32,
             });
             let as_leader = replica.is_some_and(|replica| replica.leads.is_some());
-            LogEvent::Appended { as_leader, leader_epoch: batches[0].leader_epoch, batches: batches.into(), sequences }
+            LogEvent::Appended {
+                as_leader,
+                leader_epoch: batches[0].leader_epoch,
+                batches: batches.into(),
+                sequences,
+            }
         }
         "loads" => {
-            let end = offset("end").or(batches.last().map(|last| last.last_offset + 1)).unwrap_or(Offset::ZERO);
+            let end = offset("end")
+                .or(batches.last().map(|last| last.last_offset + 1))
+                .unwrap_or(Offset::ZERO);
             loaded(offset("start").unwrap_or(Offset::ZERO), end, batches)
         }
-        "reloads" => loaded(log_start, log_end, replica.map(|of| of.log.batches.clone()).unwrap_or_default()),
-        "truncates" => {
-            LogEvent::Truncated { from: log_end, to: Offset(step.at(2)), reason: TruncationReason::DivergingEpoch }
+        "reloads" => {
+            loaded(log_start, log_end, replica.map(|of| of.log.batches.clone()).unwrap_or_default())
         }
+        "truncates" => LogEvent::Truncated {
+            from: log_end,
+            to: Offset(step.at(2)),
+            reason: TruncationReason::DivergingEpoch,
+        },
         "deletes" => {
             let reason = match step.words[3] {
                 "by-age" => LogStartReason::RetentionTime,
@@ -557,7 +778,13 @@ fn log_change(replica: Option<&Replica>, step: &Step) -> LogEvent {
         }
         "compacts" => {
             let (to, tombstones) = (Offset(step.at(2)), offset("tombstone").into_iter().collect());
-            LogEvent::Compacted { from: Offset::ZERO, to, batches, delete_retention_ms: 1_000, tombstones }
+            LogEvent::Compacted {
+                from: Offset::ZERO,
+                to,
+                batches,
+                delete_retention_ms: 1_000,
+                tombstones,
+            }
         }
         "flushes" => LogEvent::Flushed { offset: Offset(step.at(2)) },
         "forgets" => LogEvent::ProducersExpired { producer_ids: vec![step.at(2)] },
@@ -568,9 +795,15 @@ fn log_change(replica: Option<&Replica>, step: &Step) -> LogEvent {
 fn response(step: &Step) -> ResponseEvent {
     let offset = || Offset(step.at(2));
     match step.words[1] {
-        "acks" => ResponseEvent::Acknowledged { required_acks: -1, base_offset: offset(), last_offset: offset() },
+        "acks" => ResponseEvent::Acknowledged {
+            required_acks: -1,
+            base_offset: offset(),
+            last_offset: offset(),
+        },
         "serves" => ResponseEvent::Served { from: Offset::ZERO, to: offset() },
-        "refers" => ResponseEvent::ReferredTo { offset: Offset::ZERO, replica: BrokerId(step.at(2)) },
+        "refers" => {
+            ResponseEvent::ReferredTo { offset: Offset::ZERO, replica: BrokerId(step.at(2)) }
+        }
         "ends-at" => ResponseEvent::LatestOffset { offset: offset() },
         "oversleeps" => ResponseEvent::NotWoken,
         _ => ResponseEvent::OutOfSequence { crc: crc(step.words[2]) },

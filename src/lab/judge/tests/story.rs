@@ -3,14 +3,20 @@
 //! Steps end with a semicolon or with their line, and take a millisecond. `steps.rs` has all verbs.
 //!
 //! ```text
-//! elect 1/0 123              Broker 1 leads orders-0 in epoch 0, with the ISR [1, 2, 3].
-//! b23 appends a@0 bc@1e2     Brokers 2 and 3 append record a at offset 0, and the batch b, c of epoch 2 at offset 1.
-//! p1 sends a in=other-0      `p` is a producer and `c` a consumer. `in` names another partition.
-//! b3 hw 2 ! log-matching     This step breaks a rule, and that is a bug. A step without `!` must break none.
-//! b3 leads 1 ! rule=Cause    The breach is allowed for this cause. `rule=?` means that the judge does not know.
-//! b3 appends {x|b}@1         The story runs once for each alternative. All braces need the same number.
-//! set orders flush.messages 2    This changes the scenario, wherever it stands.
-//! // A comment.
+//! // Broker 1 leads orders-0 in epoch 0, with the ISR [1, 2, 3].
+//! elect 1/0 123
+//! // Brokers 2 and 3 append record a at offset 0, and the batch b, c of epoch 2 at offset 1.
+//! b23 appends a@0 bc@1e2
+//! // `p` is a producer and `c` a consumer. `in` names another partition.
+//! p1 sends a in=other-0
+//! // This step breaks a rule, and that is a bug. A step without `!` must break none.
+//! b3 hw 2 ! log-matching
+//! // The breach is allowed for this cause. `rule=?` means that the judge does not know.
+//! b3 leads 1 ! rule=Cause
+//! // The story runs once for each alternative. All braces need the same number.
+//! b3 appends {x|b}@1
+//! // This changes the scenario, wherever it stands.
+//! set orders flush.messages 2
 //! ```
 
 use std::collections::BTreeMap;
@@ -29,7 +35,8 @@ use crate::{ClusterState, EventId, Ruling};
 
 /// Angle brackets stand for the settings of that name.
 /// `p1` is idempotent, `p2` has acks=1, `p3` acks=0, and `p4` writes in
-/// transactions. `c1` and the static `c2` are members of `billing`, `c3` has no group, and `c4` copies in transactions.
+/// transactions. `c1` and the static `c2` are members of `billing`, `c3` has no group, and `c4`
+/// copies in transactions.
 const SCENARIO: &str = r#"# A story.
 topic = [
     { name = "orders", partitions = 9, replication-factor = 3, config = { <orders> } },
@@ -111,7 +118,8 @@ pub fn told(text: &str) -> Story {
     for step in &steps {
         let found: Vec<String> = story.tell(step).verdicts.iter().map(Verdict::text).collect();
         if found != step.expected {
-            writeln!(wrong, "`{}` gives {found:?}, not {:?}", step.words.join(" "), step.expected).unwrap();
+            writeln!(wrong, "`{}` gives {found:?}, not {:?}", step.words.join(" "), step.expected)
+                .unwrap();
         }
     }
     assert!(wrong.is_empty(), "{wrong}in this story:\n{text}");
@@ -120,14 +128,21 @@ pub fn told(text: &str) -> Story {
 
 /// The story with the first alternative of all braces, then with the second, and so on.
 pub fn versions(text: &str) -> Vec<String> {
-    let parts: Vec<Vec<&str>> = text.split(['{', '}']).map(|part| part.split('|').collect()).collect();
+    let parts: Vec<Vec<&str>> =
+        text.split(['{', '}']).map(|part| part.split('|').collect()).collect();
     let count = parts.get(1).map_or(1, Vec::len);
-    assert!(parts.iter().skip(1).step_by(2).all(|choices| choices.len() == count), "unequal braces in:\n{text}");
-    (0..count).map(|index| parts.iter().map(|choices| choices[index % choices.len()]).collect()).collect()
+    assert!(
+        parts.iter().skip(1).step_by(2).all(|choices| choices.len() == count),
+        "unequal braces in:\n{text}"
+    );
+    (0..count)
+        .map(|index| parts.iter().map(|choices| choices[index % choices.len()]).collect())
+        .collect()
 }
 
 pub fn steps(text: &str) -> Vec<Step<'_>> {
-    let steps = text.lines().filter(|line| !line.trim().starts_with("//")).flat_map(|line| line.split(';'));
+    let steps =
+        text.lines().filter(|line| !line.trim().starts_with("//")).flat_map(|line| line.split(';'));
     steps.map(str::trim).filter(|step| !step.is_empty()).map(Step::parse).collect()
 }
 
@@ -143,7 +158,11 @@ impl<'a> Step<'a> {
     fn parse(text: &'a str) -> Step<'a> {
         let (words, expected) = text.split_once('!').unwrap_or((text, ""));
         let words = words.trim_start_matches('*').split_whitespace().collect();
-        Step { words, expected: expected.split_whitespace().collect(), is_named: text.starts_with('*') }
+        Step {
+            words,
+            expected: expected.split_whitespace().collect(),
+            is_named: text.starts_with('*'),
+        }
     }
 
     /// The word at a position, as a number or the like.
@@ -154,7 +173,8 @@ impl<'a> Step<'a> {
 
     /// The value of `name=value`.
     pub fn option<T: FromStr>(&self, name: &str) -> Option<T> {
-        let value = self.words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))?;
+        let value =
+            self.words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))?;
         Some(value.parse().unwrap_or_else(|_| panic!("{name} of {:?} is wrong", self.words)))
     }
 
@@ -164,7 +184,9 @@ impl<'a> Step<'a> {
 
     pub fn partition(&self) -> TopicPartition {
         let name = self.option::<String>("in").unwrap_or("orders-0".to_owned());
-        let name = name.replace("offsets", "__consumer_offsets").replace("transactions", "__transaction_state");
+        let name = name
+            .replace("offsets", "__consumer_offsets")
+            .replace("transactions", "__transaction_state");
         TopicPartition::parse(&name).expect("a partition")
     }
 }
@@ -211,13 +233,26 @@ impl Story {
             settings.entry(words[1]).or_default().insert(words[2], words[3]);
         }
         let filled = SCENARIO.split(['<', '>']).enumerate().map(|(index, part)| {
-            let pairs = settings.get(part).into_iter().flatten().map(|(key, value)| format!("\"{key}\" = {value}"));
+            let pairs = settings
+                .get(part)
+                .into_iter()
+                .flatten()
+                .map(|(key, value)| format!("\"{key}\" = {value}"));
             if index % 2 == 0 { part.to_owned() } else { pairs.collect::<Vec<_>>().join(", ") }
         });
         let scenario = faultline_scenario::parse("story", "", &filled.collect::<String>());
-        let variant = scenario.unwrap_or_else(|error| panic!("{}", error.render(false, 160))).variants.remove(0);
+        let variant = scenario
+            .unwrap_or_else(|error| panic!("{}", error.render(false, 160)))
+            .variants
+            .remove(0);
         let state = ClusterState::new(&variant);
-        let mut story = Story { variant, state, trace: Vec::new(), history: History::default(), now: Time::ZERO };
+        let mut story = Story {
+            variant,
+            state,
+            trace: Vec::new(),
+            history: History::default(),
+            now: Time::ZERO,
+        };
         for step in &start {
             drop(story.tell(step));
         }
@@ -234,7 +269,10 @@ impl Story {
             ruling: violation.ruling.clone(),
         });
         let last = self.trace.len().saturating_sub(1);
-        Told { events: EventId(first.min(last))..=EventId(last), verdicts: violations.chain(anomalies).collect() }
+        Told {
+            events: EventId(first.min(last))..=EventId(last),
+            verdicts: violations.chain(anomalies).collect(),
+        }
     }
 
     /// Performs steps as part of another one.
@@ -251,7 +289,8 @@ impl Story {
     }
 
     pub fn record(&mut self, operation: HistoryEvent) {
-        let (index, time, after_event) = (self.history.len() as u64, self.now.as_nanos(), self.trace.len() - 1);
+        let (index, time, after_event) =
+            (self.history.len() as u64, self.now.as_nanos(), self.trace.len() - 1);
         self.history.push(HistoryEvent { index, time, after_event, ..operation });
     }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use plotters::style::RGBColor;
 
-use super::sheet::{AXIS, Axis, BOLD, LEFT, Mark, PLAIN, Plot, RIGHT, SMALL, Sheet, round_time, whole};
+use super::sheet::{
+    AXIS, Axis, BOLD, LEFT, Mark, PLAIN, Plot, RIGHT, SMALL, Sheet, round_time, whole,
+};
 use super::{BLUE, INK, MUTED, Picture};
 use crate::median;
 
@@ -57,7 +59,11 @@ impl Rows {
     pub fn of(sheet: &Sheet, labels: &[String]) -> Rows {
         let count = labels.len().min(ROWS_MAX);
         let widest = labels.iter().map(|label| BOLD.width(label)).max().unwrap_or(0);
-        let (left, height) = if widest > LABEL_WIDTH_MAX { (LEFT + 12, ROW + 20) } else { (LEFT + widest + 16, ROW) };
+        let (left, height) = if widest > LABEL_WIDTH_MAX {
+            (LEFT + 12, ROW + 20)
+        } else {
+            (LEFT + widest + 16, ROW)
+        };
         let top = sheet.y + 24;
         Rows { left, top, bottom: top + height * count as i32, count, height }
     }
@@ -65,7 +71,12 @@ impl Rows {
     /// A plot in which `y` counts pixels from the top of the sheet.
     pub fn plot(&self, sheet: &Sheet, x: std::ops::Range<i32>, heading: &str, axis: Axis) -> Plot {
         sheet.text((x.start, self.top - 14), heading, BOLD);
-        sheet.plot(x, self.top..self.bottom, axis, Axis::bare(f64::from(self.bottom - 1), self.top.into()))
+        sheet.plot(
+            x,
+            self.top..self.bottom,
+            axis,
+            Axis::bare(f64::from(self.bottom - 1), self.top.into()),
+        )
     }
 
     /// The middle of the bar in a row. Its text stands above it.
@@ -78,12 +89,19 @@ impl Rows {
         for (row, label) in labels.iter().take(self.count).enumerate() {
             match self.height {
                 ROW => sheet.text((LEFT, self.middle(row) - 8), label, BOLD),
-                _ => sheet.label((self.left + 4, self.middle(row) - 36), &BOLD.cut(label, RIGHT - self.left - 4), BOLD),
+                _ => sheet.label(
+                    (self.left + 4, self.middle(row) - 36),
+                    &BOLD.cut(label, RIGHT - self.left - 4),
+                    BOLD,
+                ),
             }
         }
         sheet.y = self.bottom + AXIS + 6;
         if labels.len() > self.count {
-            sheet.paragraph(&format!("These are the first {} of {} rows.", self.count, labels.len()), SMALL);
+            sheet.paragraph(
+                &format!("These are the first {} of {} rows.", self.count, labels.len()),
+                SMALL,
+            );
         }
     }
 }
@@ -99,13 +117,15 @@ impl Bars {
         }
         rows.finish(&mut sheet, &self.labels);
         let bars = || self.panels.iter().flat_map(|panel| &panel.bars);
-        let used = self
-            .legend
-            .iter()
-            .filter(|(color, _)| bars().any(|bar| bar.color == *color && bar.values.iter().any(|value| *value > 0)));
-        let mut legend: Vec<(Mark, &str)> = used.map(|(color, text)| (Mark::Box(*color), *text)).collect();
+        let used = self.legend.iter().filter(|(color, _)| {
+            bars().any(|bar| bar.color == *color && bar.values.iter().any(|value| *value > 0))
+        });
+        let mut legend: Vec<(Mark, &str)> =
+            used.map(|(color, text)| (Mark::Box(*color), *text)).collect();
         let dot = format!("one {}; the bar is the median", self.sample);
-        legend.extend(bars().any(|bar| bar.values.len() > 1).then_some((Mark::Dot(INK), dot.as_str())));
+        legend.extend(
+            bars().any(|bar| bar.values.len() > 1).then_some((Mark::Dot(INK), dot.as_str())),
+        );
         sheet.legend(&legend);
         sheet.finish()
     }
@@ -125,7 +145,8 @@ impl Panel {
             if let Some(length) = median(bar.values.iter().copied()).filter(|length| *length > 0) {
                 plot.fill(0.0..length as f64, middle - 7.0..middle + 7.0, bar.color);
             }
-            // Dots are spread over the height of the bar, and those that would cover each other are drawn once.
+            // Dots are spread over the height of the bar, and those that would cover each other are
+            // drawn once.
             let mut taken = BTreeSet::new();
             for (value, number) in bar.values.iter().zip(0..).filter(|_| bar.values.len() > 1) {
                 let (x, y) = (*value as f64, middle + f64::from([0, -4, 4][number % 3]));
@@ -133,17 +154,27 @@ impl Panel {
                     plot.speck(x, y);
                 }
             }
-            let font = if bar.values.iter().any(|value| *value > 0) { PLAIN } else { PLAIN.colored(MUTED) };
-            sheet.label((x.start + 4, rows.middle(row) - 17), &font.cut(&bar.text, x.end - x.start + GAP - 10), font);
+            let font = if bar.values.iter().any(|value| *value > 0) {
+                PLAIN
+            } else {
+                PLAIN.colored(MUTED)
+            };
+            sheet.label(
+                (x.start + 4, rows.middle(row) - 17),
+                &font.cut(&bar.text, x.end - x.start + GAP - 10),
+                font,
+            );
         }
     }
 }
 
-/// A line through points that count something. `units` names what is counted across, and what upwards.
+/// A line through points that count something. `units` names what is counted across, and what
+/// upwards.
 pub fn curve(title: &str, subtitle: &str, units: [&str; 2], points: &[(u64, u64)]) -> Picture {
     let mut sheet = Sheet::new(title, subtitle);
     let points: Vec<(f64, f64)> = points.iter().map(|(x, y)| (*x as f64, *y as f64)).collect();
-    let (right, top) = points.iter().fold((0.0, 0.0), |most: (f64, f64), at| (most.0.max(at.0), most.1.max(at.1)));
+    let (right, top) =
+        points.iter().fold((0.0, 0.0), |most: (f64, f64), at| (most.0.max(at.0), most.1.max(at.1)));
     sheet.paragraph(units[1], BOLD);
     let y = sheet.y + 8..sheet.y + 248;
     let axes = (Axis::linear(0.0, right, 8, whole), Axis::linear(0.0, top, 5, whole));

@@ -1,4 +1,5 @@
-//! One partition during one run: its faults, the log end of each replica, the high watermark, and the ISR.
+//! One partition during one run: its faults, the log end of each replica, the high watermark, and
+//! the ISR.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,8 +11,13 @@ use faultline_timeline::logs::{Change, Step};
 use faultline_world::Time;
 use plotters::style::RGBColor;
 
-use super::sheet::{AXIS, Axis, BOLD, LEFT, Mark, PLAIN, Plot, RIGHT, SMALL, Sheet, round_time, whole};
-use super::{BLUE, GREEN, INK, LINE, MUTED, ORANGE, PURPLE, Picture, SKY, VERMILION, YELLOW, counted, duration, tint};
+use super::sheet::{
+    AXIS, Axis, BOLD, LEFT, Mark, PLAIN, Plot, RIGHT, SMALL, Sheet, round_time, whole,
+};
+use super::{
+    BLUE, GREEN, INK, LINE, MUTED, ORANGE, PURPLE, Picture, SKY, VERMILION, YELLOW, counted,
+    duration, tint,
+};
 use crate::fates::lost_times;
 use crate::{Harm, RunReport, Sample};
 
@@ -19,7 +25,8 @@ use crate::{Harm, RunReport, Sample};
 const START: i32 = LEFT + 76;
 const LANE: i32 = 20;
 const FAULTS_MAX: usize = 6;
-/// Replicas mostly have the same log end. Each line is thinner than the one below it, so that all stay visible.
+/// Replicas mostly have the same log end. Each line is thinner than the one below it, so that all
+/// stay visible.
 const REPLICAS: [(RGBColor, u32); 5] = [(SKY, 8), (ORANGE, 4), (INK, 1), (BLUE, 2), (PURPLE, 2)];
 const ROLES: [(Role, RGBColor, &str); 4] = [
     (Role::Leader, GREEN, "leader"),
@@ -36,7 +43,8 @@ pub struct Course {
     high_watermark: Steps,
     faults: Vec<(Range<f64>, String)>,
     pauses: Vec<Range<f64>>,
-    /// The time from the first to the last moment at which an acknowledged record lost its last copy.
+    /// The time from the first to the last moment at which an acknowledged record lost its last
+    /// copy.
     losses: Option<Range<f64>>,
     /// The last change of a log or a role.
     end: f64,
@@ -82,7 +90,9 @@ impl Steps {
         let mut corners: Vec<(f64, f64)> = Vec::new();
         for &(at, offset) in &self.0 {
             match corners[..] {
-                [.., before, last] if before.1 <= last.1 && last.1 <= offset && at - before.0 < grain => {
+                [.., before, last]
+                    if before.1 <= last.1 && last.1 <= offset && at - before.0 < grain =>
+                {
                     corners.pop();
                 }
                 [.., last] if at - last.0 > grain || offset < last.1 => corners.push((at, last.1)),
@@ -97,20 +107,33 @@ impl Steps {
 
 impl Course {
     pub fn of(run: &RunReport, outcome: &RunOutcome, partition: TopicPartition) -> Course {
-        let since_start = |at: Time| at.as_nanos().saturating_sub(outcome.started_at.as_nanos()) as f64 / 1e3;
+        let since_start =
+            |at: Time| at.as_nanos().saturating_sub(outcome.started_at.as_nanos()) as f64 / 1e3;
         let name = partition.name.as_str();
-        let lost: Vec<_> = run.lost.iter().filter(|record| record.key.as_str() == name).copied().collect();
+        let lost: Vec<_> =
+            run.lost.iter().filter(|record| record.key.as_str() == name).copied().collect();
         let lost = if lost.is_empty() { Vec::new() } else { lost_times(outcome, &lost) };
-        let pauses = outcome.timeline.pauses().into_iter().flatten().filter(|pause| pause.partition == partition.name);
+        let pauses = outcome
+            .timeline
+            .pauses()
+            .into_iter()
+            .flatten()
+            .filter(|pause| pause.partition == partition.name);
         let sample = Sample::of(run);
         let mut course = Course {
             title: String::new(),
-            subtitle: format!("Partition {name} in {}, {}, seed {}.", run.scenario, sample.label, run.seed),
+            subtitle: format!(
+                "Partition {name} in {}, {}, seed {}.",
+                run.scenario, sample.label, run.seed
+            ),
             replicas: BTreeMap::new(),
             high_watermark: Steps(vec![(0.0, 0.0)]),
             faults: run.faults.iter().filter_map(fault).collect(),
             pauses: pauses.map(|of| since_start(of.from.at)..since_start(of.until.at)).collect(),
-            losses: lost.first().zip(lost.last()).map(|(first, last)| since_start(*first)..since_start(*last)),
+            losses: lost
+                .first()
+                .zip(lost.last())
+                .map(|(first, last)| since_start(*first)..since_start(*last)),
             end: 0.0,
             leader: BrokerId::NONE,
             isr: Vec::new(),
@@ -121,25 +144,44 @@ impl Course {
             course.apply(since_start(step.at.at), step);
         }
         course.replicas.retain(|_, replica| replica.roles.iter().any(|(_, role)| role.is_some()));
-        let ends = course.faults.iter().map(|(time, _)| time.start).chain(course.pauses.iter().map(|time| time.end));
-        course.end = ends.chain(course.losses.clone().map(|time| time.end)).fold(course.end, f64::max).max(1e3) * 1.03;
+        let ends = course
+            .faults
+            .iter()
+            .map(|(time, _)| time.start)
+            .chain(course.pauses.iter().map(|time| time.end));
+        course.end = ends
+            .chain(course.losses.clone().map(|time| time.end))
+            .fold(course.end, f64::max)
+            .max(1e3)
+            * 1.03;
         course.title = course.sentences(run, &sample, lost.len() as u64, name);
         course
     }
 
     fn sentences(&self, report: &RunReport, run: &Sample, lost: u64, partition: &str) -> String {
-        let is_harm = |harm: &Harm| !harm.is_time() && *harm != Harm::Aborted && Harm::ALL.contains(harm);
+        let is_harm =
+            |harm: &Harm| !harm.is_time() && *harm != Harm::Aborted && Harm::ALL.contains(harm);
         let harm = report.harms.iter().map(|harm| harm.kind).find(is_harm);
-        let but = harm.map(|harm| format!(", but the run has {}", harm.text(harm.amount(report)))).unwrap_or_default();
+        let but = harm
+            .map(|harm| format!(", but the run has {}", harm.text(harm.amount(report))))
+            .unwrap_or_default();
         let records = match &self.losses {
             _ if !run.is_finished => "The run did not finish".to_owned(),
-            Some(_) if run.lost == 0 && run.deleted == 0 => format!("{} could not be read", counted(lost, "record")),
+            Some(_) if run.lost == 0 && run.deleted == 0 => {
+                format!("{} could not be read", counted(lost, "record"))
+            }
             Some(time) => {
                 let [first, last] = [time.start, time.end].map(|at| duration(at as u64));
-                let when = if first == last { format!("at {first}") } else { format!("between {first} and {last}") };
+                let when = if first == last {
+                    format!("at {first}")
+                } else {
+                    format!("between {first} and {last}")
+                };
                 format!("{} disappeared {when}", counted(lost, "acknowledged record"))
             }
-            None if run.missing > 0 => format!("The logs lack {} that acks=0 sent", counted(run.missing, "record")),
+            None if run.missing > 0 => {
+                format!("The logs lack {} that acks=0 sent", counted(run.missing, "record"))
+            }
             None => format!("No acknowledged record of {partition} is gone{but}"),
         };
         match self.failovers {
@@ -167,15 +209,19 @@ impl Course {
             Change::Loaded(log) => self.set_log_end(at, broker, log.to),
             Change::Appended(batch) => self.set_log_end(at, broker, batch.last_offset + 1),
             Change::Truncated(to) => self.set_log_end(at, broker, *to),
-            Change::HighWatermark(offset) if broker == self.leader => self.high_watermark.set(at, *offset),
+            Change::HighWatermark(offset) if broker == self.leader => {
+                self.high_watermark.set(at, *offset)
+            }
             Change::Decided(state) if !state.is_deleted() => {
                 let Leadership { leader, isr, replicas, .. } = &**state;
                 let is_new = leader.is_some_and(|leader| leader != self.leader);
                 self.failovers += u64::from(at > 0.0 && is_new && self.leader != BrokerId::NONE);
-                self.was_leaderless |= at > 0.0 && leader.is_none() && self.leader != BrokerId::NONE;
+                self.was_leaderless |=
+                    at > 0.0 && leader.is_none() && self.leader != BrokerId::NONE;
                 self.leader = leader.unwrap_or(self.leader);
                 self.isr.clone_from(isr);
-                let empty = || Replica { lines: vec![Steps(vec![(at, 0.0)])], ..Replica::default() };
+                let empty =
+                    || Replica { lines: vec![Steps(vec![(at, 0.0)])], ..Replica::default() };
                 for broker in replicas {
                     _ = self.replicas.entry(*broker).or_insert_with(empty);
                 }
@@ -199,12 +245,13 @@ impl Course {
 
     fn note_roles(&mut self, at: f64) {
         for (broker, replica) in &mut self.replicas {
-            let role = replica.is_assigned.then(|| match (replica.is_down, self.isr.contains(broker)) {
-                (true, _) => Role::Down,
-                (false, true) if *broker == self.leader => Role::Leader,
-                (false, true) => Role::InSync,
-                (false, false) => Role::Behind,
-            });
+            let role =
+                replica.is_assigned.then(|| match (replica.is_down, self.isr.contains(broker)) {
+                    (true, _) => Role::Down,
+                    (false, true) if *broker == self.leader => Role::Leader,
+                    (false, true) => Role::InSync,
+                    (false, false) => Role::Behind,
+                });
             if replica.roles.last().is_none_or(|last| last.1 != role) {
                 replica.roles.push((at, role));
                 self.end = at;
@@ -228,7 +275,8 @@ impl Course {
             plot.fill(span.start..span.start, 0.0..1.0, PURPLE);
             let (text, start) = (PLAIN.cut(text, RIGHT - START - 6), plot.pixel(span.start, 0.0).0);
             let width = PLAIN.width(&text);
-            let x = if start + 6 + width <= RIGHT { start + 6 } else { (start - 6 - width).max(START) };
+            let x =
+                if start + 6 + width <= RIGHT { start + 6 } else { (start - 6 - width).max(START) };
             sheet.text((x, sheet.y - LANE / 2 - 2), &text, PLAIN);
         }
         if let Some(more @ 1..) = self.faults.len().checked_sub(FAULTS_MAX) {
@@ -239,23 +287,38 @@ impl Course {
 
     fn draw_logs(&self, sheet: &mut Sheet, time: &Axis) {
         sheet.y += 4;
-        let names: Vec<String> = self.replicas.keys().map(|broker| format!("log end of broker {broker}")).collect();
+        let names: Vec<String> =
+            self.replicas.keys().map(|broker| format!("log end of broker {broker}")).collect();
         let styles = || REPLICAS.iter().cycle().map(|(color, width)| (*color, *width));
-        let mut legend: Vec<_> = styles().zip(&names).map(|(of, name)| (Mark::Line(of.0, of.1), &**name)).collect();
+        let mut legend: Vec<_> =
+            styles().zip(&names).map(|(of, name)| (Mark::Line(of.0, of.1), &**name)).collect();
         legend.push((Mark::Box(LINE), "below the high watermark"));
-        legend.extend(self.losses.as_ref().map(|_| (Mark::Line(VERMILION, 2), "acknowledged records disappear")));
+        legend.extend(
+            self.losses
+                .as_ref()
+                .map(|_| (Mark::Line(VERMILION, 2), "acknowledged records disappear")),
+        );
         sheet.text((LEFT, sheet.y + 12), "Offset", BOLD);
-        let offsets = || self.replicas.values().flat_map(|of| &of.lines).flat_map(|line| &line.0).map(|at| at.1);
-        let (low, high) = (offsets().reduce(f64::min).unwrap_or(0.0), offsets().fold(0.0, f64::max));
+        let offsets = || {
+            self.replicas.values().flat_map(|of| &of.lines).flat_map(|line| &line.0).map(|at| at.1)
+        };
+        let (low, high) =
+            (offsets().reduce(f64::min).unwrap_or(0.0), offsets().fold(0.0, f64::max));
         let (y, offsets) = (sheet.y + 30..sheet.y + 270, Axis::linear(low, high, 6, whole));
-        let plot = sheet.plot(START..RIGHT, y.clone(), time.without_numbers(), offsets.without_numbers());
+        let plot =
+            sheet.plot(START..RIGHT, y.clone(), time.without_numbers(), offsets.without_numbers());
         let grain = self.end / 300.0;
         plot.area(self.high_watermark.corners(self.end, grain), tint(LINE, 70));
         let plot = sheet.plot(START..RIGHT, y.clone(), time.clone(), offsets);
         for (replica, (color, width)) in self.replicas.values().zip(styles()) {
-            let is_running = |number: usize| number + 1 == replica.lines.len() && replica.is_assigned;
+            let is_running =
+                |number: usize| number + 1 == replica.lines.len() && replica.is_assigned;
             for (number, line) in replica.lines.iter().enumerate() {
-                plot.line(line.corners(if is_running(number) { self.end } else { 0.0 }, grain), color, width);
+                plot.line(
+                    line.corners(if is_running(number) { self.end } else { 0.0 }, grain),
+                    color,
+                    width,
+                );
             }
         }
         for at in self.losses.iter().flat_map(|time| [time.start, time.end]) {
@@ -270,7 +333,9 @@ impl Course {
         for (broker, replica) in &self.replicas {
             let plot = lane(sheet, time, &format!("Broker {broker}"));
             let ends = replica.roles.iter().skip(1).map(|next| next.0).chain([self.end]);
-            for ((from, role), to) in replica.roles.iter().zip(ends).filter(|((from, _), to)| from < to) {
+            for ((from, role), to) in
+                replica.roles.iter().zip(ends).filter(|((from, _), to)| from < to)
+            {
                 let look = ROLES.iter().find(|look| Some(look.0) == *role);
                 look.inspect(|(_, color, _)| plot.fill(*from..to, 0.0..1.0, *color));
             }
@@ -301,5 +366,8 @@ fn fault(fault: &crate::FaultReport) -> Option<(Range<f64>, String)> {
     let (from, to) = (fault.at_ms?, fault.ended_ms.or(fault.at_ms)?);
     let text = format!("{} {}", fault.action, fault.target);
     let is_news = !fault.resolved.is_empty() && !fault.resolved.contains(',');
-    Some((from as f64 * 1e3..to as f64 * 1e3, if is_news { format!("{text}: {}", fault.resolved) } else { text }))
+    Some((
+        from as f64 * 1e3..to as f64 * 1e3,
+        if is_news { format!("{text}: {}", fault.resolved) } else { text },
+    ))
 }

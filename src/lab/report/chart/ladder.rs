@@ -1,4 +1,5 @@
-//! A staircase with a row for each setting, and a column for each number of failures. It fits a phone.
+//! A staircase with a row for each setting, and a column for each number of failures. It fits a
+//! phone.
 
 use plotters::style::RGBColor;
 use serde_json::json;
@@ -55,7 +56,11 @@ impl Ladder {
             for failures in 1..=self.failures {
                 let (color, message) = rung.cell(failures);
                 sheet.fill(left(failures)..left(failures + 1) - GAP, top..bottom, color);
-                sheet.text((middle(failures), (top + bottom) / 2), &say(message), BOLD.sized(14).centered());
+                sheet.text(
+                    (middle(failures), (top + bottom) / 2),
+                    &say(message),
+                    BOLD.sized(14).centered(),
+                );
             }
             sheet.links.extend(rung.link.clone().map(|link| (top..bottom, link)));
             sheet.y += ROW;

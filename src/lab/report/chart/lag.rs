@@ -1,4 +1,5 @@
-//! The lag of consumer groups during one run, with a line for each of the partitions that had the most.
+//! The lag of consumer groups during one run, with a line for each of the partitions that had the
+//! most.
 
 use faultline_timeline::Figure;
 
@@ -8,10 +9,13 @@ use crate::{RunReport, Sample};
 
 /// Charts the lag of a run. Returns `None` if no record waited for a group.
 pub fn lag(run: &RunReport) -> Option<Picture> {
-    let readings: Vec<_> = run.consumers.partitions.iter().filter(|of| !of.lag_over_time.is_empty()).collect();
+    let readings: Vec<_> =
+        run.consumers.partitions.iter().filter(|of| !of.lag_over_time.is_empty()).collect();
     let worst = readings.first()?;
     let end = match (run.counts.unprocessed, run.shown(Figure::ProcessingDelay)) {
-        (0, delay) => format!("The longest time from send to processing was {}.", duration(delay * 1000)),
+        (0, delay) => {
+            format!("The longest time from send to processing was {}.", duration(delay * 1000))
+        }
         (records, _) => format!("{} remained unprocessed.", counted(records, "record")),
     };
     let title = format!(
@@ -31,17 +35,31 @@ pub fn lag(run: &RunReport) -> Option<Picture> {
     let end = step * worst.lag_over_time.len() as f64;
     sheet.text((LEFT, sheet.y + 12), "Lag", BOLD);
     let y = sheet.y + 30..sheet.y + 230;
-    let (time, lags) =
-        (Axis::linear(0.0, end, 12, round_time).until(end), Axis::linear(0.0, worst.lag as f64, 5, whole));
+    let (time, lags) = (
+        Axis::linear(0.0, end, 12, round_time).until(end),
+        Axis::linear(0.0, worst.lag as f64, 5, whole),
+    );
     let plot = sheet.plot(LEFT + 76..RIGHT, y.clone(), time, lags);
     let colors = [VERMILION, BLUE, GREEN, ORANGE, PURPLE, SKY];
     // The worst line is drawn last, so that it stays on top.
     for (reading, color) in readings.iter().zip(colors).rev() {
-        let corners = |(at, lag): (usize, &u64)| [at, at + 1].map(|at| (at as f64 * step, *lag as f64));
-        plot.line(reading.lag_over_time.iter().enumerate().flat_map(corners).collect::<Vec<_>>(), color, 2);
+        let corners =
+            |(at, lag): (usize, &u64)| [at, at + 1].map(|at| (at as f64 * step, *lag as f64));
+        plot.line(
+            reading.lag_over_time.iter().enumerate().flat_map(corners).collect::<Vec<_>>(),
+            color,
+            2,
+        );
     }
     sheet.y = y.end + AXIS + 2;
-    let names: Vec<String> = readings.iter().map(|of| format!("{} in {}", of.group, of.partition)).collect();
-    sheet.legend(&colors.iter().zip(&names).map(|(color, name)| (Mark::Line(*color, 2), &**name)).collect::<Vec<_>>());
+    let names: Vec<String> =
+        readings.iter().map(|of| format!("{} in {}", of.group, of.partition)).collect();
+    sheet.legend(
+        &colors
+            .iter()
+            .zip(&names)
+            .map(|(color, name)| (Mark::Line(*color, 2), &**name))
+            .collect::<Vec<_>>(),
+    );
     Some(sheet.finish())
 }

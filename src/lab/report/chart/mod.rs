@@ -1,8 +1,9 @@
 //! The charts that are files, drawn with plotters.
 //!
-//! Each chart is a function from plain data to a [`Picture`], whose title states the result. [`of_runs`] and
-//! [`Course`] chart the runs of a scenario, and [`Bars`], [`Ladder`] and [`curve`] chart what other commands have
-//! counted. Charts know no clock and no font of the system, so the same data give the same bytes.
+//! Each chart is a function from plain data to a [`Picture`], whose title states the result.
+//! [`of_runs`] and [`Course`] chart the runs of a scenario, and [`Bars`], [`Ladder`] and [`curve`]
+//! chart what other commands have counted. Charts know no clock and no font of the system, so the
+//! same data give the same bytes.
 
 mod bars;
 mod course;
@@ -22,7 +23,8 @@ pub use picture::Picture;
 use plotters::style::RGBColor;
 pub use runs::{OfRuns, of_example, of_runs, of_scenarios};
 
-// The palette of Okabe and Ito (2008), whose colours differ for all common kinds of colour blindness.
+// The palette of Okabe and Ito (2008), whose colours differ for all common kinds of colour
+// blindness.
 pub const VERMILION: RGBColor = RGBColor(0xD5, 0x5E, 0x00);
 pub const ORANGE: RGBColor = RGBColor(0xE6, 0x9F, 0x00);
 pub const BLUE: RGBColor = RGBColor(0x00, 0x72, 0xB2);

@@ -64,7 +64,10 @@ impl Font {
     pub fn lines(self, text: &str, room: i32) -> Vec<String> {
         let mut lines: Vec<String> = Vec::new();
         for word in text.split_whitespace() {
-            match lines.last_mut().filter(|line| self.width(line) + self.width(" ") + self.width(word) <= room) {
+            match lines
+                .last_mut()
+                .filter(|line| self.width(line) + self.width(" ") + self.width(word) <= room)
+            {
                 Some(line) => line.extend([" ", word]),
                 None => lines.push(self.cut(word, room)),
             }
@@ -75,12 +78,18 @@ impl Font {
     /// Shortens a text to at most `room` pixels.
     pub fn cut(self, text: &str, room: i32) -> String {
         let shorter = text.char_indices().rev().map(|(end, _)| format!("{}…", &text[..end]));
-        std::iter::once(text.to_owned()).chain(shorter).find(|text| self.width(text) <= room).unwrap_or_default()
+        std::iter::once(text.to_owned())
+            .chain(shorter)
+            .find(|text| self.width(text) <= room)
+            .unwrap_or_default()
     }
 
     fn style(self) -> TextStyle<'static> {
         let style = if self.is_bold { FontStyle::Bold } else { FontStyle::Normal };
-        ("sans-serif", self.size, style).into_font().color(&self.color).pos(Pos::new(self.anchor, VPos::Center))
+        ("sans-serif", self.size, style)
+            .into_font()
+            .color(&self.color)
+            .pos(Pos::new(self.anchor, VPos::Center))
     }
 }
 
@@ -117,7 +126,8 @@ impl Sheet {
     pub fn with_width(width: i32, title: &str, subtitle: &str) -> Sheet {
         let recorder = Recorder::default();
         let root = recorder.clone().into_drawing_area();
-        let mut sheet = Sheet { title: title.to_owned(), root, recorder, y: 18, width, links: Vec::new() };
+        let mut sheet =
+            Sheet { title: title.to_owned(), root, recorder, y: 18, width, links: Vec::new() };
         sheet.paragraph(title, TITLE);
         for line in subtitle.lines() {
             sheet.paragraph(line, PLAIN.colored(MUTED));
@@ -164,15 +174,24 @@ impl Sheet {
     }
 
     pub fn fill(&self, x: Range<i32>, y: Range<i32>, color: RGBColor) {
-        drawn(self.root.draw(&Rectangle::new([(x.start, y.start), (x.end, y.end)], color.filled())));
+        drawn(
+            self.root.draw(&Rectangle::new([(x.start, y.start), (x.end, y.end)], color.filled())),
+        );
     }
 
     pub fn mark(&self, (x, y): Point, mark: Mark) {
-        let disc = |radius: u32, color: RGBColor| drawn(self.root.draw(&Circle::new((x, y), radius, color.filled())));
+        let disc = |radius: u32, color: RGBColor| {
+            drawn(self.root.draw(&Circle::new((x, y), radius, color.filled())))
+        };
         match mark {
             Mark::Box(color) => self.fill(x - 8..x + 8, y - 6..y + 6, color),
             Mark::Line(color, width) => {
-                drawn(self.root.draw(&PathElement::new([(x - 8, y), (x + 8, y)], color.stroke_width(width))));
+                drawn(
+                    self.root.draw(&PathElement::new(
+                        [(x - 8, y), (x + 8, y)],
+                        color.stroke_width(width),
+                    )),
+                );
             }
             Mark::Dot(color) => disc(4, color),
             Mark::Ring(color) => {
@@ -198,17 +217,24 @@ impl Sheet {
         self.y += 24;
     }
 
-    /// A coordinate system that fills a rectangle. Axes that have numbers get grid lines, and the numbers stand
-    /// outside.
+    /// A coordinate system that fills a rectangle. Axes that have numbers get grid lines, and the
+    /// numbers stand outside.
     pub fn plot(&self, x: Range<i32>, y: Range<i32>, across: Axis, up: Axis) -> Plot {
         let left = if up.ticks.is_empty() { 0 } else { x.start - LEFT };
         let below = if across.ticks.is_empty() { 0 } else { AXIS };
-        let area =
-            self.root.clone().shrink((x.start - left, y.start), (x.end - x.start + left, y.end - y.start + below));
+        let area = self
+            .root
+            .clone()
+            .shrink((x.start - left, y.start), (x.end - x.start + left, y.end - y.start + below));
         let mut builder = ChartBuilder::on(&area);
-        let mut chart = drawn(builder.x_label_area_size(below).y_label_area_size(left).build_cartesian_2d(across, up));
+        let mut chart = drawn(
+            builder.x_label_area_size(below).y_label_area_size(left).build_cartesian_2d(across, up),
+        );
         let mut mesh = chart.configure_mesh();
-        mesh.bold_line_style(LINE).light_line_style(TRANSPARENT).axis_style(MUTED).set_all_tick_mark_size(3);
+        mesh.bold_line_style(LINE)
+            .light_line_style(TRANSPARENT)
+            .axis_style(MUTED)
+            .set_all_tick_mark_size(3);
         drawn(mesh.label_style(SMALL.style()).draw());
         Plot(chart.plotting_area().clone())
     }
@@ -222,11 +248,14 @@ impl Plot {
         self.0.map_coordinate(&(x, y))
     }
 
-    /// Fills a rectangle. It is at least two pixels wide, so that a small amount does not look like none.
+    /// Fills a rectangle. It is at least two pixels wide, so that a small amount does not look like
+    /// none.
     pub fn fill(&self, x: Range<f64>, y: Range<f64>, color: RGBColor) {
         let (from, to) = (self.pixel(x.start, y.start), self.pixel(x.end, y.end));
         let corners = [(0, 0), ((to.0 - from.0).max(2), to.1 - from.1)];
-        drawn(self.0.draw(&(EmptyElement::at((x.start, y.start)) + Rectangle::new(corners, color.filled()))));
+        drawn(self.0.draw(
+            &(EmptyElement::at((x.start, y.start)) + Rectangle::new(corners, color.filled())),
+        ));
     }
 
     pub fn line(&self, points: impl Into<Vec<(f64, f64)>>, color: RGBColor, width: u32) {
@@ -265,10 +294,15 @@ impl Axis {
 
     /// An axis with at most `steps` round steps of at least 1, which includes both ends.
     pub fn linear(from: f64, to: f64, steps: u32, label: fn(f64) -> String) -> Axis {
-        let ends = |step: f64| ((from / step).floor() as i64, (to.max(from + 1.0) / step).ceil() as i64);
-        let mut round = (0..).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
-        let step = round.find(|step| ends(*step).1 - ends(*step).0 <= steps.into()).expect("steps grow without end");
-        let ticks: Vec<f64> = (ends(step).0..=ends(step).1).map(|count| count as f64 * step).collect();
+        let ends =
+            |step: f64| ((from / step).floor() as i64, (to.max(from + 1.0) / step).ceil() as i64);
+        let mut round =
+            (0..).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
+        let step = round
+            .find(|step| ends(*step).1 - ends(*step).0 <= steps.into())
+            .expect("steps grow without end");
+        let ticks: Vec<f64> =
+            (ends(step).0..=ends(step).1).map(|count| count as f64 * step).collect();
         Axis { from: ticks[0], to: ticks[ticks.len() - 1], ticks, is_logarithmic: false, label }
     }
 

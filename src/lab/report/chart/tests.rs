@@ -11,7 +11,15 @@ use crate::{RunReport, Sample};
 
 fn run(label: &str, lost: u64, pause_ms: u64) -> Sample {
     let (pause_us, latency_us) = (Some(pause_ms * 1_000), Some([2_000, 9_000, 3_000_000]));
-    Sample { label: label.to_owned(), is_finished: true, sent: 5_000, lost, pause_us, latency_us, ..Sample::default() }
+    Sample {
+        label: label.to_owned(),
+        is_finished: true,
+        sent: 5_000,
+        lost,
+        pause_us,
+        latency_us,
+        ..Sample::default()
+    }
 }
 
 fn acks_0(missing: u64) -> Sample {
@@ -20,8 +28,10 @@ fn acks_0(missing: u64) -> Sample {
 
 /// Returns the title of a picture whose texts can all be read.
 fn legible(picture: &Picture) -> &str {
-    let texts =
-        picture.shapes.iter().filter_map(|(shape, _)| if let Shape::Text(text) = shape { Some(text) } else { None });
+    let texts = picture
+        .shapes
+        .iter()
+        .filter_map(|(shape, _)| if let Shape::Text(text) = shape { Some(text) } else { None });
     let texts: Vec<_> = texts.collect();
     for (place, text) in texts.iter().enumerate() {
         let (left, right) = text.span();
@@ -70,12 +80,15 @@ fn the_title_states_the_result() {
 
 #[test]
 fn long_labels_and_large_figures_stay_legible() {
-    let label = |number: u64| format!("{}number={number}", "unclean.leader.election.enable=false, ".repeat(6));
+    let label = |number: u64| {
+        format!("{}number={number}", "unclean.leader.election.enable=false, ".repeat(6))
+    };
     let big = |number: u64| Sample {
         failed: 123_456_789,
         ..run(&label(number % 50), 10_u64.pow(number as u32 % 10), 900_000)
     };
-    let OfRuns { durability, latency } = of_runs(&"name".repeat(80), "b", &(0..150).map(big).collect::<Vec<_>>());
+    let OfRuns { durability, latency } =
+        of_runs(&"name".repeat(80), "b", &(0..150).map(big).collect::<Vec<_>>());
     assert!(legible(&durability).starts_with("Every variant lost records, up to 1,000,000,000."));
     assert_eq!(legible(&latency), "The median latency is 2.0 ms.");
     assert!(durability.svg().contains("the first 40 of 50 rows"));
@@ -85,21 +98,31 @@ fn long_labels_and_large_figures_stay_legible() {
 fn the_chart_of_many_scenarios_compares_only_those_with_the_same_values_of_acks() {
     let (both, alone) = ([run("acks=1", 5, 0), run("acks=all", 0, 0)], [run("acks=all", 9, 0)]);
     let picture = of_scenarios(&[&both, &alone, &both, &alone, &alone, &[]]);
-    assert_eq!(legible(&picture), "Of 2 scenarios, records are gone in 2 with acks=1 and 0 with acks=all.");
+    assert_eq!(
+        legible(&picture),
+        "Of 2 scenarios, records are gone in 2 with acks=1 and 0 with acks=all."
+    );
     assert!(legible(&of_scenarios(&[&[]])).starts_with("No scenario"));
 }
 
 #[test]
 fn a_rung_marks_the_failures_that_were_only_sampled() {
-    for (language, unknown) in [(crate::Language::English, "unknown"), (crate::Language::Chinese, "未知")] {
+    for (language, unknown) in
+        [(crate::Language::English, "unknown"), (crate::Language::Chinese, "未知")]
+    {
         let svg = |survived, loses| {
             let (setting, link) = ("+ min.insync.replicas=2".to_owned(), Some("a.html".to_owned()));
             let rungs = vec![Rung { setting, survived, loses, latency_us: Some(120_000), link }];
-            let picture = Ladder { language, failures: 3, rungs, notes: vec!["a note ".repeat(20)] }.draw();
+            let picture =
+                Ladder { language, failures: 3, rungs, notes: vec!["a note ".repeat(20)] }.draw();
             legible(&picture);
             picture.svg()
         };
-        assert_eq!([svg(2, Some(3)), svg(1, Some(3)), svg(1, None)].map(|svg| svg.matches(unknown).count()), [0, 1, 2]);
+        assert_eq!(
+            [svg(2, Some(3)), svg(1, Some(3)), svg(1, None)]
+                .map(|svg| svg.matches(unknown).count()),
+            [0, 1, 2]
+        );
         assert!(svg(0, Some(1)).contains("<a href=\"a.html\""));
     }
 }
@@ -119,16 +142,24 @@ fault = [
     { at = "1s", do = "delay", from = "follower(orders-0)", to = "leader(orders-0)", by = "2s", for = "2s" },
     { at = "2s", do = "power-loss", target = "leader(orders-0)", for = "15s" },
 ]"#;
-    let scenario =
-        faultline_scenario::parse("a", "", text).unwrap_or_else(|error| panic!("{}", error.render(false, 80)));
+    let scenario = faultline_scenario::parse("a", "", text)
+        .unwrap_or_else(|error| panic!("{}", error.render(false, 80)));
     let [one, all] = ["acks=1", "acks=all"].map(|label| {
-        let variant = scenario.variants.iter().position(|variant| variant.label() == label).expect("acks is an axis");
+        let variant = scenario
+            .variants
+            .iter()
+            .position(|variant| variant.label() == label)
+            .expect("acks is an axis");
         let outcome = run_one(&scenario, variant, 1);
         let report = RunReport::of(&scenario, variant, &outcome);
-        let course = Course::of(&report, &outcome, TopicPartition::parse("orders-0").expect("a partition"));
+        let course =
+            Course::of(&report, &outcome, TopicPartition::parse("orders-0").expect("a partition"));
         (legible(&course.draw()).to_owned(), report.destroyed())
     });
-    assert_eq!(one.0, format!("{} acknowledged records disappeared at 2.0 s. The leader changed once.", one.1));
+    assert_eq!(
+        one.0,
+        format!("{} acknowledged records disappeared at 2.0 s. The leader changed once.", one.1)
+    );
     assert_eq!(all.0, "No acknowledged record of orders-0 is gone. The leader changed once.");
 }
 
@@ -136,12 +167,19 @@ fault = [
 fn a_png_has_twice_the_size_and_its_letters() {
     let picture = curve("Title", "", ["across", "up"], &[(1, 1), (4, 3)]);
     let png = picture.png().expect("memory");
-    let word = |at: usize| u32::from_be_bytes(png[at..at + 4].try_into().expect("four bytes")) as usize;
+    let word =
+        |at: usize| u32::from_be_bytes(png[at..at + 4].try_into().expect("four bytes")) as usize;
     assert_eq!((&png[1..4], word(16), word(20)), (&b"PNG"[..], 2_000, 2 * picture.height as usize));
     assert!(png.ends_with(b"IEND\xAE\x42\x60\x82"), "the checksum is that of the standard");
     let mut rows = Vec::new();
-    flate2::read::ZlibDecoder::new(&png[41..41 + word(33)]).read_to_end(&mut rows).expect("it is compressed");
+    flate2::read::ZlibDecoder::new(&png[41..41 + word(33)])
+        .read_to_end(&mut rows)
+        .expect("it is compressed");
     assert_eq!(rows.len(), word(20) * 6_001);
-    let ink = rows[..100 * 6_001].chunks(6_001).flat_map(|row| &row[1..]).filter(|part| **part < 0x40).count();
+    let ink = rows[..100 * 6_001]
+        .chunks(6_001)
+        .flat_map(|row| &row[1..])
+        .filter(|part| **part < 0x40)
+        .count();
     assert!(ink > 1_000, "the title is painted");
 }

@@ -1,7 +1,7 @@
 //! The map as an SVG file that plays by itself. It has no script, so it also plays in a README.
 //!
-//! This module turns the times of the run into those of the film, and places the nodes. `animation.svg` draws them.
-//! A viewer who wants no motion sees the last picture.
+//! This module turns the times of the run into those of the film, and places the nodes.
+//! `animation.svg` draws them. A viewer who wants no motion sees the last picture.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,43 +34,65 @@ pub enum Naming {
     Letters,
 }
 
-/// Plays a run up to its last stop, with the text of each stop. A run without stops is played to its end.
+/// Plays a run up to its last stop, with the text of each stop. A run without stops is played to
+/// its end.
 pub fn animation(tab: &Tab, naming: Naming, language: Language) -> String {
     let map = Map::of(&tab.scene);
-    let mut steps = Vec::from_iter(tab.stops.iter().map(|stop| (stop.at, stop.say[language.code()].as_str())));
+    let mut steps =
+        Vec::from_iter(tab.stops.iter().map(|stop| (stop.at, stop.say[language.code()].as_str())));
     if steps.is_empty() {
         steps.push((tab.scene.end, &tab.scene.partition));
     }
     let clock = Clock::of(tab, &map, &steps);
-    let values = map.nodes.iter().flat_map(|node| &node.slots).flat_map(|slot| &slot.0).map(|(_, (value, _))| *value);
+    let values = map
+        .nodes
+        .iter()
+        .flat_map(|node| &node.slots)
+        .flat_map(|slot| &slot.0)
+        .map(|(_, (value, _))| *value);
     let letters = values.map(|value| naming.name(value).chars().count()).max().unwrap_or(1);
     let places = places(&map, ROW.max(14 + 10 * letters));
     let nodes = map.nodes.iter().zip(&places).map(|(node, place)| {
         let records = node.slots.iter().enumerate().flat_map(|(slot, track)| {
             let spans = clock.spans(track).into_iter();
-            spans.map(move |(span, (value, look))| (span, place.slot(slot), naming.name(value), look))
+            spans.map(move |(span, (value, look))| {
+                (span, place.slot(slot), naming.name(value), look)
+            })
         });
         serde_json::json!({
-            "kind": node.kind, "name": node.name, "place": place, "records": Vec::from_iter(records),
+            "kind": node.kind, "name": node.name, "place": place,
+                "records": Vec::from_iter(records),
             "health": clock.spans(&node.health), "role": clock.spans(&node.role),
         })
     });
-    let wires = map.wires.iter().map(|of| (wire(&places[of.ends[0]], &places[of.ends[1]]), clock.spans(&of.state)));
+    let wires = map
+        .wires
+        .iter()
+        .map(|of| (wire(&places[of.ends[0]], &places[of.ends[1]]), clock.spans(&of.state)));
     let flights = map.flights.iter().filter_map(|flight| {
         let last = &map.nodes[*flight.route.last()?];
-        let name = flight.slot.and_then(|slot| last.slots[slot].at(flight.at)).map(|(value, _)| naming.name(value));
+        let name = flight
+            .slot
+            .and_then(|slot| last.slots[slot].at(flight.at))
+            .map(|(value, _)| naming.name(value));
         Some((clock.waypoints(flight, &path(flight, &places))?, flight.cargo, name))
     });
-    let captions = steps.iter().zip(&clock.steps).map(|((_, text), span)| (clock.span(*span), lines(text, language)));
+    let captions = steps
+        .iter()
+        .zip(&clock.steps)
+        .map(|((_, text), span)| (clock.span(*span), lines(text, language)));
     let film = serde_json::json!({
-        "nodes": Vec::from_iter(nodes), "wires": Vec::from_iter(wires), "flights": Vec::from_iter(flights),
+        "nodes": Vec::from_iter(nodes), "wires": Vec::from_iter(wires),
+            "flights": Vec::from_iter(flights),
         "captions": Vec::from_iter(captions), "ms": clock.end, "words": words(language.code()),
-        "language": language.code(), "height": places.iter().map(|place| place.y + place.height).max(),
+        "language": language.code(), "height": places.iter().map(|place| place.y + place.height)
+            .max(),
         "lines": steps.iter().map(|(_, text)| lines(text, language).len()).max(),
         "story": language.paragraph(steps.iter().map(|(_, text)| (*text).to_owned())),
     });
     let values = context! { film => Value::from(Serde(film)) };
-    let svg = Environment::new().render_named_str("animation.xml", include_str!("animation.svg"), values);
+    let svg =
+        Environment::new().render_named_str("animation.xml", include_str!("animation.svg"), values);
     svg.expect("the template has what it needs") + "\n"
 }
 
@@ -96,7 +118,8 @@ fn lines(text: &str, language: Language) -> Vec<String> {
     wrapped.lines().map(|line| line.trim().to_owned()).collect()
 }
 
-/// The time of the film, in milliseconds. It keeps the order of the run, and gives each flight time to be seen.
+/// The time of the film, in milliseconds. It keeps the order of the run, and gives each flight time
+/// to be seen.
 struct Clock {
     /// For each time of the run: when its flights leave, and when they arrive and it is shown.
     moments: BTreeMap<u64, [u64; 2]>,
@@ -106,21 +129,27 @@ struct Clock {
 
 impl Clock {
     fn of(tab: &Tab, map: &Map, steps: &[(u64, &str)]) -> Clock {
-        let mut times = BTreeSet::from_iter(tab.scene.changes.iter().map(|(at, _)| *at).filter(|at| *at > 0));
+        let mut times =
+            BTreeSet::from_iter(tab.scene.changes.iter().map(|(at, _)| *at).filter(|at| *at > 0));
         let mut clock = Clock { moments: BTreeMap::from([(0, [0, 0])]), steps: Vec::new(), end: 0 };
         for (until, text) in steps {
             let later = times.split_off(&(until + 1));
             let (mut own, mut ms) = (BTreeMap::<u64, u64>::new(), FLIGHT_MS / 2);
             for at in std::mem::replace(&mut times, later) {
                 for flight in map.flights.iter().filter(|flight| flight.at == at) {
-                    ms = ms.max(own.range(..=flight.since).next_back().map_or(0, |(_, ms)| *ms) + FLIGHT_MS);
+                    ms = ms.max(
+                        own.range(..=flight.since).next_back().map_or(0, |(_, ms)| *ms) + FLIGHT_MS,
+                    );
                 }
                 own.insert(at, ms);
             }
             let start = clock.end;
             let fit = |own: u64| start + own * ms.min(STEP_MS_MAX) / ms;
-            clock.moments.extend(own.into_iter().map(|(at, ms)| (at, [ms.saturating_sub(FLIGHT_MS), ms].map(fit))));
-            clock.end = (fit(ms) + REST_MS).max(start + text.width() as u64 * READING_MS_PER_COLUMN);
+            clock.moments.extend(
+                own.into_iter().map(|(at, ms)| (at, [ms.saturating_sub(FLIGHT_MS), ms].map(fit))),
+            );
+            clock.end =
+                (fit(ms) + REST_MS).max(start + text.width() as u64 * READING_MS_PER_COLUMN);
             clock.steps.push([start, clock.end]);
         }
         clock
@@ -132,16 +161,29 @@ impl Clock {
     }
 
     fn spans<T: Copy>(&self, track: &Track<T>) -> Vec<([u64; 2], T)> {
-        let starts = track.0.iter().map(|(at, _)| self.moments.get(at).map_or(self.end, |[_, shown]| *shown));
-        let spans = starts.clone().zip(starts.skip(1).chain([self.end])).map(|(from, to)| self.span([from, to]));
-        spans.zip(&track.0).filter(|([from, to], _)| from < to).map(|(span, (_, value))| (span, *value)).collect()
+        let starts = track
+            .0
+            .iter()
+            .map(|(at, _)| self.moments.get(at).map_or(self.end, |[_, shown]| *shown));
+        let spans = starts
+            .clone()
+            .zip(starts.skip(1).chain([self.end]))
+            .map(|(from, to)| self.span([from, to]));
+        spans
+            .zip(&track.0)
+            .filter(|([from, to], _)| from < to)
+            .map(|(span, (_, value))| (span, *value))
+            .collect()
     }
 
     /// The time at each point of a path, at an even speed.
     fn waypoints(&self, flight: &Flight, path: &[Point]) -> Option<Vec<(u64, Point)>> {
         let [from, to] = self.span(*self.moments.get(&flight.at)?);
         let length = |points: &[Point]| -> u64 {
-            points.windows(2).map(|leg| (leg[0].0.abs_diff(leg[1].0) + leg[0].1.abs_diff(leg[1].1)) as u64).sum()
+            points
+                .windows(2)
+                .map(|leg| (leg[0].0.abs_diff(leg[1].0) + leg[0].1.abs_diff(leg[1].1)) as u64)
+                .sum()
         };
         let time = |at: usize| from + (to - from) * length(&path[..=at]) / length(path).max(1);
         Some(path.iter().enumerate().map(|(at, point)| (time(at), *point)).collect())
@@ -163,11 +205,17 @@ struct Place {
 
 impl Place {
     fn slot(&self, slot: usize) -> Point {
-        (self.x + 8 + slot % self.columns * self.pitch + self.pitch / 2, self.y + 52 + slot / self.columns * ROW)
+        (
+            self.x + 8 + slot % self.columns * self.pitch + self.pitch / 2,
+            self.y + 52 + slot / self.columns * ROW,
+        )
     }
 
     fn port(&self, is_right: bool) -> Point {
-        (self.x + if is_right { self.width } else { 0 }, self.y + if self.height > 52 { 52 } else { self.height / 2 })
+        (
+            self.x + if is_right { self.width } else { 0 },
+            self.y + if self.height > 52 { 52 } else { self.height / 2 },
+        )
     }
 }
 
@@ -177,7 +225,8 @@ fn places(map: &Map, pitch: usize) -> Vec<Place> {
         let is_client = matches!(node.kind, Kind::Producer | Kind::Consumer);
         let (x, width) = if is_client { (14, 160) } else { (254, 230) };
         let columns = ((width - 16) / pitch).max(1);
-        let (top, height) = (&mut tops[usize::from(is_client)], 40 + node.slots.len().div_ceil(columns) * ROW);
+        let (top, height) =
+            (&mut tops[usize::from(is_client)], 40 + node.slots.len().div_ceil(columns) * ROW);
         let y = std::mem::replace(top, *top + height + 12);
         Place { is_client, x, y, width, height, pitch, columns }
     });
@@ -193,5 +242,7 @@ fn wire(from: &Place, to: &Place) -> [Point; 4] {
 
 fn path(flight: &Flight, places: &[Place]) -> Vec<Point> {
     let wires = flight.route.windows(2).flat_map(|leg| wire(&places[leg[0]], &places[leg[1]]));
-    wires.chain(flight.route.last().zip(flight.slot).map(|(node, slot)| places[*node].slot(slot))).collect()
+    wires
+        .chain(flight.route.last().zip(flight.slot).map(|(node, slot)| places[*node].slot(slot)))
+        .collect()
 }

@@ -26,8 +26,10 @@ use crate::answer::Opening;
 use crate::story::{Worded, is_decisive, life};
 use crate::{Account, Language, RunReport, Settings, modules, script};
 
-const MODULES: &[(&str, &str)] = modules!("js": data words run state sentences events view terms lane rows details board
-    wires map flights legend overview questions diagrams address render navigation input main);
+const MODULES: &[(&str, &str)] = modules!(
+    "js": data words run state sentences events view terms lane rows details board wires map flights
+    legend overview questions diagrams address render navigation input main
+);
 
 /// The languages of lessons and reports.
 pub const LANGUAGES: [&str; 2] = ["en", "zh"];
@@ -45,7 +47,11 @@ pub(crate) fn in_all_languages<T>(text: impl Fn(Language) -> T) -> BTreeMap<&'st
 /// The scene of one partition. A large run may have to be repeated for it.
 pub fn scene(settings: &Settings, outcome: &RunOutcome, focus: &Focus) -> Scene {
     let trace = outcome.events_of(&Subject::Partitions([focus.partition.name].into()));
-    let run = Source { trace: trace.kept(), history: &outcome.history, period: outcome.started_at..outcome.ended_at };
+    let run = Source {
+        trace: trace.kept(),
+        history: &outcome.history,
+        period: outcome.started_at..outcome.ended_at,
+    };
     let readers = settings.consumers.iter().map(|(name, consumer)| Reader {
         name: name.clone(),
         group: consumer.group_id.clone(),
@@ -72,7 +78,9 @@ pub fn headline(run: &RunReport) -> Texts {
 pub type Told = BTreeMap<&'static str, (String, Vec<String>)>;
 
 pub fn told(account: &Account) -> Told {
-    in_all_languages(|language| (Worded(&account.told, language).title(), Worded(&account.told, language).lines()))
+    in_all_languages(|language| {
+        (Worded(&account.told, language).title(), Worded(&account.told, language).lines())
+    })
 }
 
 /// A moment that the player stops at.
@@ -107,7 +115,8 @@ pub struct Tab {
     pub about: Option<About>,
     /// A description of each fault of the schedule.
     pub faults: Vec<Texts>,
-    /// The written stops, in the order of time. Except in a lesson, the page adds its own after them.
+    /// The written stops, in the order of time. Except in a lesson, the page adds its own after
+    /// them.
     pub stops: Vec<Stop>,
     /// The stop that it opens at.
     pub opens: usize,
@@ -160,14 +169,19 @@ impl Story {
     /// Events of the same instant are one stop.
     pub fn of(explanation: &Explanation) -> Story {
         let mut story = Story::default();
-        for events in life(explanation, usize::MAX).chunk_by(|one, next| one.0 / 1000 == next.0 / 1000) {
+        for events in
+            life(explanation, usize::MAX).chunk_by(|one, next| one.0 / 1000 == next.0 / 1000)
+        {
             let decides = events.iter().any(|(_, event)| is_decisive(explanation, event));
             if decides {
                 story.decisive = story.stops.len();
             }
             let say = in_all_languages(|language| {
-                let rest = Worded(explanation, language).timeless(&[Role::Cause, Role::Note]).filter(|_| decides);
-                language.paragraph(events.iter().map(|(_, event)| language.entry(event)).chain(rest))
+                let rest = Worded(explanation, language)
+                    .timeless(&[Role::Cause, Role::Note])
+                    .filter(|_| decides);
+                language
+                    .paragraph(events.iter().map(|(_, event)| language.entry(event)).chain(rest))
             });
             story.stops.push(Stop { at: events[0].0 / 1000, say, ask: None });
         }
@@ -177,7 +191,9 @@ impl Story {
     /// The time of the decisive stop, or else the end of the run.
     pub fn decided_at(&self, outcome: &RunOutcome) -> Time {
         let stop = self.stops.get(self.decisive);
-        stop.map_or(outcome.ended_at, |stop| Time::from_nanos(outcome.started_at.as_nanos() + stop.at * 1000))
+        stop.map_or(outcome.ended_at, |stop| {
+            Time::from_nanos(outcome.started_at.as_nanos() + stop.at * 1000)
+        })
     }
 }
 
@@ -199,7 +215,8 @@ struct Vocabulary {
     terms: BTreeMap<&'static str, Vec<terms::Term>>,
 }
 
-/// Renders the player as HTML, with its data, styles and script. Tab number `opens` is open at first.
+/// Renders the player as HTML, with its data, styles and script. Tab number `opens` is open at
+/// first.
 pub fn html(tabs: &[Tab], opens: usize) -> String {
     page(tabs, opens, None, &LANGUAGES)
 }
@@ -215,41 +232,60 @@ pub const SHARED_FILE: &str = "player.js";
 /// Renders only the data of the player, and loads the rest from [`SHARED_FILE`].
 pub fn html_with_shared_script(tabs: &[Tab], opens: usize) -> String {
     let missing = format!(
-        "This page belongs to a collection, and its player is in ../{SHARED_FILE}. The command at the end of this page \
-         writes a page that needs no other file."
+        "This page belongs to a collection, and its player is in ../{SHARED_FILE}. The command at \
+         the end of this page writes a page that needs no other file."
     );
     let on_error = format!("document.querySelector('.player').textContent = '{missing}'");
-    format!("{}<script src=\"../{SHARED_FILE}\" onerror=\"{on_error}\"></script>\n", runs(tabs, opens, None))
+    format!(
+        "{}<script src=\"../{SHARED_FILE}\" onerror=\"{on_error}\"></script>\n",
+        runs(tabs, opens, None)
+    )
 }
 
-/// Renders only the data of a lesson, and loads the rest from a [`SHARED_FILE`] in the same directory.
+/// Renders only the data of a lesson, and loads the rest from a [`SHARED_FILE`] in the same
+/// directory.
 pub fn shared_lesson_html(tabs: &[Tab], summary: &Texts) -> String {
-    let on_error =
-        format!("document.querySelector('.player').textContent = 'This page needs {SHARED_FILE} beside it.'");
-    format!("{}<script src=\"{SHARED_FILE}\" onerror=\"{on_error}\"></script>\n", runs(tabs, 0, Some(summary)))
+    let on_error = format!(
+        "document.querySelector('.player').textContent = 'This page needs {SHARED_FILE} beside it.'"
+    );
+    format!(
+        "{}<script src=\"{SHARED_FILE}\" onerror=\"{on_error}\"></script>\n",
+        runs(tabs, 0, Some(summary))
+    )
 }
 
 /// The player's styles, texts and script, as one script that many pages can load.
 pub fn shared_script() -> String {
     let html = serde_json::Value::from(style_and_texts(&LANGUAGES));
     let script = script::link(MODULES);
-    format!("'use strict';\ndocument.currentScript.insertAdjacentHTML('beforebegin', {html});\n{script}\n")
+    format!(
+        "'use strict';\ndocument.currentScript.insertAdjacentHTML('beforebegin', {html});\n\
+         {script}\n"
+    )
 }
 
 fn page(tabs: &[Tab], opens: usize, lesson: Option<&Texts>, languages: &[&'static str]) -> String {
     let script = script::link(MODULES);
-    format!("{}{}<script>\n{script}\n</script>\n", style_and_texts(languages), runs(tabs, opens, lesson))
+    format!(
+        "{}{}<script>\n{script}\n</script>\n",
+        style_and_texts(languages),
+        runs(tabs, opens, lesson)
+    )
 }
 
 fn runs(tabs: &[Tab], opens: usize, lesson: Option<&Texts>) -> String {
     let data = embedded("player-data", &Data { tabs, opens, lesson });
-    format!("<div class=\"player\"><noscript>This picture of the run needs JavaScript.</noscript></div>\n{data}")
+    format!(
+        "<div class=\"player\"><noscript>This picture of the run needs \
+         JavaScript.</noscript></div>\n{data}"
+    )
 }
 
 fn style_and_texts(languages: &[&'static str]) -> String {
     let sheets = concat!(include_str!("player.css"), include_str!("map.css"));
     let style: String = script::code_lines(sheets).flat_map(|line| [line.trim(), "\n"]).collect();
-    let words = languages.iter().map(|language| ((*language).to_owned(), words(language))).collect();
+    let words =
+        languages.iter().map(|language| ((*language).to_owned(), words(language))).collect();
     let texts = embedded("player-words", &Vocabulary { words, terms: terms::terms(languages) });
     format!("<style>\n{style}</style>\n{texts}")
 }
@@ -258,7 +294,10 @@ fn style_and_texts(languages: &[&'static str]) -> String {
 fn embedded(id: &str, data: &impl Serialize) -> String {
     let json = serde_json::to_string(data).expect("the data have string keys and finite numbers");
     // Nothing in the data may end the element that holds them.
-    format!("<script type=\"application/json\" id=\"{id}\">{}</script>\n", json.replace("</", "<\\/"))
+    format!(
+        "<script type=\"application/json\" id=\"{id}\">{}</script>\n",
+        json.replace("</", "<\\/")
+    )
 }
 
 fn words(language: &str) -> serde_json::Value {
@@ -276,12 +315,15 @@ mod tests {
     #[test]
     fn the_page_speaks_both_languages() {
         let (english, chinese) = (words("en"), words("zh"));
-        let (english, chinese) = (english.as_object().expect("a table"), chinese.as_object().expect("a table"));
-        let missing: Vec<&String> = english.keys().filter(|key| !chinese.contains_key(*key)).collect();
+        let (english, chinese) =
+            (english.as_object().expect("a table"), chinese.as_object().expect("a table"));
+        let missing: Vec<&String> =
+            english.keys().filter(|key| !chinese.contains_key(*key)).collect();
         assert_eq!(missing, Vec::<&String>::new());
         assert_eq!(english.len(), chinese.len());
         let script: String = MODULES.iter().map(|(_, source)| *source).collect();
-        let unused: Vec<&String> = english.keys().filter(|key| !script.contains(&format!("'{key}'"))).collect();
+        let unused: Vec<&String> =
+            english.keys().filter(|key| !script.contains(&format!("'{key}'"))).collect();
         assert_eq!(unused, Vec::<&String>::new());
     }
 }

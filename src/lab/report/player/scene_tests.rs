@@ -15,12 +15,16 @@ fn scenario(acks: &str) -> Scenario {
         "# A claim.\n[cluster.config]\n\"broker.session.timeout.ms\" = 2000\n\
              \"broker.heartbeat.interval.ms\" = 300\n\n\
              [[topic]]\nname = \"orders\"\nreplication-factor = 3\n\n\
-             [[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 60\nrate = 30\nacks = \"{acks}\"\n\n\
-             [[fault]]\nat = \"500ms\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"500ms\"\n\
+             [[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 60\nrate = 30\n\
+             acks = \"{acks}\"\n\n\
+             [[fault]]\nat = \"500ms\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\n\
+             by = \"500ms\"\n\
              for = \"2s\"\n\n\
-             [[fault]]\nat = \"1s\"\ndo = \"power-loss\"\ntarget = \"leader(orders-0)\"\nfor = \"4s\"\n"
+             [[fault]]\nat = \"1s\"\ndo = \"power-loss\"\ntarget = \"leader(orders-0)\"\n\
+             for = \"4s\"\n"
     );
-    faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)))
+    faultline_scenario::parse("a", "a", &text)
+        .unwrap_or_else(|error| panic!("{}", error.render(false, 100)))
 }
 
 /// Compares the page's last moment with the run's final read.
@@ -31,7 +35,11 @@ fn the_last_moment_is_what_the_run_ended_with() {
         let outcome = run_one(&scenario, 0, 1);
         let settings = Settings::of(&scenario.variants[0]);
         let partition = TopicPartition::parse("orders-0").expect("a partition");
-        let scene = scene(&settings, &outcome, &Focus { partition, offset: Some(Offset(30)), at: outcome.ended_at });
+        let scene = scene(
+            &settings,
+            &outcome,
+            &Focus { partition, offset: Some(Offset(30)), at: outcome.ended_at },
+        );
         assert_eq!(scene.to.0 - scene.from.0, 20);
         let mut logs: BTreeMap<BrokerId, BTreeMap<i64, i64>> = BTreeMap::new();
         for (_, change) in &scene.changes {
@@ -40,14 +48,20 @@ fn the_last_moment_is_what_the_run_ended_with() {
                     logs.entry(*broker).or_default().extend((from.0..).zip(values.iter().copied()));
                 }
                 Change::Gone(broker, from, to, _) => {
-                    logs.entry(*broker).or_default().retain(|offset, _| !(from.0..to.0).contains(offset));
+                    logs.entry(*broker)
+                        .or_default()
+                        .retain(|offset, _| !(from.0..to.0).contains(offset));
                 }
                 _ => {}
             }
         }
         let mut read = BTreeMap::new();
-        for op in
-            outcome.history.to_events().iter().filter(|event| event.kind == EventType::Ok).flat_map(|event| event.ops())
+        for op in outcome
+            .history
+            .to_events()
+            .iter()
+            .filter(|event| event.kind == EventType::Ok)
+            .flat_map(|event| event.ops())
         {
             let MicroOp::Poll { records } = op else { continue };
             for (offset, value) in records.get("orders-0").into_iter().flatten() {
@@ -66,8 +80,8 @@ fn the_last_moment_is_what_the_run_ended_with() {
 fn played(faults: &str) -> (RunOutcome, Scene) {
     let text = format!("{}\n{faults}", include_str!("../../teach/playground/playground.toml"));
     let text = text.replace("acks = \"1\"", "acks = \"all\"");
-    let scenario =
-        faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)));
+    let scenario = faultline_scenario::parse("a", "a", &text)
+        .unwrap_or_else(|error| panic!("{}", error.render(false, 100)));
     let outcome = run_one(&scenario, 0, 1);
     let partition = TopicPartition::parse("orders-0").expect("a partition");
     let focus = Focus { partition, offset: None, at: outcome.ended_at };
@@ -79,10 +93,13 @@ fn played(faults: &str) -> (RunOutcome, Scene) {
 fn a_copy_on_its_way_is_not_lost() {
     // The power fails while the followers' copies of a record are on their way, which takes 300 ms.
     let (_, scene) = played(
-        "[[fault]]\nat = \"1s\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"300ms\"\n\n\
-             [[fault]]\nwhen = \"sent(orders) >= 8\"\nafter = \"200ms\"\ndo = \"power-loss\"\ntarget = \"broker(1)\"\n",
+        "[[fault]]\nat = \"1s\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\n\
+             by = \"300ms\"\n\n\
+             [[fault]]\nwhen = \"sent(orders) >= 8\"\nafter = \"200ms\"\ndo = \"power-loss\"\n\
+             target = \"broker(1)\"\n",
     );
-    let down = scene.changes.iter().position(|(_, change)| *change == Change::Down(BrokerId(1), true));
+    let down =
+        scene.changes.iter().position(|(_, change)| *change == Change::Down(BrokerId(1), true));
     let (before, after) = scene.changes.split_at(down.expect("the power fails"));
     let copies = |changes: &[(u64, Change)]| -> BTreeSet<i64> {
         let copies = changes.iter().filter_map(|(_, change)| match change {
@@ -91,7 +108,11 @@ fn a_copy_on_its_way_is_not_lost() {
         });
         copies.flatten().collect()
     };
-    assert!(!copies(after).is_subset(&copies(before)), "no copy was on its way: {:?}", scene.changes);
+    assert!(
+        !copies(after).is_subset(&copies(before)),
+        "no copy was on its way: {:?}",
+        scene.changes
+    );
     let lost: Vec<&(u64, Change)> =
         scene.changes.iter().filter(|(_, change)| matches!(change, Change::Lost(..))).collect();
     assert!(lost.is_empty(), "{lost:?}");
@@ -100,13 +121,16 @@ fn a_copy_on_its_way_is_not_lost() {
 #[test]
 fn records_that_no_log_ever_had_are_shown() {
     let (outcome, scene) = played(
-        "[[fault]]\nat = \"2s\"\ndo = \"partition\"\ngroups = [[\"broker(1)\", \"broker(2)\"], [\"broker(3)\"]]\n\n\
+        "[[fault]]\nat = \"2s\"\ndo = \"partition\"\ngroups = [[\"broker(1)\", \"broker(2)\"], \
+             [\"broker(3)\"]]\n\n\
              [[fault]]\nat = \"6.674s\"\ndo = \"power-loss\"\ntarget = \"broker(1)\"\n\n\
              [[fault]]\nat = \"8.376s\"\ndo = \"power-loss\"\ntarget = \"broker(2)\"\n",
     );
-    let failed = outcome.trace.iter().filter(|event| matches!(event.what, TraceKind::Failed { .. })).count();
+    let failed =
+        outcome.trace.iter().filter(|event| matches!(event.what, TraceKind::Failed { .. })).count();
     assert!(failed > 1, "{failed}");
-    let count = |is: fn(&Change) -> bool| scene.changes.iter().filter(|(_, change)| is(change)).count();
+    let count =
+        |is: fn(&Change) -> bool| scene.changes.iter().filter(|(_, change)| is(change)).count();
     assert_eq!(count(|change| matches!(change, Change::Sent(_))), 24);
     assert_eq!(count(|change| matches!(change, Change::Failed(..))), failed);
 }
@@ -133,6 +157,9 @@ fn an_open_transaction_holds_back_the_last_stable_offset() {
     }
     assert!(open.is_empty(), "{open:?}");
     assert_eq!(ended, [(true, 3), (false, 2)]);
-    assert!(stable.is_sorted() && stable.contains(&4), "the second transaction begins at offset 4: {stable:?}");
+    assert!(
+        stable.is_sorted() && stable.contains(&4),
+        "the second transaction begins at offset 4: {stable:?}"
+    );
     assert_eq!(stable.last(), Some(&scene.log_end.0));
 }

@@ -1,4 +1,5 @@
-//! The terms that the player explains, in English from docs/concepts.md and in Chinese from `terms.toml`.
+//! The terms that the player explains, in English from docs/concepts.md and in Chinese from
+//! `terms.toml`.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +23,18 @@ pub struct Term {
 pub fn terms(languages: &[&'static str]) -> BTreeMap<&'static str, Vec<Term>> {
     let document = Document::parse(TERMS).expect("terms.toml is part of the program");
     let tables = document["term"].as_array_of_tables().expect("terms.toml has a list of terms");
-    languages.iter().map(|language| (*language, tables.iter().map(|table| term(table, language)).collect())).collect()
+    languages
+        .iter()
+        .map(|language| (*language, tables.iter().map(|table| term(table, language)).collect()))
+        .collect()
 }
 
 /// Finds a term by a Chinese name, or by the end of one.
 pub fn chinese_term(word: &str) -> Option<Term> {
     let all = terms(&["zh"]).remove("zh").filter(|_| !word.is_ascii())?;
-    let exact = all.iter().find(|term| term.name == word || term.pattern.split('|').any(|name| name == word));
+    let exact = all
+        .iter()
+        .find(|term| term.name == word || term.pattern.split('|').any(|name| name == word));
     exact.or_else(|| all.iter().find(|term| term.name.ends_with(word))).cloned()
 }
 
@@ -36,9 +42,12 @@ fn term(table: &Table, language: &str) -> Term {
     let text = |key: &str| table[key].as_str().expect("a term has texts").to_owned();
     let (name, pattern) = (text("term"), text(language));
     match language {
-        "en" => Term { meaning: meaning(&name).expect("docs/concepts.md explains it"), name, pattern },
+        "en" => {
+            Term { meaning: meaning(&name).expect("docs/concepts.md explains it"), name, pattern }
+        }
         _ => {
-            let name = pattern.split('|').next().unwrap_or_default().replace(['(', ')', '?', '\\'], "");
+            let name =
+                pattern.split('|').next().unwrap_or_default().replace(['(', ')', '?', '\\'], "");
             Term { name, meaning: text("say"), pattern }
         }
     }
@@ -46,7 +55,9 @@ fn term(table: &Table, language: &str) -> Term {
 
 /// The first two sentences about a concept.
 fn meaning(term: &str) -> Option<String> {
-    let has_name = |concept: &glossary::Concept| concept.name == term || concept.names().any(|name| name == term);
+    let has_name = |concept: &glossary::Concept| {
+        concept.name == term || concept.names().any(|name| name == term)
+    };
     let text = glossary::concepts().find(has_name)?.meaning();
     let end = text.match_indices(". ").nth(1).map_or(text.len(), |(at, _)| at + 1);
     Some(text[..end].to_owned())
@@ -63,7 +74,11 @@ mod tests {
         for term in terms.values().flatten() {
             assert!(term.meaning.chars().count() > 15 && !term.name.is_empty(), "{term:?}");
         }
-        let watermark = terms["en"].iter().find(|term| term.name == "High watermark").expect("it is a term");
-        assert!(watermark.meaning.contains("committed") && watermark.meaning.ends_with('.'), "{watermark:?}");
+        let watermark =
+            terms["en"].iter().find(|term| term.name == "High watermark").expect("it is a term");
+        assert!(
+            watermark.meaning.contains("committed") && watermark.meaning.ends_with('.'),
+            "{watermark:?}"
+        );
     }
 }

@@ -1,10 +1,12 @@
-//! Links JavaScript modules into one inline script, because a page that is opened from a disk cannot import files.
+//! Links JavaScript modules into one inline script, because a page that is opened from a disk
+//! cannot import files.
 //!
-//! Each module becomes a function with a scope of its own. It may use only `import { a, b } from './file.js';` and
-//! `export` before a `const`, `function` or `class`, both at the start of a line. Other forms panic or are syntax
-//! errors.
+//! Each module becomes a function with a scope of its own. It may use only `import { a, b } from
+//! './file.js';` and `export` before a `const`, `function` or `class`, both at the start of a line.
+//! Other forms panic or are syntax errors.
 
-/// Lists modules for [`link`]: a folder beside the calling file, and the names of the files without `.js`.
+/// Lists modules for [`link`]: a folder beside the calling file, and the names of the files without
+/// `.js`.
 #[macro_export]
 macro_rules! modules {
     ($folder:literal: $($name:ident)*) => {
@@ -23,10 +25,17 @@ pub fn link(modules: &[(&str, &str)]) -> String {
         script += &format!("modules.{name} = (() => {{\n");
         let mut exports = Vec::new();
         for line in code_lines(source) {
-            let mut line = line.strip_prefix("import ").map_or(line.to_owned(), |names| format!("const {names}"));
-            if let Some((names, path)) = line.strip_suffix(".js';").and_then(|line| line.split_once(" from '")) {
+            let mut line = line
+                .strip_prefix("import ")
+                .map_or(line.to_owned(), |names| format!("const {names}"));
+            if let Some((names, path)) =
+                line.strip_suffix(".js';").and_then(|line| line.split_once(" from '"))
+            {
                 let import = path.rsplit('/').next().unwrap_or(path);
-                assert!(linked.contains(&import), "{name}.js imports {import}.js, which must come before it");
+                assert!(
+                    linked.contains(&import),
+                    "{name}.js imports {import}.js, which must come before it"
+                );
                 line = format!("{names} = modules.{import};");
             } else if let Some(declaration) = line.strip_prefix("export ") {
                 let mut words = declaration.trim_start_matches("async ").split([' ', '(']);
@@ -65,12 +74,15 @@ mod tests {
     fn each_module_has_its_own_scope_and_returns_its_exports() {
         let first = "// A note.\n/**\n * More.\n */\nexport const a = 1;\n\n\
             export async function b(x) {\n  /** @type {T} */ (x).c();\n}\n";
-        let second = "import {\n  a,\n  b,\n} from '../js/first.js';\nimport { make } from './dom.js';\n\
+        let second = "import {\n  a,\n  b,\n} from '../js/first.js';\n\
+            import { make } from './dom.js';\n\
             /** One line. */\nb(a);\n";
         let script = link(&[("first", first), ("second", second)]);
-        let expected = "modules.first = (() => {\nconst a = 1;\nasync function b(x) {\n/** @type {T} */ (x).c();\n}\n\
+        let expected = "modules.first = (() => {\nconst a = 1;\n\
+                        async function b(x) {\n/** @type {T} */ (x).c();\n}\n\
                         return { a, b };\n})();\n\
-                        modules.second = (() => {\nconst {\na,\nb,\n} = modules.first;\nconst { make } = modules.dom;\n\
+                        modules.second = (() => {\nconst {\na,\nb,\n} = modules.first;\n\
+                        const { make } = modules.dom;\n\
                         b(a);\n\
                         return {  };\n})();\n}";
         assert!(script.starts_with("'use strict';") && script.ends_with(expected), "{script}");

@@ -1,7 +1,8 @@
-//! The patterns that people build around a consumer: error handling, a queue between poll and work, and checkpoints.
+//! The patterns that people build around a consumer: error handling, a queue between poll and work,
+//! and checkpoints.
 //!
-//! A retry topic and a dead letter topic are lists outside the simulated cluster. They survive every crash, and a write
-//! to them never fails.
+//! A retry topic and a dead letter topic are lists outside the simulated cluster. They survive
+//! every crash, and a write to them never fails.
 
 use std::time::Duration;
 
@@ -14,12 +15,14 @@ use faultline_world::{Endpoint, Time};
 
 use super::{Activity, MemberProcess, Work};
 
-/// After so long in the backoffs of one record, a group may not reach the end of the log before its run is over.
+/// After so long in the backoffs of one record, a group may not reach the end of the log before its
+/// run is over.
 const LONG_BACKOFF: Duration = Duration::from_secs(120);
 
 /// Handles errors.
 impl MemberProcess {
-    /// Makes one attempt to process a record. Returns the record if the application must retry it or crash.
+    /// Makes one attempt to process a record. Returns the record if the application must retry it
+    /// or crash.
     pub(super) fn attempt(&mut self, now: Time, mut work: Work) -> Option<(Work, Handling)> {
         let Some((is_forever, fault)) = self.failure(&work) else {
             self.process(now, work);
@@ -28,7 +31,8 @@ impl MemberProcess {
         work.failures += 1;
         let (then, group) = (self.handling(work.failures), &self.spec.membership.group);
         let (partition, offset, attempt) = (work.partition.name, work.offset.0, work.failures);
-        let failed = TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, attempt, then });
+        let failed =
+            TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, attempt, then });
         work.done_at = now + self.spec.membership.errors.backoff;
         let mut state = self.recorder.state();
         self.thrown = (then == Handling::Crash).then(|| state.next_event());
@@ -37,14 +41,17 @@ impl MemberProcess {
             Handling::Skip | Handling::DeadLetter => None,
             Handling::RetryTopic => {
                 let waiting = state.retry_topics.entry(group.clone()).or_default();
-                waiting.insert(waiting.partition_point(|other| other.done_at <= work.done_at), work);
+                waiting
+                    .insert(waiting.partition_point(|other| other.done_at <= work.done_at), work);
                 None
             }
             Handling::Crash | Handling::Retry => {
-                // A backoff in place keeps the member from its polls, and from the rest of the partition.
+                // A backoff in place keeps the member from its polls, and from the rest of the
+                // partition.
                 let waits = self.spec.membership.errors.backoff.saturating_mul(work.failures);
                 if is_forever
-                    || (then == Handling::Retry && waits >= self.spec.config.max_poll_interval.min(LONG_BACKOFF))
+                    || (then == Handling::Retry
+                        && waits >= self.spec.config.max_poll_interval.min(LONG_BACKOFF))
                 {
                     state.cluster.groups.may_stall(group);
                 }
@@ -53,22 +60,26 @@ impl MemberProcess {
         }
     }
 
-    /// If a fault makes the processing of this record fail now, returns whether it outlasts the healing, and its index.
+    /// If a fault makes the processing of this record fail now, returns whether it outlasts the
+    /// healing, and its index.
     fn failure(&self, work: &Work) -> Option<(bool, usize)> {
         let state = self.recorder.state();
         let hits = |fired: &FiredFault| {
             let fault = state.pinned.get(&fired.index)?;
-            let Action::Process(ProcessAction::ProcessingFails { record }) = fault.action else { return None };
+            let Action::Process(ProcessAction::ProcessingFails { record }) = fault.action else {
+                return None;
+            };
             let is_forever = record.is_some() && fault.duration.is_none();
             let is_meant = fired.resolved.iter().any(|member| **member == *self.spec.name)
                 && record.is_none_or(|record| work.value == record);
-            (is_meant && (is_forever || fired.ended_at.is_none())).then_some((is_forever, fired.index))
+            (is_meant && (is_forever || fired.ended_at.is_none()))
+                .then_some((is_forever, fired.index))
         };
         state.faults.iter().filter_map(hits).max()
     }
 
-    /// The application's next step after so many failed attempts. As Spring's `DefaultErrorHandler` does, it skips a
-    /// record that has no attempt left, unless it has a dead letter topic.
+    /// The application's next step after so many failed attempts. As Spring's `DefaultErrorHandler`
+    /// does, it skips a record that has no attempt left, unless it has a dead letter topic.
     fn handling(&self, failures: u32) -> Handling {
         let errors = &self.spec.membership.errors;
         let may_retry = errors.attempts.is_none_or(|attempts| failures < attempts);
@@ -76,14 +87,19 @@ impl MemberProcess {
             OnError::Crash => Handling::Crash,
             OnError::Retry if may_retry => Handling::Retry,
             OnError::RetryTopic if may_retry => Handling::RetryTopic,
-            OnError::Retry | OnError::RetryTopic | OnError::DeadLetter if errors.dead_letters.is_some() => {
+            OnError::Retry | OnError::RetryTopic | OnError::DeadLetter
+                if errors.dead_letters.is_some() =>
+            {
                 Handling::DeadLetter
             }
-            OnError::Retry | OnError::RetryTopic | OnError::DeadLetter | OnError::Skip => Handling::Skip,
+            OnError::Retry | OnError::RetryTopic | OnError::DeadLetter | OnError::Skip => {
+                Handling::Skip
+            }
         }
     }
 
-    /// Puts a failed record back, and retries it after the backoff or crashes. Returns whether the application runs.
+    /// Puts a failed record back, and retries it after the backoff or crashes. Returns whether the
+    /// application runs.
     pub(super) fn keep_failed(&mut self, now: Time, mut work: Work, then: Handling) -> bool {
         if then == Handling::Crash {
             self.batch.push_front(work);
@@ -92,7 +108,8 @@ impl MemberProcess {
         }
         work.done_at += self.draw_processing();
         if self.spec.membership.workers > 1 {
-            self.batch.insert(self.batch.partition_point(|other| other.done_at <= work.done_at), work);
+            self.batch
+                .insert(self.batch.partition_point(|other| other.done_at <= work.done_at), work);
             self.process_first(now);
         } else {
             self.activity = Activity::Processing(work.done_at);
@@ -101,13 +118,22 @@ impl MemberProcess {
         true
     }
 
-    /// Retries the due records of the group's retry topic. That topic has its own consumer in every running member.
+    /// Retries the due records of the group's retry topic. That topic has its own consumer in every
+    /// running member.
     pub(super) fn retry_due_records(&mut self, now: Time) {
         while self.next_retry().is_some_and(|at| at <= now) {
             let group = &self.spec.membership.group;
-            let work = self.recorder.state().retry_topics.get_mut(group).and_then(|waiting| waiting.pop_front());
+            let work = self
+                .recorder
+                .state()
+                .retry_topics
+                .get_mut(group)
+                .and_then(|waiting| waiting.pop_front());
             let kept = self.attempt(now, work.expect("a record is due"));
-            assert!(kept.is_none(), "an application with a retry topic neither crashes nor retries in place");
+            assert!(
+                kept.is_none(),
+                "an application with a retry topic neither crashes nor retries in place"
+            );
             self.recorder.notify();
         }
     }
@@ -123,12 +149,12 @@ impl MemberProcess {
 
 /// Keeps a queue, or makes checkpoints.
 impl MemberProcess {
-    /// Polls while the workers are busy. Returns whether there is more to do at once. A full queue pauses the
-    /// partitions, so the member stays in its group however slow the workers are.
+    /// Polls while the workers are busy. Returns whether there is more to do at once. A full queue
+    /// pauses the partitions, so the member stays in its group however slow the workers are.
     pub(super) fn fill_queue(&mut self, now: Time, net: &mut Endpoint) -> bool {
         let Some(capacity) = self.spec.membership.queue else {
-            // An application with transactions blocks rebalances while it works, as franz-go's `GroupTransactSession`
-            // does.
+            // An application with transactions blocks rebalances while it works, as franz-go's
+            // `GroupTransactSession` does.
             if self.writer.is_none() {
                 self.consumer.rejoin_in_background(now, net);
                 self.record_consumer_events(now);
@@ -143,24 +169,31 @@ impl MemberProcess {
         self.poll(now, net)
     }
 
-    /// Marks the queued records of partitions that the member has lost. The workers still process them.
+    /// Marks the queued records of partitions that the member has lost. The workers still process
+    /// them.
     pub(super) fn disown(&mut self, partitions: &[TopicPartition]) {
-        let lost = self.batch.iter_mut().filter(|work| partitions.contains(&work.partition.plain()));
-        let continues = self.spec.membership.queue.is_some() || self.spec.config.client.is(Trait::RejoinsInBackground);
+        let lost =
+            self.batch.iter_mut().filter(|work| partitions.contains(&work.partition.plain()));
+        let continues = self.spec.membership.queue.is_some()
+            || self.spec.config.client.is(Trait::RejoinsInBackground);
         for work in lost.filter(|_| continues) {
             work.is_owned = false;
         }
     }
 
     fn is_stopping(&self, now: Time) -> bool {
-        self.ending.is_some_and(|ending| ending.kind == EndingKind::Stop && self.spec.started_at + ending.at <= now)
+        self.ending.is_some_and(|ending| {
+            ending.kind == EndingKind::Stop && self.spec.started_at + ending.at <= now
+        })
     }
 
-    /// The time of the next checkpoint. A job makes one between two polls, as Connect's `WorkerSinkTask` does.
+    /// The time of the next checkpoint. A job makes one between two polls, as Connect's
+    /// `WorkerSinkTask` does.
     pub(super) fn next_checkpoint(&self) -> Option<Time> {
         let interval = self.spec.membership.checkpoint_interval;
         let is_possible = self.spec.membership.commit == CommitStyle::Checkpoint;
-        (is_possible && matches!(self.activity, Activity::Polling)).then(|| self.checkpoint_at + interval)
+        (is_possible && matches!(self.activity, Activity::Polling))
+            .then(|| self.checkpoint_at + interval)
     }
 
     /// Commits the positions if a checkpoint is due, or if the job is about to stop.

@@ -1,11 +1,16 @@
-//! A combined node has a broker and a controller in one process (`process.roles=broker,controller`). A run models them
-//! as two machines. A fault hits both, no fault comes between them, and each ends when the other one does.
+//! A combined node has a broker and a controller in one process
+//! (`process.roles=broker,controller`). A run models them as two machines. A fault hits both, no
+//! fault comes between them, and each ends when the other one does.
 
 use super::Nemesis;
 
 impl Nemesis {
     pub(super) fn controller_in(&self, broker: &str) -> Option<&String> {
-        self.cluster.combined.iter().find(|(known, _)| known == broker).map(|(_, controller)| controller)
+        self.cluster
+            .combined
+            .iter()
+            .find(|(known, _)| known == broker)
+            .map(|(_, controller)| controller)
     }
 
     /// Whether this controller stops and starts with a broker.
@@ -13,7 +18,8 @@ impl Nemesis {
         self.cluster.combined.iter().any(|(_, known)| known == controller)
     }
 
-    /// In an orderly stop the controller follows the broker, which may need it (`KafkaRaftServer.shutdown`).
+    /// In an orderly stop the controller follows the broker, which may need it
+    /// (`KafkaRaftServer.shutdown`).
     pub(super) fn end_half_nodes(&mut self) {
         let testbed = &self.cluster.testbed;
         for (broker, controller) in &self.cluster.combined {

@@ -15,8 +15,8 @@ use super::super::cluster::Cluster;
 use super::{Injector, Nemesis};
 
 impl Nemesis {
-    /// Applies an action to the disks of `machines`, and returns the affected places for the trace. A lasting fault
-    /// fires only with its first effect (see [`Nemesis::note_disk_hits`]).
+    /// Applies an action to the disks of `machines`, and returns the affected places for the trace.
+    /// A lasting fault fires only with its first effect (see [`Nemesis::note_disk_hits`]).
     pub(super) fn apply_disk_action(
         &mut self,
         index: usize,
@@ -27,15 +27,17 @@ impl Nemesis {
         match what {
             DiskAction::Fault(fault) => {
                 for machine in machines {
-                    let begun = self.cluster.testbed.begin_disk_fault(machine, fault.clone(), on.clone());
+                    let begun =
+                        self.cluster.testbed.begin_disk_fault(machine, fault.clone(), on.clone());
                     self.blame((Name::of(machine), None), Brake::Disk(begun), Some(index));
                     self.schedule.entries[index].disk_faults.push((machine.clone(), begun));
                 }
                 machines.to_vec()
             }
-            DiskAction::BitRot(rot) => {
-                machines.iter().flat_map(|machine| rot_bits(&self.cluster, machine, rot, on)).collect()
-            }
+            DiskAction::BitRot(rot) => machines
+                .iter()
+                .flat_map(|machine| rot_bits(&self.cluster, machine, rot, on))
+                .collect(),
             DiskAction::DropCache => {
                 for machine in machines {
                     self.note_unkept_writes(machine, false);
@@ -46,7 +48,8 @@ impl Nemesis {
             DiskAction::Replace => {
                 let (sim, now) = (self.cluster.simulation().clone(), self.cluster.testbed.now());
                 for machine in machines {
-                    // The logs are listed first, because the power loss removes directories that were not synced.
+                    // The logs are listed first, because the power loss removes directories that
+                    // were not synced.
                     let logs = logs_on(&sim.disk(machine), on);
                     self.stop(machine, Some(Survivors::NOTHING), now);
                     for partition in logs {
@@ -63,18 +66,24 @@ impl Nemesis {
         }
     }
 
-    /// Reports the writes that a broker's disk has not kept, just before it loses its power or its page cache.
+    /// Reports the writes that a broker's disk has not kept, just before it loses its power or its
+    /// page cache.
     pub(super) fn note_unkept_writes(&self, machine: &str, at_power_loss: bool) {
         let judge = &mut self.cluster.recorder.state().cluster;
         let broker = broker_of(machine).filter(|broker| judge.has_lied(*broker));
         let Some((sim, broker)) = self.cluster.testbed.simulation().zip(broker) else { return };
         for (path, bytes) in sim.unkept_writes(machine, at_power_loss) {
             let bytes = bytes.filter(|_| path.ends_with(".log"));
-            judge.write_is_lost(broker, &path, bytes.and_then(|bytes| offsets_in(&sim.disk(machine), &path, bytes)));
+            judge.write_is_lost(
+                broker,
+                &path,
+                bytes.and_then(|bytes| offsets_in(&sim.disk(machine), &path, bytes)),
+            );
         }
     }
 
-    /// Forgets the faults of a replaced disk, and ends each entry that has no other disk fault left.
+    /// Forgets the faults of a replaced disk, and ends each entry that has no other disk fault
+    /// left.
     fn forget_disk_faults(&mut self, machine: &str, over: &[FaultId], now: Time) {
         for index in 0..self.schedule.entries.len() {
             let faults = &mut self.schedule.entries[index].disk_faults;
@@ -86,14 +95,25 @@ impl Nemesis {
         }
     }
 
-    /// Records the disk faults that have had their first effect. They count as fired from their start.
+    /// Records the disk faults that have had their first effect. They count as fired from their
+    /// start.
     pub(super) fn note_disk_hits(&mut self) {
         for index in 0..self.schedule.entries.len() {
             let entry = &self.schedule.entries[index];
             let Some(at) = entry.idle_since else { continue };
             let testbed = &self.cluster.testbed;
-            if entry.disk_faults.iter().any(|(machine, fault)| testbed.disk_fault_has_struck(machine, *fault)) {
-                let fired = FiredFault { index, at, ended_at: None, resolved: entry.resolved.clone(), refused: None };
+            if entry
+                .disk_faults
+                .iter()
+                .any(|(machine, fault)| testbed.disk_fault_has_struck(machine, *fault))
+            {
+                let fired = FiredFault {
+                    index,
+                    at,
+                    ended_at: None,
+                    resolved: entry.resolved.clone(),
+                    refused: None,
+                };
                 self.cluster.recorder.state().faults.push(fired);
                 self.schedule.entries[index].idle_since = None;
             }
@@ -101,14 +121,18 @@ impl Nemesis {
     }
 }
 
-/// Flips one bit in each chosen file, and returns the places, such as `broker-1:data/orders-0/….log byte 75`.
+/// Flips one bit in each chosen file, and returns the places, such as `broker-1:data/orders-0/….log
+/// byte 75`.
 fn rot_bits(cluster: &Cluster, machine: &str, rot: &BitRot, on: &DiskScope) -> Vec<String> {
     let disk = cluster.simulation().disk(machine);
     let mut places = Vec::new();
     for dir in directories(&disk, "") {
         let names = disk.read_dir(&dir).unwrap_or_default();
-        let paths = names.iter().map(|name| if dir.is_empty() { name.clone() } else { format!("{dir}/{name}") });
-        let files: Vec<String> = paths.filter(|path| on.matches(path) && disk.open(path).is_ok()).collect();
+        let paths = names
+            .iter()
+            .map(|name| if dir.is_empty() { name.clone() } else { format!("{dir}/{name}") });
+        let files: Vec<String> =
+            paths.filter(|path| on.matches(path) && disk.open(path).is_ok()).collect();
         let chosen = match rot.segment {
             None => files.as_slice(),
             Some(SegmentChoice::Active) => &files[files.len().saturating_sub(1)..],
@@ -134,7 +158,9 @@ fn logs_on(disk: &SimDisk, on: &DiskScope) -> Vec<TopicPartition> {
 /// Every directory from `path` down, in order.
 fn directories(disk: &SimDisk, path: &str) -> Vec<String> {
     let Ok(names) = disk.read_dir(path) else { return Vec::new() };
-    let below = names.iter().map(|name| if path.is_empty() { name.clone() } else { format!("{path}/{name}") });
+    let below = names
+        .iter()
+        .map(|name| if path.is_empty() { name.clone() } else { format!("{path}/{name}") });
     let mut found = vec![path.to_owned()];
     found.extend(below.flat_map(|path| directories(disk, &path)));
     found

@@ -49,7 +49,12 @@ impl Machines for Nemesis {
         if self.is_in_broker(machine) {
             return;
         }
-        self.cluster.recorder.state().causes.shutdowns.extend(self.cause().map(|fault| (machine.into(), fault)));
+        self.cluster
+            .recorder
+            .state()
+            .causes
+            .shutdowns
+            .extend(self.cause().map(|fault| (machine.into(), fault)));
         self.cluster.testbed.terminate(machine);
         self.shutting_down.push(machine.to_owned());
     }

@@ -1,5 +1,5 @@
-//! Records which fault holds up which machine or link. A cut or a pause holds everything while it lasts. For a fault
-//! that only slows things down, the simulation measures each delay.
+//! Records which fault holds up which machine or link. A cut or a pause holds everything while it
+//! lasts. For a fault that only slows things down, the simulation measures each delay.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -26,8 +26,13 @@ impl Holds {
     }
 
     fn end(&mut self, until: Time, is_meant: impl Fn(Place, usize) -> bool) {
-        for ((place, fault), from) in self.open.extract_if(.., |(place, fault), _| is_meant(*place, *fault)) {
-            self.ended.push((place, Hold { fault: Some(fault), from, until, longest: until.since(from) }));
+        for ((place, fault), from) in
+            self.open.extract_if(.., |(place, fault), _| is_meant(*place, *fault))
+        {
+            self.ended.push((
+                place,
+                Hold { fault: Some(fault), from, until, longest: until.since(from) },
+            ));
         }
     }
 }
@@ -40,7 +45,12 @@ impl Nemesis {
     /// Notes that the acting fault lets nothing through a place from now on.
     pub(super) fn hold(&self, place: Place) {
         let now = self.cluster.testbed.now();
-        self.cluster.recorder.state().holds.open.extend(self.schedule.acting.map(|fault| ((place, fault), now)));
+        self.cluster
+            .recorder
+            .state()
+            .holds
+            .open
+            .extend(self.schedule.acting.map(|fault| ((place, fault), now)));
     }
 
     pub(super) fn release(&self, is_meant: impl Fn(Place, usize) -> bool) {
@@ -68,7 +78,10 @@ impl Nemesis {
 }
 
 /// The fault that brakes hardest in one way, if any does so at all.
-fn strongest<T, S: Ord + Default>(faults: Option<&BTreeMap<usize, T>>, strength: impl Fn(&T) -> S) -> Option<usize> {
+fn strongest<T, S: Ord + Default>(
+    faults: Option<&BTreeMap<usize, T>>,
+    strength: impl Fn(&T) -> S,
+) -> Option<usize> {
     let (most, fault) = faults?.iter().map(|(fault, it)| (strength(it), *fault)).max()?;
     (most > S::default()).then_some(fault)
 }

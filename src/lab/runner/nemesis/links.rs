@@ -1,4 +1,5 @@
-//! Combines the faults that overlap on a directed link, so that the end of one fault leaves the others in force.
+//! Combines the faults that overlap on a directed link, so that the end of one fault leaves the
+//! others in force.
 
 use std::collections::BTreeMap;
 
@@ -21,15 +22,22 @@ impl LinkFaults {
         *count == 1
     }
 
-    /// Undoes one cut. Returns whether that has opened the link, which is false if the link was healed earlier.
+    /// Undoes one cut. Returns whether that has opened the link, which is false if the link was
+    /// healed earlier.
     pub fn mend(&mut self, link: &Link) -> bool {
         let Some(count) = self.cuts.get_mut(link) else { return false };
         *count -= 1;
         *count == 0 && self.cuts.remove(link).is_some()
     }
 
-    /// Sets or removes the conditions of one fault. Returns the sum of those that remain on the link.
-    pub fn impair(&mut self, link: &Link, fault: usize, conditions: Option<LinkConditions>) -> LinkConditions {
+    /// Sets or removes the conditions of one fault. Returns the sum of those that remain on the
+    /// link.
+    pub fn impair(
+        &mut self,
+        link: &Link,
+        fault: usize,
+        conditions: Option<LinkConditions>,
+    ) -> LinkConditions {
         let mut all = self.conditions.remove(link).unwrap_or_default();
         all.remove(&fault);
         all.extend(conditions.map(|conditions| (fault, conditions)));

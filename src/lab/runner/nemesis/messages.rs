@@ -1,4 +1,5 @@
-//! Records the faults that delay, drop or reject messages, and lets the network tell messages apart.
+//! Records the faults that delay, drop or reject messages, and lets the network tell messages
+//! apart.
 
 use faultline_protocol::{ErrorCode, ErrorName};
 use faultline_scenario::{Action, Messages, Variant};
@@ -12,13 +13,19 @@ use kafka_protocol::messages::ApiKey;
 
 use super::{Injector, Nemesis};
 
-/// The key of the frames that open a connection between two commands. The keys of their data lie between it and zero.
+/// The key of the frames that open a connection between two commands. The keys of their data lie
+/// between it and zero.
 pub const TCP_OPEN: i16 = Messages::TCP_AFTER_FSYNC - 1;
 
-/// Kafka's request header begins with API key, API version and correlation id. A response begins with the correlation
-/// id.
+/// Kafka's request header begins with API key, API version and correlation id. A response begins
+/// with the correlation id.
 pub const FRAME_READER: FrameReader = FrameReader {
-    stream: |frame| frame.first_chunk().map(|key| i16::from_be_bytes(*key)).filter(|key| (TCP_OPEN..0).contains(key)),
+    stream: |frame| {
+        frame
+            .first_chunk()
+            .map(|key| i16::from_be_bytes(*key))
+            .filter(|key| (TCP_OPEN..0).contains(key))
+    },
     request: |frame| {
         let (key, rest) = frame.split_first_chunk()?;
         let correlation = rest.get(2..)?.first_chunk()?;
@@ -41,7 +48,8 @@ pub(super) fn message_fault(action: &Action) -> Option<MessageEffect> {
 }
 
 impl Nemesis {
-    /// Records which messages were hit. A message fault fires with its first hit, and not at its start.
+    /// Records which messages were hit. A message fault fires with its first hit, and not at its
+    /// start.
     pub(super) fn note_hits(&mut self) {
         if !self.has_message_faults {
             return;
@@ -57,19 +65,23 @@ impl Nemesis {
     }
 
     fn note_hit(&mut self, index: usize, hit: &Hit) {
-        let Some(effect) = message_fault(&self.schedule.entries[index].fault.action) else { return };
+        let Some(effect) = message_fault(&self.schedule.entries[index].fault.action) else {
+            return;
+        };
         let direction = match hit.direction {
             Direction::Request => "request",
             Direction::Response => "response",
         };
-        let kind = ApiKey::try_from(hit.kind).map_or_else(|()| "TCP".to_owned(), |key| format!("{key:?}"));
+        let kind =
+            ApiKey::try_from(hit.kind).map_or_else(|()| "TCP".to_owned(), |key| format!("{key:?}"));
         let what = format!("the {kind} {direction} from {} to {}", hit.from, hit.to);
         let mut machine = "lab";
         let detail = match effect {
             MessageEffect::Delay(by) => format!("held {what} back for {by:?}"),
             MessageEffect::Drop => format!("dropped {what}, and their connection"),
             MessageEffect::Reject(code) => {
-                // The rejection is an event of its client, because it excuses only what that client does.
+                // The rejection is an event of its client, because it excuses only what that client
+                // does.
                 machine = &hit.from;
                 let error = ErrorName(ErrorCode::try_from_code(code).expect("it is an error"));
                 format!("{error} for its {kind} request to {}", hit.to)

@@ -1,8 +1,9 @@
 //! The nemesis injects a schedule of faults into a running cluster.
 //!
-//! [`Injector`] decides when faults begin and end, and [`ClusterView`] evaluates their conditions and targets. Both
-//! traits are implemented for runs of scenarios here, and for a server in `faultline-serve`. The effect of each fault
-//! is defined in the file of its family, in `faultline-scenario`.
+//! [`Injector`] decides when faults begin and end, and [`ClusterView`] evaluates their conditions
+//! and targets. Both traits are implemented for runs of scenarios here, and for a server in
+//! `faultline-serve`. The effect of each fault is defined in the file of its family, in
+//! `faultline-scenario`.
 
 mod combined;
 mod disk;
@@ -19,7 +20,9 @@ use std::rc::Rc;
 
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_scenario::topology::{others_in_racks, whole_nodes};
-use faultline_scenario::{AdminAction, Counter, DiskAction, Link, Target, Topic, Variant, Workload};
+use faultline_scenario::{
+    AdminAction, Counter, DiskAction, Link, Target, Topic, Variant, Workload,
+};
 use faultline_trace::outcome::FiredFault;
 use faultline_trace::{Because, TraceKind};
 use faultline_world::Time;
@@ -66,16 +69,32 @@ pub(crate) struct Nemesis {
 }
 
 impl Nemesis {
-    pub fn new(cluster: Cluster, variant: &Variant, clients: Vec<String>, started_at: Time) -> Nemesis {
+    pub fn new(
+        cluster: Cluster,
+        variant: &Variant,
+        clients: Vec<String>,
+        started_at: Time,
+    ) -> Nemesis {
         let mut times = cluster.testbed.rng("fault-times");
         let entries = variant.faults.iter().map(|fault| Entry::new(fault, &mut times)).collect();
         let (brokers, controllers) = (cluster.broker_machines(), cluster.controllers.clone());
-        let others = others_in_racks(&variant.cluster).into_iter().map(|(machine, rack)| (machine, rack.to_owned()));
-        let racks = brokers.iter().cloned().zip(variant.cluster.racks.clone()).chain(others).collect();
+        let others = others_in_racks(&variant.cluster)
+            .into_iter()
+            .map(|(machine, rack)| (machine, rack.to_owned()));
+        let racks =
+            brokers.iter().cloned().zip(variant.cluster.racks.clone()).chain(others).collect();
         let member = |of: &Workload| Some((of.name().clone(), of.membership()?.group.clone()));
         let members = variant.workloads.iter().filter_map(member).collect();
-        let schedule =
-            Schedule { entries, brokers, racks, controllers, clients, members, awaits_topics: false, acting: None };
+        let schedule = Schedule {
+            entries,
+            brokers,
+            racks,
+            controllers,
+            clients,
+            members,
+            awaits_topics: false,
+            acting: None,
+        };
         let has_message_faults = needs_frame_reader(variant);
         if has_message_faults {
             let recorder = cluster.recorder.clone();
@@ -101,8 +120,8 @@ impl Nemesis {
         }
     }
 
-    /// Starts and ends every fault whose moment has come. Call it after every change of state and at
-    /// [`Injector::deadline`].
+    /// Starts and ends every fault whose moment has come. Call it after every change of state and
+    /// at [`Injector::deadline`].
     pub fn step(&mut self) {
         let now = self.cluster.testbed.now();
         self.end_half_nodes();
@@ -129,10 +148,13 @@ impl Nemesis {
 
     /// The schedule has nothing left to begin or to end.
     pub fn is_over(&self) -> bool {
-        self.schedule.entries.iter().all(Entry::has_ended) && self.shutting_down.is_empty() && self.restarts.is_empty()
+        self.schedule.entries.iter().all(Entry::has_ended)
+            && self.shutting_down.is_empty()
+            && self.restarts.is_empty()
     }
 
-    /// Boots the machines that are due to restart after a controlled shutdown. Returns whether all of them have.
+    /// Boots the machines that are due to restart after a controlled shutdown. Returns whether all
+    /// of them have.
     pub fn has_restarted_all(&mut self) -> bool {
         self.end_half_nodes();
         self.boot_after_shutdown();
@@ -207,9 +229,11 @@ impl Nemesis {
 
     fn boot_after_shutdown(&mut self) {
         let testbed = self.cluster.testbed.clone();
-        let (ready, waiting) = std::mem::take(&mut self.restarts).into_iter().partition::<Vec<_>, _>(|(m, _)| {
-            !testbed.is_running(m) && !self.controller_in(m).is_some_and(|half| testbed.is_running(half))
-        });
+        let (ready, waiting) =
+            std::mem::take(&mut self.restarts).into_iter().partition::<Vec<_>, _>(|(m, _)| {
+                !testbed.is_running(m)
+                    && !self.controller_in(m).is_some_and(|half| testbed.is_running(half))
+            });
         self.restarts = waiting;
         let acting = self.schedule.acting;
         for (machine, fault) in ready {
@@ -227,7 +251,8 @@ impl Nemesis {
         self.schedule.acting.map(|index| Because::Fault(index as u32))
     }
 
-    /// Kills the process, or cuts the machine's power. `power_loss` says which unsynced writes survive.
+    /// Kills the process, or cuts the machine's power. `power_loss` says which unsynced writes
+    /// survive.
     fn stop(&self, machine: &str, power_loss: Option<Survivors>, now: Time) {
         match power_loss {
             None if !self.cluster.testbed.is_running(machine) => return,
@@ -243,7 +268,9 @@ impl Nemesis {
     }
 
     fn boot(&mut self, machine: &str) {
-        if self.cluster.testbed.is_running(machine) || self.cluster.recorder.state().absent.contains(machine) {
+        if self.cluster.testbed.is_running(machine)
+            || self.cluster.recorder.state().absent.contains(machine)
+        {
             return;
         }
         // The process that was asked to stop is gone, so nothing may wait for the new one to end.
@@ -278,14 +305,23 @@ impl Injector for Nemesis {
 
     /// A message belongs to one role, even in a combined node.
     fn machines(&self, target: &Target, is_for_messages: bool) -> Vec<String> {
-        whole_nodes(self.resolve(target), if is_for_messages { &[] } else { &self.cluster.combined })
+        whole_nodes(
+            self.resolve(target),
+            if is_for_messages { &[] } else { &self.cluster.combined },
+        )
     }
 
     fn is_within_node(&self, (from, to): &Link) -> bool {
         self.controller_in(from) == Some(to) || self.controller_in(to) == Some(from)
     }
 
-    fn break_disks(&mut self, index: usize, what: &DiskAction, on: &DiskScope, machines: &[String]) -> Vec<String> {
+    fn break_disks(
+        &mut self,
+        index: usize,
+        what: &DiskAction,
+        on: &DiskScope,
+        machines: &[String],
+    ) -> Vec<String> {
         self.apply_disk_action(index, what, on, machines)
     }
 
@@ -302,9 +338,13 @@ impl Injector for Nemesis {
     }
 
     fn administer(&mut self, index: usize, action: &AdminAction) {
-        let partitions = action.partitions_of().map(|of| self.partitions_of(of)).unwrap_or_default();
-        let request =
-            AdminRequest::Act(index, action.clone(), self.cluster.admin_context(partitions, self.topics.clone()));
+        let partitions =
+            action.partitions_of().map(|of| self.partitions_of(of)).unwrap_or_default();
+        let request = AdminRequest::Act(
+            index,
+            action.clone(),
+            self.cluster.admin_context(partitions, self.topics.clone()),
+        );
         let administrator = self.cluster.administer(request);
         self.administrators.insert(administrator, index);
     }
@@ -320,7 +360,13 @@ impl Injector for Nemesis {
         if messages::message_fault(&self.schedule.entries[index].fault.action).is_some() {
             // It fires when it hits its first message.
         } else if self.schedule.entries[index].disk_faults.is_empty() {
-            state.faults.push(FiredFault { index, at, ended_at: None, resolved: places.to_vec(), refused: None });
+            state.faults.push(FiredFault {
+                index,
+                at,
+                ended_at: None,
+                resolved: places.to_vec(),
+                refused: None,
+            });
         } else {
             // It fires with the first operation on the disk that it has an effect on.
             self.schedule.entries[index].idle_since = Some(at);
@@ -373,8 +419,11 @@ impl ClusterView for Nemesis {
             Counter::Sent => state.tally(of).sent,
             Counter::Acked => state.tally(of).acked,
             Counter::Committed => {
-                let partitions = state.cluster.partitions.iter().filter(|(partition, _)| partition.is_of(of));
-                partitions.map(|(_, known)| u64::try_from(known.high_watermark.0).unwrap_or(0)).sum()
+                let partitions =
+                    state.cluster.partitions.iter().filter(|(partition, _)| partition.is_of(of));
+                partitions
+                    .map(|(_, known)| u64::try_from(known.high_watermark.0).unwrap_or(0))
+                    .sum()
             }
         }
     }

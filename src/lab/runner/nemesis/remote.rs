@@ -1,4 +1,5 @@
-//! Faults in a run with two clusters. There is one schedule, and each cluster's judge hears what hits its machines.
+//! Faults in a run with two clusters. There is one schedule, and each cluster's judge hears what
+//! hits its machines.
 
 use faultline_scenario::{FailoverOffsets, MIRROR, Machines as _, Target};
 use faultline_trace::{MirrorEvent, SUPERVISOR, TraceKind};
@@ -11,7 +12,8 @@ impl Nemesis {
     pub(super) fn across(&self, target: &Target) -> Vec<String> {
         let Some(remote) = &self.remote else { return Vec::new() };
         let recorder = &remote.cluster.recorder;
-        let hosts = |machines: Vec<String>| machines.iter().map(|machine| recorder.host(machine)).collect();
+        let hosts =
+            |machines: Vec<String>| machines.iter().map(|machine| recorder.host(machine)).collect();
         match target {
             Target::Mirror => vec![MIRROR.to_owned()],
             Target::Remote(inner) => hosts(remote.resolve(inner)),
@@ -26,7 +28,11 @@ impl Nemesis {
     /// The servers of the target, and the mirror.
     pub(super) fn remote_servers(&self) -> Vec<String> {
         let Some(remote) = &self.remote else { return Vec::new() };
-        let servers = remote.cluster.server_machines().into_iter().map(|it| remote.cluster.recorder.host(&it));
+        let servers = remote
+            .cluster
+            .server_machines()
+            .into_iter()
+            .map(|it| remote.cluster.recorder.host(&it));
         servers.chain([MIRROR.to_owned()]).collect()
     }
 
@@ -38,10 +44,17 @@ impl Nemesis {
     }
 
     /// Tells the judge of the target of a fault that names some of its machines, or the mirror.
-    pub(super) fn note_on_target(&self, now: Time, hosts: &[String], what: impl FnOnce(Vec<String>) -> TraceKind) {
+    pub(super) fn note_on_target(
+        &self,
+        now: Time,
+        hosts: &[String],
+        what: impl FnOnce(Vec<String>) -> TraceKind,
+    ) {
         let Some(remote) = &self.remote else { return };
         let recorder = &remote.cluster.recorder;
-        let own = hosts.iter().filter_map(|host| recorder.local(host).or((host == MIRROR).then_some(MIRROR)));
+        let own = hosts
+            .iter()
+            .filter_map(|host| recorder.local(host).or((host == MIRROR).then_some(MIRROR)));
         let own = Vec::from_iter(own.map(str::to_owned));
         if !own.is_empty() {
             recorder.state().push(now, SUPERVISOR, what(own));

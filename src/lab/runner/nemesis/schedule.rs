@@ -1,9 +1,11 @@
-//! Decides when each fault of a schedule begins, switches and ends. Runs of scenarios and `faultline serve` share this
-//! code.
+//! Decides when each fault of a schedule begins, switches and ends. Runs of scenarios and
+//! `faultline serve` share this code.
 
 use std::time::Duration;
 
-use faultline_scenario::{Action, AdminAction, DiskAction, Fault, Link, Machines, Strike, Subject, Target, When};
+use faultline_scenario::{
+    Action, AdminAction, DiskAction, Fault, Link, Machines, Strike, Subject, Target, When,
+};
 use faultline_world::sim::{DiskScope, FaultId};
 use faultline_world::{Rng, Time};
 
@@ -23,7 +25,8 @@ pub struct Schedule {
     pub clients: Vec<String>,
     /// The clients that are members of a group, each with that group.
     pub members: Vec<(String, String)>,
-    /// Clients create the topics later, so a condition on a leader waits until its partition exists.
+    /// Clients create the topics later, so a condition on a leader waits until its partition
+    /// exists.
     pub awaits_topics: bool,
 }
 
@@ -86,9 +89,11 @@ impl Entry {
         self.state == EntryState::Ended
     }
 
-    /// Whether the fault will start or end without a condition, because a time or a number of periods is set.
+    /// Whether the fault will start or end without a condition, because a time or a number of
+    /// periods is set.
     pub(super) fn is_timed(&self) -> bool {
-        self.start_or_end(Time::ZERO).is_some() || self.switch().is_some_and(|switch| switch.periods_left.is_some())
+        self.start_or_end(Time::ZERO).is_some()
+            || self.switch().is_some_and(|switch| switch.periods_left.is_some())
     }
 
     fn start_or_end(&self, origin: Time) -> Option<Time> {
@@ -105,15 +110,23 @@ impl Entry {
     }
 }
 
-/// Injects the faults of a schedule into one kind of cluster. Faults are identified by their index in the schedule.
+/// Injects the faults of a schedule into one kind of cluster. Faults are identified by their index
+/// in the schedule.
 pub trait Injector: Machines + ClusterView + Sized {
     fn schedule_mut(&mut self) -> &mut Schedule;
     /// The time from which `at` counts.
     fn origin(&self) -> Time;
-    /// Resolves a target to the machines that a fault hits, which differ from its roles in a combined node.
+    /// Resolves a target to the machines that a fault hits, which differ from its roles in a
+    /// combined node.
     fn machines(&self, target: &Target, is_for_messages: bool) -> Vec<String>;
     /// Returns the places that it has changed. A fault that has changed none is skipped.
-    fn break_disks(&mut self, index: usize, what: &DiskAction, on: &DiskScope, machines: &[String]) -> Vec<String>;
+    fn break_disks(
+        &mut self,
+        index: usize,
+        what: &DiskAction,
+        on: &DiskScope,
+        machines: &[String],
+    ) -> Vec<String>;
     fn mend_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]);
     fn administer(&mut self, index: usize, action: &AdminAction);
     fn on_start(&mut self, index: usize, now: Time, places: &[String]);
@@ -177,7 +190,9 @@ fn advance(injector: &mut impl Injector, index: usize, now: Time) -> bool {
         }
         EntryState::Armed(at) if at <= now => begin(injector, index, now),
         EntryState::Started(Some(until)) if until <= now => end(injector, index, now),
-        EntryState::Started(_) if entry.switch().is_some_and(|switch| switch.at <= now) => switch(injector, index, now),
+        EntryState::Started(_) if entry.switch().is_some_and(|switch| switch.at <= now) => {
+            switch(injector, index, now)
+        }
         EntryState::Armed(_) | EntryState::Started(_) | EntryState::Ended => return false,
     }
     true
@@ -185,13 +200,17 @@ fn advance(injector: &mut impl Injector, index: usize, now: Time) -> bool {
 
 fn begin(injector: &mut impl Injector, index: usize, now: Time) {
     let fault = injector.schedule().entries[index].fault.clone();
-    let targets = fault.target.as_ref().map(|target| injector.machines(target, false)).unwrap_or_default();
+    let targets =
+        fault.target.as_ref().map(|target| injector.machines(target, false)).unwrap_or_default();
     let is_for_messages = matches!(fault.action.subject(), Subject::Messages(_));
-    let (mut links, resolved) = fault.links(&targets, &|target| injector.machines(target, is_for_messages));
+    let (mut links, resolved) =
+        fault.links(&targets, &|target| injector.machines(target, is_for_messages));
     links.retain(|link| !injector.is_within_node(link));
     let places = match &fault.action {
         Action::Disk { what, on } => injector.break_disks(index, what, on, &targets),
-        Action::Process(_) | Action::Clock(_) | Action::Network(_) | Action::Admin(_) => resolved.clone(),
+        Action::Process(_) | Action::Clock(_) | Action::Network(_) | Action::Admin(_) => {
+            resolved.clone()
+        }
     };
     let hits_nothing = match fault.action.subject() {
         Subject::Links(_) | Subject::Groups { .. } => links.is_empty(),
@@ -229,8 +248,16 @@ fn switch(injector: &mut impl Injector, index: usize, now: Time) {
     let (Some(due), Some(cycle)) = (entry.next_switch, entry.fault.action.cycle()) else { return };
     set_active(injector, index, !due.is_on);
     injector.schedule_mut().entries[index].next_switch = Some(match due.is_on {
-        true => Switch { at: now + (cycle.period - cycle.on()), is_on: false, periods_left: due.periods_left },
-        false => Switch { at: now + cycle.on(), is_on: true, periods_left: due.periods_left.map(|left| left - 1) },
+        true => Switch {
+            at: now + (cycle.period - cycle.on()),
+            is_on: false,
+            periods_left: due.periods_left,
+        },
+        false => Switch {
+            at: now + cycle.on(),
+            is_on: true,
+            periods_left: due.periods_left.map(|left| left - 1),
+        },
     });
     if due.is_on && due.periods_left == Some(0) {
         injector.finish(index, now);
@@ -251,7 +278,8 @@ fn end(injector: &mut impl Injector, index: usize, now: Time) {
 
 fn set_active(injector: &mut impl Injector, index: usize, is_active: bool) {
     let entry = &injector.schedule().entries[index];
-    let (action, machines, links) = (entry.fault.action.clone(), entry.resolved.clone(), entry.links.clone());
+    let (action, machines, links) =
+        (entry.fault.action.clone(), entry.resolved.clone(), entry.links.clone());
     let strike = Strike { fault: index, machines: &machines, links: &links };
     if is_active { action.begin(&strike, injector) } else { action.end(&strike, injector) }
 }

@@ -37,28 +37,39 @@ pub trait ClusterView {
     fn holds(&self, condition: &Condition) -> bool {
         let number = |broker: &BrokerId| broker.0.unsigned_abs();
         match condition {
-            Condition::Count { what, of, compare, value } => compare.holds(self.count(*what, of), *value),
+            Condition::Count { what, of, compare, value } => {
+                compare.holds(self.count(*what, of), *value)
+            }
             Condition::Isr { partition, equals } => {
-                let has_all = |isr: &[BrokerId]| isr.iter().all(|broker| equals.contains(&number(broker)));
-                self.with_roles(partition, |roles| roles.isr.len() == equals.len() && has_all(roles.isr)) == Some(true)
+                let has_all =
+                    |isr: &[BrokerId]| isr.iter().all(|broker| equals.contains(&number(broker)));
+                self.with_roles(partition, |roles| {
+                    roles.isr.len() == equals.len() && has_all(roles.isr)
+                }) == Some(true)
             }
             Condition::IsrSize { partition, compare, value } => {
-                self.with_roles(partition, |roles| compare.holds(roles.isr.len() as u64, *value)) == Some(true)
+                self.with_roles(partition, |roles| compare.holds(roles.isr.len() as u64, *value))
+                    == Some(true)
             }
             Condition::Leader { partition, negated, broker } if partition == CONTROLLERS => {
-                let named = broker.checked_sub(1).map(|index| &self.schedule().controllers[index as usize]);
+                let named =
+                    broker.checked_sub(1).map(|index| &self.schedule().controllers[index as usize]);
                 (self.active_controller().as_ref() == named) != *negated
             }
             Condition::Leader { partition, negated, broker } => {
-                let leader = self.with_roles(partition, |roles| roles.leader.as_ref().map_or(0, number));
-                (leader.is_some() || !self.schedule().awaits_topics) && (leader.unwrap_or(0) == *broker) != *negated
+                let leader =
+                    self.with_roles(partition, |roles| roles.leader.as_ref().map_or(0, number));
+                (leader.is_some() || !self.schedule().awaits_topics)
+                    && (leader.unwrap_or(0) == *broker) != *negated
             }
             Condition::Fault { index, ended } => {
                 let entry = &self.schedule().entries[index - 1];
                 match entry.state {
                     EntryState::Waiting | EntryState::Armed(_) => false,
                     EntryState::Started(_) => !ended,
-                    EntryState::Ended => !entry.resolved.iter().any(|machine| self.is_starting(machine)),
+                    EntryState::Ended => {
+                        !entry.resolved.iter().any(|machine| self.is_starting(machine))
+                    }
                 }
             }
         }
@@ -66,7 +77,8 @@ pub trait ClusterView {
 
     /// The brokers, controllers and clients that a target means now.
     fn resolve(&self, target: &Target) -> Vec<String> {
-        let Schedule { entries, brokers, racks, controllers, clients, members, .. } = self.schedule();
+        let Schedule { entries, brokers, racks, controllers, clients, members, .. } =
+            self.schedule();
         let replicas = |partition: &str, choose: fn(Roles<'_>) -> Vec<BrokerId>| -> Vec<String> {
             self.with_roles(partition, choose).into_iter().flatten().map(machine_of).collect()
         };
@@ -77,23 +89,43 @@ pub trait ClusterView {
             Target::ControllerNode(number) => vec![controllers[*number as usize - 1].clone()],
             Target::Controllers => controllers.clone(),
             Target::Client(name) => vec![name.clone()],
-            Target::Coordinator(key) => self.resolve(&Target::Leader(self.coordinator_partition(key))),
-            Target::Group(group) => members.iter().filter(|of| of.1 == *group).map(|of| of.0.clone()).collect(),
-            Target::Rack(rack) => racks.iter().filter(|of| of.1 == *rack).map(|of| of.0.clone()).collect(),
-            Target::Machines => {
-                brokers.iter().chain(controllers).chain(clients).cloned().chain(self.resolve_across(target)).collect()
+            Target::Coordinator(key) => {
+                self.resolve(&Target::Leader(self.coordinator_partition(key)))
             }
+            Target::Group(group) => {
+                members.iter().filter(|of| of.1 == *group).map(|of| of.0.clone()).collect()
+            }
+            Target::Rack(rack) => {
+                racks.iter().filter(|of| of.1 == *rack).map(|of| of.0.clone()).collect()
+            }
+            Target::Machines => brokers
+                .iter()
+                .chain(controllers)
+                .chain(clients)
+                .cloned()
+                .chain(self.resolve_across(target))
+                .collect(),
             Target::Cluster(_) | Target::Remote(_) | Target::Mirror => self.resolve_across(target),
             Target::Fixed(machines) => machines.clone(),
             Target::SameAs(index) => entries[index - 1].resolved.clone(),
             Target::Leader(of) if of == CONTROLLERS => self.resolve(&Target::Controller),
-            Target::Leader(partition) => replicas(partition, |roles| roles.leader.into_iter().collect()),
+            Target::Leader(partition) => {
+                replicas(partition, |roles| roles.leader.into_iter().collect())
+            }
             Target::Isr(partition) => replicas(partition, |roles| roles.isr.to_vec()),
             Target::Follower(of, nth) => {
-                let all = if of == CONTROLLERS { controllers.clone() } else { replicas(of, sorted_replicas) };
+                let all = if of == CONTROLLERS {
+                    controllers.clone()
+                } else {
+                    replicas(of, sorted_replicas)
+                };
                 let leader = self.resolve(&Target::Leader(of.clone()));
                 let (skipped, taken) = nth.map_or((0, usize::MAX), |nth| (nth - 1, 1));
-                all.into_iter().filter(|machine| !leader.contains(machine)).skip(skipped).take(taken).collect()
+                all.into_iter()
+                    .filter(|machine| !leader.contains(machine))
+                    .skip(skipped)
+                    .take(taken)
+                    .collect()
             }
         }
     }

@@ -1,7 +1,8 @@
 //! The second cluster of a run, its mirror, and the failover.
 //!
-//! The target shares the simulation and the schedule of faults with the source. It has its own supervisor, recorder and
-//! judge, which know its machines by their plain names. Only [`MirrorEvent`]s reach the trace of the run.
+//! The target shares the simulation and the schedule of faults with the source. It has its own
+//! supervisor, recorder and judge, which know its machines by their plain names. Only
+//! [`MirrorEvent`]s reach the trace of the run.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -28,7 +29,8 @@ use crate::workload::{into_value, number_of};
 #[derive(Default)]
 pub struct Mirroring {
     pub failover: Option<(Time, FailoverOffsets)>,
-    /// The clients that have ended for the failover and have no successor yet, each with the records that it has sent.
+    /// The clients that have ended for the failover and have no successor yet, each with the
+    /// records that it has sent.
     pub departed: Vec<(Name, u64)>,
     /// The groups whose offsets the operator is still setting.
     relocating: BTreeSet<String>,
@@ -59,17 +61,24 @@ pub(super) struct Remote<'a> {
 }
 
 impl<'a> Remote<'a> {
-    /// Boots the target and the mirror, if the scenario has them. The mirror has copied the past by time zero.
+    /// Boots the target and the mirror, if the scenario has them. The mirror has copied the past by
+    /// time zero.
     pub async fn start(source: &'a Supervisor) -> Result<Option<Remote<'a>>, String> {
         let Some(mirror) = &source.variant.mirror else { return Ok(None) };
         let config = mirror.config();
         let variant = mirror.target_variant(&source.variant, &config);
         let mut state = blank_state(&variant);
-        (state.retention, state.written.has_transactions) = (Retention::Nothing, config.is_exactly_once);
+        (state.retention, state.written.has_transactions) =
+            (Retention::Nothing, config.is_exactly_once);
         let recorder = source.recorder.for_target(mirror.host("").into(), state);
         let cluster = Cluster::start(source.cluster.simulation(), recorder.clone(), &variant);
-        let target =
-            Supervisor { testbed: source.testbed.clone(), cluster, recorder, variant, programs: Programs::default() };
+        let target = Supervisor {
+            testbed: source.testbed.clone(),
+            cluster,
+            recorder,
+            variant,
+            programs: Programs::default(),
+        };
         for workload in &target.variant.workloads {
             target.cluster.reserve(workload.name());
         }
@@ -84,7 +93,8 @@ impl<'a> Remote<'a> {
             known_groups: None,
         };
         if let Some(id) = options.transactional_id() {
-            let copies = source.variant.topics.iter().map(|topic| options.config.copy_of(&topic.name));
+            let copies =
+                source.variant.topics.iter().map(|topic| options.config.copy_of(&topic.name));
             for topic in copies.chain([options.config.positions_topic()]) {
                 target.recorder.state().cluster.add_mirror(id.clone(), topic);
             }
@@ -92,9 +102,12 @@ impl<'a> Remote<'a> {
         let members_left = target.variant.consumers().count();
         let remote = Remote { source, target, options, has_failed_over: false, members_left };
         match &mirror.command {
-            Some(command) => {
-                crate::commands::launcher()?.start_mirror(&source.cluster, mirror, command, &remote.options)?
-            }
+            Some(command) => crate::commands::launcher()?.start_mirror(
+                &source.cluster,
+                mirror,
+                command,
+                &remote.options,
+            )?,
             None => remote.start_mirror(),
         }
         remote.await_mirror().await?;
@@ -102,13 +115,17 @@ impl<'a> Remote<'a> {
     }
 
     fn start_mirror(&self) {
-        let from_start = self.source.variant.workloads.iter().filter(|workload| workload.start().is_zero());
+        let from_start =
+            self.source.variant.workloads.iter().filter(|workload| workload.start().is_zero());
         let groups = from_start.filter_map(Workload::membership).map(|member| member.group.clone());
         // Only the first process has run for long.
         let (groups, options) = (Rc::new(Cell::new(Some(groups.collect()))), self.options.clone());
         self.source.cluster.add_client(MIRROR, Duration::ZERO, move |world, _, recorder| {
             recorder.state().mirroring.has_failed = false;
-            let process = Mirror::new(world.clone(), Options { known_groups: groups.take(), ..options.clone() });
+            let process = Mirror::new(
+                world.clone(),
+                Options { known_groups: groups.take(), ..options.clone() },
+            );
             let after = move |mirror: &mut Mirror| {
                 for step in mirror.take_steps() {
                     let state = &mut *recorder.state();
@@ -128,30 +145,43 @@ impl<'a> Remote<'a> {
         partitions.retain(|partition| config.copies_topic(&partition.topic));
         let behind = |RunState { mirroring, cluster, .. }: &RunState| {
             let positions = mirroring.resting_at.as_ref()?;
-            let is_copied = |id: &TopicPartition| match positions.iter().find(|(of, _)| *of == id.plain()) {
+            let is_copied = |id: &TopicPartition| match positions
+                .iter()
+                .find(|(of, _)| *of == id.plain())
+            {
                 Some((_, None)) => false,
                 Some((_, Some(at))) => {
-                    // A mirror beyond the end has yet to go back, unless the log has nothing to copy.
+                    // A mirror beyond the end has yet to go back, unless the log has nothing to
+                    // copy.
                     let end = cluster.readable_end(id);
-                    *at == end || cluster.has_nothing_from(id, if *at < end { *at } else { Offset::ZERO })
+                    *at == end
+                        || cluster.has_nothing_from(id, if *at < end { *at } else { Offset::ZERO })
                 }
-                // A command does not say which partitions it knows, so it must come to read all of them.
+                // A command does not say which partitions it knows, so it must come to read all of
+                // them.
                 None => config.topic_refresh_interval.is_none() && !source.variant.has_commands(),
             };
             Some(Vec::from_iter(partitions.iter().copied().filter(|id| !is_copied(id))))
         };
         let is_done = |state: &RunState| {
-            state.mirroring.has_failed || state.failure.is_some() || behind(state).is_some_and(|it| it.is_empty())
+            state.mirroring.has_failed
+                || state.failure.is_some()
+                || behind(state).is_some_and(|it| it.is_empty())
         };
-        let patience = PHASE_MAX + config.topic_refresh_interval.unwrap_or_default().min(OVERTIME_MAX);
-        let (copies, bound) = (|| source.recorder.state().mirroring.copies, source.testbed.now() + OVERTIME_MAX);
+        let patience =
+            PHASE_MAX + config.topic_refresh_interval.unwrap_or_default().min(OVERTIME_MAX);
+        let (copies, bound) =
+            (|| source.recorder.state().mirroring.copies, source.testbed.now() + OVERTIME_MAX);
         source.recorder.state().mirroring.is_awaited = true;
         let mut before = copies();
-        while let Err(what) = source.wait("the mirror to catch up", source.testbed.now() + patience, is_done).await {
+        while let Err(what) =
+            source.wait("the mirror to catch up", source.testbed.now() + patience, is_done).await
+        {
             if before == copies() && self.may_stall(&partitions, behind) {
                 break;
             }
-            if std::mem::replace(&mut before, copies()) == copies() || source.testbed.now() >= bound {
+            if std::mem::replace(&mut before, copies()) == copies() || source.testbed.now() >= bound
+            {
                 return Err(what);
             }
         }
@@ -161,28 +191,44 @@ impl<'a> Remote<'a> {
         Ok(())
     }
 
-    /// Whether a judge knows why the mirror gets no further, such as a transaction whose coordinator has lost it.
-    /// `behind` lists the partitions of `read` that a resting mirror has yet to read. Any other mirror waits for the
-    /// target, or has yet to reach the source.
-    fn may_stall(&self, read: &[TopicPartition], behind: impl Fn(&RunState) -> Option<Vec<TopicPartition>>) -> bool {
+    /// Whether a judge knows why the mirror gets no further, such as a transaction whose
+    /// coordinator has lost it. `behind` lists the partitions of `read` that a resting mirror has
+    /// yet to read. Any other mirror waits for the target, or has yet to reach the source.
+    fn may_stall(
+        &self,
+        read: &[TopicPartition],
+        behind: impl Fn(&RunState) -> Option<Vec<TopicPartition>>,
+    ) -> bool {
         let is_halted = |RunState { cluster, .. }: &RunState, id: &TopicPartition| {
-            cluster.partitions.get(id).is_some_and(|partition| cluster.why_not_readable(partition).is_some())
+            cluster
+                .partitions
+                .get(id)
+                .is_some_and(|partition| cluster.why_not_readable(partition).is_some())
         };
         let mut written = self.target.partitions();
         written.push(TopicPartition::new(&self.options.config.positions_topic(), 0));
         let (source, target) = (self.source.recorder.state(), self.target.recorder.state());
         match behind(&source) {
             Some(unread) => unread.iter().all(|id| is_halted(&source, id)),
-            None => written.iter().any(|id| is_halted(&target, id)) || read.iter().all(|id| is_halted(&source, id)),
+            None => {
+                written.iter().any(|id| is_halted(&target, id))
+                    || read.iter().all(|id| is_halted(&source, id))
+            }
         }
     }
 
-    /// Begins the phase of the workloads on the target, and returns the view that faults have of it.
+    /// Begins the phase of the workloads on the target, and returns the view that faults have of
+    /// it.
     pub fn begin(&self) -> Nemesis {
         let Supervisor { cluster, variant, testbed, .. } = &self.target;
         self.target.enter(Phase::Workload);
         let clients = variant.workloads.iter().map(|workload| workload.name().clone()).collect();
-        Nemesis::new(cluster.clone(), &Variant { faults: Vec::new(), ..variant.clone() }, clients, testbed.now())
+        Nemesis::new(
+            cluster.clone(),
+            &Variant { faults: Vec::new(), ..variant.clone() },
+            clients,
+            testbed.now(),
+        )
     }
 
     /// Whether a producer on the target has records left.
@@ -198,28 +244,40 @@ impl<'a> Remote<'a> {
         }
         let departed = std::mem::take(&mut self.source.recorder.state().mirroring.departed);
         for (name, sent) in departed {
-            let own = self.target.variant.workloads.iter().find(|workload| workload.name() == name.as_str());
+            let own = self
+                .target
+                .variant
+                .workloads
+                .iter()
+                .find(|workload| workload.name() == name.as_str());
             let mut workload = own.expect("every client has a workload").clone();
-            if workload
-                .membership()
-                .is_some_and(|it| self.source.recorder.state().mirroring.relocating.contains(&it.group))
-            {
+            if workload.membership().is_some_and(|it| {
+                self.source.recorder.state().mirroring.relocating.contains(&it.group)
+            }) {
                 self.source.recorder.state().mirroring.departed.push((name, sent));
                 continue;
             }
             match &mut workload {
-                Workload::Produce { load, start, .. } => (load.records, *start) = (load.records - sent, Duration::ZERO),
+                Workload::Produce { load, start, .. } => {
+                    (load.records, *start) = (load.records - sent, Duration::ZERO)
+                }
                 Workload::Consume { start, .. } => {
                     (self.members_left, *start) = (self.members_left - 1, Duration::ZERO)
                 }
             }
-            let copy = Some(self.options.config.copy_of(workload.topic())).filter(|copy| copy != workload.topic());
+            let copy = Some(self.options.config.copy_of(workload.topic()))
+                .filter(|copy| copy != workload.topic());
             self.target.start_workload(&workload, sent, copy);
         }
     }
 
     fn relocate_groups(&self, at: Time, offsets: FailoverOffsets) {
-        let members = self.target.variant.workloads.iter().filter_map(|it| Some((&it.membership()?.group, it.topic())));
+        let members = self
+            .target
+            .variant
+            .workloads
+            .iter()
+            .filter_map(|it| Some((&it.membership()?.group, it.topic())));
         let subscriptions = Vec::from_iter(BTreeSet::from_iter(members));
         for own in subscriptions.chunk_by(|one, other| one.0 == other.0) {
             let origin = match offsets {
@@ -227,30 +285,40 @@ impl<'a> Remote<'a> {
                 FailoverOffsets::Checkpoints => Origin::Checkpoints,
                 FailoverOffsets::Timestamp(rewind) => {
                     let copies = own.iter().map(|(_, topic)| self.options.config.copy_of(topic));
-                    let partitions = copies.flat_map(|copy| self.target.recorder.state().cluster.partitions_of(&copy));
-                    let timestamp = WALL_CLOCK_EPOCH_MS + at.as_millis() as i64 - rewind.as_millis() as i64;
+                    let partitions = copies
+                        .flat_map(|copy| self.target.recorder.state().cluster.partitions_of(&copy));
+                    let timestamp =
+                        WALL_CLOCK_EPOCH_MS + at.as_millis() as i64 - rewind.as_millis() as i64;
                     Origin::Timestamp(timestamp.max(0), partitions.collect())
                 }
             };
-            let (group, options, recorder) = (own[0].0.clone(), self.options.clone(), self.source.recorder.clone());
+            let (group, options, recorder) =
+                (own[0].0.clone(), self.options.clone(), self.source.recorder.clone());
             recorder.state().mirroring.relocating.insert(group.clone());
-            self.target.cluster.add_client(&format!("admin-of-{group}"), Duration::ZERO, move |world, _, target| {
-                let process = Relocation::new(world.clone(), &options, group.clone(), origin);
-                let after = move |tool: &mut Relocation| {
-                    if tool.is_finished() && recorder.state().mirroring.relocating.remove(&group) {
-                        for (partition, offset) in &tool.offsets {
-                            let (group, partition, offset) = (Name::of(&group), partition.name, offset.0);
-                            target.state().push(
-                                world.now(),
-                                SUPERVISOR,
-                                TraceKind::OffsetReset { group, partition, offset },
-                            );
+            self.target.cluster.add_client(
+                &format!("admin-of-{group}"),
+                Duration::ZERO,
+                move |world, _, target| {
+                    let process = Relocation::new(world.clone(), &options, group.clone(), origin);
+                    let after = move |tool: &mut Relocation| {
+                        if tool.is_finished()
+                            && recorder.state().mirroring.relocating.remove(&group)
+                        {
+                            for (partition, offset) in &tool.offsets {
+                                let (group, partition, offset) =
+                                    (Name::of(&group), partition.name, offset.0);
+                                target.state().push(
+                                    world.now(),
+                                    SUPERVISOR,
+                                    TraceKind::OffsetReset { group, partition, offset },
+                                );
+                            }
+                            recorder.notify();
                         }
-                        recorder.notify();
-                    }
-                };
-                Watched { process, after }
-            });
+                    };
+                    Watched { process, after }
+                },
+            );
         }
     }
 
@@ -275,12 +343,16 @@ impl<'a> Remote<'a> {
         let Supervisor { recorder, testbed, .. } = &self.target;
         for id in self.target.partitions() {
             if let Some(Offset(to)) = recorder.state().cluster.emptied_to(&id) {
-                recorder.relay(testbed.now(), SUPERVISOR.into(), || MirrorEvent::Begins { copy: id.name, to });
+                recorder.relay(testbed.now(), SUPERVISOR.into(), || MirrorEvent::Begins {
+                    copy: id.name,
+                    to,
+                });
             }
         }
     }
 
-    /// Lets the mirror and the target come to rest, and reads the target. Without that read there are no figures.
+    /// Lets the mirror and the target come to rest, and reads the target. Without that read there
+    /// are no figures.
     pub async fn finish(&self, awaits_slow_groups: bool) -> Result<(), String> {
         let Remote { source, target, .. } = self;
         if !self.has_failed_over {
@@ -291,9 +363,14 @@ impl<'a> Remote<'a> {
         target.await_unacknowledged().await;
         target.recover(target.testbed.now() + PHASE_MAX, awaits_slow_groups).await?;
         let violations = target.recorder.state().cluster.violations.clone();
-        let losses = violations.iter().filter(|violation| violation.rule == Rule::LeaderCompleteness);
-        for copy in BTreeSet::from_iter(losses.filter_map(|loss| Some(loss.subject.partition()?.name))) {
-            target.recorder.relay(target.testbed.now(), SUPERVISOR.into(), || MirrorEvent::TargetLost { copy });
+        let losses =
+            violations.iter().filter(|violation| violation.rule == Rule::LeaderCompleteness);
+        for copy in
+            BTreeSet::from_iter(losses.filter_map(|loss| Some(loss.subject.partition()?.name)))
+        {
+            target.recorder.relay(target.testbed.now(), SUPERVISOR.into(), || {
+                MirrorEvent::TargetLost { copy }
+            });
         }
         target.enter(Phase::FinalRead);
         target.final_read().await;
@@ -304,7 +381,9 @@ impl<'a> Remote<'a> {
             target.testbed.kill(&target.recorder.host(&machine));
         }
         let (mut own, other) = (source.recorder.state(), target.recorder.state());
-        let copies = Vec::from_iter(source.variant.topics.iter().map(|it| self.options.config.copy_of(&it.name)));
+        let copies = Vec::from_iter(
+            source.variant.topics.iter().map(|it| self.options.config.copy_of(&it.name)),
+        );
         own.cluster.adopt(&other.cluster, &other.history, &copies);
         own.trace_violations();
         match other.unread.iter().flatten().next() {
@@ -332,12 +411,16 @@ fn event_of(step: Step, options: &Options, state: &mut RunState) -> MirrorEvent 
                 to: to.0,
             }
         }
-        Step::SyncRead { partition, offset } => MirrorEvent::SyncRead { partition: name(partition), offset: offset.0 },
+        Step::SyncRead { partition, offset } => {
+            MirrorEvent::SyncRead { partition: name(partition), offset: offset.0 }
+        }
         Step::Translated { group, partition, offset, to } => {
             let (group, partition) = (group.into(), name(partition));
             MirrorEvent::Translated { group, partition, offset: offset.0, to: to.map(|to| to.0) }
         }
-        Step::Synced { group, copy, to } => MirrorEvent::Synced { group: group.into(), copy: copy.name, to: to.0 },
+        Step::Synced { group, copy, to } => {
+            MirrorEvent::Synced { group: group.into(), copy: copy.name, to: to.0 }
+        }
         Step::Found { group } => MirrorEvent::Found { group: group.into() },
         Step::Failed(error) => {
             state.mirroring.has_failed = true;

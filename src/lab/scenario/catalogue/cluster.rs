@@ -1,4 +1,5 @@
-//! The keys at the top of a file, and those of `[cluster]`, `[[link]]`, `[[clock]]` and `[[topic]]`.
+//! The keys at the top of a file, and those of `[cluster]`, `[[link]]`, `[[clock]]` and
+//! `[[topic]]`.
 
 use faultline_protocol::defect::Defect;
 use serde_json::json;
@@ -14,11 +15,13 @@ keys! {
     TOP of Scenario:
     /// decides everything that is random; the same file, variant and seed always give the same run
     "seed": at_least(0), Is("1") => |scenario| scenario.seed;
-    /// when producers stop, all faults end and everything is healed. Consumers then finish what is left
+    /// when producers stop, all faults end and everything is healed. Consumers then finish what is
+    /// left
     "duration": Named("duration"), Means(UNTIL_DONE) => |scenario| scenario.duration;
     /// the brokers, the controllers and their network
     "cluster": Custom(schema::cluster), Means("3 brokers");
-    /// a second cluster, with the keys of `[cluster]` and its own `[[remote.topic]]`; see [mirrors](mirror.md)
+    /// a second cluster, with the keys of `[cluster]` and its own `[[remote.topic]]`; see
+    /// [mirrors](mirror.md)
     "remote": Custom(schema::remote), Means("none");
     /// the MirrorMaker 2 that copies `[cluster]` to `[remote]`
     "mirror": Custom(|| schema::table(MIRROR.keys)), Means("none");
@@ -44,8 +47,8 @@ keys! {
     "stop": Custom(|| array(json!({"type": "object", "required": ["say"]}), 0)), Means("none");
 }
 
-const UNTIL_DONE: &str = "until the producers are done, the last fault is over, and every consumer has started, \
-                          ended, paused or moved as written";
+const UNTIL_DONE: &str = "until the producers are done, the last fault is over, and every consumer \
+                          has started, ended, paused or moved as written";
 
 keys! {
     CLUSTER of Cluster:
@@ -53,15 +56,17 @@ keys! {
     "name": Text, Means("none"), like "east" => |cluster| cluster.name;
     /// 1 to 100 brokers with node ids from 1
     "brokers": BROKERS, Means("3"), like 3 => |cluster| cluster.brokers;
-    /// 1 to 5 controllers, of which one is active. Choose an odd number: 4 tolerate no more failures than 3
+    /// 1 to 5 controllers, of which one is active. Choose an odd number: 4 tolerate no more
+    /// failures than 3
     "controllers": Integer(1, 5), Is("1"), like 3 => |cluster| cluster.controllers;
-    /// the last so many of the `controllers` do not vote until `add-controller`; needs `kraft.version` 1
+    /// the last so many of the `controllers` do not vote until `add-controller`; needs
+    /// `kraft.version` 1
     "observers": Integer(0, 4), Is("0"), like 0 => |cluster| cluster.observers;
-    /// true: controller n runs in broker n (`process.roles=broker,controller`), so a fault of one hits both. Otherwise
-    /// controllers have machines of their own
+    /// true: controller n runs in broker n (`process.roles=broker,controller`), so a fault of one
+    /// hits both. Otherwise controllers have machines of their own
     "combined": Bool, Is("false"), like true => |cluster| cluster.is_combined;
-    /// log directories of each broker (`log.dirs`), named `data`, or `data-1`, `data-2`, …; the first also stands for
-    /// the one with the metadata log
+    /// log directories of each broker (`log.dirs`), named `data`, or `data-1`, `data-2`, …; the
+    /// first also stands for the one with the metadata log
     "log-dirs": LOG_DIRS, Is("1"), like 2 => |cluster| non_empty(&cluster.log_dirs)?.len();
     /// one-way latency of every link, drawn for each packet: see below
     "latency": Named("latency"), Is("300us..2ms"), like "1ms" => |cluster| cluster.link.latency;
@@ -73,36 +78,44 @@ keys! {
     /// share of TCP segments that are lost and sent again, at most 90%: see below
     "loss": Named("share"), Is("0%"), like "10%" => |cluster| cluster.link.loss;
     /// links between any two machines forget a connection that was idle for this long: see below
-    "forgets-idle": Named("duration"), Means("never"), like "5m" => |cluster| cluster.link.forgets_idle;
-    /// simulated time that brokers and controller need for each event, such as a request, a response or a timer
+    "forgets-idle": Named("duration"), Means("never"), like "5m"
+        => |cluster| cluster.link.forgets_idle;
+    /// simulated time that brokers and controller need for each event, such as a request, a
+    /// response or a timer
     "event-cost": Named("duration"), Is("0s"), like "10us" => |cluster| cluster.event_cost;
-    /// the speed of the servers' disks: "nvme", "cloud", "hdd", "instant", or `{ fsync = "1ms", bandwidth = "250MB/s"
-    /// }`. See [machines](differences.md#machines)
-    "disk": Custom(schema::disk), Is("cloud"), like "nvme" => |cluster| hardware::disk_toml(cluster.disk);
-    /// when data becomes durable without an fsync. "linux": within 40 s. "never" is the worst case. A table has your
-    /// kernel's settings, such as `{ "vm.dirty_expire_centisecs" = 1000 }`
+    /// the speed of the servers' disks: "nvme", "cloud", "hdd", "instant", or `{ fsync = "1ms",
+    /// bandwidth = "250MB/s" }`. See [machines](differences.md#machines)
+    "disk": Custom(schema::disk), Is("cloud"), like "nvme"
+        => |cluster| hardware::disk_toml(cluster.disk);
+    /// when data becomes durable without an fsync. "linux": within 40 s. "never" is the worst case.
+    /// A table has your kernel's settings, such as `{ "vm.dirty_expire_centisecs" = 1000 }`
     "writeback": Custom(schema::writeback), Is("linux"), like "never"
         => |cluster| hardware::writeback_toml(cluster.writeback);
-    /// the rack or zone of each broker: `racks = ["a", "a", "b"]`. Faults can hit a rack, and brokers have it as
-    /// `broker.rack`
+    /// the rack or zone of each broker: `racks = ["a", "a", "b"]`. Faults can hit a rack, and
+    /// brokers have it as `broker.rack`
     "racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a", "b", "c"]
         => |cluster| non_empty(&cluster.racks);
-    /// the rack of each controller that has a machine of its own. A fault that hits the rack also hits its controllers
+    /// the rack of each controller that has a machine of its own. A fault that hits the rack also
+    /// hits its controllers
     "controller-racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a"]
         => |cluster| non_empty(&cluster.controller_racks);
-    /// added to `latency` between brokers in different racks, and between a broker and a consumer with another
-    /// `client.rack`
+    /// added to `latency` between brokers in different racks, and between a broker and a consumer
+    /// with another `client.rack`
     "rack-latency": Named("duration"), Is("500us"), like "500us"
         => |cluster| (!cluster.racks.is_empty()).then_some(cluster.rack_latency);
     /// whether brokers know their rack, so that Kafka spreads replicas over the racks
-    "rack-aware": Bool, Is("true"), like true => |cluster| cluster.rack_aware || cluster.racks.is_empty();
+    "rack-aware": Bool, Is("true"), like true
+        => |cluster| cluster.rack_aware || cluster.racks.is_empty();
     /// `[cluster.config]`: the brokers' configuration, listed at the end
     "config": Config, Means("Kafka's defaults");
-    /// your own `server.properties`, relative to the scenario file. What `config` sets counts before it, and settings
-    /// without influence on a run are listed
+    /// your own `server.properties`, relative to the scenario file. What `config` sets counts
+    /// before it, and settings without influence on a run are listed
     "properties": Text, Means("none"), like "server.properties";
     /// known defects to switch on: `defects = ["truncate-to-hw"]`. `faultline defects` lists them
-    "defects": Custom(|| json!({"type": "array", "items": {"enum": schema::defect_names()}})), Means("none"), like []
+    "defects": Custom(|| json!({
+        "type": "array",
+        "items": {"enum": schema::defect_names()},
+    })), Means("none"), like []
         => |cluster| non_empty(&cluster.defects.iter().map(Defect::name).collect::<Vec<_>>());
     /// `kafka = "3.6"`: Kafka's defaults and known defects in that release, see below
     "kafka": Custom(schema::release), Means("the newest rules"), like "4.4"
@@ -114,22 +127,32 @@ keys! {
     /// added one way between the two sites. The mirror runs at the site of `[remote]`
     "latency": Named("duration"), Required, like "40ms" => |mirror| mirror.latency;
     /// MirrorMaker's properties, without a prefix. In `[matrix]` they begin with `mirror.`
-    "config": Custom(|| json!({"type": "object"})), Means("MirrorMaker's defaults") => |mirror| mirror.settings;
-    /// your own `mm2.properties`, relative to the scenario file. `config` and `[matrix]` override it
+    "config": Custom(|| json!({"type": "object"})), Means("MirrorMaker's defaults")
+        => |mirror| mirror.settings;
+    /// your own `mm2.properties`, relative to the scenario file. `config` and `[matrix]` override
+    /// it
     "properties": Text, Means("none"), like "mm2.properties";
-    /// the real MirrorMaker and its arguments. It runs on simulated time, in place of the simulated mirror
-    "command": Custom(|| json!({"type": "array", "items": {"type": "string"}, "minItems": 1})), Means("none")
+    /// the real MirrorMaker and its arguments. It runs on simulated time, in place of the simulated
+    /// mirror
+    "command": Custom(|| json!({
+        "type": "array",
+        "items": {"type": "string"},
+        "minItems": 1,
+    })), Means("none")
         => |mirror| mirror.command.as_ref()?.words;
     /// the directory that it runs in, relative to the scenario file
-    "directory": Text, Means("that of the scenario file") => |mirror| mirror.command.as_ref()?.directory;
-    /// variables in addition to `MM2_PROPERTIES`, `SOURCE_BOOTSTRAP_SERVERS` and `TARGET_BOOTSTRAP_SERVERS`
+    "directory": Text, Means("that of the scenario file")
+        => |mirror| mirror.command.as_ref()?.directory;
+    /// variables in addition to `MM2_PROPERTIES`, `SOURCE_BOOTSTRAP_SERVERS` and
+    /// `TARGET_BOOTSTRAP_SERVERS`
     "environment": Custom(|| json!({"type": "object"})), Means("none")
         => |mirror| mirror.command.as_ref()?.environment;
 }
 
 keys! {
     LINK of LinkSetting:
-    /// the sending end; a target that always means the same machines, so no leader, follower, ISR or fault
+    /// the sending end; a target that always means the same machines, so no leader, follower, ISR
+    /// or fault
     "from": Named("machine"), Required, like "broker(1)" => |link| link.links.from;
     /// the receiving end, a target of the same kind
     "to": Named("machine"), Required, like "broker(2)" => |link| link.links.to;
@@ -145,7 +168,8 @@ keys! {
     /// share of TCP segments that are lost and sent again
     "loss": Named("share"), Means("the cluster's"), like "10%" => |link| link.loss;
     /// when an idle connection is forgotten
-    "forgets-idle": Named("duration"), Means("the cluster's"), like "5m" => |link| link.forgets_idle;
+    "forgets-idle": Named("duration"), Means("the cluster's"), like "5m"
+        => |link| link.forgets_idle;
 }
 
 keys! {
@@ -163,15 +187,16 @@ keys! {
 keys! {
     TOPIC of Topic:
     /// a valid topic name in Kafka
-    "name": Custom(|| json!({"type": "string", "pattern": schema::TOPIC_NAME})), Required, like "orders"
+    "name": Custom(|| json!({"type": "string", "pattern": schema::TOPIC_NAME})), Required,
+        like "orders"
         => |topic| topic.name;
     /// 1 to 1000; they are called `orders-0`, `orders-1`, …
     "partitions": PARTITIONS, Is("1"), like 4 => |topic| topic.partitions;
     /// at most the number of brokers
     "replication-factor": REPLICATION_FACTOR, Means("required without `replicas`"), like 3
         => |topic| topic.replication_factor;
-    /// the brokers of each partition, its leader first: `replicas = [[1, 2, 3], [2, 3, 1]]`. It can replace the two
-    /// keys above
+    /// the brokers of each partition, its leader first: `replicas = [[1, 2, 3], [2, 3, 1]]`. It can
+    /// replace the two keys above
     "replicas": Custom(|| array(array(json!({"type": "integer", "minimum": 1}), 1), 1)),
         Means("Kafka's placement"), like [[1, 2, 3]]
         => |topic| non_empty(&topic.replicas);

@@ -1,4 +1,5 @@
-//! The metrics that `[expect]` can name. `metrics.tsv` has the name, the kind and the description of each.
+//! The metrics that `[expect]` can name. `metrics.tsv` has the name, the kind and the description
+//! of each.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -60,7 +61,8 @@ pub const TOPIC_METRICS: &[&str] = &[
     "unconfirmed",
 ];
 
-/// The names of a report's columns and harms, each with the metric that it shows. `[expect]` accepts both.
+/// The names of a report's columns and harms, each with the metric that it shows. `[expect]`
+/// accepts both.
 pub const COLUMN_TITLES: [(&str, &str); 6] = [
     ("paused", "unavailable"),
     ("no-writes", "unavailable"),
@@ -72,7 +74,8 @@ pub const COLUMN_TITLES: [(&str, &str); 6] = [
 
 /// Returns the metric with this name or column title.
 pub fn metric(name: &str) -> Option<Metric> {
-    let name = COLUMN_TITLES.iter().find(|(title, _)| *title == name).map_or(name, |(_, metric)| metric);
+    let name =
+        COLUMN_TITLES.iter().find(|(title, _)| *title == name).map_or(name, |(_, metric)| metric);
     METRICS.iter().copied().find(|metric| metric.name == name)
 }
 

@@ -1,11 +1,14 @@
-//! The catalogue has one row for each key of the scenario language: its name, form, default, description, and its value
-//! in the model. The writer, the JSON Schema and the tables of docs/scenario-reference.md are made from these rows.
-//! The reader takes the known keys and the bounds of numbers from them.
+//! The catalogue has one row for each key of the scenario language: its name, form, default,
+//! description, and its value in the model. The writer, the JSON Schema and the tables of
+//! docs/scenario-reference.md are made from these rows. The reader takes the known keys and the
+//! bounds of numbers from them.
 //!
-//! To add a key, add its row and the line that reads it. The writer writes keys in the order of their rows.
+//! To add a key, add its row and the line that reads it. The writer writes keys in the order of
+//! their rows.
 
-/// Declares a [`Table`]. A row is `"name": form, default, like EXAMPLE => |model| value;` below its description.
-/// The value is any [`ToToml`](crate::render::ToToml). A row has none if the model does not keep the key.
+/// Declares a [`Table`]. A row is `"name": form, default, like EXAMPLE => |model| value;` below its
+/// description. The value is any [`ToToml`](crate::render::ToToml). A row has none if the model
+/// does not keep the key.
 macro_rules! keys {
     ($table:ident of $model:ty: $(
         $(#[doc = $description:literal])+
@@ -40,7 +43,8 @@ pub(crate) use workload::{Client, WORKLOAD, workload_keys};
 /// The keys of one kind of TOML table, and their values in the model `T`.
 pub(crate) struct Table<T: 'static> {
     pub keys: &'static [Key],
-    /// One function for each key. It returns the value as TOML, or `None` if the model has no value.
+    /// One function for each key. It returns the value as TOML, or `None` if the model has no
+    /// value.
     pub values: &'static [fn(&T) -> Option<String>],
 }
 
@@ -96,7 +100,8 @@ pub(crate) enum Absent {
     Required,
     /// The key has this value, so the writer omits the value.
     Is(&'static str),
-    /// The reference shows this text as the default. The writer writes every value that the model has.
+    /// The reference shows this text as the default. The writer writes every value that the model
+    /// has.
     Means(&'static str),
 }
 
@@ -111,9 +116,11 @@ const fn at_least(min: i64) -> Form {
     Form::Integer(min, i64::MAX)
 }
 
-/// Returns the first row with this name. Integer keys of one name have the same bounds in all tables.
+/// Returns the first row with this name. Integer keys of one name have the same bounds in all
+/// tables.
 pub(crate) fn find(name: &str) -> Option<&'static Key> {
-    let tables = [TOP.keys, CLUSTER.keys, TOPIC.keys, WORKLOAD.keys, FAULT.keys, LINK.keys, CLOCK.keys];
+    let tables =
+        [TOP.keys, CLUSTER.keys, TOPIC.keys, WORKLOAD.keys, FAULT.keys, LINK.keys, CLOCK.keys];
     tables.into_iter().flatten().find(|key| key.name == name)
 }
 

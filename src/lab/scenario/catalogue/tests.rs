@@ -4,7 +4,9 @@
 use faultline_config::Scope;
 use faultline_protocol::defect::Defect;
 
-use crate::catalogue::{Absent, CLOCK, CLUSTER, Clients, FAULT, Form, Key, LINK, TOP, TOPIC, WORKLOAD};
+use crate::catalogue::{
+    Absent, CLOCK, CLUSTER, Clients, FAULT, Form, Key, LINK, TOP, TOPIC, WORKLOAD,
+};
 use crate::faults::{Entry, FAMILIES};
 use crate::vocabulary::*;
 use crate::{METRICS, Metric, MetricKind, disk};
@@ -17,7 +19,8 @@ fn the_tables_of_the_reference_are_those_of_the_catalogue() {
     let mut new = old.clone();
     for (name, table) in tables() {
         let marker = format!("<!-- generated: {name} -->\n");
-        let start = new.find(&marker).unwrap_or_else(|| panic!("the reference lacks {marker}")) + marker.len();
+        let start = new.find(&marker).unwrap_or_else(|| panic!("the reference lacks {marker}"))
+            + marker.len();
         let length = new[start..].find("<!-- end -->").expect("a generated table has an end");
         new.replace_range(start..start + length, &format!("\n{table}\n"));
     }
@@ -31,8 +34,10 @@ fn the_tables_of_the_reference_are_those_of_the_catalogue() {
 
 /// Returns every generated table with the name in its marker.
 fn tables() -> Vec<(String, String)> {
-    let is_common = |key: &&Key| START_KEYS.contains(&key.name) || ["target", "for"].contains(&key.name);
-    let defects = Defect::ALL.iter().map(|defect| [code([defect.name()]), defect.sentence().to_owned()]);
+    let is_common =
+        |key: &&Key| START_KEYS.contains(&key.name) || ["target", "for"].contains(&key.name);
+    let defects =
+        Defect::ALL.iter().map(|defect| [code([defect.name()]), defect.sentence().to_owned()]);
     let of_mirror = faultline_config::mirror::PROPERTIES.iter();
     let tables = [
         ("top", keys(TOP.keys)),
@@ -41,11 +46,20 @@ fn tables() -> Vec<(String, String)> {
         ("mirror", keys(super::MIRROR.keys)),
         (
             "mirror properties",
-            markdown(["Key", "Default"], of_mirror.map(|(key, value)| [code([*key]), code([*value])])),
+            markdown(
+                ["Key", "Default"],
+                of_mirror.map(|(key, value)| [code([*key]), code([*value])]),
+            ),
         ),
         ("clock", keys(CLOCK.keys)),
         ("topic", keys(TOPIC.keys)),
-        ("workload", markdown(["Key", "`kind`", "Default", "Meaning"], WORKLOAD.keys.iter().map(workload_row))),
+        (
+            "workload",
+            markdown(
+                ["Key", "`kind`", "Default", "Meaning"],
+                WORKLOAD.keys.iter().map(workload_row),
+            ),
+        ),
         ("fault", keys(FAULT.keys.iter().filter(is_common))),
         ("keys of actions", keys(FAULT.keys.iter().filter(|key| !is_common(key)))),
         ("metrics", markdown(["Metric", "Kind", "Counts"], METRICS.iter().map(metric_row))),
@@ -53,7 +67,12 @@ fn tables() -> Vec<(String, String)> {
     ];
     let families = FAMILIES.map(|(family, entries)| (format!("{family} faults"), actions(entries)));
     let scopes = Scope::ALL.map(|scope| (format!("{scope} properties"), properties(scope)));
-    tables.into_iter().map(|(name, table)| (name.to_owned(), table)).chain(families).chain(scopes).collect()
+    tables
+        .into_iter()
+        .map(|(name, table)| (name.to_owned(), table))
+        .chain(families)
+        .chain(scopes)
+        .collect()
 }
 
 fn keys<'a>(keys: impl IntoIterator<Item = &'a Key>) -> String {
@@ -92,14 +111,22 @@ fn metric_row(metric: &Metric) -> [String; 3] {
 
 fn actions(entries: &[Entry]) -> String {
     let row = |entry: &Entry| {
-        [code([entry.name]), code([entry.needed, entry.optional].concat()), entry.description.to_owned()]
+        [
+            code([entry.name]),
+            code([entry.needed, entry.optional].concat()),
+            entry.description.to_owned(),
+        ]
     };
     markdown(["`do`", "With", "What happens"], entries.iter().map(row))
 }
 
 fn properties(scope: Scope) -> String {
     let rows = faultline_config::modelled(scope).into_iter().map(|key| {
-        [code(key.names()), key.default.to_owned(), faultline_config::description(scope, key.name).to_owned()]
+        [
+            code(key.names()),
+            key.default.to_owned(),
+            faultline_config::description(scope, key.name).to_owned(),
+        ]
     });
     markdown(["Key", "Default", "Meaning"], rows)
 }
@@ -108,7 +135,10 @@ fn code<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
     words.into_iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ")
 }
 
-fn markdown<const COLUMNS: usize>(head: [&str; COLUMNS], rows: impl Iterator<Item = [String; COLUMNS]>) -> String {
+fn markdown<const COLUMNS: usize>(
+    head: [&str; COLUMNS],
+    rows: impl Iterator<Item = [String; COLUMNS]>,
+) -> String {
     let rows: String = rows.map(|row| format!("| {} |\n", row.join(" | "))).collect();
     format!("| {} |\n|{}\n{rows}", head.join(" | "), "---|".repeat(COLUMNS))
 }
@@ -116,7 +146,9 @@ fn markdown<const COLUMNS: usize>(head: [&str; COLUMNS], rows: impl Iterator<Ite
 #[test]
 fn a_description_names_the_words_that_its_key_takes() {
     // The actions and the clients have tables of their own.
-    for key in WORKLOAD.keys.iter().chain(FAULT.keys).filter(|key| !["do", "client"].contains(&key.name)) {
+    for key in
+        WORKLOAD.keys.iter().chain(FAULT.keys).filter(|key| !["do", "client"].contains(&key.name))
+    {
         let mut words = match key.form {
             Form::Words(words) => words(),
             _ if key.name == "pages" => names(disk::SURVIVALS),
@@ -135,33 +167,46 @@ fn a_description_names_the_words_that_its_key_takes() {
     }
 }
 
-/// The rows of the tables below the heading that begins with `section`, down to the next heading of its depth, as
-/// cells.
+/// The rows of the tables below the heading that begins with `section`, down to the next heading of
+/// its depth, as cells.
 fn rows_of_the_reference(section: &str) -> Vec<Vec<String>> {
     let reference = std::fs::read_to_string(PATH).expect("the reference is shipped");
     let depth = |line: &str| line.bytes().take_while(|byte| *byte == b'#').count();
-    let is_meant = |line: &&str| depth(line) > 0 && line.trim_start_matches(['#', ' ']).starts_with(section);
+    let is_meant =
+        |line: &&str| depth(line) > 0 && line.trim_start_matches(['#', ' ']).starts_with(section);
     let mut lines = reference.lines().skip_while(|line| !is_meant(line));
-    let own = depth(lines.next().unwrap_or_else(|| panic!("the reference has no section {section}")));
+    let own =
+        depth(lines.next().unwrap_or_else(|| panic!("the reference has no section {section}")));
     let lines: Vec<&str> = lines.take_while(|line| !(1..=own).contains(&depth(line))).collect();
     let is_head = |at: usize| lines.get(at + 1).is_some_and(|below| below.starts_with("|---"));
-    let rows = (0..lines.len()).filter(|at| lines[*at].starts_with("| ") && !is_head(*at)).map(|at| lines[at]);
-    rows.map(|row| row.trim_matches(['|', ' ']).split('|').map(|cell| cell.trim().to_owned()).collect()).collect()
+    let rows = (0..lines.len())
+        .filter(|at| lines[*at].starts_with("| ") && !is_head(*at))
+        .map(|at| lines[at]);
+    rows.map(|row| {
+        row.trim_matches(['|', ' ']).split('|').map(|cell| cell.trim().to_owned()).collect()
+    })
+    .collect()
 }
 
 #[test]
 fn the_reference_has_a_row_for_every_target_and_condition_and_names_every_unit() {
-    for (section, words) in
-        [("Targets", TARGETS), ("Targets", DISK_TARGETS), ("Conditions", CONDITIONS), ("`[cluster]`", DISTRIBUTIONS)]
-    {
+    for (section, words) in [
+        ("Targets", TARGETS),
+        ("Targets", DISK_TARGETS),
+        ("Conditions", CONDITIONS),
+        ("`[cluster]`", DISTRIBUTIONS),
+    ] {
         let rows = rows_of_the_reference(section);
         let forms = |word: &str| [format!("`{word}`"), format!("`{word}("), format!("\"{word}(")];
-        let has_row = |word: &&&str| rows.iter().any(|row| forms(word).iter().any(|form| row[0].starts_with(form)));
+        let has_row = |word: &&&str| {
+            rows.iter().any(|row| forms(word).iter().any(|form| row[0].starts_with(form)))
+        };
         let missing: Vec<&&str> = words.iter().filter(|word| !has_row(word)).collect();
         assert!(missing.is_empty(), "{section}: {missing:?}");
     }
     let reference = std::fs::read_to_string(PATH).expect("the reference is shipped");
     let units = UNITS.iter().copied().chain(BANDWIDTH_UNITS.iter().map(|(unit, _)| *unit));
-    let missing: Vec<&str> = units.filter(|unit| !reference.contains(&format!("`{unit}`"))).collect();
+    let missing: Vec<&str> =
+        units.filter(|unit| !reference.contains(&format!("`{unit}`"))).collect();
     assert_eq!(missing, Vec::<&str>::new());
 }

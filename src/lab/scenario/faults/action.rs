@@ -6,7 +6,10 @@ use std::time::Duration;
 use faultline_world::sim::{DiskScope, LinkConditions, Load, MessageRule, Ppm, Survivors};
 
 use super::disk::DiskAction;
-use super::{AdminAction, ClockAction, Messages, NetworkAction, ProcessAction, Rejection, Resolve, WrongTarget, entry};
+use super::{
+    AdminAction, ClockAction, Messages, NetworkAction, ProcessAction, Rejection, Resolve,
+    WrongTarget, entry,
+};
 use crate::diagnostics::Diagnostics;
 use crate::model::{Links, Target};
 use crate::quantity;
@@ -65,7 +68,8 @@ pub trait Machines {
     fn start(&mut self, machine: &str);
     /// Sets Kafka properties that a broker reads at its next start.
     fn reconfigure(&mut self, machine: &str, config: &BTreeMap<String, String>);
-    /// Gives the machine a new address and silences the old one. A broker advertises the new one when it starts.
+    /// Gives the machine a new address and silences the old one. A broker advertises the new one
+    /// when it starts.
     fn change_address(&mut self, machine: &str);
     /// Makes all former addresses of the machine reachable again.
     fn restore_addresses(&mut self, machine: &str);
@@ -90,7 +94,8 @@ pub trait Machines {
     fn mend(&mut self, link: &Link);
     /// Sets or removes the conditions that a fault adds to its links.
     fn set_conditions(&mut self, strike: &Strike<'_>, conditions: Option<LinkConditions>);
-    /// Applies a rule to messages until [`Machines::stop_aiming`]. `rule` makes it for the present machines.
+    /// Applies a rule to messages until [`Machines::stop_aiming`]. `rule` makes it for the present
+    /// machines.
     fn aim_at(&mut self, fault: usize, rule: &dyn Fn(Resolve<'_>) -> MessageRule);
     fn stop_aiming(&mut self, fault: usize);
     /// Ends all faults of the network.
@@ -100,12 +105,20 @@ pub trait Machines {
 impl Action {
     /// The id under which `change-id` starts a broker.
     pub fn new_id(&self) -> Option<u32> {
-        if let Action::Process(ProcessAction::ChangeId { new_id }) = self { Some(*new_id) } else { None }
+        if let Action::Process(ProcessAction::ChangeId { new_id }) = self {
+            Some(*new_id)
+        } else {
+            None
+        }
     }
 
     /// The offsets from which groups continue, if this is `failover`.
     pub fn failover(&self) -> Option<crate::FailoverOffsets> {
-        if let Action::Process(ProcessAction::Failover(offsets)) = self { Some(*offsets) } else { None }
+        if let Action::Process(ProcessAction::Failover(offsets)) = self {
+            Some(*offsets)
+        } else {
+            None
+        }
     }
 
     /// Returns the value of `do`.
@@ -139,7 +152,8 @@ impl Action {
         }
     }
 
-    /// Starts the action. It does nothing for disk and admin actions, which [`Machines`] does not cover.
+    /// Starts the action. It does nothing for disk and admin actions, which [`Machines`] does not
+    /// cover.
     pub fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         match self {
             Action::Process(action) => action.begin(strike, cluster),
@@ -159,16 +173,22 @@ impl Action {
         }
     }
 
-    /// Returns whether the action leaves a state that its end, a later fault or the end of the run must undo.
+    /// Returns whether the action leaves a state that its end, a later fault or the end of the run
+    /// must undo.
     pub fn lasts(&self) -> bool {
         let may_last = entry(self.name()).is_some_and(|entry| entry.optional.contains(&"for"));
-        let is_poison = matches!(self, Action::Process(ProcessAction::ProcessingFails { record: Some(_) }));
+        let is_poison =
+            matches!(self, Action::Process(ProcessAction::ProcessingFails { record: Some(_) }));
         may_last && !is_poison && !matches!(self, Action::Clock(ClockAction::Step { .. }))
     }
 
     /// Returns the rejection, if this is `reject-client`.
     pub fn rejection(&self) -> Option<&Rejection> {
-        if let Action::Network(NetworkAction::RejectClient(rejection)) = self { Some(rejection) } else { None }
+        if let Action::Network(NetworkAction::RejectClient(rejection)) = self {
+            Some(rejection)
+        } else {
+            None
+        }
     }
 
     /// Returns whether `heal` ends the action.
@@ -191,7 +211,9 @@ impl Action {
         match self {
             Action::Process(action) => action.simpler().into_iter().map(Action::Process).collect(),
             Action::Network(action) => action.simpler().into_iter().map(Action::Network).collect(),
-            Action::Disk { what, on } if *on != DiskScope::default() && !matches!(what, DiskAction::BitRot(_)) => {
+            Action::Disk { what, on }
+                if *on != DiskScope::default() && !matches!(what, DiskAction::BitRot(_)) =>
+            {
                 vec![Action::Disk { what: what.clone(), on: DiskScope::default() }]
             }
             Action::Admin(action) => action.simpler().into_iter().map(Action::Admin).collect(),
@@ -245,7 +267,10 @@ impl Cycle {
     }
 
     /// Reads `period`, `duty` and `count`. Also returns their text for reports.
-    pub(super) fn read(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Cycle, String)> {
+    pub(super) fn read(
+        section: &Section<'_>,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<(Cycle, String)> {
         let period = section.needed_duration("period", "2s", diagnostics);
         let duty = section.needed_text("duty", "25%", diagnostics);
         let duty = duty.and_then(|text| text.read(quantity::share, diagnostics));

@@ -1,10 +1,13 @@
-//! Requests of an administrator to a running cluster. This file reads and simplifies them, and the runner sends them.
-//! To add one, add a variant of [`AdminAction`] and a row of `actions!`, and follow the compiler.
+//! Requests of an administrator to a running cluster. This file reads and simplifies them, and the
+//! runner sends them. To add one, add a variant of [`AdminAction`] and a row of `actions!`, and
+//! follow the compiler.
 
 use std::collections::BTreeMap;
 
 use faultline_config::Scope;
-use faultline_config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION};
+use faultline_config::features::{
+    ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION,
+};
 use faultline_protocol::TopicPartition;
 use itertools::Itertools as _;
 
@@ -19,26 +22,31 @@ use crate::table::{Section, Text};
 /// A request that an admin client sends. The `target` in the file is the subject of the request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AdminAction {
-    /// Moves leadership of every partition of a topic (or of one partition) to its preferred replica.
+    /// Moves leadership of every partition of a topic (or of one partition) to its preferred
+    /// replica.
     ElectPreferred { of: String },
     /// CreatePartitions (KIP-195) raises the topic's number of partitions to `count`.
     CreatePartitions { topic: String, count: i32 },
-    /// DeleteRecords (KIP-107) deletes the records of a topic or partition below `before`, or below the high watermark.
+    /// DeleteRecords (KIP-107) deletes the records of a topic or partition below `before`, or below
+    /// the high watermark.
     DeleteRecords { of: String, before: Option<u64> },
-    /// OffsetCommit without a member id moves a group to an offset, or to the nearer end of each log (KIP-122).
+    /// OffsetCommit without a member id moves a group to an offset, or to the nearer end of each
+    /// log (KIP-122).
     ResetOffsets { of: String, group: String, to: u64 },
     /// DeleteTopics deletes the topic with its records and committed offsets.
     DeleteTopic { topic: String },
     /// CreateTopics creates a deleted topic again. These values override those of its `[[topic]]`.
     CreateTopic { topic: String, partitions: Option<i32>, replication_factor: Option<i16> },
-    /// AlterPartitionReassignments (KIP-455): a partition, or every partition of a topic, moves to these brokers.
+    /// AlterPartitionReassignments (KIP-455): a partition, or every partition of a topic, moves to
+    /// these brokers.
     Reassign { of: String, replicas: Vec<u32> },
     /// AlterPartitionReassignments without replicas cancels a reassignment.
     CancelReassignment { of: String },
-    /// IncrementalAlterConfigs (KIP-339) changes Kafka properties of a topic, or of all brokers if `topic` is `None`.
+    /// IncrementalAlterConfigs (KIP-339) changes Kafka properties of a topic, or of all brokers if
+    /// `topic` is `None`.
     AlterConfig { topic: Option<String>, config: BTreeMap<String, String> },
-    /// AlterReplicaLogDirs (KIP-113): a broker moves its replicas of a topic or partition to the log directory with
-    /// this number.
+    /// AlterReplicaLogDirs (KIP-113): a broker moves its replicas of a topic or partition to the
+    /// log directory with this number.
     MoveReplica { of: String, broker: u32, log_dir: u32 },
     /// UnregisterBroker removes the broker with this id.
     UnregisterBroker(u32),
@@ -58,43 +66,45 @@ const FEATURES: [&str; 4] = [METADATA_VERSION, KRAFT_VERSION, ELR_VERSION, TRANS
 
 actions! {
     AdminAction:
-    /// leadership moves to the preferred replica; the target is a topic or a partition, "orders" or "orders-0"
+    /// leadership moves to the preferred replica; the target is a topic or a partition, "orders" or
+    /// "orders-0"
     Self::ElectPreferred { .. } => "elect-preferred", ["target"], [];
-    /// an administrator deletes the records of a topic or partition below the offset, or below the high watermark
-    /// (`kafka-delete-records`). Not possible if the topic is only compacted
+    /// an administrator deletes the records of a topic or partition below the offset, or below the
+    /// high watermark (`kafka-delete-records`). Not possible if the topic is only compacted
     Self::DeleteRecords { .. } => "delete-records", ["target"], ["before-offset"];
-    /// an administrator moves a group's offsets in a topic or partition (`kafka-consumer-groups --reset-offsets`).
-    /// The coordinator refuses that while the group has members
+    /// an administrator moves a group's offsets in a topic or partition (`kafka-consumer-groups
+    /// --reset-offsets`). The coordinator refuses that while the group has members
     Self::ResetOffsets { .. } => "reset-offsets", ["target", "group", "to-offset"], [];
-    /// an administrator raises the number of partitions of a topic to `count` (`kafka-topics --alter`); clients learn
-    /// of it with their next metadata (`metadata.max.age.ms`)
+    /// an administrator raises the number of partitions of a topic to `count` (`kafka-topics
+    /// --alter`); clients learn of it with their next metadata (`metadata.max.age.ms`)
     Self::CreatePartitions { .. } => "create-partitions", ["target", "count"], [];
-    /// an administrator deletes a topic with all of its records (`kafka-topics --delete`). Clients that still use it
-    /// create it again at once, with the brokers' defaults, unless `auto.create.topics.enable` is false. Not for topics
-    /// that transactions use
+    /// an administrator deletes a topic with all of its records (`kafka-topics --delete`). Clients
+    /// that still use it create it again at once, with the brokers' defaults, unless
+    /// `auto.create.topics.enable` is false. Not for topics that transactions use
     Self::DeleteTopic { .. } => "delete-topic", ["target"], [];
-    /// an administrator creates a deleted topic again (`kafka-topics --create`), with the settings of its `[[topic]]`
-    /// except those given here. `auto.create.topics.enable` must be false. Reports call its partitions `orders#2-0`
+    /// an administrator creates a deleted topic again (`kafka-topics --create`), with the settings
+    /// of its `[[topic]]` except those given here. `auto.create.topics.enable` must be false.
+    /// Reports call its partitions `orders#2-0`
     Self::CreateTopic { .. } => "create-topic", ["target"], ["partitions", "replication-factor"];
-    /// a topic or partition moves to these brokers (`kafka-reassign-partitions --execute`). The new replicas join the
-    /// old ones, and the old ones go once all new ones are in sync. With a `group`, the target can also be
-    /// `__consumer_offsets`
+    /// a topic or partition moves to these brokers (`kafka-reassign-partitions --execute`). The new
+    /// replicas join the old ones, and the old ones go once all new ones are in sync. With a
+    /// `group`, the target can also be `__consumer_offsets`
     Self::Reassign { .. } => "reassign", ["target", "replicas"], [];
     /// what moves goes back to where it was (`kafka-reassign-partitions --cancel`)
     Self::CancelReassignment { .. } => "cancel-reassignment", ["target"], [];
-    /// an administrator changes settings at run time (`kafka-configs --alter`); the target is a topic, or "brokers" for
-    /// the default of all brokers
+    /// an administrator changes settings at run time (`kafka-configs --alter`); the target is a
+    /// topic, or "brokers" for the default of all brokers
     Self::AlterConfig { .. } => "alter-config", ["target", "config"], [];
     /// a broker moves its replicas of a topic or partition to another of its `log-dirs` (KIP-113)
     Self::MoveReplica { .. } => "move-replica", ["target", "broker", "log-dir"], [];
-    /// an administrator removes a broker such as `broker(3)` from the cluster (`kafka-cluster unregister`). It
-    /// registers again at its next start
+    /// an administrator removes a broker such as `broker(3)` from the cluster (`kafka-cluster
+    /// unregister`). It registers again at its next start
     Self::UnregisterBroker(_) => "unregister-broker", ["target"], [];
-    /// an observer such as `controller(4)` becomes a voter (`kafka-metadata-quorum add-controller`); needs
-    /// `kraft.version` 1. The administrator retries for a minute
+    /// an observer such as `controller(4)` becomes a voter (`kafka-metadata-quorum
+    /// add-controller`); needs `kraft.version` 1. The administrator retries for a minute
     Self::AddController(_) => "add-controller", ["target"], [];
-    /// a voter becomes an observer (`kafka-metadata-quorum remove-controller`). After `disk-replace`, remove a
-    /// controller and add it again
+    /// a voter becomes an observer (`kafka-metadata-quorum remove-controller`). After
+    /// `disk-replace`, remove a controller and add it again
     Self::RemoveController(_) => "remove-controller", ["target"], [];
     /// an administrator raises `metadata.version`, `kraft.version`, `transaction.version` or
     /// `eligible.leader.replicas.version` (`kafka-features upgrade`)
@@ -157,24 +167,29 @@ pub(super) fn read(
             (AdminAction::CancelReassignment { of: of.clone() }, of)
         }
         "alter-config" => {
-            let is_of_brokers =
-                section.text("target", &mut Diagnostics::default()).is_some_and(|of| of.value == BROKERS);
+            let is_of_brokers = section
+                .text("target", &mut Diagnostics::default())
+                .is_some_and(|of| of.value == BROKERS);
             let scope = if is_of_brokers { Scope::Broker } else { Scope::Topic };
             section.require("config", "{ \"min.insync.replicas\" = 2 }", diagnostics);
             let before = diagnostics.len();
             let settings = settings(section, "the fault's config", scope, diagnostics);
-            let topic = if is_of_brokers { None } else { Some(topic(section, what, names, diagnostics)?) };
+            let topic =
+                if is_of_brokers { None } else { Some(topic(section, what, names, diagnostics)?) };
             if diagnostics.len() > before || settings.is_empty() {
                 return None;
             }
             let config = to_map(&settings);
-            let pairs: String = config.iter().map(|(key, value)| format!(" {key}={value}")).collect();
+            let pairs: String =
+                config.iter().map(|(key, value)| format!(" {key}={value}")).collect();
             let text = format!("{}{pairs}", topic.as_deref().unwrap_or(BROKERS));
             (AdminAction::AlterConfig { topic, config }, text)
         }
         "reset-offsets" => reset_offsets(section, what, names, diagnostics)?,
         "move-replica" => move_replica(section, what, names, diagnostics)?,
-        "unregister-broker" | "add-controller" | "remove-controller" => of_node(section, what, names, diagnostics)?,
+        "unregister-broker" | "add-controller" | "remove-controller" => {
+            of_node(section, what, names, diagnostics)?
+        }
         "upgrade" => upgrade(section, diagnostics)?,
         other => unreachable!("`{other}` is no entry of this family"),
     };
@@ -198,7 +213,8 @@ fn reset_offsets(
         }
     };
     let group = section.needed_text("group", "billing", diagnostics);
-    let (of, group, to) = (topic_or_partition(section, what, names, diagnostics)?, group?.value, to?);
+    let (of, group, to) =
+        (topic_or_partition(section, what, names, diagnostics)?, group?.value, to?);
     let place = match to {
         0 => "earliest".to_owned(),
         i64::MAX => "latest".to_owned(),
@@ -216,15 +232,20 @@ fn move_replica(
 ) -> Option<(AdminAction, String)> {
     let cluster = &names.draft.cluster;
     if cluster.log_dirs.len() == 1 {
-        diagnostics.add(&what.span, "the brokers have only one log directory").help("set `log-dirs = 2` in [cluster]");
+        diagnostics
+            .add(&what.span, "the brokers have only one log directory")
+            .help("set `log-dirs = 2` in [cluster]");
         return None;
     }
     let [broker, log_dir] =
-        [("broker", cluster.brokers), ("log-dir", cluster.log_dirs.len() as u32)].map(|(key, max)| {
-            section.require(key, &max.to_string(), diagnostics);
-            section.integer(key, 1..=max.into(), diagnostics).map(|number| number.value as u32)
-        });
-    let (of, broker, log_dir) = (topic_or_partition(section, what, names, diagnostics)?, broker?, log_dir?);
+        [("broker", cluster.brokers), ("log-dir", cluster.log_dirs.len() as u32)].map(
+            |(key, max)| {
+                section.require(key, &max.to_string(), diagnostics);
+                section.integer(key, 1..=max.into(), diagnostics).map(|number| number.value as u32)
+            },
+        );
+    let (of, broker, log_dir) =
+        (topic_or_partition(section, what, names, diagnostics)?, broker?, log_dir?);
     let text = format!("{of} to data-{log_dir} of broker {broker}");
     Some((AdminAction::MoveReplica { of, broker, log_dir }, text))
 }
@@ -238,14 +259,19 @@ fn of_node(
     let role = if what.value.ends_with("broker") { "broker" } else { "controller" };
     let text = section.needed_text("target", &format!("{role}(3)"), diagnostics)?;
     let action = match (what.value.as_str(), text.read(expression::target, diagnostics)?.value) {
-        ("unregister-broker", Target::Broker(n)) => names.broker(n).map(|()| AdminAction::UnregisterBroker(n)),
-        ("add-controller", Target::ControllerNode(n)) => names.controller(n).map(|()| AdminAction::AddController(n)),
+        ("unregister-broker", Target::Broker(n)) => {
+            names.broker(n).map(|()| AdminAction::UnregisterBroker(n))
+        }
+        ("add-controller", Target::ControllerNode(n)) => {
+            names.controller(n).map(|()| AdminAction::AddController(n))
+        }
         ("remove-controller", Target::ControllerNode(n)) => {
             names.controller(n).map(|()| AdminAction::RemoveController(n))
         }
-        (what, _) => {
-            Err((format!("`{what}` is for one {role}, by its number"), Some(format!("for example `{role}(3)`"))))
-        }
+        (what, _) => Err((
+            format!("`{what}` is for one {role}, by its number"),
+            Some(format!("for example `{role}(3)`")),
+        )),
     };
     Some((checked(action, &text.span, diagnostics)?, text.value))
 }
@@ -256,7 +282,11 @@ fn upgrade(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Admi
     if settings.is_empty() && diagnostics.len() == before {
         section.missing("config", "config = { \"metadata.version\" = \"4.4-IV2\" }", diagnostics);
     }
-    for key in settings.iter().map(|setting| &setting.key).filter(|key| !FEATURES.contains(&key.value.as_str())) {
+    for key in settings
+        .iter()
+        .map(|setting| &setting.key)
+        .filter(|key| !FEATURES.contains(&key.value.as_str()))
+    {
         diagnostics
             .add(&key.span, format!("`{}` cannot be upgraded", key.value))
             .help(format!("these can: {}", FEATURES.join(", ")));
@@ -267,26 +297,40 @@ fn upgrade(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Admi
 }
 
 /// Runs the checks that need the resolved configuration of a variant.
-pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'_>, diagnostics: &mut Diagnostics) {
+pub(crate) fn check(
+    action: &AdminAction,
+    variant: &Variant,
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) {
     match action {
-        // A broker deletes no records of topics that are only compacted (`Partition.deleteRecordsOnLeader`).
+        // A broker deletes no records of topics that are only compacted
+        // (`Partition.deleteRecordsOnLeader`).
         AdminAction::DeleteRecords { of, before: _ } => {
             let is_meant = |topic: &&Topic| {
-                topic.name == *of || TopicPartition::parse(of).is_some_and(|p| p.topic.0.as_str() == topic.name)
+                topic.name == *of
+                    || TopicPartition::parse(of).is_some_and(|p| p.topic.0.as_str() == topic.name)
             };
             let Some(topic) = variant.topics.iter().find(is_meant) else { return };
             if !topic.effective_config(&variant.cluster.config).log.cleanup_policy.deletes() {
-                let message = format!("topic `{}` is compacted, and its records are not deleted by offset", topic.name);
+                let message = format!(
+                    "topic `{}` is compacted, and its records are not deleted by offset",
+                    topic.name
+                );
                 let found = diagnostics.add(&section.span_of("target"), message);
-                found.help("a broker refuses it unless the topic's `cleanup.policy` includes `delete`");
+                found.help(
+                    "a broker refuses it unless the topic's `cleanup.policy` includes `delete`",
+                );
             }
         }
         AdminAction::ResetOffsets { group, .. } => {
             let members = variant.workloads.iter().filter_map(|workload| workload.membership());
-            let groups: Vec<&String> = members.map(|member| &member.group).sorted().dedup().collect();
+            let groups: Vec<&String> =
+                members.map(|member| &member.group).sorted().dedup().collect();
             // A command does not say to which group it belongs.
             if !groups.contains(&group) && variant.commands.is_empty() {
-                let found = diagnostics.add(&section.span_of("group"), format!("no consumer is in group `{group}`"));
+                let found = diagnostics
+                    .add(&section.span_of("group"), format!("no consumer is in group `{group}`"));
                 if !groups.is_empty() {
                     found.help(format!("the groups are: {}", groups.iter().join(", ")));
                 }
@@ -297,13 +341,18 @@ pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'
             let topic = variant.topics.iter().find(|topic| topic.name == *name);
             if let Some(topic) = topic.filter(|topic| topic.partitions >= *count) {
                 let message = format!("topic `{name}` has {} partitions already", topic.partitions);
-                diagnostics.add(&section.span_of("count"), message).help("`count` says how many there shall be in all");
+                diagnostics
+                    .add(&section.span_of("count"), message)
+                    .help("`count` says how many there shall be in all");
             }
         }
         AdminAction::DeleteTopic { topic } => {
             if variant.workloads.iter().any(|workload| workload.uses_in_transactions(topic)) {
-                let message = format!("`{topic}` is used in transactions, and cannot be deleted here");
-                diagnostics.add(&section.span_of("target"), message).help("use clients without transactions");
+                let message =
+                    format!("`{topic}` is used in transactions, and cannot be deleted here");
+                diagnostics
+                    .add(&section.span_of("target"), message)
+                    .help("use clients without transactions");
             }
         }
         AdminAction::CreateTopic { topic: name, .. } => {
@@ -312,11 +361,15 @@ pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'
                 _ => false,
             };
             if !variant.faults.iter().any(deletes) {
-                let found =
-                    diagnostics.add(&section.span_of("target"), format!("topic `{name}` exists from the start"));
+                let found = diagnostics.add(
+                    &section.span_of("target"),
+                    format!("topic `{name}` exists from the start"),
+                );
                 found.help("`create-topic` is for a topic that a `delete-topic` has deleted");
             } else if variant.cluster.config.auto_create_topics_enable {
-                let message = format!("clients create `{name}` before this fault does, with the brokers' defaults");
+                let message = format!(
+                    "clients create `{name}` before this fault does, with the brokers' defaults"
+                );
                 let found = diagnostics.add(&section.span_of("target"), message);
                 found.help("set `\"auto.create.topics.enable\" = false` in [cluster.config]");
             }
@@ -334,8 +387,10 @@ pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'
                 _ => false,
             };
             if variant.cluster.config.kraft_version == 0 && !variant.faults.iter().any(upgrades) {
-                let found = diagnostics.add(&section.span_of("do"), "the voters cannot change with `kraft.version` 0");
-                found.help("set `\"kraft.version\" = 1` in [cluster.config], or `upgrade` it first");
+                let found = diagnostics
+                    .add(&section.span_of("do"), "the voters cannot change with `kraft.version` 0");
+                found
+                    .help("set `\"kraft.version\" = 1` in [cluster.config], or `upgrade` it first");
             }
         }
     }
@@ -348,7 +403,9 @@ impl AdminAction {
             AdminAction::CreatePartitions { topic, .. }
             | AdminAction::DeleteTopic { topic }
             | AdminAction::CreateTopic { topic, .. } => topic.clone(),
-            AdminAction::AlterConfig { topic, .. } => topic.as_deref().unwrap_or(BROKERS).to_owned(),
+            AdminAction::AlterConfig { topic, .. } => {
+                topic.as_deref().unwrap_or(BROKERS).to_owned()
+            }
             AdminAction::UnregisterBroker(number) => Target::Broker(*number).to_string(),
             AdminAction::AddController(number) | AdminAction::RemoveController(number) => {
                 Target::ControllerNode(*number).to_string()
@@ -391,7 +448,11 @@ impl AdminAction {
             AdminAction::CreateTopic { topic, partitions, replication_factor }
                 if partitions.is_some() || replication_factor.is_some() =>
             {
-                vec![AdminAction::CreateTopic { topic: topic.clone(), partitions: None, replication_factor: None }]
+                vec![AdminAction::CreateTopic {
+                    topic: topic.clone(),
+                    partitions: None,
+                    replication_factor: None,
+                }]
             }
             _ => Vec::new(),
         }
@@ -399,7 +460,11 @@ impl AdminAction {
 }
 
 /// Reads the broker ids of `replicas`, in their order.
-fn replicas(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Vec<u32>> {
+fn replicas(
+    section: &Section<'_>,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<Vec<u32>> {
     const EXPECTED: &str = "a list of broker ids";
     section.require("replicas", "[2, 3, 4]", diagnostics);
     let mut replicas = Vec::new();
@@ -407,16 +472,20 @@ fn replicas(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnost
         let span = value.span().unwrap_or_else(|| section.span_of("replicas"));
         let id = value.as_integer().and_then(|id| u32::try_from(id).ok());
         let id = match id {
-            None => {
-                Err(("`replicas` takes broker ids".to_owned(), Some("for example `replicas = [2, 3, 4]`".to_owned())))
+            None => Err((
+                "`replicas` takes broker ids".to_owned(),
+                Some("for example `replicas = [2, 3, 4]`".to_owned()),
+            )),
+            Some(id) if replicas.contains(&id) => {
+                Err((format!("broker {id} is there twice"), None))
             }
-            Some(id) if replicas.contains(&id) => Err((format!("broker {id} is there twice"), None)),
             Some(id) => names.broker(id).map(|()| id),
         };
         replicas.push(checked(id, &span, diagnostics)?);
     }
     if replicas.is_empty() {
-        let found = diagnostics.add(&section.span_of("replicas"), "a partition needs a replica".to_owned());
+        let found =
+            diagnostics.add(&section.span_of("replicas"), "a partition needs a replica".to_owned());
         found.help("`cancel-reassignment` takes a move back");
         return None;
     }
@@ -428,7 +497,12 @@ fn list(ids: &[u32]) -> String {
 }
 
 /// Reads the `target` of an action on a whole topic.
-fn topic(section: &Section<'_>, what: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<String> {
+fn topic(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<String> {
     let topic = topic_or_partition(section, what, names, diagnostics)?;
     if names.draft.topic(&topic).is_some() {
         return Some(topic);
@@ -447,12 +521,19 @@ fn topic_or_partition(
     let of = section.needed_text("target", "orders", diagnostics)?;
     if of.value.contains('(') {
         diagnostics
-            .add(&of.span, format!("`{}` is for a topic or a partition, not for a machine", what.value))
+            .add(
+                &of.span,
+                format!("`{}` is for a topic or a partition, not for a machine", what.value),
+            )
             .help("for example `target = \"orders\"` or `target = \"orders-0\"`");
         return None;
     }
-    // The first member of a group creates this topic. It must also move before its brokers can be removed.
-    if of.value == "__consumer_offsets" && what.value == "reassign" && names.groups().next().is_some() {
+    // The first member of a group creates this topic. It must also move before its brokers can be
+    // removed.
+    if of.value == "__consumer_offsets"
+        && what.value == "reassign"
+        && names.groups().next().is_some()
+    {
         return Some(of.value);
     }
     checked(names.topic_or_partition(&of.value), &of.span, diagnostics)?;

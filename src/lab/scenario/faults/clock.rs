@@ -1,5 +1,5 @@
-//! Faults of wall clocks. To add one, add a variant of [`ClockAction`] and a row of `actions!`, and follow the
-//! compiler.
+//! Faults of wall clocks. To add one, add a variant of [`ClockAction`] and a row of `actions!`, and
+//! follow the compiler.
 
 use std::time::Duration;
 
@@ -28,12 +28,17 @@ actions! {
     Self::Drift { .. } => "clock-drift", ["target", "drift"], ["for"];
     /// the clock jumps back and forth, over and over
     Self::Strobe { .. } => "clock-strobe", ["target", "by", "period", "duty"], ["count", "for"];
-    /// the clock stands still, and after `for` is right again. Meanwhile drift does not move it, but a step does
+    /// the clock stands still, and after `for` is right again. Meanwhile drift does not move it,
+    /// but a step does
     Self::Freeze => "clock-freeze", ["target"], ["for"];
 }
 
 /// Reads the action. Also returns the text that a report shows after the target.
-pub(super) fn read(section: &Section<'_>, what: &Text, diagnostics: &mut Diagnostics) -> Option<(ClockAction, String)> {
+pub(super) fn read(
+    section: &Section<'_>,
+    what: &Text,
+    diagnostics: &mut Diagnostics,
+) -> Option<(ClockAction, String)> {
     let shift = |diagnostics: &mut Diagnostics| {
         let text = section.needed_text("by", "-10s", diagnostics)?;
         let by_ns = text.read(quantity::shift, diagnostics)?.value;
@@ -65,7 +70,9 @@ impl ClockAction {
     pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {
             match self {
-                ClockAction::Step { by_ns } | ClockAction::Strobe { by_ns, .. } => cluster.step_clock(machine, *by_ns),
+                ClockAction::Step { by_ns } | ClockAction::Strobe { by_ns, .. } => {
+                    cluster.step_clock(machine, *by_ns)
+                }
                 ClockAction::Drift { drift_ppm } => cluster.add_clock_drift(machine, *drift_ppm),
                 ClockAction::Freeze => cluster.freeze_clock(machine),
             }
@@ -76,7 +83,9 @@ impl ClockAction {
     pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {
             match self {
-                ClockAction::Step { by_ns } | ClockAction::Strobe { by_ns, .. } => cluster.step_clock(machine, -by_ns),
+                ClockAction::Step { by_ns } | ClockAction::Strobe { by_ns, .. } => {
+                    cluster.step_clock(machine, -by_ns)
+                }
                 ClockAction::Drift { drift_ppm } => cluster.add_clock_drift(machine, -drift_ppm),
                 ClockAction::Freeze => cluster.thaw_clock(machine),
             }

@@ -1,5 +1,5 @@
-//! Faults of disks. To add one that lasts, implement it as a [`DiskFault`] of the simulated disk. Then add a row of
-//! `actions!`, and follow the compiler.
+//! Faults of disks. To add one that lasts, implement it as a [`DiskFault`] of the simulated disk.
+//! Then add a row of `actions!`, and follow the compiler.
 
 use std::fmt;
 
@@ -14,7 +14,8 @@ use crate::model::Target;
 use crate::table::{Section, Text};
 use crate::vocabulary::{DISK_TARGETS, name_of};
 
-/// An action on the disks that [`DiskScope`] selects, on the machines of [`Fault::target`](crate::Fault::target).
+/// An action on the disks that [`DiskScope`] selects, on the machines of
+/// [`Fault::target`](crate::Fault::target).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskAction {
     /// Disk operations fail or slow down while the fault lasts.
@@ -23,14 +24,16 @@ pub enum DiskAction {
     BitRot(BitRot),
     /// The page cache forgets its clean pages.
     DropCache,
-    /// The machine loses power and gets an empty disk or log directory. Power returns when the fault ends.
+    /// The machine loses power and gets an empty disk or log directory. Power returns when the
+    /// fault ends.
     Replace,
 }
 
 /// The bit of a file that flips.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BitRot {
-    /// Selects one of the matching files: the last by name, or the first if there are several. `None` selects all.
+    /// Selects one of the matching files: the last by name, or the first if there are several.
+    /// `None` selects all.
     pub segment: Option<SegmentChoice>,
     pub place: RotPlace,
     /// The bit, from 0 (lowest) to 7.
@@ -108,7 +111,8 @@ pub const SURVIVALS: &[(&str, Survival)] = &[
     ("everything", Survival::Everything),
 ];
 
-pub const SEGMENTS: &[(&str, SegmentChoice)] = &[("active", SegmentChoice::Active), ("sealed", SegmentChoice::Sealed)];
+pub const SEGMENTS: &[(&str, SegmentChoice)] =
+    &[("active", SegmentChoice::Active), ("sealed", SegmentChoice::Sealed)];
 
 pub const BATCHES: &[(&str, BatchChoice)] =
     &[("first", BatchChoice::First), ("middle", BatchChoice::Middle), ("last", BatchChoice::Last)];
@@ -149,11 +153,12 @@ actions! {
     DiskAction:
     /// each fsync takes this much longer
     Self::Fault(DiskFault::SyncSlow(_)) => "fsync-slow", ["target", "by"], ["for"];
-    /// fsync fails with EIO. The file's data then counts as clean, but is not on the disk ("fsyncgate"). Directory
-    /// entries stay in the file system's journal, and the next successful fsync makes them durable
+    /// fsync fails with EIO. The file's data then counts as clean, but is not on the disk
+    /// ("fsyncgate"). Directory entries stay in the file system's journal, and the next successful
+    /// fsync makes them durable
     Self::Fault(DiskFault::SyncFail) => "fsync-fail", ["target"], ["for"];
-    /// fsync succeeds, but the data stays in a cache of the device that has no battery. It can be read until the power
-    /// fails. An honest fsync later makes it durable
+    /// fsync succeeds, but the data stays in a cache of the device that has no battery. It can be
+    /// read until the power fails. An honest fsync later makes it durable
     Self::Fault(DiskFault::SyncLie) => "fsync-lie", ["target"], ["for"];
     /// each read takes this much longer
     Self::Fault(DiskFault::ReadSlow(_)) => "read-slow", ["target", "by"], ["for"];
@@ -167,20 +172,21 @@ actions! {
     Self::Fault(DiskFault::WriteFail) => "write-fail", ["target"], ["for"];
     /// written data is in the page cache and never reaches the disk, with or without fsync
     Self::Fault(DiskFault::WriteLost) => "write-lost", ["target"], ["for"];
-    /// written data is in the page cache, but reaches the disk one page (4 KiB) too early and overwrites what was there
+    /// written data is in the page cache, but reaches the disk one page (4 KiB) too early and
+    /// overwrites what was there
     Self::Fault(DiskFault::WriteMisdirected) => "write-misdirected", ["target"], ["for"];
     /// no operation completes until the fault ends
     Self::Fault(DiskFault::Stall) => "disk-stall", ["target"], ["for"];
     /// reads and writes share this bandwidth
     Self::Fault(DiskFault::Throttle { .. }) => "disk-throttle", ["target", "bandwidth"], ["for"];
-    /// only this much space is left. An operation that needs more fails with ENOSPC, and so does a new file when none
-    /// is left
+    /// only this much space is left. An operation that needs more fails with ENOSPC, and so does a
+    /// new file when none is left
     Self::Fault(DiskFault::Full { .. }) => "disk-full", ["target", "free-bytes"], ["for"];
-    /// the machine loses power and finds an empty disk or log directory, without the faults of the old one; power
-    /// returns after `for`
+    /// the machine loses power and finds an empty disk or log directory, without the faults of the
+    /// old one; power returns after `for`
     Self::Replace => "disk-replace", ["target"], ["for"];
-    /// the page cache forgets clean pages, so reads return what the disk really has, or its own cache after a lying
-    /// fsync
+    /// the page cache forgets clean pages, so reads return what the disk really has, or its own
+    /// cache after a lying fsync
     Self::DropCache => "drop-cache", ["target"], [];
     /// one bit of each file changes, on the disk and in the page cache
     Self::BitRot(_) => "bit-rot", ["target"], ["segment", "batch", "field", "byte", "bit"];
@@ -225,7 +231,8 @@ pub(super) fn read(
     Some((Action::Disk { what: action, on: scope }, Some(machines), text))
 }
 
-/// Rejects a scope that does not fit the action: some actions need a whole disk, and bit rot needs files.
+/// Rejects a scope that does not fit the action: some actions need a whole disk, and bit rot needs
+/// files.
 fn check_scope(
     section: &Section<'_>,
     what: &Text,
@@ -244,7 +251,10 @@ fn check_scope(
         DiskAction::BitRot(_) if scope.files.is_none() => {
             ("bit rot needs a file", "for example `file(1, \"orders-0/*.log\")`")
         }
-        DiskAction::Fault(_) | DiskAction::BitRot(_) | DiskAction::DropCache | DiskAction::Replace => return Some(()),
+        DiskAction::Fault(_)
+        | DiskAction::BitRot(_)
+        | DiskAction::DropCache
+        | DiskAction::Replace => return Some(()),
     };
     let found = diagnostics.add(&section.span_of("target"), message);
     found.help(help).label(format!("target of `{}`", what.value));
@@ -259,34 +269,50 @@ fn bit_rot(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<BitRo
     let segment = section.word("segment", SEGMENTS, diagnostics)?;
     let batch = section.word("batch", BATCHES, diagnostics)?;
     let field = section.word("field", BatchField::NAMES, diagnostics)?;
-    let bit = section.optional(Section::whole, "bit", diagnostics)?.map_or(0, |bit| bit.value.unsigned_abs() as u8);
+    let bit = section
+        .optional(Section::whole, "bit", diagnostics)?
+        .map_or(0, |bit| bit.value.unsigned_abs() as u8);
     let place = match (section.has("byte"), field) {
         (true, Some(_)) => {
-            diagnostics.add(&section.span_of("byte"), "bit rot has either a `byte` or a `field` of a batch, not both");
+            diagnostics.add(
+                &section.span_of("byte"),
+                "bit rot has either a `byte` or a `field` of a batch, not both",
+            );
             return None;
         }
-        (true, None) => RotPlace::Byte(section.integer("byte", i64::MIN..=i64::MAX, diagnostics)?.value),
+        (true, None) => {
+            RotPlace::Byte(section.integer("byte", i64::MIN..=i64::MAX, diagnostics)?.value)
+        }
         (false, Some(field)) => RotPlace::Field(batch.unwrap_or(BatchChoice::Last), field),
         (false, None) => {
             let help = "write `field = \"records\"`, or `byte = 0`";
-            diagnostics.add(&section.span, "what rots: a `field` of a batch, or a `byte` of the file?").help(help);
+            diagnostics
+                .add(&section.span, "what rots: a `field` of a batch, or a `byte` of the file?")
+                .help(help);
             return None;
         }
     };
     if batch.is_some() && matches!(place, RotPlace::Byte(_)) {
-        diagnostics.add(&section.span_of("batch"), "`batch` goes with `field`: a `byte` counts from the file's ends");
+        diagnostics.add(
+            &section.span_of("batch"),
+            "`batch` goes with `field`: a `byte` counts from the file's ends",
+        );
         return None;
     }
     Some(BitRot { segment, place, bit })
 }
 
 /// Reads which unsynced changes survive a power loss. Also returns their text for reports.
-pub(super) fn survivors(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Survivors, String)> {
+pub(super) fn survivors(
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<(Survivors, String)> {
     let pages = survival(section, "pages", diagnostics);
     let entries = survival(section, "entries", diagnostics);
     let survivors = Survivors { pages: pages?, entries: entries? };
     let (pages, entries) = (survival_text(survivors.pages), survival_text(survivors.entries));
-    let text = (survivors != Survivors::NOTHING).then(|| format!(" leaving pages: {pages}, entries: {entries}"));
+    let text = (survivors != Survivors::NOTHING)
+        .then(|| format!(" leaving pages: {pages}, entries: {entries}"));
     Some((survivors, text.unwrap_or_default()))
 }
 
@@ -303,11 +329,14 @@ fn survival(section: &Section<'_>, key: &str, diagnostics: &mut Diagnostics) -> 
         return None;
     }
     let read = numbers.iter().map(|number| {
-        let valid = number.as_integer().and_then(|n| u32::try_from(n).ok()).filter(|n| *n <= Numbers::MAX);
+        let valid =
+            number.as_integer().and_then(|n| u32::try_from(n).ok()).filter(|n| *n <= Numbers::MAX);
         if valid.is_none() {
             let span = number.span().unwrap_or_else(|| section.span_of(key));
             let message = format!("`{key}` counts what is pending, from 0 to {}", Numbers::MAX);
-            diagnostics.add(&span, message).help(format!("for example `{key} = [0, 2]`: the first and the third"));
+            diagnostics
+                .add(&span, message)
+                .help(format!("for example `{key} = [0, 2]`: the first and the third"));
         }
         valid
     });
@@ -333,7 +362,10 @@ fn disk_target(
         let target = target(section, "target", what, names, diagnostics)?;
         let inner = inner_target(&target.value);
         diagnostics
-            .add(&target.span, format!("`{}` is aimed at disks or files, not at machines", what.value))
+            .add(
+                &target.span,
+                format!("`{}` is aimed at disks or files, not at machines", what.value),
+            )
             .help(format!("write `disk({inner})`, or `file({inner}, 'orders-0/*.log')`"));
         return None;
     }
@@ -366,7 +398,9 @@ fn disk_or_file(text: &str) -> Result<(Target, DiskScope), ParseError> {
         depth += i32::from(c == '(') - i32::from(c == ')');
         c == ',' && depth == 0
     };
-    let (first, second) = inside.split_once(is_outer_comma).map_or((inside, None), |(first, rest)| (first, Some(rest)));
+    let (first, second) = inside
+        .split_once(is_outer_comma)
+        .map_or((inside, None), |(first, rest)| (first, Some(rest)));
     let machines = match first.trim().parse::<u32>() {
         Ok(id) => Target::Broker(id),
         Err(_) => expression::target(first).map_err(|error| error.within(text, first))?,
@@ -376,14 +410,18 @@ fn disk_or_file(text: &str) -> Result<(Target, DiskScope), ParseError> {
     match (text[start..open].trim(), unquoted) {
         ("file", Some(pattern)) if !pattern.is_empty() => match Pattern::new(pattern) {
             Ok(files) => Ok((machines, DiskScope { log_dir: None, files: Some(files) })),
-            Err(error) => Err(ParseError::new(rest, format!("`{pattern}` is not a file pattern: {}", error.msg))),
+            Err(error) => Err(ParseError::new(
+                rest,
+                format!("`{pattern}` is not a file pattern: {}", error.msg),
+            )),
         },
         ("file", _) => Err(ParseError::new(open..text.len(), "`file` needs a pattern")
             .help("for example `file(1, 'orders-0/*.log')`, below the log directory")),
-        (_, Some("")) => {
-            Err(ParseError::new(rest, "a log directory is missing here").help("for example `disk(1, data-2)`"))
+        (_, Some("")) => Err(ParseError::new(rest, "a log directory is missing here")
+            .help("for example `disk(1, data-2)`")),
+        (_, log_dir) => {
+            Ok((machines, DiskScope { log_dir: log_dir.map(str::to_owned), files: None }))
         }
-        (_, log_dir) => Ok((machines, DiskScope { log_dir: log_dir.map(str::to_owned), files: None })),
     }
 }
 
@@ -402,7 +440,8 @@ mod tests {
             "file(1, \"orders-0/*.timeindex\")",
             "file(leader(orders-0), \"**/*.log\")",
         ] {
-            let (machines, scope) = disk_or_file(text).unwrap_or_else(|error| panic!("{text}: {}", error.message));
+            let (machines, scope) =
+                disk_or_file(text).unwrap_or_else(|error| panic!("{text}: {}", error.message));
             assert_eq!(DiskTarget { machines: &machines, scope: &scope }.to_string(), text);
         }
     }
@@ -415,7 +454,10 @@ mod tests {
             ("disk(1, )", "a log directory is missing here"),
             ("file(1)", "`file` needs a pattern"),
             ("file(1, \"\")", "`file` needs a pattern"),
-            ("file(1, \"a/***\")", "`a/***` is not a file pattern: wildcards are either regular `*` or recursive `**`"),
+            (
+                "file(1, \"a/***\")",
+                "`a/***` is not a file pattern: wildcards are either regular `*` or recursive `**`",
+            ),
         ] {
             assert_eq!(disk_or_file(text).unwrap_err().message, message, "{text}");
         }

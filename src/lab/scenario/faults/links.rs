@@ -21,16 +21,27 @@ impl Messages {
             Self::TCP => vec![Self::TCP, Self::TCP_AFTER_FSYNC],
             key => vec![key],
         };
-        MessageRule { kinds, direction: self.direction, from, to, topic: None, effect, count: self.count }
+        MessageRule {
+            kinds,
+            direction: self.direction,
+            from,
+            to,
+            topic: None,
+            effect,
+            count: self.count,
+        }
     }
 }
 
 impl Rejection {
-    /// Returns the rule that rejects the clients among `targets` at the servers among them. If the targets have no
-    /// client it means all clients, and the same holds for servers. Requests between servers are never rejected.
+    /// Returns the rule that rejects the clients among `targets` at the servers among them. If the
+    /// targets have no client it means all clients, and the same holds for servers. Requests
+    /// between servers are never rejected.
     pub(super) fn rule_for(&self, targets: &[String], resolve: Resolve<'_>) -> MessageRule {
         let servers = [resolve(&Target::Brokers), resolve(&Target::Controllers)].concat();
-        let split = |machines: Vec<String>| machines.into_iter().partition::<Vec<_>, _>(|it| servers.contains(it));
+        let split = |machines: Vec<String>| {
+            machines.into_iter().partition::<Vec<_>, _>(|it| servers.contains(it))
+        };
         let (to, from) = split(targets.to_vec());
         let from = if from.is_empty() { split(resolve(&Target::Machines)).1 } else { from };
         self.rule(from, Some(to).filter(|to| !to.is_empty()))
@@ -57,7 +68,8 @@ impl Rejection {
 }
 
 impl Fault {
-    /// Returns the links that the fault hits and the machines that it names. `targets` are those of its own target.
+    /// Returns the links that the fault hits and the machines that it names. `targets` are those of
+    /// its own target.
     pub fn links(&self, targets: &[String], resolve: Resolve<'_>) -> (Vec<Link>, Vec<String>) {
         match self.action.subject() {
             Subject::Links(links) => links_of(resolve, links),
@@ -83,8 +95,13 @@ fn links_around(resolve: Resolve<'_>, targets: &[String]) -> Vec<Link> {
 }
 
 /// Returns the links between the groups, and the machines at their ends.
-fn links_between(resolve: Resolve<'_>, groups: &[Vec<Target>], one_way: bool) -> (Vec<Link>, Vec<String>) {
-    let groups: Vec<Vec<String>> = groups.iter().map(|group| group.iter().flat_map(resolve).collect()).collect();
+fn links_between(
+    resolve: Resolve<'_>,
+    groups: &[Vec<Target>],
+    one_way: bool,
+) -> (Vec<Link>, Vec<String>) {
+    let groups: Vec<Vec<String>> =
+        groups.iter().map(|group| group.iter().flat_map(resolve).collect()).collect();
     let mut links = Vec::new();
     for (i, from) in groups.iter().enumerate() {
         for (j, to) in groups.iter().enumerate() {

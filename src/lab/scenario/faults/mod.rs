@@ -1,10 +1,11 @@
-//! Reads `[[fault]]`, and rejects faults that have no target or could never start. Each family of faults has its own
-//! file.
+//! Reads `[[fault]]`, and rejects faults that have no target or could never start. Each family of
+//! faults has its own file.
 
 /// Declares the `ENTRIES` of a family and the `name` of its actions.
 /// A row is `pattern => "name", [required keys], [optional keys];` below its description.
 macro_rules! actions {
-    ($family:ident: $($(#[doc = $description:literal])+ $action:pat => $name:literal, $needed:tt, $optional:tt;)+) => {
+    ($family:ident: $($(#[doc = $description:literal])+ $action:pat
+        => $name:literal, $needed:tt, $optional:tt;)+) => {
         pub(crate) const ENTRIES: &[Entry] = &[$(Entry {
             name: $name,
             needed: &$needed,
@@ -48,7 +49,9 @@ pub(super) use process::STOPS;
 
 use super::diagnostics::{Diagnostics, did_you_mean, line_and_column};
 use super::draft::{Draft, Kind, WorkloadDraft};
-use super::model::{CONTROLLERS, Comparison, Condition, Counter, Fault, Leeway, Target, When, is_program};
+use super::model::{
+    CONTROLLERS, Comparison, Condition, Counter, Fault, Leeway, Target, When, is_program,
+};
 use super::table::{Section, Spanned, Text};
 use super::vocabulary::START_KEYS;
 use super::{application, expression};
@@ -57,8 +60,11 @@ use super::{application, expression};
 pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Vec<Fault> {
     let sections = root.tables("fault", diagnostics);
     let names = |own| Names { draft, faults: sections.len(), own };
-    let read: Vec<Option<Fault>> =
-        sections.iter().enumerate().map(|(i, section)| fault(section, &names(i + 1), diagnostics)).collect();
+    let read: Vec<Option<Fault>> = sections
+        .iter()
+        .enumerate()
+        .map(|(i, section)| fault(section, &names(i + 1), diagnostics))
+        .collect();
     let mut faults = read.into_iter().collect::<Option<Vec<Fault>>>().unwrap_or_default();
     check_references(&faults, &sections, diagnostics);
     process::check_new_ids(&faults, &sections, draft, diagnostics);
@@ -70,7 +76,8 @@ pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnost
     faults
 }
 
-/// One value of `do`, with its required keys and its optional keys. Every action also takes [`START_KEYS`].
+/// One value of `do`, with its required keys and its optional keys. Every action also takes
+/// [`START_KEYS`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     pub name: &'static str,
@@ -94,7 +101,10 @@ impl Entry {
 /// Other common names of faults, each with the name that Faultline uses.
 const SYNONYMS: &[(&[&str], &str)] = &[
     (&["kill", "sigkill", "kill-9", "terminate", "process-crash"], "crash"),
-    (&["stop", "shutdown", "sigterm", "graceful-shutdown", "clean-shutdown"], "controlled-shutdown"),
+    (
+        &["stop", "shutdown", "sigterm", "graceful-shutdown", "clean-shutdown"],
+        "controlled-shutdown",
+    ),
     (&["start", "reboot", "boot", "bounce"], "restart"),
     (&["new-address", "new-ip", "readdress", "reschedule"], "change-address"),
     (&["power-off", "power-cut", "outage", "power-failure"], "power-loss"),
@@ -188,11 +198,15 @@ impl<'a> Names<'a> {
                 } else {
                     format!("its last is `{topic}-{last}`")
                 };
-                Err((format!("topic `{topic}` has no partition {}", partition.partition), Some(help)))
+                Err((
+                    format!("topic `{topic}` has no partition {}", partition.partition),
+                    Some(help),
+                ))
             }
             None => {
                 let near = faultline_config::nearest(topic, self.draft.topic_names());
-                let help = near.map(|near| format!("did you mean `{near}-{}`?", partition.partition));
+                let help =
+                    near.map(|near| format!("did you mean `{near}-{}`?", partition.partition));
                 Err((format!("unknown topic `{topic}`"), help))
             }
         }
@@ -200,7 +214,9 @@ impl<'a> Names<'a> {
 
     fn is_partition(&self, text: &str) -> bool {
         TopicPartition::parse(text).is_some_and(|partition| {
-            self.draft.topic(partition.topic.0.as_str()).is_some_and(|known| partition.partition < known.partitions)
+            self.draft
+                .topic(partition.topic.0.as_str())
+                .is_some_and(|known| partition.partition < known.partitions)
         })
     }
 
@@ -224,7 +240,10 @@ impl<'a> Names<'a> {
         if (1..=brokers).contains(&id) {
             return Ok(());
         }
-        Err((format!("there is no broker {id}"), Some(format!("the cluster's brokers are 1 to {brokers}"))))
+        Err((
+            format!("there is no broker {id}"),
+            Some(format!("the cluster's brokers are 1 to {brokers}")),
+        ))
     }
 
     fn controller(&self, id: u32) -> Result<(), BadReference> {
@@ -247,22 +266,29 @@ impl<'a> Names<'a> {
         if (1..=self.faults).contains(&index) {
             return Ok(());
         }
-        let help = format!("faults are numbered from 1 in the order of the file, the last is {}", self.faults);
+        let help = format!(
+            "faults are numbered from 1 in the order of the file, the last is {}",
+            self.faults
+        );
         Err((format!("there is no fault {index}"), Some(help)))
     }
 
     fn client(&self, name: &str) -> Result<(), BadReference> {
-        let clients: Vec<&str> = self.draft.workloads.iter().map(|workload| workload.name.as_str()).collect();
+        let clients: Vec<&str> =
+            self.draft.workloads.iter().map(|workload| workload.name.as_str()).collect();
         if clients.contains(&name) || !self.draft.workloads_are_complete {
             return Ok(());
         }
-        let help = (!clients.is_empty()).then(|| format!("clients are named by their order: {}", clients.join(", ")));
+        let help = (!clients.is_empty())
+            .then(|| format!("clients are named by their order: {}", clients.join(", ")));
         Err((format!("there is no client `{name}`"), help))
     }
 
     fn groups(&self) -> impl Iterator<Item = &str> {
         self.draft.workloads.iter().filter_map(|workload| match &workload.kind {
-            Kind::Consume { membership, .. } => membership.as_ref().map(|membership| membership.group.as_str()),
+            Kind::Consume { membership, .. } => {
+                membership.as_ref().map(|membership| membership.group.as_str())
+            }
             Kind::Produce { .. } => None,
         })
     }
@@ -286,11 +312,16 @@ impl<'a> Names<'a> {
     /// Whether a target means simulated members of a group.
     fn are_members(&self, target: &Target) -> bool {
         let is_meant = |workload: &WorkloadDraft| match (&workload.kind, target) {
-            (Kind::Consume { membership: Some(_), .. }, Target::Client(name)) => *name == workload.name,
-            (Kind::Consume { membership: Some(member), .. }, Target::Group(group)) => *group == member.group,
+            (Kind::Consume { membership: Some(_), .. }, Target::Client(name)) => {
+                *name == workload.name
+            }
+            (Kind::Consume { membership: Some(member), .. }, Target::Group(group)) => {
+                *group == member.group
+            }
             _ => false,
         };
-        let mut simulated = self.draft.workloads.iter().filter(|workload| !is_program(&workload.name));
+        let mut simulated =
+            self.draft.workloads.iter().filter(|workload| !is_program(&workload.name));
         !self.draft.workloads_are_complete || simulated.any(is_meant)
     }
 
@@ -309,14 +340,24 @@ impl<'a> Names<'a> {
     pub(super) fn target(&self, target: &Target) -> Result<(), BadReference> {
         match target {
             Target::Broker(id) => self.broker(*id),
-            Target::Brokers | Target::Controller | Target::Controllers | Target::Machines | Target::Fixed(_) => Ok(()),
+            Target::Brokers
+            | Target::Controller
+            | Target::Controllers
+            | Target::Machines
+            | Target::Fixed(_) => Ok(()),
             Target::ControllerNode(id) => self.controller(*id),
             Target::Rack(name) => self.rack(name),
-            Target::Cluster(_) | Target::Remote(_) | Target::Mirror => crate::mirror::check_name(target, self.draft),
+            Target::Cluster(_) | Target::Remote(_) | Target::Mirror => {
+                crate::mirror::check_name(target, self.draft)
+            }
             Target::Leader(of) if of == CONTROLLERS => Ok(()),
-            Target::Follower(of, nth) if of == CONTROLLERS => self.controller(nth.map_or(2, |nth| nth as u32 + 1)),
+            Target::Follower(of, nth) if of == CONTROLLERS => {
+                self.controller(nth.map_or(2, |nth| nth as u32 + 1))
+            }
             Target::Leader(partition) | Target::Isr(partition) => self.partition(partition),
-            Target::Follower(partition, nth) => self.partition(partition).and_then(|()| self.follower(partition, *nth)),
+            Target::Follower(partition, nth) => {
+                self.partition(partition).and_then(|()| self.follower(partition, *nth))
+            }
             Target::Client(name) => self.client(name),
             Target::Coordinator(group) | Target::Group(group) => self.group(group),
             Target::SameAs(index) => self.fault(*index),
@@ -325,7 +366,9 @@ impl<'a> Names<'a> {
 
     fn follower(&self, partition: &str, nth: Option<usize>) -> Result<(), BadReference> {
         let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
-        let Some(factor) = self.draft.topic(topic).and_then(|topic| topic.replication_factor.as_ref()) else {
+        let Some(factor) =
+            self.draft.topic(topic).and_then(|topic| topic.replication_factor.as_ref())
+        else {
             return Ok(());
         };
         let replicas = factor.value as usize;
@@ -338,7 +381,10 @@ impl<'a> Names<'a> {
             1 => "1 follower".to_owned(),
             n => format!("{n} followers"),
         };
-        Err((format!("`{partition}` has {have}"), Some(format!("the replication factor of `{topic}` is {replicas}"))))
+        Err((
+            format!("`{partition}` has {have}"),
+            Some(format!("the replication factor of `{topic}` is {replicas}")),
+        ))
     }
 
     fn condition(&self, condition: &Condition) -> Result<(), BadReference> {
@@ -353,7 +399,9 @@ impl<'a> Names<'a> {
             }
             Condition::IsrSize { partition, compare: _, value: _ } => self.partition(partition),
             Condition::Leader { partition, broker: 0, .. } if partition == CONTROLLERS => Ok(()),
-            Condition::Leader { partition, broker, .. } if partition == CONTROLLERS => self.controller(*broker),
+            Condition::Leader { partition, broker, .. } if partition == CONTROLLERS => {
+                self.controller(*broker)
+            }
             Condition::Leader { partition, negated: _, broker } => {
                 self.partition(partition)?;
                 if *broker == 0 { Ok(()) } else { self.broker(*broker) }
@@ -363,7 +411,13 @@ impl<'a> Names<'a> {
     }
 
     /// Rejects a count that the workloads cannot reach, because the fault would never start.
-    fn reachable(&self, what: Counter, of: &str, compare: Comparison, value: u64) -> Result<(), BadReference> {
+    fn reachable(
+        &self,
+        what: Counter,
+        of: &str,
+        compare: Comparison,
+        value: u64,
+    ) -> Result<(), BadReference> {
         let least = match (what, compare) {
             (Counter::Committed, _) => return Ok(()),
             (_, Comparison::Gt) => value.saturating_add(1),
@@ -371,11 +425,16 @@ impl<'a> Names<'a> {
             (_, Comparison::Lt | Comparison::Le | Comparison::Ne) => return Ok(()),
         };
         // The number of records that a user's program sends is unknown.
-        if !self.draft.workloads_are_complete || self.draft.workloads.iter().any(|workload| is_program(&workload.name))
+        if !self.draft.workloads_are_complete
+            || self.draft.workloads.iter().any(|workload| is_program(&workload.name))
         {
             return Ok(());
         }
-        let topic = if self.is_partition(of) { of.rsplit_once('-').map_or(of, |(topic, _)| topic) } else { of };
+        let topic = if self.is_partition(of) {
+            of.rsplit_once('-').map_or(of, |(topic, _)| topic)
+        } else {
+            of
+        };
         let on_topic = self.draft.workloads.iter().filter(|workload| workload.topic.value == topic);
         let sent = on_topic.fold(0_u64, |sum, workload| match &workload.kind {
             Kind::Produce { load, .. } => sum.saturating_add(load.records),
@@ -408,7 +467,8 @@ fn fault(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics
     };
     let keys = [entry.needed, entry.optional].concat();
     let is_foreign = check_keys(section, &what.value, &keys, diagnostics);
-    let duration = if keys.contains(&"for") { section.positive_durations("for", diagnostics) } else { None };
+    let duration =
+        if keys.contains(&"for") { section.positive_durations("for", diagnostics) } else { None };
     let duration = duration.map(|lasts| lasts.value);
     let (action, target, target_text) = action(section, &what, entry, names, diagnostics)?;
     let (when, after, start) = start?;
@@ -421,16 +481,25 @@ fn fault(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics
         action,
         target,
         duration: duration.map(|(least, _)| least),
-        leeway: Leeway { start, duration: duration.map_or(Duration::ZERO, |(least, most)| most - least) },
+        leeway: Leeway {
+            start,
+            duration: duration.map_or(Duration::ZERO, |(least, most)| most - least),
+        },
         text: (what.value, target_text),
         line: line_and_column(section.file(), section.span.start).0,
     })
 }
 
 /// Reports an unknown action, and also its target if that is wrong too.
-fn report_unknown_action(section: &Section<'_>, what: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) {
+fn report_unknown_action(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) {
     let found = diagnostics.add(&what.span, format!("unknown action `{}`", what.value));
-    let here = SYNONYMS.iter().find(|(names, _)| names.contains(&what.value.to_lowercase().as_str()));
+    let here =
+        SYNONYMS.iter().find(|(names, _)| names.contains(&what.value.to_lowercase().as_str()));
     let meant = match here {
         Some((_, name)) => {
             found.help(format!("it is called `{name}` here"));
@@ -444,14 +513,21 @@ fn report_unknown_action(section: &Section<'_>, what: &Text, names: &Names<'_>, 
     let Some(text) = section.text("target", diagnostics) else { return };
     // Disks and topics are targets of other forms.
     let is_of_machines = |entry: &Entry| !entry.is_of_admin() && !entry.is_of_disks();
-    if meant.and_then(entry).is_some_and(is_of_machines) || expression::target(&text.value).is_ok() {
+    if meant.and_then(entry).is_some_and(is_of_machines) || expression::target(&text.value).is_ok()
+    {
         checked_target(&text, names, diagnostics);
     }
 }
 
 /// Reports keys that belong to other actions, and returns whether there were any.
-fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], diagnostics: &mut Diagnostics) -> bool {
-    let is_foreign = |key: &&str| section.has(key) && !START_KEYS.contains(key) && !keys.contains(key);
+fn check_keys(
+    section: &Section<'_>,
+    action: &str,
+    keys: &[&str],
+    diagnostics: &mut Diagnostics,
+) -> bool {
+    let is_foreign =
+        |key: &&str| section.has(key) && !START_KEYS.contains(key) && !keys.contains(key);
     let foreign: Vec<&str> = self::keys().into_iter().filter(is_foreign).collect();
     for &key in &foreign {
         let found = diagnostics.add(&section.span_of(key), format!("`{action}` takes no `{key}`"));
@@ -464,13 +540,18 @@ fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], diagnostics: &
     !foreign.is_empty()
 }
 
-/// Reads either `at`, or `when` with an optional `after`. Returns the trigger, the delay after it, and the width of the
-/// range from which the start is drawn.
-fn when(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(When, Duration, Duration)> {
+/// Reads either `at`, or `when` with an optional `after`. Returns the trigger, the delay after it,
+/// and the width of the range from which the start is drawn.
+fn when(
+    section: &Section<'_>,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<(When, Duration, Duration)> {
     let after = section.durations("after", diagnostics);
     match (section.has("at"), section.has("when")) {
         (true, true) => {
-            diagnostics.add(&section.span_of("when"), "a fault has either `at` or `when`, not both");
+            diagnostics
+                .add(&section.span_of("when"), "a fault has either `at` or `when`, not both");
             None
         }
         (false, false) => {
@@ -481,11 +562,15 @@ fn when(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics)
         }
         (true, false) => {
             if section.has("after") {
-                let help = "`after` counts from the moment at which `when` holds: use one time, `at`";
-                diagnostics.add(&section.span_of("after"), "`after` goes with `when`, not with `at`").help(help);
+                let help =
+                    "`after` counts from the moment at which `when` holds: use one time, `at`";
+                diagnostics
+                    .add(&section.span_of("after"), "`after` goes with `when`, not with `at`")
+                    .help(help);
                 return None;
             }
-            at(section, names, diagnostics).map(|(least, most)| (When::At(least), Duration::ZERO, most - least))
+            at(section, names, diagnostics)
+                .map(|(least, most)| (When::At(least), Duration::ZERO, most - least))
         }
         (false, true) => {
             let text = section.text("when", diagnostics)?;
@@ -500,7 +585,11 @@ fn when(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics)
     }
 }
 
-fn at(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(Duration, Duration)> {
+fn at(
+    section: &Section<'_>,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<(Duration, Duration)> {
     let at = section.durations("at", diagnostics)?;
     if let Some(end) = names.draft.duration.filter(|end| at.value.1 >= *end) {
         let message = format!("this fault starts at {:?}, after the scenario's end", at.value.1);
@@ -524,11 +613,13 @@ fn action(
 ) -> Option<ReadAction> {
     let is_of = |family: &[Entry]| family.iter().any(|of_family| of_family.name == entry.name);
     let done = if is_of(process::ENTRIES) {
-        process::read(section, what, diagnostics).map(|(action, text)| (Action::Process(action), text))
+        process::read(section, what, diagnostics)
+            .map(|(action, text)| (Action::Process(action), text))
     } else if is_of(clock::ENTRIES) {
         clock::read(section, what, diagnostics).map(|(action, text)| (Action::Clock(action), text))
     } else if is_of(network::ENTRIES) {
-        network::read(section, what, names, diagnostics).map(|(action, text)| (Action::Network(action), text))
+        network::read(section, what, names, diagnostics)
+            .map(|(action, text)| (Action::Network(action), text))
     } else if entry.is_of_admin() {
         return admin::read(section, what, names, diagnostics);
     } else {
@@ -539,12 +630,17 @@ fn action(
     }
     let target = target(section, "target", what, names, diagnostics)?;
     let (action, how) = done?;
-    if let Some((why, instead)) = action.check_target(&target.value, names.draft.cluster.controllers) {
+    if let Some((why, instead)) =
+        action.check_target(&target.value, names.draft.cluster.controllers)
+    {
         diagnostics.add(&target.span, why).help(instead);
         return None;
     }
-    if matches!(action, Action::Process(ProcessAction::ProcessingFails { .. })) && !names.are_members(&target.value) {
-        let help = "write `group(billing)` for all members of a group, or `client(consumer-1)` for one";
+    if matches!(action, Action::Process(ProcessAction::ProcessingFails { .. }))
+        && !names.are_members(&target.value)
+    {
+        let help =
+            "write `group(billing)` for all members of a group, or `client(consumer-1)` for one";
         diagnostics.add(&target.span, "only the members of a group process records").help(help);
         return None;
     }
@@ -561,30 +657,43 @@ fn target(
 ) -> Option<Spanned<Target>> {
     if !section.has(key) {
         let message = format!("`{}` needs a `{key}`", what.value);
-        diagnostics.add(&what.span, message).help(format!("for example `{key} = \"leader(orders-0)\"`"));
+        diagnostics
+            .add(&what.span, message)
+            .help(format!("for example `{key} = \"leader(orders-0)\"`"));
         return None;
     }
     checked_target(&section.text(key, diagnostics)?, names, diagnostics)
 }
 
-fn checked_target(text: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Spanned<Target>> {
+fn checked_target(
+    text: &Text,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<Spanned<Target>> {
     let target = text.read(expression::target, diagnostics)?;
     checked(names.target(&target.value), &target.span, diagnostics)?;
     Some(target)
 }
 
-/// Checks references between faults. The other fault must have a target, and must be able to start first.
+/// Checks references between faults. The other fault must have a target, and must be able to start
+/// first.
 fn check_references(faults: &[Fault], sections: &[Section<'_>], diagnostics: &mut Diagnostics) {
     for (i, fault) in faults.iter().enumerate() {
         for index in same_as(fault) {
             if faults[index - 1].target.is_none() {
-                let message = format!("fault {index} (`{}`) has no machines to aim at again", faults[index - 1].text.0);
+                let message = format!(
+                    "fault {index} (`{}`) has no machines to aim at again",
+                    faults[index - 1].text.0
+                );
                 diagnostics.add(&sections[i].span, message);
             }
         }
         if let Some(index) = waits_forever(faults, i + 1) {
             diagnostics
-                .add(&sections[i].span, format!("this fault never starts: it and fault {index} wait for each other"))
+                .add(
+                    &sections[i].span,
+                    format!("this fault never starts: it and fault {index} wait for each other"),
+                )
                 .help("let one of them start `at` a time or on another condition");
         }
     }
@@ -598,7 +707,8 @@ fn same_as(fault: &Fault) -> Vec<usize> {
         Subject::Messages(messages) => messages.from.iter().chain(&messages.to).collect(),
         Subject::Target | Subject::Surroundings => Vec::new(),
     };
-    let index = |target: &Target| if let Target::SameAs(index) = target { Some(*index) } else { None };
+    let index =
+        |target: &Target| if let Target::SameAs(index) = target { Some(*index) } else { None };
     in_action.into_iter().chain(&fault.target).filter_map(index).collect()
 }
 

@@ -1,5 +1,5 @@
-//! Faults of links and of the messages on them. To add one, add a variant of [`NetworkAction`] and a row of `actions!`,
-//! and follow the compiler.
+//! Faults of links and of the messages on them. To add one, add a variant of [`NetworkAction`] and
+//! a row of `actions!`, and follow the compiler.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use itertools::Itertools as _;
 use kafka_protocol::messages::ApiKey;
 
 use super::{
-    BadReference, Cycle, Entry, Machines, Names, Strike, Subject, WrongTarget, checked, checked_target, target,
+    BadReference, Cycle, Entry, Machines, Names, Strike, Subject, WrongTarget, checked,
+    checked_target, target,
 };
 use crate::diagnostics::{Diagnostics, did_you_mean};
 use crate::draft::element_text;
@@ -23,7 +24,8 @@ use crate::vocabulary::{DIRECTIONS, names};
 pub enum NetworkAction {
     /// Cut the target off from every other machine, both ways.
     Isolate,
-    /// Cut the links between the groups. With `one_way`, cut only those from the first group to the second.
+    /// Cut the links between the groups. With `one_way`, cut only those from the first group to the
+    /// second.
     Partition { groups: Vec<Vec<Target>>, one_way: bool },
     /// Add latency to links, and up to `jitter` more.
     Delay { links: Links, by: Duration, jitter: Duration },
@@ -39,7 +41,8 @@ pub enum NetworkAction {
     DelayMessage { messages: Messages, by: Duration },
     /// Drop requests or responses of one kind, which ends their connections.
     DropMessage { messages: Messages },
-    /// Respond to the requests of clients with an error, and do not execute them. The target is a client or brokers.
+    /// Respond to the requests of clients with an error, and do not execute them. The target is a
+    /// client or brokers.
     RejectClient(Rejection),
     /// Remove all network faults.
     Heal,
@@ -72,13 +75,16 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    /// The requests with which clients produce and consume. `faultline_server::injected` builds their responses.
+    /// The requests with which clients produce and consume. `faultline_server::injected` builds
+    /// their responses.
 #[rustfmt::skip]
     pub const REQUESTS: [ApiKey; 18] = {
         use ApiKey::*;
         [
-            Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, Metadata, FindCoordinator, JoinGroup, SyncGroup,
-            Heartbeat, LeaveGroup, ConsumerGroupHeartbeat, OffsetCommit, OffsetFetch, InitProducerId,
+            Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, Metadata, FindCoordinator, JoinGroup,
+            SyncGroup,
+            Heartbeat, LeaveGroup, ConsumerGroupHeartbeat, OffsetCommit, OffsetFetch,
+            InitProducerId,
             AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn,
         ]
     };
@@ -88,7 +94,10 @@ impl Rejection {
         let names = Self::REQUESTS.map(|key| format!("{key:?}"));
         let found = names.iter().position(|known| known == name).map(|at| Self::REQUESTS[at]);
         found.ok_or_else(|| {
-            (format!("`{name}` cannot be rejected"), Some(format!("choose one of {}", names.join(", "))))
+            (
+                format!("`{name}` cannot be rejected"),
+                Some(format!("choose one of {}", names.join(", "))),
+            )
         })
     }
 
@@ -96,9 +105,10 @@ impl Rejection {
     pub fn error_named(name: &str) -> Result<ErrorCode, BadReference> {
         let names = Vec::from_iter(ErrorName::all().map(|error| error.to_string()));
         match ErrorName::all().find(|error| error.to_string() == name) {
-            Some(ErrorName(ErrorCode::DuplicateSequenceNumber)) => {
-                Err((format!("{name} is no rejection: a producer treats it as an acknowledgement"), None))
-            }
+            Some(ErrorName(ErrorCode::DuplicateSequenceNumber)) => Err((
+                format!("{name} is no rejection: a producer treats it as an acknowledgement"),
+                None,
+            )),
             Some(ErrorName(error)) => Ok(error),
             None => Err((
                 format!("Kafka has no error `{name}`"),
@@ -117,7 +127,8 @@ actions! {
     /// packets on the links take longer
     Self::Delay { .. } => "delay", ["from", "to", "by"], ["jitter", "both-ways", "for"];
     /// the links are slow and fast, over and over
-    Self::DelayLoop { .. } => "delay-loop", ["from", "to", "by", "period", "duty"], ["count", "both-ways", "for"];
+    Self::DelayLoop { .. }
+        => "delay-loop", ["from", "to", "by", "period", "duty"], ["count", "both-ways", "for"];
     /// the links are slower, and packets that are sent faster wait in a queue
     Self::Throttle { .. } => "throttle", ["from", "to", "bandwidth"], ["both-ways", "for"];
     /// the links lose TCP segments, which are sent again
@@ -125,16 +136,20 @@ actions! {
     /// the links are cut and healed, over and over
     Self::Flap { .. } => "flap", ["from", "to", "period", "duty"], ["count", "both-ways", "for"];
     /// requests or responses of one kind arrive late
-    Self::DelayMessage { .. } => "delay-message", ["request", "direction", "by"], ["from", "to", "count", "for"];
+    Self::DelayMessage { .. }
+        => "delay-message", ["request", "direction", "by"], ["from", "to", "count", "for"];
     /// requests or responses of one kind never arrive
-    Self::DropMessage { .. } => "drop-message", ["request", "direction"], ["from", "to", "count", "for"];
+    Self::DropMessage { .. }
+        => "drop-message", ["request", "direction"], ["from", "to", "count", "for"];
     /// brokers respond to the requests of clients with an error, and do not execute them
-    Self::RejectClient(_) => "reject-client", ["target", "error"], ["request", "topic", "count", "for"];
+    Self::RejectClient(_)
+        => "reject-client", ["target", "error"], ["request", "topic", "count", "for"];
     /// all network faults end
     Self::Heal => "heal", [], [];
 }
 
-/// Reads the action. Also returns the text that a report shows, after the target if the fault has one.
+/// Reads the action. Also returns the text that a report shows, after the target if the fault has
+/// one.
 pub(super) fn read(
     section: &Section<'_>,
     what: &Text,
@@ -148,15 +163,20 @@ pub(super) fn read(
             let links = links(section, what, names, diagnostics);
             let by = section.needed_duration("by", "500ms", diagnostics);
             let jitter = section.optional(Section::duration, "jitter", diagnostics);
-            let ((links, text), by, jitter) = (links?, by?, jitter?.map_or(Duration::ZERO, |jitter| jitter.value));
+            let ((links, text), by, jitter) =
+                (links?, by?, jitter?.map_or(Duration::ZERO, |jitter| jitter.value));
             let spread = if jitter.is_zero() { String::new() } else { format!(" +{jitter:?}") };
             Some((NetworkAction::Delay { links, by, jitter }, format!("{text} by {by:?}{spread}")))
         }
         "delay-loop" => {
             let links = links(section, what, names, diagnostics);
             let by = section.needed_duration("by", "500ms", diagnostics);
-            let ((cycle, cycle_text), (links, text), by) = (Cycle::read(section, diagnostics)?, links?, by?);
-            Some((NetworkAction::DelayLoop { links, by, cycle }, format!("{text} by {by:?} {cycle_text}")))
+            let ((cycle, cycle_text), (links, text), by) =
+                (Cycle::read(section, diagnostics)?, links?, by?);
+            Some((
+                NetworkAction::DelayLoop { links, by, cycle },
+                format!("{text} by {by:?} {cycle_text}"),
+            ))
         }
         "throttle" => {
             let links = links(section, what, names, diagnostics);
@@ -173,7 +193,10 @@ pub(super) fn read(
                 return None;
             }
             let (links, ends) = links?;
-            Some((NetworkAction::PacketLoss { links, loss: loss.value }, format!("{ends} of {}", text.value)))
+            Some((
+                NetworkAction::PacketLoss { links, loss: loss.value },
+                format!("{ends} of {}", text.value),
+            ))
         }
         "flap" => {
             let links = links(section, what, names, diagnostics);
@@ -201,15 +224,16 @@ impl NetworkAction {
     pub(super) fn subject(&self) -> Subject<'_> {
         match self {
             NetworkAction::Isolate => Subject::Surroundings,
-            NetworkAction::Partition { groups, one_way } => Subject::Groups { groups, one_way: *one_way },
+            NetworkAction::Partition { groups, one_way } => {
+                Subject::Groups { groups, one_way: *one_way }
+            }
             NetworkAction::Delay { links, .. }
             | NetworkAction::DelayLoop { links, .. }
             | NetworkAction::Throttle { links, .. }
             | NetworkAction::PacketLoss { links, .. }
             | NetworkAction::Flap { links, .. } => Subject::Links(links),
-            NetworkAction::DelayMessage { messages, .. } | NetworkAction::DropMessage { messages } => {
-                Subject::Messages(messages)
-            }
+            NetworkAction::DelayMessage { messages, .. }
+            | NetworkAction::DropMessage { messages } => Subject::Messages(messages),
             NetworkAction::RejectClient(_) | NetworkAction::Heal => Subject::Target,
         }
     }
@@ -229,7 +253,8 @@ impl NetworkAction {
                 change(&mut links.from);
                 change(&mut links.to);
             }
-            NetworkAction::DelayMessage { messages, .. } | NetworkAction::DropMessage { messages } => {
+            NetworkAction::DelayMessage { messages, .. }
+            | NetworkAction::DropMessage { messages } => {
                 for target in messages.from.iter_mut().chain(&mut messages.to) {
                     change(target);
                 }
@@ -241,15 +266,17 @@ impl NetworkAction {
     /// Returns an error if the action cannot be applied to the target.
     pub(super) fn check_target(&self, target: &Target) -> Option<WrongTarget> {
         match (self, target) {
-            (NetworkAction::Isolate, Target::Machines) => {
-                Some(("nobody would be left to be cut off from", "write the machines that stay together"))
-            }
-            (NetworkAction::RejectClient(_), Target::Controller | Target::Controllers | Target::ControllerNode(_)) => {
-                Some((
-                    "clients send no requests to controllers",
-                    "write a client, or the brokers that reject all clients",
-                ))
-            }
+            (NetworkAction::Isolate, Target::Machines) => Some((
+                "nobody would be left to be cut off from",
+                "write the machines that stay together",
+            )),
+            (
+                NetworkAction::RejectClient(_),
+                Target::Controller | Target::Controllers | Target::ControllerNode(_),
+            ) => Some((
+                "clients send no requests to controllers",
+                "write a client, or the brokers that reject all clients",
+            )),
             _ => None,
         }
     }
@@ -259,7 +286,9 @@ impl NetworkAction {
         match self {
             NetworkAction::DelayMessage { by, .. } => Some(MessageEffect::Delay(*by)),
             NetworkAction::DropMessage { .. } => Some(MessageEffect::Drop),
-            NetworkAction::RejectClient(rejection) => Some(MessageEffect::Reject(rejection.error.code())),
+            NetworkAction::RejectClient(rejection) => {
+                Some(MessageEffect::Reject(rejection.error.code()))
+            }
             _ => None,
         }
     }
@@ -268,30 +297,38 @@ impl NetworkAction {
     pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         let none = LinkConditions::default();
         match self {
-            NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
+            NetworkAction::Isolate
+            | NetworkAction::Partition { .. }
+            | NetworkAction::Flap { .. } => {
                 for link in strike.links {
                     cluster.cut(link);
                 }
             }
             NetworkAction::Delay { by, jitter, .. } => {
-                cluster.set_conditions(strike, Some(LinkConditions { delay: *by, jitter: *jitter, ..none }));
+                cluster.set_conditions(
+                    strike,
+                    Some(LinkConditions { delay: *by, jitter: *jitter, ..none }),
+                );
             }
             NetworkAction::DelayLoop { by, .. } => {
                 cluster.set_conditions(strike, Some(LinkConditions { delay: *by, ..none }));
             }
             NetworkAction::Throttle { bandwidth, .. } => {
-                cluster.set_conditions(strike, Some(LinkConditions { bandwidth: Some(*bandwidth), ..none }));
+                cluster.set_conditions(
+                    strike,
+                    Some(LinkConditions { bandwidth: Some(*bandwidth), ..none }),
+                );
             }
             NetworkAction::PacketLoss { loss, .. } => {
                 cluster.set_conditions(strike, Some(LinkConditions { loss: *loss, ..none }));
             }
-            NetworkAction::DelayMessage { messages, .. } | NetworkAction::DropMessage { messages } => {
+            NetworkAction::DelayMessage { messages, .. }
+            | NetworkAction::DropMessage { messages } => {
                 let effect = self.on_messages().expect("it is aimed at messages");
                 cluster.aim_at(strike.fault, &|resolve| messages.rule(effect, resolve));
             }
-            NetworkAction::RejectClient(rejection) => {
-                cluster.aim_at(strike.fault, &|resolve| rejection.rule_for(strike.machines, resolve))
-            }
+            NetworkAction::RejectClient(rejection) => cluster
+                .aim_at(strike.fault, &|resolve| rejection.rule_for(strike.machines, resolve)),
             NetworkAction::Heal => cluster.heal_network(),
         }
     }
@@ -299,7 +336,9 @@ impl NetworkAction {
     /// Undoes the action.
     pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         match self {
-            NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
+            NetworkAction::Isolate
+            | NetworkAction::Partition { .. }
+            | NetworkAction::Flap { .. } => {
                 for link in strike.links {
                     cluster.mend(link);
                 }
@@ -310,9 +349,9 @@ impl NetworkAction {
             | NetworkAction::PacketLoss { .. } => {
                 cluster.set_conditions(strike, None);
             }
-            NetworkAction::DelayMessage { .. } | NetworkAction::DropMessage { .. } | NetworkAction::RejectClient(_) => {
-                cluster.stop_aiming(strike.fault)
-            }
+            NetworkAction::DelayMessage { .. }
+            | NetworkAction::DropMessage { .. }
+            | NetworkAction::RejectClient(_) => cluster.stop_aiming(strike.fault),
             NetworkAction::Heal => {}
         }
     }
@@ -342,10 +381,13 @@ impl NetworkAction {
         match self {
             NetworkAction::Partition { groups, one_way } => {
                 if *one_way {
-                    simpler.push(NetworkAction::Partition { groups: groups.clone(), one_way: false });
+                    simpler
+                        .push(NetworkAction::Partition { groups: groups.clone(), one_way: false });
                 }
                 // A machine that is left out keeps all its links, so the fault is smaller.
-                for (side, members) in groups.iter().enumerate().filter(|(_, members)| members.len() > 1) {
+                for (side, members) in
+                    groups.iter().enumerate().filter(|(_, members)| members.len() > 1)
+                {
                     for member in 0..members.len() {
                         let mut groups = groups.clone();
                         groups[side].remove(member);
@@ -355,17 +397,30 @@ impl NetworkAction {
             }
             NetworkAction::Delay { links, by, jitter } => {
                 if links.both_ways {
-                    simpler.push(NetworkAction::Delay { links: one_way(links), by: *by, jitter: *jitter });
+                    simpler.push(NetworkAction::Delay {
+                        links: one_way(links),
+                        by: *by,
+                        jitter: *jitter,
+                    });
                 }
                 if !jitter.is_zero() {
-                    simpler.push(NetworkAction::Delay { links: links.clone(), by: *by, jitter: Duration::ZERO });
+                    simpler.push(NetworkAction::Delay {
+                        links: links.clone(),
+                        by: *by,
+                        jitter: Duration::ZERO,
+                    });
                 }
             }
             NetworkAction::DelayLoop { links, by, .. } => {
-                simpler.push(NetworkAction::Delay { links: links.clone(), by: *by, jitter: Duration::ZERO });
+                simpler.push(NetworkAction::Delay {
+                    links: links.clone(),
+                    by: *by,
+                    jitter: Duration::ZERO,
+                });
             }
             NetworkAction::Throttle { links, bandwidth } if links.both_ways => {
-                simpler.push(NetworkAction::Throttle { links: one_way(links), bandwidth: *bandwidth });
+                simpler
+                    .push(NetworkAction::Throttle { links: one_way(links), bandwidth: *bandwidth });
             }
             NetworkAction::PacketLoss { links, loss } if links.both_ways => {
                 simpler.push(NetworkAction::PacketLoss { links: one_way(links), loss: *loss });
@@ -379,11 +434,17 @@ impl NetworkAction {
             }
             NetworkAction::DelayMessage { messages, by } => {
                 simpler.extend(
-                    messages.without_one_end().map(|messages| NetworkAction::DelayMessage { messages, by: *by }),
+                    messages
+                        .without_one_end()
+                        .map(|messages| NetworkAction::DelayMessage { messages, by: *by }),
                 );
             }
             NetworkAction::DropMessage { messages } => {
-                simpler.extend(messages.without_one_end().map(|messages| NetworkAction::DropMessage { messages }));
+                simpler.extend(
+                    messages
+                        .without_one_end()
+                        .map(|messages| NetworkAction::DropMessage { messages }),
+                );
             }
             _ => {}
         }
@@ -403,9 +464,13 @@ impl Messages {
 /// A link that loses more is in effect cut.
 const LOSS_MAX: Ppm = Ppm(900_000);
 
-/// Kafka's names of requests, in the order of their keys, and then the kinds of messages between commands.
+/// Kafka's names of requests, in the order of their keys, and then the kinds of messages between
+/// commands.
 pub(crate) fn requests() -> Vec<(String, i16)> {
-    let own = [("Tcp".to_owned(), Messages::TCP), ("TcpAfterFsync".to_owned(), Messages::TCP_AFTER_FSYNC)];
+    let own = [
+        ("Tcp".to_owned(), Messages::TCP),
+        ("TcpAfterFsync".to_owned(), Messages::TCP_AFTER_FSYNC),
+    ];
     ApiKey::iter().map(|key| (format!("{key:?}"), key as i16)).chain(own).collect()
 }
 
@@ -439,7 +504,10 @@ pub(crate) fn between(
 }
 
 /// Reads `bandwidth`. Also returns its text in the file.
-pub(super) fn needed_bandwidth(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(u64, String)> {
+pub(super) fn needed_bandwidth(
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<(u64, String)> {
     let text = section.needed_text("bandwidth", "1Mbit/s", diagnostics)?;
     let bandwidth = text.read(quantity::bandwidth, diagnostics)?.value;
     Some((bandwidth, text.value))
@@ -456,8 +524,13 @@ pub(crate) fn loss(text: &Text, diagnostics: &mut Diagnostics) -> Option<Spanned
     Some(loss)
 }
 
-/// Reads the selection of messages. Also returns its text for reports: `Fetch request broker(2) -> broker(1) x1`.
-fn messages(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(Messages, String)> {
+/// Reads the selection of messages. Also returns its text for reports: `Fetch request broker(2) ->
+/// broker(1) x1`.
+fn messages(
+    section: &Section<'_>,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<(Messages, String)> {
     let request = request(section, diagnostics);
     let direction = direction(section, diagnostics);
     let count = section.optional(Section::whole, "count", diagnostics);
@@ -467,7 +540,8 @@ fn messages(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnost
     let (from, to) = (end("from", diagnostics), end("to", diagnostics));
     let (request, (direction_name, direction), count) = (request?, direction?, count?);
     let (from, to) = (from?.map(|from| from.value), to?.map(|to| to.value));
-    let name = |target: &Option<_>| target.as_ref().map_or("anyone".to_owned(), ToString::to_string);
+    let name =
+        |target: &Option<_>| target.as_ref().map_or("anyone".to_owned(), ToString::to_string);
     let mut text = format!("{} {direction_name} {} -> {}", request.0, name(&from), name(&to));
     let count = count.map(|count| count.value as u32);
     if let Some(count) = count {
@@ -476,7 +550,8 @@ fn messages(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnost
     Some((Messages { request, direction, from, to, count }, text))
 }
 
-/// Reads `reject-client`. Also returns its text for reports: ` Produce with NOT_ENOUGH_REPLICAS x3`.
+/// Reads `reject-client`. Also returns its text for reports: ` Produce with NOT_ENOUGH_REPLICAS
+/// x3`.
 fn rejection(
     section: &Section<'_>,
     names: &Names<'_>,
@@ -488,7 +563,9 @@ fn rejection(
     let name = section.needed_text("error", "TOPIC_AUTHORIZATION_FAILED", diagnostics)?;
     let error = checked(Rejection::error_named(&name.value), &name.span, diagnostics);
     let request = match request? {
-        Some(text) => Some(checked(Rejection::request_named(&text.value), &text.span, diagnostics)?),
+        Some(text) => {
+            Some(checked(Rejection::request_named(&text.value), &text.span, diagnostics)?)
+        }
         None => None,
     };
     let topic = match topic? {
@@ -496,7 +573,11 @@ fn rejection(
             diagnostics.add(&text.span, "`topic` needs `request = \"Produce\"`");
             return None;
         }
-        Some(text) => Some(checked(names.topic(&text.value).map(|()| Name::of(&text.value)), &text.span, diagnostics)?),
+        Some(text) => Some(checked(
+            names.topic(&text.value).map(|()| Name::of(&text.value)),
+            &text.span,
+            diagnostics,
+        )?),
         None => None,
     };
     let to = topic.map_or_else(String::new, |topic| format!(" to {topic}"));
@@ -515,14 +596,18 @@ fn request(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Stri
     let found = known.iter().find(|(name, _)| *name == text.value).cloned();
     if found.is_none() {
         let near = did_you_mean(&text.value, known.iter().map(|(name, _)| name.as_str()));
-        let otherwise = "write its name as in Kafka's protocol, for example `Produce` or `AlterPartition`";
+        let otherwise =
+            "write its name as in Kafka's protocol, for example `Produce` or `AlterPartition`";
         let message = format!("Kafka has no request `{}`", text.value);
         diagnostics.add(&text.span, message).help(near.as_deref().unwrap_or(otherwise));
     }
     found
 }
 
-fn direction(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(&'static str, Direction)> {
+fn direction(
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<(&'static str, Direction)> {
     let text = section.needed_text("direction", "response", diagnostics)?;
     let found = DIRECTIONS.iter().copied().find(|(name, _)| *name == text.value);
     if found.is_none() {
@@ -538,7 +623,8 @@ fn partition(
     names: &Names<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<(NetworkAction, String)> {
-    const EXAMPLE: &str = "groups = [[\"leader(orders-0)\"], [\"follower(orders-0)\", \"controller\"]]";
+    const EXAMPLE: &str =
+        "groups = [[\"leader(orders-0)\"], [\"follower(orders-0)\", \"controller\"]]";
     if !section.has("groups") {
         section.missing("groups", EXAMPLE, diagnostics);
     }
@@ -556,41 +642,65 @@ fn partition(
             diagnostics.add(&span, "this group is empty: nothing would be cut off");
             return None;
         }
-        let texts = members.iter().map(|member| element_text(member, "a target", section.file(), diagnostics));
+        let texts = members
+            .iter()
+            .map(|member| element_text(member, "a target", section.file(), diagnostics));
         let texts: Option<Vec<Text>> = texts.collect();
-        let group = texts?.iter().map(|text| checked_target(text, names, diagnostics)).collect::<Option<Vec<_>>>();
+        let group = texts?
+            .iter()
+            .map(|text| checked_target(text, names, diagnostics))
+            .collect::<Option<Vec<_>>>();
         groups.push(group?);
     }
     if groups.len() < 2 {
         let span = section.span_of("groups");
-        diagnostics.add(&span, "a partition has at least two groups").help(format!("write {EXAMPLE}"));
+        diagnostics
+            .add(&span, "a partition has at least two groups")
+            .help(format!("write {EXAMPLE}"));
         return None;
     }
     check_overlap(&groups, &names.draft.cluster.racks, diagnostics)?;
     let one_way = section.boolean("one-way", diagnostics).is_some_and(|one_way| one_way.value);
     if one_way && groups.len() > 2 {
-        let message = "a one-way partition has two groups: only frames from the first to the second are cut";
+        let message =
+            "a one-way partition has two groups: only frames from the first to the second are cut";
         diagnostics.add(&section.span_of("one-way"), message);
         return None;
     }
-    let side = |group: &Vec<Spanned<Target>>| group.iter().map(|member| member.value.to_string()).join(", ");
+    let side = |group: &Vec<Spanned<Target>>| {
+        group.iter().map(|member| member.value.to_string()).join(", ")
+    };
     let text = groups.iter().map(side).join(if one_way { " -> " } else { " | " });
-    let groups = groups.into_iter().map(|group| group.into_iter().map(|member| member.value).collect()).collect();
+    let groups = groups
+        .into_iter()
+        .map(|group| group.into_iter().map(|member| member.value).collect())
+        .collect();
     Some((NetworkAction::Partition { groups, one_way }, text))
 }
 
 /// Rejects a machine that is on two sides of a partition.
-fn check_overlap(groups: &[Vec<Spanned<Target>>], racks: &[String], diagnostics: &mut Diagnostics) -> Option<()> {
+fn check_overlap(
+    groups: &[Vec<Spanned<Target>>],
+    racks: &[String],
+    diagnostics: &mut Diagnostics,
+) -> Option<()> {
     for (i, group) in groups.iter().enumerate() {
         for member in group {
             let others = groups[..i].iter().flatten();
-            if let Some(other) = others.into_iter().find(|other| overlaps(&other.value, &member.value, racks)) {
+            if let Some(other) =
+                others.into_iter().find(|other| overlaps(&other.value, &member.value, racks))
+            {
                 let message = if other.value == member.value {
                     format!("the groups overlap: `{}` is in another group too", member.value)
                 } else {
-                    format!("the groups overlap: `{}` and `{}` share a machine", other.value, member.value)
+                    format!(
+                        "the groups overlap: `{}` and `{}` share a machine",
+                        other.value, member.value
+                    )
                 };
-                diagnostics.add(&member.span, message).help("a machine is on one side of a partition");
+                diagnostics
+                    .add(&member.span, message)
+                    .help("a machine is on one side of a partition");
                 return None;
             }
         }
@@ -615,7 +725,9 @@ fn overlaps(one: &Target, other: &Target, racks: &[String]) -> bool {
     let within = |whole: &Target, part: &Target| match (whole, part) {
         (Target::Machines, _) => true,
         (Target::Brokers, part) => is_broker(part),
-        (Target::Controllers, part) => matches!(part, Target::Controller | Target::ControllerNode(_)),
+        (Target::Controllers, part) => {
+            matches!(part, Target::Controller | Target::ControllerNode(_))
+        }
         (Target::Rack(rack), Target::Broker(id)) => racks.get(*id as usize - 1) == Some(rack),
         (Target::Isr(all), Target::Leader(of)) => all == of,
         (Target::Follower(all, None), Target::Follower(of, _)) => all == of,

@@ -1,5 +1,5 @@
-//! Faults of processes, which die, stop, hang or slow down. To add one, add a variant of [`ProcessAction`] and a row of
-//! `actions!`, and follow the compiler.
+//! Faults of processes, which die, stop, hang or slow down. To add one, add a variant of
+//! [`ProcessAction`] and a row of `actions!`, and follow the compiler.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,8 @@ use crate::table::{Section, Text};
 pub enum ProcessAction {
     /// Kill the process. The page cache survives, and the process restarts when the fault ends.
     Crash,
-    /// Cut the power. Unsynced data is lost, except for the survivors. Power returns when the fault ends.
+    /// Cut the power. Unsynced data is lost, except for the survivors. Power returns when the fault
+    /// ends.
     PowerLoss(Survivors),
     /// Start a stopped process or machine; kill one that runs and start it again.
     Restart {
@@ -29,15 +30,17 @@ pub enum ProcessAction {
     CrashLoop {
         cycle: Cycle,
     },
-    /// Restart the process under another address, like a redeployed pod. The old address works again when the fault
-    /// ends.
+    /// Restart the process under another address, like a redeployed pod. The old address works
+    /// again when the fault ends.
     ChangeAddress,
-    /// Replace a broker by an empty one with another `node.id`. Kafka refuses to start if `meta.properties` has a
-    /// different id (`MetaPropertiesEnsemble.verify`), so the disk cannot be kept.
+    /// Replace a broker by an empty one with another `node.id`. Kafka refuses to start if
+    /// `meta.properties` has a different id (`MetaPropertiesEnsemble.verify`), so the disk cannot
+    /// be kept.
     ChangeId {
         new_id: u32,
     },
-    /// Stop the process cleanly (SIGTERM), so leadership moves and logs are flushed. It restarts when the fault ends.
+    /// Stop the process cleanly (SIGTERM), so leadership moves and logs are flushed. It restarts
+    /// when the fault ends.
     ControlledShutdown,
     /// Stop scheduling the process (SIGSTOP, long GC); `resume` or the duration ends it.
     Pause,
@@ -54,8 +57,8 @@ pub enum ProcessAction {
     SlowCpu {
         by: Duration,
     },
-    /// The application of a member cannot process the record with this value, or any record. The member looks the
-    /// fault up itself, so its machine does not change.
+    /// The application of a member cannot process the record with this value, or any record. The
+    /// member looks the fault up itself, so its machine does not change.
     ProcessingFails {
         record: Option<u64>,
     },
@@ -67,20 +70,22 @@ actions! {
     ProcessAction:
     /// the process is killed, and the page cache survives; it starts again after `for`
     Self::Crash => "crash", ["target"], ["for"];
-    /// the machine falls silent and loses what was neither flushed nor written back, except what survives by chance;
-    /// power returns after `for`
+    /// the machine falls silent and loses what was neither flushed nor written back, except what
+    /// survives by chance; power returns after `for`
     Self::PowerLoss(_) => "power-loss", ["target"], ["pages", "entries", "for"];
     /// a stopped process or machine is started; a running one is killed first
     Self::Restart { .. } => "restart", ["target"], ["config"];
     /// the process is killed and started again, over and over
     Self::CrashLoop { .. } => "crash-loop", ["target", "period", "duty"], ["count", "for"];
-    /// a broker is started, or killed and started again, and has another address from then on. Its name in
-    /// `bootstrap.servers` leads to it, but nobody responds at the old address until `for` is over
+    /// a broker is started, or killed and started again, and has another address from then on. Its
+    /// name in `bootstrap.servers` leads to it, but nobody responds at the old address until `for`
+    /// is over
     Self::ChangeAddress => "change-address", ["target"], ["for"];
-    /// a broker is killed if it runs, and returns under `new-id` with an empty disk. The old id never returns, and
-    /// keeps its replicas until a `reassign`
+    /// a broker is killed if it runs, and returns under `new-id` with an empty disk. The old id
+    /// never returns, and keeps its replicas until a `reassign`
     Self::ChangeId { .. } => "change-id", ["target", "new-id"], [];
-    /// a clean stop (SIGTERM): leadership moves first, and logs are flushed; the broker starts again after `for`
+    /// a clean stop (SIGTERM): leadership moves first, and logs are flushed; the broker starts
+    /// again after `for`
     Self::ControlledShutdown => "controlled-shutdown", ["target"], ["for"];
     /// the process stands still, as after SIGSTOP or during a long garbage collection
     Self::Pause => "pause", ["target"], ["for"];
@@ -90,18 +95,27 @@ actions! {
     Self::PauseLoop { .. } => "pause-loop", ["target", "period", "duty"], ["count", "for"];
     /// the process reads from its connections only at this rate; its timers are not affected
     Self::SlowDrain { .. } => "slow-drain", ["target", "bandwidth"], ["for"];
-    /// each event takes the process this much longer, one after another; responses leave when they have been computed
+    /// each event takes the process this much longer, one after another; responses leave when they
+    /// have been computed
     Self::SlowCpu { .. } => "slow-cpu", ["target", "by"], ["for"];
-    /// the application of a group's member cannot process records, as when its database is down. It reacts as its
-    /// `on-error` says
+    /// the application of a group's member cannot process records, as when its database is down. It
+    /// reacts as its `on-error` says
     Self::ProcessingFails { .. } => "processing-fails", ["target"], ["record", "for"];
-    /// the [mirror](mirror.md) stops for good. All producers and members are killed, and start again on `[remote]`
+    /// the [mirror](mirror.md) stops for good. All producers and members are killed, and start
+    /// again on `[remote]`
     Self::Failover(_) => "failover", [], ["offsets", "rewind"];
 }
 
 /// The actions that stop a process. Our own clients cannot be their target.
-pub(crate) const STOPS: &[&str] =
-    &["crash", "power-loss", "restart", "crash-loop", "change-address", "change-id", "controlled-shutdown"];
+pub(crate) const STOPS: &[&str] = &[
+    "crash",
+    "power-loss",
+    "restart",
+    "crash-loop",
+    "change-address",
+    "change-id",
+    "controlled-shutdown",
+];
 
 /// Reads the action. Also returns the text that a report shows after the target.
 pub(super) fn read(
@@ -137,7 +151,9 @@ pub(super) fn read(
             Some((ProcessAction::ChangeId { new_id }, format!(" to {new_id}")))
         }
         "controlled-shutdown" => plain(ProcessAction::ControlledShutdown),
-        "failover" => plain(ProcessAction::Failover(crate::FailoverOffsets::read(section, diagnostics)?)),
+        "failover" => {
+            plain(ProcessAction::Failover(crate::FailoverOffsets::read(section, diagnostics)?))
+        }
         "pause" => plain(ProcessAction::Pause),
         "resume" => plain(ProcessAction::Resume),
         "pause-loop" => {
@@ -153,7 +169,9 @@ pub(super) fn read(
             Some((ProcessAction::SlowCpu { by }, format!(" by {by:?}")))
         }
         "processing-fails" => {
-            let record = section.optional(Section::whole, "record", diagnostics)?.map(|record| record.value as u64);
+            let record = section
+                .optional(Section::whole, "record", diagnostics)?
+                .map(|record| record.value as u64);
             let text = record.map(|record| format!(" for record {record}")).unwrap_or_default();
             Some((ProcessAction::ProcessingFails { record }, text))
         }
@@ -161,25 +179,46 @@ pub(super) fn read(
     }
 }
 
-/// Checks that each `change-id` has a broker of its own to start, which no topic needs from the beginning.
-pub(super) fn check_new_ids(faults: &[Fault], sections: &[Section<'_>], draft: &Draft, diagnostics: &mut Diagnostics) {
+/// Checks that each `change-id` has a broker of its own to start, which no topic needs from the
+/// beginning.
+pub(super) fn check_new_ids(
+    faults: &[Fault],
+    sections: &[Section<'_>],
+    draft: &Draft,
+    diagnostics: &mut Diagnostics,
+) {
     let (brokers, mut taken) = (draft.cluster.brokers, Vec::new());
     for (fault, section) in faults.iter().zip(sections) {
         let Some(id) = fault.action.new_id() else { continue };
-        let is_combined = |broker: u32| draft.cluster.is_combined && broker <= draft.cluster.controllers;
+        let is_combined =
+            |broker: u32| draft.cluster.is_combined && broker <= draft.cluster.controllers;
         let needing = draft.topics.iter().find(|topic| {
-            let factor = topic.replication_factor.as_ref().map_or(0, |factor| factor.value as usize);
-            factor + taken.len() >= brokers as usize || topic.replicas.iter().any(|replicas| replicas.contains(&id))
+            let factor =
+                topic.replication_factor.as_ref().map_or(0, |factor| factor.value as usize);
+            factor + taken.len() >= brokers as usize
+                || topic.replicas.iter().any(|replicas| replicas.contains(&id))
         });
-        let unused = || format!("write `new-id = {0}`, and `brokers = {0}` in [cluster]", brokers + 1);
+        let unused =
+            || format!("write `new-id = {0}`, and `brokers = {0}` in [cluster]", brokers + 1);
         let (message, help) = if id > brokers {
             ("`brokers` must count the new id too".to_owned(), unused())
         } else if taken.contains(&id) {
             (format!("another fault already starts broker {id}"), unused())
-        } else if is_combined(id) || matches!(fault.target, Some(Target::Broker(old)) if is_combined(old)) {
-            ("a combined node cannot change its id, because it is a voter".to_owned(), "remove `combined`".to_owned())
+        } else if is_combined(id)
+            || matches!(fault.target, Some(Target::Broker(old)) if is_combined(old))
+        {
+            (
+                "a combined node cannot change its id, because it is a voter".to_owned(),
+                "remove `combined`".to_owned(),
+            )
         } else if let Some(topic) = needing {
-            (format!("topic `{}` needs broker {id}, which does not run before this fault", topic.name), unused())
+            (
+                format!(
+                    "topic `{}` needs broker {id}, which does not run before this fault",
+                    topic.name
+                ),
+                unused(),
+            )
         } else {
             taken.push(id);
             continue;
@@ -196,22 +235,32 @@ impl ProcessAction {
         }
         if let ProcessAction::ChangeId { new_id } = self {
             return match target {
-                Target::Broker(id) if id == new_id => {
-                    Some(("the old and the new id are the same", "`disk-replace` empties a broker and keeps its id"))
-                }
+                Target::Broker(id) if id == new_id => Some((
+                    "the old and the new id are the same",
+                    "`disk-replace` empties a broker and keeps its id",
+                )),
                 Target::Broker(_) => None,
-                _ => Some(("`change-id` needs the old id of one broker", "for example `broker(1)`")),
+                _ => {
+                    Some(("`change-id` needs the old id of one broker", "for example `broker(1)`"))
+                }
             };
         }
         match target {
-            Target::Client(name) if is_program(name) && !matches!(self, ProcessAction::Restart { .. }) => None,
+            Target::Client(name)
+                if is_program(name) && !matches!(self, ProcessAction::Restart { .. }) =>
+            {
+                None
+            }
             Target::Client(name) => Some((
                 "a client is not a server: this fault is for brokers and the controller",
                 match name.split('-').next() {
                     Some("consumer") => {
-                        "a member of a group crashes with `end = \"crash\"` and `end-at = \"10s\"` in its [[workload]]"
+                        "a member of a group crashes with `end = \"crash\"` and `end-at = \"10s\"` \
+                         in its [[workload]]"
                     }
-                    Some("producer") => "a producer's program ends with `exit-after = \"10s\"` in its [[workload]]",
+                    Some("producer") => {
+                        "a producer's program ends with `exit-after = \"10s\"` in its [[workload]]"
+                    }
                     _ => "a program can crash, and starts again after `for`",
                 },
             )),
@@ -223,7 +272,8 @@ impl ProcessAction {
                 if *self == ProcessAction::ChangeAddress =>
             {
                 Some((
-                    "controllers keep their addresses: they are in everybody's `controller.quorum.voters`",
+                    "controllers keep their addresses: they are in everybody's \
+                     `controller.quorum.voters`",
                     "brokers can change theirs",
                 ))
             }
@@ -274,7 +324,9 @@ impl ProcessAction {
     pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {
             match self {
-                ProcessAction::Crash | ProcessAction::CrashLoop { .. } | ProcessAction::PowerLoss(_) => {
+                ProcessAction::Crash
+                | ProcessAction::CrashLoop { .. }
+                | ProcessAction::PowerLoss(_) => {
                     cluster.start(machine);
                 }
                 ProcessAction::ChangeAddress => cluster.restore_addresses(machine),
@@ -319,7 +371,9 @@ impl ProcessAction {
                 vec![ProcessAction::Crash, ProcessAction::PowerLoss(Survivors::NOTHING)]
             }
             ProcessAction::PauseLoop { .. } => vec![ProcessAction::Pause],
-            ProcessAction::ChangeAddress => vec![ProcessAction::Restart { config: BTreeMap::new() }],
+            ProcessAction::ChangeAddress => {
+                vec![ProcessAction::Restart { config: BTreeMap::new() }]
+            }
             ProcessAction::Restart { config } if !config.is_empty() => {
                 vec![ProcessAction::Restart { config: BTreeMap::new() }]
             }
@@ -330,7 +384,9 @@ impl ProcessAction {
     pub(super) fn severity(&mut self) -> Option<&mut Duration> {
         match self {
             ProcessAction::SlowCpu { by } => Some(by),
-            ProcessAction::CrashLoop { cycle } | ProcessAction::PauseLoop { cycle } => Some(&mut cycle.period),
+            ProcessAction::CrashLoop { cycle } | ProcessAction::PauseLoop { cycle } => {
+                Some(&mut cycle.period)
+            }
             _ => None,
         }
     }

@@ -11,29 +11,40 @@ use crate::diagnostics::Diagnostics;
 use crate::draft::Draft;
 use crate::faults::BadReference;
 use crate::table::Section;
-use crate::{Action, AdminAction, Fault, MetricKind, ProcessAction, Subject, Target, Variant, Workload, metric};
+use crate::{
+    Action, AdminAction, Fault, MetricKind, ProcessAction, Subject, Target, Variant, Workload,
+    metric,
+};
 
 const GROUP_REFRESH: &str = "refresh.groups.interval.seconds";
-const OLD_BUGS: &str = "MirrorMaker before 3.7.1 has further bugs that are not simulated, and can repeat more: \
-    KAFKA-15905, and before 3.4.1 also KAFKA-12558 and KAFKA-13659";
-const NO_WINDOW: &str = "what this failover loses is not known, because TCP's window is not simulated. With its \
-    default `receive.buffer.bytes`, MirrorMaker reads about 90 kB from a broker in each round trip. \
-    This load has more, so a real mirror can fall behind";
+const OLD_BUGS: &str = "MirrorMaker before 3.7.1 has further bugs that are not simulated, and can \
+    repeat more: KAFKA-15905, and before 3.4.1 also KAFKA-12558 and KAFKA-13659";
+const NO_WINDOW: &str = "what this failover loses is not known, because TCP's window is not \
+    simulated. With its default `receive.buffer.bytes`, MirrorMaker reads about 90 kB from a \
+    broker in each round trip. This load has more, so a real mirror can fall behind";
 const NEEDS_MIRROR: &str = "needs [remote] and [mirror]";
 
 /// Checks a target that only a scenario with two clusters has.
 pub fn check_name(target: &Target, draft: &Draft) -> Result<(), BadReference> {
-    let Some(mirror) = &draft.mirror else { return Err((format!("`{target}` {NEEDS_MIRROR}"), None)) };
+    let Some(mirror) = &draft.mirror else {
+        return Err((format!("`{target}` {NEEDS_MIRROR}"), None));
+    };
     let (source, remote) = (mirror.source_name.as_str(), mirror.target_name());
     match target {
-        Target::Cluster(name) if name != source && name != remote => {
-            Err((format!("there is no cluster `{name}`"), Some(format!("the clusters are {source} and {remote}"))))
-        }
+        Target::Cluster(name) if name != source && name != remote => Err((
+            format!("there is no cluster `{name}`"),
+            Some(format!("the clusters are {source} and {remote}")),
+        )),
         Target::Remote(inner) => match **inner {
             Target::Broker(id) if (1..=mirror.target.brokers).contains(&id) => Ok(()),
-            Target::Brokers | Target::Controllers | Target::Leader(_) | Target::Follower(..) | Target::Isr(_) => Ok(()),
+            Target::Brokers
+            | Target::Controllers
+            | Target::Leader(_)
+            | Target::Follower(..)
+            | Target::Isr(_) => Ok(()),
             _ => {
-                let help = "it takes one of its brokers, brokers, controllers, leader(…), follower(…) or isr(…)";
+                let help = "it takes one of its brokers, brokers, controllers, leader(…), \
+                     follower(…) or isr(…)";
                 Err((format!("`remote` cannot name `{inner}`"), Some(help.to_owned())))
             }
         },
@@ -42,7 +53,8 @@ pub fn check_name(target: &Target, draft: &Draft) -> Result<(), BadReference> {
 }
 
 pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnostics) {
-    for variant in variants.iter().filter(|variant| variant.mirror.is_some() || !root.has("mirror")) {
+    for variant in variants.iter().filter(|variant| variant.mirror.is_some() || !root.has("mirror"))
+    {
         for why in variant.expect.iter().filter_map(|claim| wrong_metric(&claim.metric, variant)) {
             diagnostics.add(&root.span_of("expect"), why).help("see `faultline help mirror.md`");
         }
@@ -62,7 +74,10 @@ pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnos
                 diagnostics.add(&section.span, why);
             }
         }
-        let of_workloads = variant.workloads.iter().filter_map(|workload| wrong_workload(workload, variant, &config));
+        let of_workloads = variant
+            .workloads
+            .iter()
+            .filter_map(|workload| wrong_workload(workload, variant, &config));
         for why in of_workloads {
             diagnostics
                 .add(&root.span_of("mirror"), why)
@@ -75,7 +90,8 @@ pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnos
             if variant.expect.is_empty() {
                 note_once(NO_WINDOW, diagnostics);
             } else {
-                let help = "lower `rate` or `value-bytes` to check this claim for a mirror that keeps up";
+                let help =
+                    "lower `rate` or `value-bytes` to check this claim for a mirror that keeps up";
                 diagnostics.add(&root.span_of("expect"), NO_WINDOW).help(help);
             }
         }
@@ -93,36 +109,57 @@ fn note_once(text: &str, diagnostics: &mut Diagnostics) {
 
 /// After a failover, a claim on the source alone would hold although records were harmed.
 pub fn wrong_metric(name: &str, variant: &Variant) -> Option<String> {
-    let is_of_mirror = name.starts_with("mirror-") || name.starts_with("failover-") || ["rpo", "rto"].contains(&name);
+    let is_of_mirror = name.starts_with("mirror-")
+        || name.starts_with("failover-")
+        || ["rpo", "rto"].contains(&name);
     if variant.mirror.is_none() {
         return is_of_mirror.then(|| format!("`{name}` {NEEDS_MIRROR}"));
     }
-    (variant.failover().is_some() && !is_of_mirror && metric(name)?.kind != MetricKind::Violation).then(|| {
+    (variant.failover().is_some() && !is_of_mirror && metric(name)?.kind != MetricKind::Violation)
+        .then(|| {
         format!(
-            "`{name}` counts only on the source. A failover has mirror-missing, failover-skipped, failover-repeated, \
-             rpo and rto"
+            "`{name}` counts only on the source. A failover has mirror-missing, failover-skipped, \
+             failover-repeated, rpo and rto"
         )
     })
 }
 
-fn wrong_setup(mirror: &Mirror, source: &Variant, target: &Variant, config: &MirrorConfig) -> Option<String> {
+fn wrong_setup(
+    mirror: &Mirror,
+    source: &Variant,
+    target: &Variant,
+    config: &MirrorConfig,
+) -> Option<String> {
     let factors = [
         ("replication.factor", config.replication_factor, target),
         ("checkpoints.topic.replication.factor", config.checkpoints_replication_factor, target),
         ("offset.storage.replication.factor", config.positions_replication_factor, target),
         ("offset-syncs.topic.replication.factor", config.syncs_replication_factor, source),
     ];
-    if let Some((key, factor, _)) = factors.iter().find(|(_, factor, of)| *factor as u32 > of.cluster.brokers) {
-        return Some(format!("the mirror's `{key}` is {factor}, and that cluster has fewer brokers"));
+    if let Some((key, factor, _)) =
+        factors.iter().find(|(_, factor, of)| *factor as u32 > of.cluster.brokers)
+    {
+        return Some(format!(
+            "the mirror's `{key}` is {factor}, and that cluster has fewer brokers"
+        ));
     }
-    if let Some(topic) = target.topics.iter().find(|topic| topic.replication_factor as u32 > mirror.target.brokers) {
-        return Some(format!("[remote] has too few brokers for `{}`: declare it as a [[remote.topic]]", topic.name));
+    if let Some(topic) =
+        target.topics.iter().find(|topic| topic.replication_factor as u32 > mirror.target.brokers)
+    {
+        return Some(format!(
+            "[remote] has too few brokers for `{}`: declare it as a [[remote.topic]]",
+            topic.name
+        ));
     }
     let copied = source.topics.iter().filter(|topic| config.copies_topic(&topic.name));
-    let mut topics = copied.map(|topic| (topic, source)).chain(target.topics.iter().map(|topic| (topic, target)));
+    let mut topics = copied
+        .map(|topic| (topic, source))
+        .chain(target.topics.iter().map(|topic| (topic, target)));
     let why = if !source.topics.iter().any(|topic| config.copies_topic(&topic.name)) {
         "the mirror copies no topic of this scenario: see its `topics` and `topics.exclude`"
-    } else if topics.any(|(topic, of)| topic.effective_config(&of.cluster.config).log.cleanup_policy.compacts()) {
+    } else if topics
+        .any(|(topic, of)| topic.effective_config(&of.cluster.config).log.cleanup_policy.compacts())
+    {
         "a mirror of a compacted topic is not simulated"
     } else if config.is_exactly_once && config.isolation != Isolation::ReadCommitted {
         "exactly-once is only simulated with `consumer.isolation.level` = `read_committed`"
@@ -140,32 +177,43 @@ fn wrong_setup(mirror: &Mirror, source: &Variant, target: &Variant, config: &Mir
 
 fn wrong_workload(workload: &Workload, variant: &Variant, config: &MirrorConfig) -> Option<String> {
     let name = workload.name();
-    if workload.program().is_some() || workload.membership().is_some_and(|member| member.output.is_some()) {
-        return Some(format!("{name}: programs, and members with an `output`, are not simulated beside a mirror"));
+    if workload.program().is_some()
+        || workload.membership().is_some_and(|member| member.output.is_some())
+    {
+        return Some(format!(
+            "{name}: programs, and members with an `output`, are not simulated beside a mirror"
+        ));
     }
     // Records are followed by their values, and each producer has a million of them.
     if matches!(workload, Workload::Produce { load, .. } if load.records > 1_000_000) {
-        return Some(format!("{name}: a producer beside a mirror can send at most a million records"));
+        return Some(format!(
+            "{name}: a producer beside a mirror can send at most a million records"
+        ));
     }
     if let Some(why) = why_not_copied(workload.topic(), variant.cluster.release, config) {
         let topic = workload.topic();
         return Some(format!(
-            "{name}: MirrorMaker does not copy `{topic}`, so the target lacks all its records. {why}"
+            "{name}: MirrorMaker does not copy `{topic}`, so the target lacks all its records. \
+             {why}"
         ));
     }
     variant.failover()?;
-    // The simulated mirror knows a group from the start, so the default would silently give a command another result.
-    let is_blind = |mirror: &Mirror| mirror.command.is_some() && !mirror.settings.contains_key(GROUP_REFRESH);
+    // The simulated mirror knows a group from the start, so the default would silently give a
+    // command another result.
+    let is_blind =
+        |mirror: &Mirror| mirror.command.is_some() && !mirror.settings.contains_key(GROUP_REFRESH);
     if workload.membership().is_some() && variant.mirror.as_deref().is_some_and(is_blind) {
         return Some(format!(
-            "{name}: the mirror's command starts before this group, and would find it only after 600 s. \
-             Set `{GROUP_REFRESH}`"
+            "{name}: the mirror's command starts before this group, and would find it only after \
+             600 s. Set `{GROUP_REFRESH}`"
         ));
     }
     let what = match workload {
         _ if workload.is_past() => return None,
         Workload::Produce { load, .. } if load.polls.is_some() => "a producer that polls",
-        Workload::Produce { load, .. } if load.exits_after.is_some() => "a producer with `exit-after`",
+        Workload::Produce { load, .. } if load.exits_after.is_some() => {
+            "a producer with `exit-after`"
+        }
         Workload::Consume { membership: None, .. } => "a consumer without a group",
         Workload::Consume { membership: Some(it), .. }
             if it.ending.is_some() || it.pause.is_some() || it.seek.is_some() =>
@@ -178,13 +226,20 @@ fn wrong_workload(workload: &Workload, variant: &Variant, config: &MirrorConfig)
 }
 
 /// The figures count only copied topics, so a claim would hold although a whole topic is missing.
-fn why_not_copied(topic: &str, release: Option<Release>, config: &MirrorConfig) -> Option<&'static str> {
+fn why_not_copied(
+    topic: &str,
+    release: Option<Release>,
+    config: &MirrorConfig,
+) -> Option<&'static str> {
     let looks_internal = topic.ends_with(".internal") || topic.ends_with("-internal");
     if looks_internal && release.is_some_and(|release| release < Release(4, 0)) {
-        return Some("Before Kafka 4.0, every name with that ending counts as internal (KAFKA-17200)");
+        return Some(
+            "Before Kafka 4.0, every name with that ending counts as internal (KAFKA-17200)",
+        );
     }
     (!config.copies_topic(topic)).then_some(
-        "A name must match `topics` and not `topics.exclude`, and must not be internal or have the target's prefix",
+        "A name must match `topics` and not `topics.exclude`, and must not be internal or have the \
+         target's prefix",
     )
 }
 
@@ -195,11 +250,13 @@ fn is_new(target: &Target) -> bool {
     matches!(target, Target::Cluster(_) | Target::Remote(_) | Target::Mirror)
 }
 
-/// Whether these ends name two whole clusters without the mirror, so that their links carry nothing.
+/// Whether these ends name two whole clusters without the mirror, so that their links carry
+/// nothing.
 fn joins_clusters<'a>(ends: impl IntoIterator<Item = &'a Target>) -> bool {
     let ends = Vec::from_iter(ends);
     let mut clusters = ends.iter().filter(|end| matches!(end, Target::Cluster(_)));
-    !ends.contains(&&Target::Mirror) && clusters.next().is_some_and(|first| clusters.any(|other| other != first))
+    !ends.contains(&&Target::Mirror)
+        && clusters.next().is_some_and(|first| clusters.any(|other| other != first))
 }
 
 fn wrong_fault(fault: &Fault, source: &Variant, target: &Variant) -> Option<String> {
@@ -219,14 +276,17 @@ fn wrong_fault(fault: &Fault, source: &Variant, target: &Variant) -> Option<Stri
     for end in &ends {
         if let Target::Remote(inner) = end
             && let Target::Leader(of) | Target::Follower(of, _) | Target::Isr(of) = &**inner
-            && !TopicPartition::parse(of).is_some_and(|of| target.topics.iter().any(|topic| of.is_of(&topic.name)))
+            && !TopicPartition::parse(of)
+                .is_some_and(|of| target.topics.iter().any(|topic| of.is_of(&topic.name)))
         {
-            let topics = Vec::from_iter(target.topics.iter().map(|topic| topic.name.as_str())).join(", ");
+            let topics =
+                Vec::from_iter(target.topics.iter().map(|topic| topic.name.as_str())).join(", ");
             return Some(format!("[remote] has no partition `{of}`. Its topics are {topics}"));
         }
     }
     let works_anywhere = match &fault.action {
-        Action::Process(ChangeId { .. } | ChangeAddress) | Action::Admin(AdminAction::AlterConfig { .. }) => {
+        Action::Process(ChangeId { .. } | ChangeAddress)
+        | Action::Admin(AdminAction::AlterConfig { .. }) => {
             return Some(format!("`{name}` is not simulated beside a mirror"));
         }
         Action::Process(ProcessingFails { .. }) if source.failover().is_some() => {
@@ -235,7 +295,8 @@ fn wrong_fault(fault: &Fault, source: &Variant, target: &Variant) -> Option<Stri
         Action::Process(Restart { config }) => config.is_empty(),
         Action::Process(action) => *action != ControlledShutdown,
         Action::Network(_) => {
-            fault.action.rejection().is_none() && !matches!(fault.action.subject(), Subject::Messages(_))
+            fault.action.rejection().is_none()
+                && !matches!(fault.action.subject(), Subject::Messages(_))
         }
         Action::Clock(_) | Action::Disk { .. } | Action::Admin(_) => false,
     };

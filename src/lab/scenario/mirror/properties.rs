@@ -1,4 +1,5 @@
-//! Reads one flow from a user's `mm2.properties` (`MirrorMakerConfig`), and writes such a file for a command.
+//! Reads one flow from a user's `mm2.properties` (`MirrorMakerConfig`), and writes such a file for
+//! a command.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +17,9 @@ const FORMER_NAMES: [(&str, &str); 3] = [
     ("config.properties.exclude", "config.properties.blacklist"),
 ];
 
-/// The ends of the keys that decide what reaches the target, each with the only value that is simulated.
-/// A note is not enough for them, because the run would pass where MirrorMaker loses records.
+/// The ends of the keys that decide what reaches the target, each with the only value that is
+/// simulated. A note is not enough for them, because the run would pass where MirrorMaker loses
+/// records.
 const SELECTING: [(&str, &str); 10] = [
     ("key.converter", "org.apache.kafka.connect.converters.ByteArrayConverter"),
     ("value.converter", "org.apache.kafka.connect.converters.ByteArrayConverter"),
@@ -32,10 +34,11 @@ const SELECTING: [(&str, &str); 10] = [
 ];
 
 impl Mirror {
-    /// The `mm2.properties` of this flow, for these values of `bootstrap.servers`. Like the simulated mirror, it has no
-    /// heartbeats, and one partition in each of its own topics.
+    /// The `mm2.properties` of this flow, for these values of `bootstrap.servers`. Like the
+    /// simulated mirror, it has no heartbeats, and one partition in each of its own topics.
     pub fn properties_file(&self, source_servers: &str, target_servers: &str) -> String {
-        let MirrorConfig { source, target, positions_replication_factor: replicas, .. } = self.config();
+        let MirrorConfig { source, target, positions_replication_factor: replicas, .. } =
+            self.config();
         let mut lines = vec![
             format!("clusters={source},{target}"),
             format!("{source}.bootstrap.servers={source_servers}"),
@@ -48,7 +51,9 @@ impl Mirror {
         lines.extend(others.map(|of| format!("{of}.replication.factor={replicas}")));
         for (key, value) in &self.settings {
             let value = value.replace('\\', r"\\").replace('\n', " ");
-            lines.extend(spellings(key, &source, &target).last().map(|key| format!("{key}={value}")));
+            lines.extend(
+                spellings(key, &source, &target).last().map(|key| format!("{key}={value}")),
+            );
         }
         lines.join("\n") + "\n"
     }
@@ -62,7 +67,8 @@ pub fn read(
     diagnostics: &mut Diagnostics,
 ) -> BTreeMap<String, String> {
     let Some(name) = section.text("properties", diagnostics) else { return BTreeMap::new() };
-    let text = crate::properties::text_of(&diagnostics.directory.join(&name.value)).map_err(|error| error.to_string());
+    let text = crate::properties::text_of(&diagnostics.directory.join(&name.value))
+        .map_err(|error| error.to_string());
     match text.and_then(|text| flow(&text, source, target)) {
         Ok((settings, others)) => {
             let note = format!("{}: not simulated: {}", name.value, others.join(", "));
@@ -76,53 +82,76 @@ pub fn read(
     }
 }
 
-fn flow(text: &str, source: &str, target: &str) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
+fn flow(
+    text: &str,
+    source: &str,
+    target: &str,
+) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
     let entries = settings::parse(text).map_err(|refusal| refusal.to_string())?;
     let switch = format!("{source}->{target}.enabled");
-    if !entries.iter().any(|entry| entry.key == switch && entry.value.eq_ignore_ascii_case("true")) {
-        return Err(format!("it lacks `{switch} = true`. The names of [cluster] and [remote] must be its aliases"));
+    if !entries.iter().any(|entry| entry.key == switch && entry.value.eq_ignore_ascii_case("true"))
+    {
+        return Err(format!(
+            "it lacks `{switch} = true`. The names of [cluster] and [remote] must be its aliases"
+        ));
     }
     let value_of = |spellings: &[String]| {
-        let set = spellings.iter().rev().find_map(|spelling| entries.iter().find(|entry| entry.key == *spelling));
+        let set = spellings
+            .iter()
+            .rev()
+            .find_map(|spelling| entries.iter().find(|entry| entry.key == *spelling));
         set.map(|entry| unescaped(&entry.value))
     };
     let (mut settings, mut used) = (BTreeMap::new(), vec!["clusters".to_owned(), switch]);
     for (key, _) in faultline_config::mirror::PROPERTIES {
         let former = FORMER_NAMES.iter().filter(|(name, _)| name == key).map(|(_, former)| former);
-        let spellings = Vec::from_iter(former.chain([key]).flat_map(|name| spellings(name, source, target)));
+        let spellings =
+            Vec::from_iter(former.chain([key]).flat_map(|name| spellings(name, source, target)));
         settings.extend(value_of(&spellings).map(|value| ((*key).to_owned(), value)));
         used.extend(spellings);
     }
     let config = MirrorConfig::new(source, target, &settings).map_err(|error| error.to_string())?;
     // `DefaultReplicationPolicy.formatRemoteTopic` puts these two before the name of a topic.
     let prefix = [("source.cluster.alias", source), ("replication.policy.separator", ".")]
-        .map(|(key, default)| value_of(&spellings(key, source, target)).unwrap_or_else(|| default.to_owned()))
+        .map(|(key, default)| {
+            value_of(&spellings(key, source, target)).unwrap_or_else(|| default.to_owned())
+        })
         .concat();
     let copy = config.copy_of("topic");
     if copy != "topic" && copy != format!("{prefix}topic") {
         return Err(format!(
-            "`source.cluster.alias` and `replication.policy.separator` name a copy `{prefix}topic`, and are not \
-             simulated. Remove them for `{copy}`, or keep the name with \
+            "`source.cluster.alias` and `replication.policy.separator` name a copy \
+             `{prefix}topic`, and are not simulated. Remove them for `{copy}`, or keep the name \
+             with \
              `replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy`"
         ));
     }
     let back = format!("{target}->{source}.enabled");
-    if copy == "topic" && entries.iter().any(|entry| entry.key == back && entry.value.eq_ignore_ascii_case("true")) {
+    if copy == "topic"
+        && entries.iter().any(|entry| entry.key == back && entry.value.eq_ignore_ascii_case("true"))
+    {
         return Err(format!(
-            "with `{back}` and IdentityReplicationPolicy, a topic of both flows is copied in a circle forever. \
-             Only one flow is simulated: remove that key if the flows share no topic"
+            "with `{back}` and IdentityReplicationPolicy, a topic of both flows is copied in a \
+             circle forever. Only one flow is simulated: remove that key if the flows share no \
+             topic"
         ));
     }
     let is_of_flow = |key: &str| match key.contains("->") {
         true => key.starts_with(&format!("{source}->{target}.")),
-        false => !key.starts_with(&format!("{target}.consumer.")) && !key.starts_with(&format!("{source}.producer.")),
+        false => {
+            !key.starts_with(&format!("{target}.consumer."))
+                && !key.starts_with(&format!("{source}.producer."))
+        }
     };
     for Entry { line, key, value } in entries.iter().filter(|entry| is_of_flow(&entry.key)) {
         let value = if value == "-1" { "all" } else { value };
-        if SELECTING.iter().any(|(end, simulated)| key.ends_with(end) && !value.eq_ignore_ascii_case(simulated)) {
+        if SELECTING
+            .iter()
+            .any(|(end, simulated)| key.ends_with(end) && !value.eq_ignore_ascii_case(simulated))
+        {
             return Err(format!(
-                "line {line}: `{key}={value}` can change what reaches the target, and is not simulated. \
-                 Remove it to see what happens without it"
+                "line {line}: `{key}={value}` can change what reaches the target, and is not \
+                 simulated. Remove it to see what happens without it"
             ));
         }
     }
@@ -139,14 +168,20 @@ fn flow(text: &str, source: &str, target: &str) -> Result<(BTreeMap<String, Stri
     Ok((settings, others.map(with_hint).collect()))
 }
 
-/// The keys that set a property. A later one overrides an earlier one. The consumer belongs to the source and the
-/// worker to the target, and the worker takes only a few keys without a prefix (`MirrorMakerConfig.workerConfig`).
+/// The keys that set a property. A later one overrides an earlier one. The consumer belongs to the
+/// source and the worker to the target, and the worker takes only a few keys without a prefix
+/// (`MirrorMakerConfig.workerConfig`).
 fn spellings(key: &str, source: &str, target: &str) -> Vec<String> {
     match key {
         "consumer.isolation.level" => vec![format!("{source}.{key}")],
-        "offset.flush.interval.ms" | "exactly.once.source.support" => vec![format!("{target}.{key}")],
+        "offset.flush.interval.ms" | "exactly.once.source.support" => {
+            vec![format!("{target}.{key}")]
+        }
         "producer.max.request.size" => {
-            vec![format!("{target}.{key}"), format!("{source}->{target}.producer.override.max.request.size")]
+            vec![
+                format!("{target}.{key}"),
+                format!("{source}->{target}.producer.override.max.request.size"),
+            ]
         }
         "offset.storage.replication.factor" => vec![format!("{target}.{key}"), key.to_owned()],
         _ => vec![key.to_owned(), format!("{source}->{target}.{key}")],

@@ -1,8 +1,8 @@
-//! Writes a [`Scenario`] as the text of a scenario file. The catalogue says which keys there are, and the writer omits
-//! those that have their default.
+//! Writes a [`Scenario`] as the text of a scenario file. The catalogue says which keys there are,
+//! and the writer omits those that have their default.
 //!
-//! `parse(render(s))` equals `s`, except for lines and file name. The fuzzer renders and parses every scenario before
-//! it runs it, so a generated scenario is always a valid file.
+//! `parse(render(s))` equals `s`, except for lines and file name. The fuzzer renders and parses
+//! every scenario before it runs it, so a generated scenario is always a valid file.
 
 pub(super) mod quantity;
 mod value;
@@ -15,7 +15,9 @@ pub use quantity::format_duration;
 use value::quoted;
 pub(super) use value::{ToToml, Verbatim, non_empty, scalar};
 
-use super::catalogue::{Absent, CLOCK, CLUSTER, Client, FAULT, LINK, MetricKind, TOP, TOPIC, Table, WORKLOAD, metric};
+use super::catalogue::{
+    Absent, CLOCK, CLUSTER, Client, FAULT, LINK, MetricKind, TOP, TOPIC, Table, WORKLOAD, metric,
+};
 use super::model::{Axis, Cluster, Comparison, Expectation, Scenario, Variant, Workload};
 use super::vocabulary::{CLIENT, DEFECTS_AXIS, RELEASE_AXIS};
 
@@ -32,22 +34,40 @@ pub fn render(scenario: &Scenario, explanation: &[String]) -> String {
     let first = scenario.variants.first().expect("a scenario has a variant");
     section(&mut out, "", pairs(&TOP, scenario));
     section(&mut out, "[cluster]\n", pairs(&CLUSTER, &as_written(&first.cluster, scenario)));
-    let config = broker_settings(scenario).into_iter().map(|(key, value)| pair(&quoted(key), &scalar(&value)));
+    let config = broker_settings(scenario)
+        .into_iter()
+        .map(|(key, value)| pair(&quoted(key), &scalar(&value)));
     section(&mut out, "[cluster.config]\n", config.collect());
     if let Some(mirror) = &first.mirror {
         section(&mut out, "[remote]\n", pairs(&CLUSTER, &mirror.target));
-        let own =
-            settings(Scope::Broker, &[mirror.target.defaults().entries()], &[mirror.target.config.entries()], &[]);
-        section(&mut out, "[remote.config]\n", own.iter().map(|(key, it)| pair(&quoted(key), &scalar(it))).collect());
+        let own = settings(
+            Scope::Broker,
+            &[mirror.target.defaults().entries()],
+            &[mirror.target.config.entries()],
+            &[],
+        );
+        section(
+            &mut out,
+            "[remote.config]\n",
+            own.iter().map(|(key, it)| pair(&quoted(key), &scalar(it))).collect(),
+        );
         sections(&mut out, "remote.topic", &TOPIC, &mirror.topics);
-        section(&mut out, "[mirror]\n", pairs(&crate::catalogue::MIRROR, &mirror.without(&scenario.matrix)));
+        section(
+            &mut out,
+            "[mirror]\n",
+            pairs(&crate::catalogue::MIRROR, &mirror.without(&scenario.matrix)),
+        );
     }
     sections(&mut out, "link", &LINK, &first.cluster.links);
     sections(&mut out, "clock", &CLOCK, &first.cluster.clocks);
     sections(&mut out, "topic", &TOPIC, &first.topics);
-    let axes = scenario.matrix.iter().filter_map(|axis| Some(pair(&quoted(&axis.name), &axis.values.to_toml()?)));
+    let axes = scenario
+        .matrix
+        .iter()
+        .filter_map(|axis| Some(pair(&quoted(&axis.name), &axis.values.to_toml()?)));
     section(&mut out, "[matrix]\n", axes.collect());
-    let clients: Vec<Client> = (0..first.workloads.len()).map(|index| client(scenario, index)).collect();
+    let clients: Vec<Client> =
+        (0..first.workloads.len()).map(|index| client(scenario, index)).collect();
     sections(&mut out, "workload", &WORKLOAD, &clients);
     sections(&mut out, "fault", &FAULT, &first.faults);
     section(&mut out, "[expect]\n", expect(&scenario.variants));
@@ -87,7 +107,8 @@ fn pair(key: &str, value: &str) -> String {
     format!("{key} = {value}\n")
 }
 
-/// Returns the cluster without what an axis sets, and without the defects that follow from the release.
+/// Returns the cluster without what an axis sets, and without the defects that follow from the
+/// release.
 fn as_written(cluster: &Cluster, scenario: &Scenario) -> Cluster {
     let is_axis = |name| scenario.matrix.iter().any(|axis| axis.name == name);
     let clusters = || scenario.variants.iter().map(|variant| &variant.cluster);
@@ -97,13 +118,18 @@ fn as_written(cluster: &Cluster, scenario: &Scenario) -> Cluster {
             && !clusters().all(|of| of.release_defects().contains(*defect))
     };
     let release = cluster.release.filter(|_| !is_axis(RELEASE_AXIS));
-    Cluster { defects: cluster.defects.iter().filter(is_named).collect(), release, ..cluster.clone() }
+    Cluster {
+        defects: cluster.defects.iter().filter(is_named).collect(),
+        release,
+        ..cluster.clone()
+    }
 }
 
 /// Returns the settings of `[cluster.config]`.
 fn broker_settings(scenario: &Scenario) -> Entries {
     let both = |of: &Variant| (of.cluster.config.entries(), of.cluster.defaults().entries());
-    let (entries, defaults): (Vec<Entries>, Vec<Entries>) = scenario.variants.iter().map(both).unzip();
+    let (entries, defaults): (Vec<Entries>, Vec<Entries>) =
+        scenario.variants.iter().map(both).unzip();
     settings(Scope::Broker, &defaults, &entries, &scenario.matrix)
 }
 
@@ -111,17 +137,21 @@ fn broker_settings(scenario: &Scenario) -> Entries {
 fn client(scenario: &Scenario, index: usize) -> Client {
     let all = || scenario.variants.iter().map(|variant| &variant.workloads[index]);
     let both = |of: &Variant| of.workloads[index].entries(of.cluster.release).into();
-    let (entries, mut defaults): (Vec<Entries>, Vec<Entries>) = scenario.variants.iter().map(both).unzip();
+    let (entries, mut defaults): (Vec<Entries>, Vec<Entries>) =
+        scenario.variants.iter().map(both).unzip();
     let workload = scenario.variants[0].workloads[index].clone();
-    let scope = if let Workload::Produce { .. } = workload { Scope::Producer } else { Scope::Consumer };
+    let scope =
+        if let Workload::Produce { .. } = workload { Scope::Producer } else { Scope::Consumer };
     // `acks` is written even at its default, because it would become an axis otherwise.
     for defaults in &mut defaults {
         defaults.remove("acks");
     }
     let mut config = settings(scope, &defaults, &entries, &scenario.matrix);
     config.retain(|key, _| all().any(|of| of.client().has(key)));
-    let is_named = !workload.client().is_java() || scenario.matrix.iter().any(|axis| axis.name == CLIENT);
-    let library = (is_named && all().all(|of| of.client() == workload.client())).then_some(workload.client().name);
+    let is_named =
+        !workload.client().is_java() || scenario.matrix.iter().any(|axis| axis.name == CLIENT);
+    let library = (is_named && all().all(|of| of.client() == workload.client()))
+        .then_some(workload.client().name);
     // A file that sets only the first backoff also makes it the longest.
     if config.contains_key("reconnect.backoff.ms") {
         let max = "reconnect.backoff.max.ms";
@@ -132,9 +162,11 @@ fn client(scenario: &Scenario, index: usize) -> Client {
     Client { workload, library, rack, command, acks: config.remove("acks"), config }
 }
 
-/// Returns the keys that have the same value in every variant, other than the default. Axes set the other keys.
+/// Returns the keys that have the same value in every variant, other than the default. Axes set the
+/// other keys.
 fn settings(scope: Scope, defaults: &[Entries], of_variants: &[Entries], axes: &[Axis]) -> Entries {
-    let on_axes: BTreeSet<&str> = axes.iter().map(|axis| canonical_name(scope, &axis.name)).collect();
+    let on_axes: BTreeSet<&str> =
+        axes.iter().map(|axis| canonical_name(scope, &axis.name)).collect();
     let first = &of_variants[0];
     let is_set = |(key, value): &(&&'static str, &String)| {
         defaults.iter().any(|defaults| defaults.get(*key) != Some(*value))
@@ -144,7 +176,8 @@ fn settings(scope: Scope, defaults: &[Entries], of_variants: &[Entries], axes: &
     first.iter().filter(is_set).map(|(key, value)| (*key, value.clone())).collect()
 }
 
-/// Returns the body of `[expect]`: one selector if all variants expect the same, and otherwise one for each variant.
+/// Returns the body of `[expect]`: one selector if all variants expect the same, and otherwise one
+/// for each variant.
 fn expect(variants: &[Variant]) -> String {
     if variants.iter().all(|variant| variant.expect == variants[0].expect) {
         return expectations("*", &variants[0].expect);
@@ -152,12 +185,15 @@ fn expect(variants: &[Variant]) -> String {
     variants.iter().map(|variant| expectations(&variant.label(), &variant.expect)).collect()
 }
 
-/// A table can name a metric only once, so a second expectation of a metric begins a second table. That table's
-/// selector gets a trailing blank, which makes it another TOML key with the same meaning.
+/// A table can name a metric only once, so a second expectation of a metric begins a second table.
+/// That table's selector gets a trailing blank, which makes it another TOML key with the same
+/// meaning.
 fn expectations(selector: &str, all: &[Expectation]) -> String {
     let mut tables: Vec<Vec<&Expectation>> = Vec::new();
     for expectation in all {
-        let fits = |other: &&Expectation| other.topic == expectation.topic && other.metric != expectation.metric;
+        let fits = |other: &&Expectation| {
+            other.topic == expectation.topic && other.metric != expectation.metric
+        };
         match tables.last_mut().filter(|table| table.iter().all(fits)) {
             Some(table) => table.push(expectation),
             None => tables.push(vec![expectation]),
@@ -166,7 +202,8 @@ fn expectations(selector: &str, all: &[Expectation]) -> String {
     let mut out = String::new();
     for (nth, table) in tables.iter().enumerate() {
         let metrics: Vec<String> = table.iter().map(|expectation| expected(expectation)).collect();
-        let blanks = " ".repeat(tables[..nth].iter().filter(|other| other[0].topic == table[0].topic).count());
+        let blanks = " "
+            .repeat(tables[..nth].iter().filter(|other| other[0].topic == table[0].topic).count());
         let key = match (&table[0].topic, selector) {
             (None, _) => format!("{selector}{blanks}"),
             (Some(topic), "*") => format!("topic={topic}{blanks}"),
@@ -177,12 +214,15 @@ fn expectations(selector: &str, all: &[Expectation]) -> String {
     out
 }
 
-/// Formats one metric of a table. An exact count is a number, and everything else is a string with its comparison.
+/// Formats one metric of a table. An exact count is a number, and everything else is a string with
+/// its comparison.
 fn expected(Expectation { metric: name, topic: _, compare, value }: &Expectation) -> String {
-    let is_time = *value > 0 && metric(name).is_some_and(|metric| metric.kind == MetricKind::Millis);
+    let is_time =
+        *value > 0 && metric(name).is_some_and(|metric| metric.kind == MetricKind::Millis);
     if *compare == Comparison::Eq && !is_time {
         return format!("{name} = {value}");
     }
-    let value = metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(*value));
+    let value =
+        metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(*value));
     format!("{name} = {}", quoted(&format!("{compare} {value}")))
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use faultline_world::sim::{Latency, Ppm};
 
-/// Formats a duration exactly, in the largest unit that needs no fraction: `2s`, `1500ms`, `250us`, `0.250us`.
+/// Formats a duration exactly, in the largest unit that needs no fraction: `2s`, `1500ms`, `250us`,
+/// `0.250us`.
 pub fn format_duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     match nanos {

@@ -65,8 +65,10 @@ impl<T: ToToml> ToToml for Vec<T> {
 /// Kafka's properties are an inline table, which is omitted if it is empty.
 impl<K: AsRef<str>> ToToml for BTreeMap<K, String> {
     fn to_toml(&self) -> Option<String> {
-        let pairs: Vec<String> =
-            self.iter().map(|(key, value)| format!("{} = {}", quoted(key.as_ref()), scalar(value))).collect();
+        let pairs: Vec<String> = self
+            .iter()
+            .map(|(key, value)| format!("{} = {}", quoted(key.as_ref()), scalar(value)))
+            .collect();
         Some(format!("{{ {} }}", non_empty(&pairs)?.join(", ")))
     }
 }
@@ -81,5 +83,9 @@ pub(super) fn quoted(text: &str) -> String {
 
 /// Quotes `value` unless it is an integer or a boolean.
 pub(crate) fn scalar(value: &str) -> String {
-    if value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok() { value.to_owned() } else { quoted(value) }
+    if value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok() {
+        value.to_owned()
+    } else {
+        quoted(value)
+    }
 }

@@ -1,7 +1,9 @@
-//! Sorts the keys of a user's configuration file, for `properties` in a scenario and for `faultline assess`.
+//! Sorts the keys of a user's configuration file, for `properties` in a scenario and for `faultline
+//! assess`.
 //!
-//! Each key is modelled, known to be harmless, not simulated, or unknown. Only a modelled key keeps its value, and no
-//! message quotes a value, so a password cannot reach any output. `spellings` has the names of other clients.
+//! Each key is modelled, known to be harmless, not simulated, or unknown. Only a modelled key keeps
+//! its value, and no message quotes a value, so a password cannot reach any output. `spellings` has
+//! the names of other clients.
 
 mod spellings;
 
@@ -46,38 +48,46 @@ pub struct Sorter {
     defaulted: BTreeSet<String>,
 }
 
-/// The keys that cannot change what is lost or stopped: addresses, security, metrics, threads and buffers. A `*` stands
-/// for any text. Some belong to Kafka before 4.0, to its common plugins, or to librdkafka.
-const HARMLESS: &str = "node.id broker.id broker.id.generation.enable reserved.broker.max.id process.roles cluster.id \
-    listeners listener.* advertised.* *.listener.name *.listener.names early.start.listeners host.name port \
-    bootstrap.servers client.id client.dns.lookup group.id metadata.max.idle.ms \
-    zookeeper.connect zookeeper.connection.timeout.ms zookeeper.ssl.* zookeeper.set.acl inter.broker.protocol.version \
-    ssl.* sasl.* security.* authorizer.class.name super.users allow.everyone.if.no.acl.found principal.builder.class \
-    delegation.token.* config.providers* delete.topic.enable exclude.internal.topics metric.reporters metrics.* \
-    kafka.metrics.* enable.metrics.push telemetry.max.bytes cruise.control.metrics.* confluent.metrics.* \
-    confluent.metadata.server.* confluent.oidc.* kafka.rest.* \
+/// The keys that cannot change what is lost or stopped: addresses, security, metrics, threads and
+/// buffers. A `*` stands for any text. Some belong to Kafka before 4.0, to its common plugins, or
+/// to librdkafka.
+const HARMLESS: &str = "node.id broker.id broker.id.generation.enable reserved.broker.max.id \
+    process.roles cluster.id listeners listener.* advertised.* *.listener.name *.listener.names \
+    early.start.listeners host.name port bootstrap.servers client.id client.dns.lookup group.id \
+    metadata.max.idle.ms zookeeper.connect zookeeper.connection.timeout.ms zookeeper.ssl.* \
+    zookeeper.set.acl inter.broker.protocol.version ssl.* sasl.* security.* authorizer.class.name \
+    super.users allow.everyone.if.no.acl.found principal.builder.class delegation.token.* \
+    config.providers* delete.topic.enable exclude.internal.topics metric.reporters metrics.* \
+    kafka.metrics.* enable.metrics.push telemetry.max.bytes cruise.control.metrics.* \
+    confluent.metrics.* confluent.metadata.server.* confluent.oidc.* kafka.rest.* \
     confluent.support.* confluent.license* confluent.telemetry.* *schema.registry.* basic.auth.* \
-    auto.register.schemas use.latest.version specific.avro.reader spring.json.* spring.deserializer.* *.serializer \
-    *.deserializer num.*.threads background.threads num.recovery.threads.per.data.dir log.cleaner.threads \
-    log.cleaner.io.* log.cleaner.dedupe.buffer.size *send.buffer.bytes *receive.buffer.bytes queued.max.requests \
-    socket.listen.backlog.size *.purgatory.purge.interval.requests compression.*level *.compression.codec \
-    share.coordinator.* group.share.* group.streams.* debug log_level log.connection.close statistics.interval.ms \
-    socket.keepalive.enable socket.nagle.disable api.version.* broker.version.fallback broker.address.family \
+    auto.register.schemas use.latest.version specific.avro.reader spring.json.* \
+    spring.deserializer.* *.serializer *.deserializer num.*.threads background.threads \
+    num.recovery.threads.per.data.dir log.cleaner.threads log.cleaner.io.* \
+    log.cleaner.dedupe.buffer.size *send.buffer.bytes *receive.buffer.bytes queued.max.requests \
+    socket.listen.backlog.size *.purgatory.purge.interval.requests compression.*level \
+    *.compression.codec share.coordinator.* group.share.* group.streams.* debug log_level \
+    log.connection.close statistics.interval.ms socket.keepalive.enable socket.nagle.disable \
+    api.version.* broker.version.fallback broker.address.family \
     enable.ssl.certificate.verification enable.partition.eof";
 
-/// A key that Faultline does not know may be valid in a framework, and removing it would change the answer.
-pub const FRAMEWORK_HINT: &str = "If a framework passes such settings to its client, copy them to a file of their own \
-    under Java's names, such as `acks=1`";
+/// A key that Faultline does not know may be valid in a framework, and removing it would change the
+/// answer.
+pub const FRAMEWORK_HINT: &str = "If a framework passes such settings to its client, copy them to \
+    a file of their own under Java's names, such as `acks=1`";
 
-/// Real keys that the catalogue of Kafka 4.4 lacks, because Kafka has removed them or only Confluent has them.
-const ELSEWHERE: &str = "zookeeper.* confluent.* *message.format.version *message.downconversion.enable \
-    *message.timestamp.difference.max.ms offsets.commit.required.acks controlled.shutdown.* group.version";
+/// Real keys that the catalogue of Kafka 4.4 lacks, because Kafka has removed them or only
+/// Confluent has them.
+const ELSEWHERE: &str = "zookeeper.* confluent.* *message.format.version \
+    *message.downconversion.enable *message.timestamp.difference.max.ms \
+    offsets.commit.required.acks controlled.shutdown.* group.version";
 
 /// Kafka accepts more values for these keys than Faultline models, such as the user's own classes.
-const OPEN_ENDED: &str = "*.class partition.assignment.strategy group.consumer.assignors metadata.version";
+const OPEN_ENDED: &str =
+    "*.class partition.assignment.strategy group.consumer.assignors metadata.version";
 
-/// Keys that set another key in a larger unit, with the milliseconds of that unit. The first key that is set wins
-/// (`KafkaConfig.getLogRetentionTimeMillis`, `logRollTimeMillis`).
+/// Keys that set another key in a larger unit, with the milliseconds of that unit. The first key
+/// that is set wins (`KafkaConfig.getLogRetentionTimeMillis`, `logRollTimeMillis`).
 const IN_OTHER_UNITS: &[(&str, &str, i64)] = &[
     ("log.retention.minutes", "log.retention.ms", 60_000),
     ("log.retention.hours", "log.retention.ms", 3_600_000),
@@ -89,7 +99,11 @@ impl Sorter {
     ///
     /// # Errors
     /// A value is invalid, or an unknown key looks like one that [`matters`].
-    pub fn sort(&mut self, scope: Scope, entries: Vec<Entry>) -> Result<BTreeMap<String, String>, Refusal> {
+    pub fn sort(
+        &mut self,
+        scope: Scope,
+        entries: Vec<Entry>,
+    ) -> Result<BTreeMap<String, String>, Refusal> {
         let (mut entries, defaults) = spellings::to_java(scope, entries, self);
         // The last entry wins, so the larger units come first.
         let unit = |key: &str| IN_OTHER_UNITS.iter().position(|(other, ..)| *other == key);
@@ -97,8 +111,12 @@ impl Sorter {
         let mut config = BTreeMap::new();
         for Entry { line, mut key, mut value } in entries {
             if let Some((_, in_ms, factor)) = unit(&key).map(|at| IN_OTHER_UNITS[at]) {
-                let scaled = |number: i64| if number < 0 { number } else { number.saturating_mul(factor) };
-                (key, value) = (in_ms.to_owned(), value.parse().map_or(value, |number| scaled(number).to_string()));
+                let scaled =
+                    |number: i64| if number < 0 { number } else { number.saturating_mul(factor) };
+                (key, value) = (
+                    in_ms.to_owned(),
+                    value.parse().map_or(value, |number| scaled(number).to_string()),
+                );
             }
             if let Some(value) = self.sort_one(scope, line, &key, &value)? {
                 config.insert(canonical_name(scope, &key).to_owned(), value);
@@ -110,7 +128,8 @@ impl Sorter {
         Ok(config)
     }
 
-    /// Returns a sentence for each kind of key that the user should know of. `place` names the file.
+    /// Returns a sentence for each kind of key that the user should know of. `place` names the
+    /// file.
     pub fn notes(&self, place: &str) -> Vec<String> {
         let kinds = [
             ("unknown, and ignored", &self.unknown),
@@ -121,13 +140,22 @@ impl Sorter {
         kinds.map(|(kind, keys)| format!("{place}: {kind}: {}", listed(keys))).collect()
     }
 
-    fn sort_one(&mut self, scope: Scope, line: usize, key: &str, value: &str) -> Result<Option<String>, Refusal> {
-        let mut value = if key == "acks" && value == "-1" { "all".to_owned() } else { value.to_owned() };
+    fn sort_one(
+        &mut self,
+        scope: Scope,
+        line: usize,
+        key: &str,
+        value: &str,
+    ) -> Result<Option<String>, Refusal> {
+        let mut value =
+            if key == "acks" && value == "-1" { "all".to_owned() } else { value.to_owned() };
         let mut checked = check(scope, key, &value);
         if let Err(ConfigError::Invalid { .. }) = checked {
             // Kafka ignores the case of a boolean, and the blanks in a list.
             let spellings = [value.replace(' ', ""), value.to_lowercase()];
-            if let Some(valid) = spellings.into_iter().find(|other| check(scope, key, other).is_ok()) {
+            if let Some(valid) =
+                spellings.into_iter().find(|other| check(scope, key, other).is_ok())
+            {
                 (value, checked) = (valid, Ok(()));
             }
         }
@@ -135,7 +163,8 @@ impl Sorter {
         let kind = match checked {
             Ok(()) => return Ok(Some(value)),
             Err(ConfigError::Invalid { expected, .. }) => {
-                let is_beyond_model = value.contains("${") || value.parse::<i64>().is_ok_and(|n| n > i32::MAX.into());
+                let is_beyond_model =
+                    value.contains("${") || value.parse::<i64>().is_ok_and(|n| n > i32::MAX.into());
                 if matters(key) || !(is_beyond_model || is_among(OPEN_ENDED, key)) {
                     return Err(Refusal::new(line, format!("`{key}` must be {expected}")));
                 }
@@ -143,24 +172,37 @@ impl Sorter {
             }
             Err(_) if is_among(HARMLESS, key) => &mut self.harmless,
             // A producer and a consumer often share a file, and each ignores the other's keys.
-            Err(ConfigError::Unknown { belongs_to, .. }) if is_client(&scope) && belongs_to.iter().any(is_client) => {
+            Err(ConfigError::Unknown { belongs_to, .. })
+                if is_client(&scope) && belongs_to.iter().any(is_client) =>
+            {
                 &mut self.harmless
             }
-            Err(ConfigError::Unknown { suggestion, belongs_to, .. }) if !is_among(ELSEWHERE, key) => {
+            Err(ConfigError::Unknown { suggestion, belongs_to, .. })
+                if !is_among(ELSEWHERE, key) =>
+            {
                 let hint = match (suggestion, belongs_to.first()) {
                     (Some(meant), _) => format!(" (did you mean `{meant}`?)"),
                     (None, Some(other)) => format!(" (a key of a {other})"),
                     (None, None) => spellings::hint(scope, key),
                 };
-                let is_near = |meant: &str| matters(meant) && strsim::damerau_levenshtein(key, meant) <= 2;
+                let is_near =
+                    |meant: &str| matters(meant) && strsim::damerau_levenshtein(key, meant) <= 2;
                 if matters(key) || suggestion.is_some_and(is_near) {
-                    let advice = if is_client(&scope) { FRAMEWORK_HINT } else { "Correct or remove it" };
-                    let message = format!("a {scope} has no `{key}`{hint}, and it looks important. {advice}");
+                    let advice =
+                        if is_client(&scope) { FRAMEWORK_HINT } else { "Correct or remove it" };
+                    let message =
+                        format!("a {scope} has no `{key}`{hint}, and it looks important. {advice}");
                     return Err(Refusal::new(line, message));
                 }
-                // The rest of a broken line may be a password, so only what looks like a key is quoted.
-                let is_key = key.contains(['.', '_']) || suggestion.is_some() || !belongs_to.is_empty();
-                self.unknown.insert(if is_key { format!("{key}{hint}") } else { format!("the key in line {line}") });
+                // The rest of a broken line may be a password, so only what looks like a key is
+                // quoted.
+                let is_key =
+                    key.contains(['.', '_']) || suggestion.is_some() || !belongs_to.is_empty();
+                self.unknown.insert(if is_key {
+                    format!("{key}{hint}")
+                } else {
+                    format!("the key in line {line}")
+                });
                 return Ok(None);
             }
             Err(_) => &mut self.not_simulated,
@@ -173,14 +215,17 @@ impl Sorter {
 /// Returns whether the name of a key suggests that it decides what is lost.
 pub fn matters(key: &str) -> bool {
     let key = key.to_lowercase();
-    ["replication", "insync", "unclean", "idempoten", "requiredacks"].iter().any(|part| key.contains(part))
+    ["replication", "insync", "unclean", "idempoten", "requiredacks"]
+        .iter()
+        .any(|part| key.contains(part))
         || key.split(['.', '_', '-']).any(|word| ["acks", "isr"].contains(&word))
 }
 
 /// Checks that a file is meant for `scope`.
 ///
 /// # Errors
-/// Returns the scope that the keys belong to, or `None` if no key is Kafka's. A file of Spring Boot is a producer's.
+/// Returns the scope that the keys belong to, or `None` if no key is Kafka's. A file of Spring Boot
+/// is a producer's.
 pub fn check_scope(scope: Scope, entries: &[Entry]) -> Result<(), Option<Scope>> {
     let is_client = matches!(scope, Scope::Producer | Scope::Consumer);
     if spellings::is_spring(entries) {
@@ -194,12 +239,15 @@ pub fn check_scope(scope: Scope, entries: &[Entry]) -> Result<(), Option<Scope>>
         };
         entries.iter().filter(|entry| is_known(&entry.key)).count()
     };
-    let rivals = [Scope::Broker, Scope::Producer, Scope::Consumer].map(|other| (count(other), other));
+    let rivals =
+        [Scope::Broker, Scope::Producer, Scope::Consumer].map(|other| (count(other), other));
     let (own, (most, other)) = (count(scope), rivals.into_iter().max().expect("there are three"));
     // A file for both clients may have more keys of the other one.
     let is_shared = is_client && other != Scope::Broker && own > 0;
     let is_mistyped = |entry: &Entry| match unknown_key(scope, &entry.key) {
-        ConfigError::Unknown { suggestion: Some(meant), .. } => strsim::damerau_levenshtein(&entry.key, meant) <= 2,
+        ConfigError::Unknown { suggestion: Some(meant), .. } => {
+            strsim::damerau_levenshtein(&entry.key, meant) <= 2
+        }
         _ => false,
     };
     match most {
@@ -209,8 +257,8 @@ pub fn check_scope(scope: Scope, entries: &[Entry]) -> Result<(), Option<Scope>>
     }
 }
 
-/// Reads a text as `java.util.Properties` does. `=`, `:` or blanks separate key and value, `#` and `!` begin a comment,
-/// and a final backslash continues the line. The last value of a key wins.
+/// Reads a text as `java.util.Properties` does. `=`, `:` or blanks separate key and value, `#` and
+/// `!` begin a comment, and a final backslash continues the line. The last value of a key wins.
 ///
 /// # Errors
 /// Java accepts any text. This refuses a line that has no key, and the nesting of YAML.
@@ -229,17 +277,22 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, Refusal> {
         let (key, rest) = whole.split_at(whole.find(['=', ':', ' ', '\t']).unwrap_or(whole.len()));
         let value = rest.trim_start().strip_prefix(['=', ':']);
         let is_key = key.starts_with(|first: char| first.is_ascii_alphabetic())
-            && key
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "._-[]".contains(c) || (c == '>' && key.contains("->")));
+            && key.chars().all(|c| {
+                c.is_ascii_alphanumeric() || "._-[]".contains(c) || (c == '>' && key.contains("->"))
+            });
         let has_value = value.is_some()
             || !rest.is_empty()
-                && (key.contains('.') || ["acks", "retries", "clusters", "topics", "groups"].contains(&key));
+                && (key.contains('.')
+                    || ["acks", "retries", "clusters", "topics", "groups"].contains(&key));
         if !is_key || !has_value || rest == ":" {
             return Err(Refusal::new(line, "expected `key=value`, as in a properties file"));
         }
         entries.retain(|other| other.key != key);
-        entries.push(Entry { line, key: key.to_owned(), value: value.unwrap_or(rest).trim().to_owned() });
+        entries.push(Entry {
+            line,
+            key: key.to_owned(),
+            value: value.unwrap_or(rest).trim().to_owned(),
+        });
     }
     Ok(entries)
 }
@@ -256,7 +309,8 @@ pub fn with_defaults(value: &str, separator: &str) -> String {
     text
 }
 
-/// Returns whether one of the blank-separated patterns matches. A pattern has one `*`, or one at each end.
+/// Returns whether one of the blank-separated patterns matches. A pattern has one `*`, or one at
+/// each end.
 pub fn is_among(patterns: &str, key: &str) -> bool {
     patterns.split(' ').any(|pattern| match pattern.split_once('*') {
         None => pattern == key,
@@ -276,15 +330,25 @@ mod tests {
 
     #[test]
     fn a_file_is_read_as_java_reads_it() {
-        let read = parse("# comment\n! too\n\na=1\nb : 2\nc.d 3\nlist=x,\\\n  y\na = 4\nempty=\n").unwrap();
-        let read: Vec<_> = read.iter().map(|entry| (entry.line, &*entry.key, &*entry.value)).collect();
-        assert_eq!(read, [(5, "b", "2"), (6, "c.d", "3"), (7, "list", "x,y"), (9, "a", "4"), (10, "empty", "")]);
+        let read = parse("# comment\n! too\n\na=1\nb : 2\nc.d 3\nlist=x,\\\n  y\na = 4\nempty=\n")
+            .unwrap();
+        let read: Vec<_> =
+            read.iter().map(|entry| (entry.line, &*entry.key, &*entry.value)).collect();
+        assert_eq!(
+            read,
+            [(5, "b", "2"), (6, "c.d", "3"), (7, "list", "x,y"), (9, "a", "4"), (10, "empty", "")]
+        );
     }
 
     #[test]
     fn other_text_is_refused_at_its_line() {
-        for text in ["a=1\nDear reader,", "a=1\nservices:\n  b: 2", "a=1\n{\"b\": 2}", "a=1\n[cluster]", "a=1\nsecret"]
-        {
+        for text in [
+            "a=1\nDear reader,",
+            "a=1\nservices:\n  b: 2",
+            "a=1\n{\"b\": 2}",
+            "a=1\n[cluster]",
+            "a=1\nsecret",
+        ] {
             assert_eq!(parse(text).unwrap_err().line, 2, "{text}");
         }
     }

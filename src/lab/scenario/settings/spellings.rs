@@ -1,5 +1,5 @@
-//! Translates the client settings of Spring Boot (`KafkaProperties`) to Java's, and finds the library that a file is
-//! for.
+//! Translates the client settings of Spring Boot (`KafkaProperties`) to Java's, and finds the
+//! library that a file is for.
 
 use faultline_config::{ClientProfile, Scope, check};
 
@@ -7,7 +7,8 @@ use super::{Entry, Sorter, is_among, with_defaults};
 
 type Defaults = &'static [(&'static str, &'static str)];
 
-/// Spring's keys below `spring.kafka.producer` and `.consumer`, without their dashes. Spring ignores all others.
+/// Spring's keys below `spring.kafka.producer` and `.consumer`, without their dashes. Spring
+/// ignores all others.
 const SPRING: &[(&str, &str)] = &[
     ("acks", "acks"),
     ("retries", "retries"),
@@ -42,34 +43,48 @@ const UNITS: &[(&str, i64)] = &[
 ];
 
 /// The keys that only librdkafka has, and that are not simulated.
-const LIBRDKAFKA_UNSIMULATED: &str = "socket.max.fails topic.metadata.refresh.fast.* topic.metadata.refresh.sparse \
-    topic.metadata.propagation.max.ms queue.buffering.max.messages queue.buffering.backpressure.threshold \
-    batch.num.messages enable.gapless.guarantee sticky.partitioning.linger.ms delivery.report.only.error \
-    queued.min.messages queued.max.messages.kbytes fetch.error.backoff.ms fetch.queue.backoff.ms \
+const LIBRDKAFKA_UNSIMULATED: &str = "socket.max.fails topic.metadata.refresh.fast.* \
+    topic.metadata.refresh.sparse topic.metadata.propagation.max.ms queue.buffering.max.messages \
+    queue.buffering.backpressure.threshold batch.num.messages enable.gapless.guarantee \
+    sticky.partitioning.linger.ms delivery.report.only.error queued.min.messages \
+    queued.max.messages.kbytes fetch.error.backoff.ms fetch.queue.backoff.ms \
     coordinator.query.interval.ms auto.commit.enable";
-const LIBRDKAFKA_HARMLESS: &str = "metadata.broker.list sasl.mechanisms sasl.username sasl.password ssl.ca.* \
-    ssl.certificate.* ssl.key.location socket.keepalive.enable socket.nagle.disable api.version.* \
-    broker.version.fallback statistics.interval.ms enable.partition.eof log.connection.close";
+const LIBRDKAFKA_HARMLESS: &str = "metadata.broker.list sasl.mechanisms sasl.username \
+    sasl.password ssl.ca.* ssl.certificate.* ssl.key.location socket.keepalive.enable \
+    socket.nagle.disable api.version.* broker.version.fallback statistics.interval.ms \
+    enable.partition.eof log.connection.close";
 
 /// Returns the entries under Java's names, and the defaults of their framework.
-pub(super) fn to_java(scope: Scope, mut entries: Vec<Entry>, sorter: &mut Sorter) -> (Vec<Entry>, Defaults) {
+pub(super) fn to_java(
+    scope: Scope,
+    mut entries: Vec<Entry>,
+    sorter: &mut Sorter,
+) -> (Vec<Entry>, Defaults) {
     if matches!(scope, Scope::Broker | Scope::Topic) {
         return (entries, &[]);
     }
     if is_spring(&entries) {
-        let translate = |entry: Entry| Some((entry.key.clone(), from_spring(scope, entry, sorter)?));
+        let translate =
+            |entry: Entry| Some((entry.key.clone(), from_spring(scope, entry, sorter)?));
         let mut ranked: Vec<_> = entries.into_iter().filter_map(translate).collect();
         ranked.sort_by_key(|(_, (rank, _))| *rank);
-        sorter.acks = ranked.iter().rfind(|(_, (_, it))| it.key == "acks").map(|(own, (_, it))| (it.line, own.clone()));
+        sorter.acks = ranked
+            .iter()
+            .rfind(|(_, (_, it))| it.key == "acks")
+            .map(|(own, (_, it))| (it.line, own.clone()));
         // Spring's listener container commits by itself, unless the file says otherwise.
-        let defaults: Defaults = if scope == Scope::Consumer { &[("enable.auto.commit", "false")] } else { &[] };
+        let defaults: Defaults =
+            if scope == Scope::Consumer { &[("enable.auto.commit", "false")] } else { &[] };
         return (ranked.into_iter().map(|(_, (_, entry))| entry).collect(), defaults);
     }
     entries.retain_mut(|Entry { line, key, value }| {
         if is_librdkafkas(key) {
             sorter.client = sorter.client.or(ClientProfile::named("librdkafka"));
-            let kind =
-                if is_among(LIBRDKAFKA_HARMLESS, key) { &mut sorter.harmless } else { &mut sorter.not_simulated };
+            let kind = if is_among(LIBRDKAFKA_HARMLESS, key) {
+                &mut sorter.harmless
+            } else {
+                &mut sorter.not_simulated
+            };
             kind.insert(key.clone());
             return false;
         }
@@ -77,7 +92,8 @@ pub(super) fn to_java(scope: Scope, mut entries: Vec<Entry>, sorter: &mut Sorter
         if let Ok((java, plain)) = faultline_config::to_java(scope, key, value) {
             // Only librdkafka has other words for the values of Java's keys.
             let is_foreign = java == *key && plain != *value && key != "acks";
-            sorter.client = sorter.client.or(ClientProfile::named("librdkafka").filter(|_| is_foreign));
+            sorter.client =
+                sorter.client.or(ClientProfile::named("librdkafka").filter(|_| is_foreign));
             if java == "acks" {
                 sorter.acks = Some((*line, key.clone()));
             }
@@ -97,11 +113,15 @@ pub(super) fn is_librdkafkas(key: &str) -> bool {
     is_among(LIBRDKAFKA_HARMLESS, key) || is_among(LIBRDKAFKA_UNSIMULATED, key)
 }
 
-/// Returns the right spelling of a Kafka key that stands where Spring ignores it, or else an empty text.
+/// Returns the right spelling of a Kafka key that stands where Spring ignores it, or else an empty
+/// text.
 pub(super) fn hint(scope: Scope, key: &str) -> String {
-    let meant = key.strip_prefix(&format!("spring.kafka.{scope}.")).map(|rest| rest.replace('-', "."));
+    let meant =
+        key.strip_prefix(&format!("spring.kafka.{scope}.")).map(|rest| rest.replace('-', "."));
     let meant = meant.filter(|meant| faultline_config::scopes_of(meant).contains(&scope));
-    meant.map_or_else(String::new, |meant| format!(" (did you mean `spring.kafka.{scope}.properties.{meant}`?)"))
+    meant.map_or_else(String::new, |meant| {
+        format!(" (did you mean `spring.kafka.{scope}.properties.{meant}`?)")
+    })
 }
 
 /// Translates one entry. Of two entries for the same key, the one with the higher rank wins.
@@ -127,7 +147,9 @@ fn from_spring(scope: Scope, entry: Entry, sorter: &mut Sorter) -> Option<(u8, E
     } else if let Some((_, key)) = row {
         value = plain_value(scope, key, value);
         (1, *key)
-    } else if own.is_none() && is_among("producer.* consumer.*", rest) || is_among(SPRING_HARMLESS, &name) {
+    } else if own.is_none() && is_among("producer.* consumer.*", rest)
+        || is_among(SPRING_HARMLESS, &name)
+    {
         return None;
     } else if is_among("listener.* retry.* streams.*", rest) {
         sorter.not_simulated.extend((scope == Scope::Consumer).then_some(whole));

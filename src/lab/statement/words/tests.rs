@@ -31,12 +31,19 @@ fn expanded(all: &BTreeMap<&str, String>, name: &str) -> String {
     included.fold(all[name].clone(), |text, other| text + &expanded(all, other))
 }
 
-/// The names and types of the fields of a kind. They are read from the source, so that no kind needs a sample.
+/// The names and types of the fields of a kind. They are read from the source, so that no kind
+/// needs a sample.
 fn fields(kind: &str) -> Vec<(&'static str, &'static str)> {
     let is_it = |rest: &&str| first_word(rest).eq_ignore_ascii_case(&kind.replace('-', ""));
     let source = include_str!("../lib.rs").split_once("pub enum Fact").unwrap().1;
-    let rest = source.match_indices("\n    ").map(|(at, indent)| &source[at + indent.len()..]).find(is_it).unwrap();
-    let body = rest[first_word(rest).len()..].strip_prefix(" {").map_or("", |body| body.split_once('}').unwrap().0);
+    let rest = source
+        .match_indices("\n    ")
+        .map(|(at, indent)| &source[at + indent.len()..])
+        .find(is_it)
+        .unwrap();
+    let body = rest[first_word(rest).len()..]
+        .strip_prefix(" {")
+        .map_or("", |body| body.split_once('}').unwrap().0);
     body.split(',').filter_map(|field| field.trim().split_once(": ")).collect()
 }
 
@@ -51,9 +58,14 @@ fn every_kind_has_words_that_name_only_its_own_fields() {
         let all = messages(language);
         for kind in Fact::VARIANTS {
             assert!(language.bundle().has_message(kind), "{language:?} lacks {kind}");
-            for name in words_after(&expanded(&all, kind), "$").map(|name| name.trim_end_matches("_count")) {
+            for name in
+                words_after(&expanded(&all, kind), "$").map(|name| name.trim_end_matches("_count"))
+            {
                 let is_own = fields(kind).iter().any(|(field, _)| *field == name);
-                assert!(is_own || matches!(name, "machine" | "at"), "{language:?}: {kind} names {name}");
+                assert!(
+                    is_own || matches!(name, "machine" | "at"),
+                    "{language:?}: {kind} names {name}"
+                );
             }
         }
     }
@@ -64,22 +76,37 @@ fn every_kind_has_words_that_name_only_its_own_fields() {
 fn every_value_of_a_closed_set_has_its_own_words() {
     macro_rules! complaints {
         ($($term:ident)*) => {
-            [$((stringify!($term), serde_json::from_value::<crate::$term>(json!("?")).unwrap_err().to_string())),*]
+            [$((stringify!($term), serde_json::from_value::<crate::$term>(json!("?")).unwrap_err()
+                .to_string())),*]
         };
     }
-    let complaints = complaints!(Act Awaited Call DecisionReason EndedBy Handling LogStartReason Loss MessageEffect Need
+    let complaints = complaints!(
+        Act Awaited Call DecisionReason EndedBy Handling LogStartReason Loss MessageEffect Need
         MirrorAct Placement RebalanceReason ResetReason SendOutcome Stop Verdict);
-    for (all, kind) in Language::ALL.map(messages).iter().flat_map(|all| Fact::VARIANTS.iter().map(move |it| (all, it)))
+    for (all, kind) in Language::ALL
+        .map(messages)
+        .iter()
+        .flat_map(|all| Fact::VARIANTS.iter().map(move |it| (all, it)))
     {
-        for (_, complaint) in complaints.iter().filter(|(term, _)| fields(kind).iter().any(|field| field.1 == *term)) {
+        for (_, complaint) in
+            complaints.iter().filter(|(term, _)| fields(kind).iter().any(|field| field.1 == *term))
+        {
             // The complaint about an unknown value lists all known ones.
             for value in words_after(complaint, "`") {
-                assert!(expanded(all, kind).contains(&format!("[{value}]")), "{kind} lacks {value}");
+                assert!(
+                    expanded(all, kind).contains(&format!("[{value}]")),
+                    "{kind} lacks {value}"
+                );
             }
         }
     }
-    for (language, law) in Language::ALL.iter().flat_map(|it| Law::VARIANTS.iter().map(move |law| (it, json!(law)))) {
-        assert!(language.listed("law", law.as_str().unwrap()).is_some(), "{language:?} lacks {law}");
+    for (language, law) in
+        Language::ALL.iter().flat_map(|it| Law::VARIANTS.iter().map(move |law| (it, json!(law))))
+    {
+        assert!(
+            language.listed("law", law.as_str().unwrap()).is_some(),
+            "{language:?} lacks {law}"
+        );
     }
 }
 
@@ -87,7 +114,10 @@ fn every_value_of_a_closed_set_has_its_own_words() {
 fn both_languages_have_the_same_messages_with_the_same_fields() {
     let [english, chinese] = Language::ALL.map(messages);
     // Chinese verbs have no plural.
-    assert_eq!(Vec::from_iter(english.keys().filter(|name| **name != "were")), Vec::from_iter(chinese.keys()));
+    assert_eq!(
+        Vec::from_iter(english.keys().filter(|name| **name != "were")),
+        Vec::from_iter(chinese.keys())
+    );
     for name in chinese.keys() {
         let parts = |all| {
             let text = expanded(all, name);
@@ -100,11 +130,20 @@ fn both_languages_have_the_same_messages_with_the_same_fields() {
 
 #[test]
 fn only_a_recorded_reason_or_an_experiment_is_worded_as_a_cause() {
-    let allowed = ["decided", "rebalanced", "poll-overdue", "position-reset", "transaction-decided", "needed"];
+    let allowed = [
+        "decided",
+        "rebalanced",
+        "poll-overdue",
+        "position-reset",
+        "transaction-decided",
+        "needed",
+    ];
     for all in Language::ALL.map(messages) {
         for kind in Fact::VARIANTS.iter().filter(|kind| !allowed.contains(kind)) {
             let text = expanded(&all, kind).to_lowercase();
-            for word in ["because", " so ", "caused", "therefore", "因为", "由于", "所以", "因此", "导致"] {
+            for word in
+                ["because", " so ", "caused", "therefore", "因为", "由于", "所以", "因此", "导致"]
+            {
                 assert!(!text.contains(word), "{kind} says {word}");
             }
         }
@@ -114,19 +153,40 @@ fn only_a_recorded_reason_or_an_experiment_is_worded_as_a_cause() {
 #[test]
 fn a_sentence_has_its_time_and_an_entry_of_a_timeline_has_none() {
     let anchor = Some(Anchor { event: 1, ns: 2_000_000_000, machine: crate::Name::of("broker-1") });
-    let stop = Statement { fact: Fact::Stopped { how: Stop::PowerLoss, fault: Some(2) }, role: Role::Cause, anchor };
+    let stop = Statement {
+        fact: Fact::Stopped { how: Stop::PowerLoss, fault: Some(2) },
+        role: Role::Cause,
+        anchor,
+    };
     assert_eq!(Language::English.sentence(&stop), "Broker 1 lost power at 2.0 s (fault 2).");
     assert_eq!(Language::English.entry(&stop), "Broker 1 lost power (fault 2).");
-    assert_eq!(Language::of_locale("zh_CN.UTF-8").sentence(&stop), "2.0 秒时，Broker 1 断电（故障 2）。");
+    assert_eq!(
+        Language::of_locale("zh_CN.UTF-8").sentence(&stop),
+        "2.0 秒时，Broker 1 断电（故障 2）。"
+    );
 }
 
 #[test]
 fn an_experiment_gives_its_amounts() {
-    let pause = crate::Amounts { harm: "paused".into(), before: 62_000, after: 8_000, floor_ms: Some(1_000) };
+    let pause = crate::Amounts {
+        harm: "paused".into(),
+        before: 62_000,
+        after: 8_000,
+        floor_ms: Some(1_000),
+    };
     let factors = vec![crate::Suspect { fault: Some(1), name: "crash".into() }];
-    let needed =
-        Fact::Needed { need: crate::Need::Enough, factors, alone: Some(pause.clone()), release: None, does: None };
-    assert!(Language::English.fact(&needed).ends_with("with only fault 1 (crash) (alone: 8.0 s; together: 62.0 s)."));
+    let needed = Fact::Needed {
+        need: crate::Need::Enough,
+        factors,
+        alone: Some(pause.clone()),
+        release: None,
+        does: None,
+    };
+    assert!(
+        Language::English
+            .fact(&needed)
+            .ends_with("with only fault 1 (crash) (alone: 8.0 s; together: 62.0 s).")
+    );
     let costs = vec![crate::Amounts { harm: "gone".into(), before: 0, after: 3, floor_ms: None }];
     let caveats = vec!["resend-repeats".into()];
     let remedy = Fact::Remedy {
@@ -140,8 +200,8 @@ fn an_experiment_gives_its_amounts() {
     };
     assert_eq!(
         Language::English.fact(&remedy),
-        "acks=1: the pause falls from 62.0 s to 8.0 s (mean of 5 seeds). In exchange, lost records rise from 0 to 3. \
-         A resend can repeat or reorder records."
+        "acks=1: the pause falls from 62.0 s to 8.0 s (mean of 5 seeds). In exchange, lost records \
+         rise from 0 to 3. A resend can repeat or reorder records."
     );
     assert!(Language::Chinese.fact(&remedy).contains("从 62.0 秒降到 8.0 秒"));
 }

@@ -1,4 +1,5 @@
-//! A TOML file as a flat list of keys, so that two files compare whatever their layout and comments are.
+//! A TOML file as a flat list of keys, so that two files compare whatever their layout and comments
+//! are.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,7 +23,11 @@ pub type Keys = BTreeMap<Path, String>;
 
 pub fn of(document: &DocumentMut) -> Keys {
     let mut keys = Keys::new();
-    collect(&Value::from(document.as_table().clone().into_inline_table()), Path::default(), &mut keys);
+    collect(
+        &Value::from(document.as_table().clone().into_inline_table()),
+        Path::default(),
+        &mut keys,
+    );
     keys
 }
 
@@ -41,7 +46,10 @@ fn collect(value: &Value, path: Path, keys: &mut Keys) {
         }
         // A property that is written twice has no single value.
         _ => {
-            _ = keys.entry(path).and_modify(|first| *first += &format!(" and {}", plain(value))).or_insert(plain(value))
+            _ = keys
+                .entry(path)
+                .and_modify(|first| *first += &format!(" and {}", plain(value)))
+                .or_insert(plain(value))
         }
     }
 }
@@ -61,9 +69,13 @@ pub fn plain(value: &Value) -> String {
 impl Path {
     /// Whether two values mean the same here, as `0.5s` and `500ms` do.
     pub fn is_same(&self, one: &str, other: &str) -> bool {
-        let times = |text: &str| text.split("..").map(|time| parse_duration(time).ok()).collect::<Option<Vec<_>>>();
+        let times = |text: &str| {
+            text.split("..").map(|time| parse_duration(time).ok()).collect::<Option<Vec<_>>>()
+        };
         let is_all = |text| self.is_named("acks") && matches!(text, "all" | "-1");
-        one == other || is_all(one) && is_all(other) || times(one).is_some_and(|one| Some(one) == times(other))
+        one == other
+            || is_all(one) && is_all(other)
+            || times(one).is_some_and(|one| Some(one) == times(other))
     }
 
     /// A property has one name, whether its dots are within quotes or not.
@@ -86,13 +98,17 @@ impl Path {
         matches!(self.0.last(), Some(Step::Key(key)) if key == name) || self.to_string() == name
     }
 
-    /// Replaces the value, and keeps the comment beside it. Returns `None` if the document has no such value.
+    /// Replaces the value, and keeps the comment beside it. Returns `None` if the document has no
+    /// such value.
     pub fn set(&self, document: &mut DocumentMut, mut to: Value) -> Option<()> {
-        let item = self.0.iter().try_fold(document.as_item_mut(), |item: &mut Item, step| match step {
-            Step::Key(key) if item.get(key).is_some() => item.get_mut(key),
-            Step::Key(key) => key.split('.').try_fold(item, |item, part| item.as_table_like_mut()?.get_mut(part)),
-            Step::Index(at) => item.get_mut(*at),
-        });
+        let item =
+            self.0.iter().try_fold(document.as_item_mut(), |item: &mut Item, step| match step {
+                Step::Key(key) if item.get(key).is_some() => item.get_mut(key),
+                Step::Key(key) => key
+                    .split('.')
+                    .try_fold(item, |item, part| item.as_table_like_mut()?.get_mut(part)),
+                Step::Index(at) => item.get_mut(*at),
+            });
         let value = item?.as_value_mut()?;
         *to.decor_mut() = value.decor().clone();
         *value = to;

@@ -1,8 +1,9 @@
-//! Homework is a scenario whose claims fail, with a `[homework]` table that names the keys that a student may change.
+//! Homework is a scenario whose claims fail, with a `[homework]` table that names the keys that a
+//! student may change.
 //!
-//! An answer is a changed copy of that file. It is not trusted, so it is never run, and never even read as a scenario.
-//! [`Homework::mark`] takes the permitted values from it, puts them into the teacher's file, and runs that.
-//! `faultline mark` and the playground both call it.
+//! An answer is a changed copy of that file. It is not trusted, so it is never run, and never even
+//! read as a scenario. [`Homework::mark`] takes the permitted values from it, puts them into the
+//! teacher's file, and runs that. `faultline mark` and the playground both call it.
 
 mod keys;
 
@@ -105,7 +106,8 @@ impl Homework {
         let scenario = faultline_scenario::parse("homework", file, text)
             .map_err(|mistakes| HomeworkError(mistakes.render(false, 100)))?;
         let document: DocumentMut = text.parse().expect("the scenario could be read");
-        let read = |table| check_markable(&scenario).and_then(|()| Homework::read(&document, table));
+        let read =
+            |table| check_markable(&scenario).and_then(|()| Homework::read(&document, table));
         let homework = document.get("homework").map(read).transpose();
         homework.map_err(|what| HomeworkError(format!("{file}: [homework]: {what}")))
     }
@@ -122,25 +124,39 @@ impl Homework {
             Some(Some(seeds @ 1..=SEEDS_MAX)) => seeds.unsigned_abs(),
             Some(_) => return Err(format!("`seeds` must be a number from 1 to {SEEDS_MAX}")),
         };
-        let open = table.get("may-change").and_then(Item::as_table_like).filter(|open| !open.is_empty());
-        let open = open.ok_or("[homework.may-change] needs a key with its values, such as acks = [\"1\", \"all\"]")?;
+        let open =
+            table.get("may-change").and_then(Item::as_table_like).filter(|open| !open.is_empty());
+        let open = open.ok_or(
+            "[homework.may-change] needs a key with its values, such as acks = [\"1\", \"all\"]",
+        )?;
         let keys = keys::of(document);
         if keys.keys().any(|path| path.is_named("properties")) {
-            return Err("students get only this file, so write the settings of `properties` into it".to_owned());
+            return Err(
+                "students get only this file, so write the settings of `properties` into it"
+                    .to_owned(),
+            );
         }
-        let choices = open.iter().map(|(name, values)| Choice::read(name, values, &keys)).try_collect()?;
+        let choices =
+            open.iter().map(|(name, values)| Choice::read(name, values, &keys)).try_collect()?;
         let homework = Homework { task, choices, seeds, document: document.clone() };
         homework.check_values().map(|()| homework)
     }
 
-    /// Each permitted value must be valid, alone or with a change of one other choice. Otherwise a student would fail
-    /// for a mistake of the teacher.
+    /// Each permitted value must be valid, alone or with a change of one other choice. Otherwise a
+    /// student would fail for a mistake of the teacher.
     fn check_values(&self) -> Result<(), String> {
-        let all = || self.choices.iter().flat_map(|choice| choice.values.iter().map(move |value| (choice, value)));
+        let all = || {
+            self.choices
+                .iter()
+                .flat_map(|choice| choice.values.iter().map(move |value| (choice, value)))
+        };
         let read = |changes: [(&Choice, &Value); 2]| {
             let mut document = self.document.clone();
             for (choice, value) in changes {
-                choice.path.set(&mut document, value.clone()).ok_or("quote the whole name of its key")?;
+                choice
+                    .path
+                    .set(&mut document, value.clone())
+                    .ok_or("quote the whole name of its key")?;
             }
             scenario_of(&document.to_string())
         };
@@ -162,7 +178,10 @@ impl Homework {
         };
         let (mut document, mut chosen) = (self.document.clone(), BTreeMap::new());
         for (choice, value) in self.choices.iter().zip(values) {
-            choice.path.set(&mut document, value.clone()).expect("the path was found in this document");
+            choice
+                .path
+                .set(&mut document, value.clone())
+                .expect("the path was found in this document");
             chosen.insert(choice.name.clone(), plain(value));
         }
         let reason = self.check_claims(&document.to_string()).err();
@@ -177,7 +196,8 @@ impl Homework {
         Some(document.to_string())
     }
 
-    /// The value of each choice, if the answer changes nothing else. Its own `[homework]` is ignored.
+    /// The value of each choice, if the answer changes nothing else. Its own `[homework]` is
+    /// ignored.
     fn values_in(&self, answer: &str) -> Result<Vec<&Value>, String> {
         let document = Document::parse(answer).map_err(|error| {
             let before = answer.bytes().take(error.span().map_or(0, |span| span.start));
@@ -185,7 +205,9 @@ impl Homework {
             format!("line {line} is not TOML: {}", error.message().trim_end())
         })?;
         let (set, given) = (keys::of(&self.document), keys::of(&document.into_mut()));
-        let is_open = |path: &Path| path.is_in("homework") || self.choices.iter().any(|choice| choice.path == *path);
+        let is_open = |path: &Path| {
+            path.is_in("homework") || self.choices.iter().any(|choice| choice.path == *path)
+        };
         for path in set.keys().chain(given.keys()).filter(|path| !is_open(path)) {
             match (set.get(path), given.get(path)) {
                 (None, _) => return Err(format!("`{path}` may not be added")),
@@ -198,7 +220,9 @@ impl Homework {
         }
         let values = self.choices.iter().map(|choice| {
             let value = given.get(&choice.path).and_then(|value| choice.find(value));
-            value.ok_or_else(|| format!("`{}` must be one of {}", choice.name, choice.values().join(", ")))
+            value.ok_or_else(|| {
+                format!("`{}` must be one of {}", choice.name, choice.values().join(", "))
+            })
         });
         values.collect()
     }
@@ -213,8 +237,9 @@ impl Homework {
 }
 
 fn scenario_of(text: &str) -> Result<Scenario, String> {
-    faultline_scenario::parse("homework", "", text)
-        .map_err(|mistakes| mistakes.diagnostics.iter().map(|mistake| &mistake.message).join(", and "))
+    faultline_scenario::parse("homework", "", text).map_err(|mistakes| {
+        mistakes.diagnostics.iter().map(|mistake| &mistake.message).join(", and ")
+    })
 }
 
 fn check_markable(scenario: &Scenario) -> Result<(), String> {
@@ -235,23 +260,40 @@ fn check_run(scenario: &Scenario, variant: usize, seed: u64) -> Result<(), Strin
         Some(claim) => format!("`{}` cannot be measured with these settings", claim.metric),
         None => return Ok(()),
     };
-    let label = if scenario.variants.len() > 1 { format!("{}, ", report.label) } else { String::new() };
+    let label =
+        if scenario.variants.len() > 1 { format!("{}, ", report.label) } else { String::new() };
     Err(format!("{label}seed {seed}: {problem}"))
 }
 
 impl Choice {
     fn read(name: &str, values: &Item, keys: &Keys) -> Result<Choice, String> {
         let values = values.as_array().filter(|values| values.len() > 1);
-        let values =
-            values.ok_or_else(|| format!("`{name}` needs a list of two or more values; quote a key that has dots"))?;
+        let values = values.ok_or_else(|| {
+            format!("`{name}` needs a list of two or more values; quote a key that has dots")
+        })?;
         let is_open = |path: &Path| OPEN_TABLES.iter().any(|table| path.is_in(table));
-        let paths: Vec<&Path> = keys.keys().filter(|path| is_open(path) && path.is_named(name)).collect();
+        let paths: Vec<&Path> =
+            keys.keys().filter(|path| is_open(path) && path.is_named(name)).collect();
         let path = match paths[..] {
             [path] => path,
-            [] => return Err(format!("`{name}` needs a first value in one of the tables {}", OPEN_TABLES.join(", "))),
-            _ => return Err(format!("`{name}` is ambiguous: write \"{}\"", paths.iter().join("\" or \""))),
+            [] => {
+                return Err(format!(
+                    "`{name}` needs a first value in one of the tables {}",
+                    OPEN_TABLES.join(", ")
+                ));
+            }
+            _ => {
+                return Err(format!(
+                    "`{name}` is ambiguous: write \"{}\"",
+                    paths.iter().join("\" or \"")
+                ));
+            }
         };
-        let choice = Choice { name: name.to_owned(), path: path.clone(), values: values.iter().cloned().collect() };
+        let choice = Choice {
+            name: name.to_owned(),
+            path: path.clone(),
+            values: values.iter().cloned().collect(),
+        };
         match choice.find(&keys[path]) {
             Some(_) => Ok(choice),
             None => Err(format!("the list of `{name}` lacks its first value, {}", keys[path])),

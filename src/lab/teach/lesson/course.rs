@@ -1,4 +1,5 @@
-//! The shipped lessons as one folder of pages, which link to each other and to their list. They share one player.
+//! The shipped lessons as one folder of pages, which link to each other and to their list. They
+//! share one player.
 
 use faultline_report::page::{self, ICON, Neighbours, Origin};
 use faultline_report::player::{SHARED_FILE, shared_script};
@@ -17,16 +18,28 @@ pub(super) const NEIGHBOURS: Neighbours = Neighbours { home: Some(INDEX), pictur
 /// # Errors
 /// If a lesson cannot be played.
 pub fn files(all: Shipped) -> Result<Vec<(String, String)>, LessonError> {
-    let lessons: Vec<Lesson> = shipped(all).map(|of| Lesson::parse(of.name, of.text)).collect::<Result<_, _>>()?;
-    let link = |index: usize| lessons.get(index).map(|of| (format!("{}.html", of.scenario.name), of.title.clone()));
+    let lessons: Vec<Lesson> =
+        shipped(all).map(|of| Lesson::parse(of.name, of.text)).collect::<Result<_, _>>()?;
+    let link = |index: usize| {
+        lessons.get(index).map(|of| (format!("{}.html", of.scenario.name), of.title.clone()))
+    };
     let (mut files, mut list) = (Vec::new(), Vec::new());
     for (index, lesson) in lessons.iter().enumerate() {
-        let place = Place { previous: index.checked_sub(1).and_then(link), next: link(index + 1), ..Place::default() };
+        let place = Place {
+            previous: index.checked_sub(1).and_then(link),
+            next: link(index + 1),
+            ..Place::default()
+        };
         let file = format!("{}.html", lesson.scenario.name);
-        files.push((file, lesson.page(&lesson.play()?, Some((index, lessons.len() - 1)), Some(&place))));
-        list.push(
-            context! { name => &lesson.scenario.name, title => &lesson.title, lecture => lesson.lecture.clone() },
-        );
+        files.push((
+            file,
+            lesson.page(&lesson.play()?, Some((index, lessons.len() - 1)), Some(&place)),
+        ));
+        list.push(context! {
+            name => &lesson.scenario.name,
+            title => &lesson.title,
+            lecture => lesson.lecture.clone(),
+        });
     }
     let origin = Origin {
         input: count(lessons.len() as u64, "shipped lesson"),
@@ -38,7 +51,10 @@ pub fn files(all: Shipped) -> Result<Vec<(String, String)>, LessonError> {
     let values = context! { is_bilingual => true, lessons => list, script };
     let index = page::render(include_str!("course.html"), &origin, values);
     files.push((INDEX.to_owned(), index.expect("the template has what it needs")));
-    files.push((PICTURE.to_owned(), ICON.replace("<svg", "<svg xmlns=\"http://www.w3.org/2000/svg\"")));
+    files.push((
+        PICTURE.to_owned(),
+        ICON.replace("<svg", "<svg xmlns=\"http://www.w3.org/2000/svg\""),
+    ));
     files.push((SHARED_FILE.to_owned(), shared_script()));
     Ok(files)
 }

@@ -1,4 +1,5 @@
-//! Reads the files of a log for the picture of a lesson: segments, batches, timestamps and both indexes.
+//! Reads the files of a log for the picture of a lesson: segments, batches, timestamps and both
+//! indexes.
 //!
 //! Everything comes from the bytes that the broker wrote, which are in Kafka's format.
 
@@ -16,7 +17,9 @@ const CODECS: [&str; 5] = ["", " · gzip", " · snappy", " · lz4", " · zstd"];
 /// Each new content of the files, with its time in microseconds since the workloads began.
 pub fn changes(files: &[(Time, LogFiles)], started_at: Time) -> Vec<(u64, Spans)> {
     let zero_ms = WALL_CLOCK_EPOCH_MS + started_at.as_millis() as i64;
-    let change = |(at, files): &(Time, LogFiles)| (at.since(started_at).as_micros() as u64, spans(files, zero_ms));
+    let change = |(at, files): &(Time, LogFiles)| {
+        (at.since(started_at).as_micros() as u64, spans(files, zero_ms))
+    };
     let mut changes: Vec<(u64, Spans)> = files.iter().map(change).collect();
     changes.dedup_by(|(_, later), (_, earlier)| later == earlier);
     changes
@@ -40,7 +43,9 @@ fn spans(files: &LogFiles, zero_ms: i64) -> Spans {
         spans.entry(row).or_default().push(Span { from, to: last + 1, text });
     };
     for (name, content) in files {
-        let Some((Ok(base), extension)) = name.split_once('.').map(|(base, rest)| (base.parse(), rest)) else {
+        let Some((Ok(base), extension)) =
+            name.split_once('.').map(|(base, rest)| (base.parse(), rest))
+        else {
             continue;
         };
         match extension {
@@ -49,13 +54,23 @@ fn spans(files: &LogFiles, zero_ms: i64) -> Spans {
                 for batch in &batches {
                     let header = batch.header();
                     let codec = CODECS.get((header.attributes & 7) as usize).unwrap_or(&"");
-                    add("batches", header.base_offset, header.last_offset(), format!("{} B{codec}", header.size_bytes));
+                    add(
+                        "batches",
+                        header.base_offset,
+                        header.last_offset(),
+                        format!("{} B{codec}", header.size_bytes),
+                    );
                     for (offset, at) in timestamps(batch) {
                         add("timestamps", offset, offset, seconds(at));
                     }
                 }
                 if let Some(last) = batches.last() {
-                    add("segments", Offset(base), last.info().last_offset, format!("{base}.log · {} B", content.len()));
+                    add(
+                        "segments",
+                        Offset(base),
+                        last.info().last_offset,
+                        format!("{base}.log · {} B", content.len()),
+                    );
                 }
             }
             "index" => {

@@ -1,7 +1,8 @@
 //! A lesson is a scenario with stops, a text for each stop, and a question, in English and Chinese.
 //!
-//! `[lesson]` and `[[stop]]` of a scenario file are read here, because a run does not need them. [`Lesson::play`] runs
-//! every variant and fills the numbers of the run into the sentences, so a lesson cannot say what did not happen.
+//! `[lesson]` and `[[stop]]` of a scenario file are read here, because a run does not need them.
+//! [`Lesson::play`] runs every variant and fills the numbers of the run into the sentences, so a
+//! lesson cannot say what did not happen.
 
 pub mod course;
 mod files;
@@ -28,9 +29,12 @@ use toml_edit::{Document, Item, TableLike};
 pub use self::section::Section;
 use crate::homework::{self, Homework};
 
-/// The warning before the text of a step that a changed run may contradict, in each of [`LANGUAGES`].
-const DOUBT: [&str; 2] =
-    ["⚠ The run has changed, so this text may no longer be true: ", "⚠ 运行已经改变，下面的说明可能不再成立："];
+/// The warning before the text of a step that a changed run may contradict, in each of
+/// [`LANGUAGES`].
+const DOUBT: [&str; 2] = [
+    "⚠ The run has changed, so this text may no longer be true: ",
+    "⚠ 运行已经改变，下面的说明可能不再成立：",
+];
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
@@ -78,7 +82,8 @@ struct StopSpec {
 /// The links of a lesson that is written together with others.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Place {
-    /// Links to the other pages of a site, as HTML. It is empty in the folder that [`course`] writes.
+    /// Links to the other pages of a site, as HTML. It is empty in the folder that [`course`]
+    /// writes.
     pub navigation: String,
     /// Address and title of the previous lesson.
     pub previous: Option<(String, Texts)>,
@@ -123,14 +128,19 @@ impl Lesson {
         ];
         reject_unknown_keys(lesson, &keys).map_err(place)?;
         let list = |key: &str| lesson.get(key).map_or(Ok(Vec::new()), lists).map_err(place);
-        let optional = |key: &str| lesson.contains_key(key).then(|| texts(lesson, key)).transpose().map_err(place);
+        let optional = |key: &str| {
+            lesson.contains_key(key).then(|| texts(lesson, key)).transpose().map_err(place)
+        };
         let homework = |name: &Item| {
-            let unknown = || place("`homework` must be a name that `faultline learn` lists".to_owned());
+            let unknown =
+                || place("`homework` must be a name that `faultline learn` lists".to_owned());
             name.as_str().and_then(homework::shipped).ok_or_else(unknown)
         };
         let tables = document.get("stop").and_then(Item::as_array_of_tables);
         let tables = tables.into_iter().flatten().enumerate();
-        let stop = |(at, table)| parse_stop(table).map_err(|what| error(format!("[[stop]] {}: {what}", at + 1)));
+        let stop = |(at, table)| {
+            parse_stop(table).map_err(|what| error(format!("[[stop]] {}: {what}", at + 1)))
+        };
         Ok(Lesson {
             title: texts(lesson, "title").map_err(place)?,
             summary: texts(lesson, "summary").map_err(place)?,
@@ -141,7 +151,11 @@ impl Lesson {
             homework: lesson.get("homework").map(homework).transpose()?,
             tabs: list("tabs")?,
             faults: list("faults")?,
-            partition: lesson.get("partition").and_then(Item::as_str).unwrap_or("orders-0").to_owned(),
+            partition: lesson
+                .get("partition")
+                .and_then(Item::as_str)
+                .unwrap_or("orders-0")
+                .to_owned(),
             details: lesson.get("show").map_or(Ok(Vec::new()), details).map_err(place)?,
             stops: tables.map(stop).collect::<Result<_, _>>()?,
             scenario,
@@ -159,10 +173,13 @@ impl Lesson {
     /// As [`Lesson::play_changed`], and if that finds a difference.
     pub fn play(&self) -> Result<Vec<Tab>, LessonError> {
         let (tabs, differences) = self.play_changed()?;
-        differences.first().map_or(Ok(tabs), |first| Err(LessonError(format!("{}: {first}", self.scenario.name))))
+        differences
+            .first()
+            .map_or(Ok(tabs), |first| Err(LessonError(format!("{}: {first}", self.scenario.name))))
     }
 
-    /// Plays a lesson whose scenario a student may have changed. Also returns how the runs differ from its texts.
+    /// Plays a lesson whose scenario a student may have changed. Also returns how the runs differ
+    /// from its texts.
     ///
     /// # Errors
     /// If the partition cannot be shown.
@@ -170,14 +187,23 @@ impl Lesson {
         let (mut tabs, mut differences) = (Vec::new(), Vec::new());
         let variants = &self.scenario.variants;
         if self.faults.len() != variants[0].faults.len() {
-            differences.push(format!("`faults` names {} of {} faults", self.faults.len(), variants[0].faults.len()));
+            differences.push(format!(
+                "`faults` names {} of {} faults",
+                self.faults.len(),
+                variants[0].faults.len()
+            ));
         }
         if !self.tabs.is_empty() && self.tabs.len() != variants.len() {
-            differences.push(format!("`tabs` names {} of {} variants", self.tabs.len(), variants.len()));
+            differences.push(format!(
+                "`tabs` names {} of {} variants",
+                self.tabs.len(),
+                variants.len()
+            ));
         }
         for variant in 0..variants.len() {
-            let (tab, found) =
-                self.tab(variant).map_err(|what| LessonError(format!("{}: {what}", self.scenario.name)))?;
+            let (tab, found) = self
+                .tab(variant)
+                .map_err(|what| LessonError(format!("{}: {what}", self.scenario.name)))?;
             let label = if variants.len() > 1 { format!("{}, ", tab.label) } else { String::new() };
             differences.extend(found.iter().map(|what| format!("{label}{what}")));
             tabs.push(tab);
@@ -190,10 +216,13 @@ impl Lesson {
     fn tab(&self, variant: usize) -> Result<(Tab, Vec<String>), String> {
         let point = &self.scenario.variants[variant];
         let label = point.label();
-        let (outcome, files) = match TopicPartition::parse(&self.partition).filter(|_| !self.details.is_empty()) {
-            Some(partition) => run_with_files(&self.scenario, variant, self.scenario.seed, partition),
-            None => (run_one(&self.scenario, variant, self.scenario.seed), Vec::new()),
-        };
+        let (outcome, files) =
+            match TopicPartition::parse(&self.partition).filter(|_| !self.details.is_empty()) {
+                Some(partition) => {
+                    run_with_files(&self.scenario, variant, self.scenario.seed, partition)
+                }
+                None => (run_one(&self.scenario, variant, self.scenario.seed), Vec::new()),
+            };
         let files = files::changes(&files, outcome.started_at);
         let report = RunReport::of(&self.scenario, variant, &outcome);
         let applies = |stop: &&StopSpec| {
@@ -224,7 +253,8 @@ impl Lesson {
             progress = ahead;
             let spans = files.iter().rfind(|(since, _)| *since <= at).map(|(_, spans)| spans);
             let (mut told, found) = stop.tell(at, &|name| {
-                let of_moment = progress.number(&self.partition, name).or_else(|| files::number(spans?, name));
+                let of_moment =
+                    progress.number(&self.partition, name).or_else(|| files::number(spans?, name));
                 of_moment.or_else(|| report.number(name))
             });
             if !found.is_empty() || (is_refuted && stop.expect.is_empty()) {
@@ -235,20 +265,31 @@ impl Lesson {
             differences.extend(found.iter().map(|what| format!("step {}: {what}", index + 1)));
             stops.push(told);
         }
-        // A later step shows the answer to a question, so any difference can make that answer wrong.
+        // A later step shows the answer to a question, so any difference can make that answer
+        // wrong.
         for stop in stops.iter_mut().filter(|_| !differences.is_empty()) {
             stop.ask = None;
         }
         let mut scene = self.scene(&report, &outcome)?;
         scene.changes.extend(files.into_iter().map(|(at, spans)| (at, Change::Files(spans))));
         scene.changes.sort_by_key(|(at, _)| *at);
-        let name = self.tabs.get(variant).filter(|_| self.tabs.len() == self.scenario.variants.len()).cloned();
+        let name = self
+            .tabs
+            .get(variant)
+            .filter(|_| self.tabs.len() == self.scenario.variants.len())
+            .cloned();
         let mut faults = self.faults.clone();
         if faults.len() != point.faults.len() {
-            faults =
-                point.faults.iter().map(|of| Texts::from([("en", format!("{} {}", of.text.0, of.text.1))])).collect();
+            faults = point
+                .faults
+                .iter()
+                .map(|of| Texts::from([("en", format!("{} {}", of.text.0, of.text.1))]))
+                .collect();
         }
-        Ok((Tab { label, name, scene, about: None, faults, stops, opens: 0, rates: None }, differences))
+        Ok((
+            Tab { label, name, scene, about: None, faults, stops, opens: 0, rates: None },
+            differences,
+        ))
     }
 
     fn scene(&self, report: &RunReport, outcome: &RunOutcome) -> Result<Scene, String> {
@@ -259,10 +300,12 @@ impl Lesson {
                 &Focus { partition, offset: None, at: outcome.ended_at },
             )
         };
-        let of_topic: Vec<Scene> = outcome.state.partitions_of(&self.partition).into_iter().map(scene).collect();
+        let of_topic: Vec<Scene> =
+            outcome.state.partitions_of(&self.partition).into_iter().map(scene).collect();
         let scene = match TopicPartition::parse(&self.partition) {
-            _ if !of_topic.is_empty() => Scene::of_topic(&of_topic, &outcome.history)
-                .ok_or("to show a whole topic, give each partition one replica on a broker of its own")?,
+            _ if !of_topic.is_empty() => Scene::of_topic(&of_topic, &outcome.history).ok_or(
+                "to show a whole topic, give each partition one replica on a broker of its own",
+            )?,
             Some(partition) => scene(partition),
             None => return Err(format!("no partition or topic `{}`", self.partition)),
         };
@@ -272,8 +315,14 @@ impl Lesson {
         }
     }
 
-    /// Renders the played lesson as a page. A shipped lesson has a `number`: its own, and that of the last lesson.
-    pub fn page(&self, tabs: &[Tab], number: Option<(usize, usize)>, site: Option<&Place>) -> String {
+    /// Renders the played lesson as a page. A shipped lesson has a `number`: its own, and that of
+    /// the last lesson.
+    pub fn page(
+        &self,
+        tabs: &[Tab],
+        number: Option<(usize, usize)>,
+        site: Option<&Place>,
+    ) -> String {
         let name = &self.scenario.name;
         let origin = Origin {
             input: name.clone(),
@@ -282,10 +331,15 @@ impl Lesson {
                 || format!("faultline learn {name}.toml"),
                 |(number, _)| format!("faultline learn {number}"),
             )),
-            neighbours: site.filter(|place| place.navigation.is_empty()).map(|_| course::NEIGHBOURS),
+            neighbours: site
+                .filter(|place| place.navigation.is_empty())
+                .map(|_| course::NEIGHBOURS),
         };
         let homework = self.homework.map(|of| {
-            let homework = Homework::parse(of.name, of.text).ok().flatten().expect("shipped homework can be read");
+            let homework = Homework::parse(of.name, of.text)
+                .ok()
+                .flatten()
+                .expect("shipped homework can be read");
             context! { name => of.name, task => &homework.task }
         });
         let player = if origin.neighbours.is_some() { shared_lesson_html } else { lesson_html };
@@ -301,23 +355,28 @@ impl Lesson {
             number,
             name,
             // The playground draws one partition, and none of its files.
-            fits_playground => self.details.is_empty() && TopicPartition::parse(&self.partition).is_some(),
+            fits_playground => self.details.is_empty() && TopicPartition::parse(&self.partition)
+                .is_some(),
             site => site.map(Serde),
             player => player(tabs, &self.summary),
         };
-        page::render(include_str!("lesson.html"), &origin, values).expect("the template has what it needs")
+        page::render(include_str!("lesson.html"), &origin, values)
+            .expect("the template has what it needs")
     }
 }
 
 impl StopSpec {
-    /// Replaces each `{name}` in the texts by its `number`. Also returns which numbers are missing or unexpected.
+    /// Replaces each `{name}` in the texts by its `number`. Also returns which numbers are missing
+    /// or unexpected.
     fn tell(&self, at: u64, number: &dyn Fn(&str) -> Option<String>) -> (Stop, BTreeSet<String>) {
         let mut differences = BTreeSet::new();
         let mut look_up = |name: &str, expected: Option<&String>| {
             let found = number(name);
             differences.extend(match &found {
                 None => Some(format!("the run has no number `{name}`")),
-                Some(found) => expected.filter(|it| *it != found).map(|it| format!("`{name}` is {found}, not {it}")),
+                Some(found) => expected
+                    .filter(|it| *it != found)
+                    .map(|it| format!("`{name}` is {found}, not {it}")),
             });
             found.unwrap_or_else(|| "?".to_owned())
         };
@@ -325,10 +384,14 @@ impl StopSpec {
             look_up(name, Some(expected));
         }
         let mut stop = Stop { at, say: self.say.clone(), ask: self.ask.clone() };
-        let asked = stop.ask.iter_mut().flat_map(|question| question.answers.iter_mut().chain([&mut question.ask]));
+        let asked = stop
+            .ask
+            .iter_mut()
+            .flat_map(|question| question.answers.iter_mut().chain([&mut question.ask]));
         for text in asked.chain([&mut stop.say]).flat_map(Texts::values_mut) {
-            while let Some((before, (name, after))) =
-                text.split_once('{').and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
+            while let Some((before, (name, after))) = text
+                .split_once('{')
+                .and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
             {
                 *text = format!("{before}{}{after}", look_up(name, None));
             }
@@ -338,34 +401,58 @@ impl StopSpec {
 }
 
 fn parse_stop(table: &toml_edit::Table) -> Result<StopSpec, String> {
-    reject_unknown_keys(table, &["at", "when", "after", "variant", "say", "ask", "answers", "right", "expect"])?;
+    reject_unknown_keys(
+        table,
+        &["at", "when", "after", "variant", "say", "ask", "answers", "right", "expect"],
+    )?;
     let text = |key: &str| table.get(key).and_then(Item::as_str);
     let after = text("after").map_or(Ok(Duration::ZERO), faultline_scenario::parse_duration)?;
     let when = match (text("at"), text("when")) {
         (Some(at), _) => Some((When::At(faultline_scenario::parse_duration(at)?), after)),
-        (None, Some(when)) => Some((When::Condition(faultline_scenario::parse_condition(when)?), after)),
+        (None, Some(when)) => {
+            Some((When::Condition(faultline_scenario::parse_condition(when)?), after))
+        }
         (None, None) => None,
     };
     let ask = match table.get("ask") {
         None => None,
         Some(_) => {
             let answers = lists(table.get("answers").ok_or("`answers` is missing")?)?;
-            let right = table.get("right").and_then(Item::as_integer).ok_or("`right` is missing")?;
+            let right =
+                table.get("right").and_then(Item::as_integer).ok_or("`right` is missing")?;
             let right = usize::try_from(right - 1).ok().filter(|right| *right < answers.len());
             let right = right.ok_or("`right` is not the number of an answer")?;
             Some(Question { ask: texts(table, "ask")?, answers, right })
         }
     };
-    let expect = table.get("expect").map(|of| of.as_table_like().ok_or("`expect` is not a table")).transpose()?;
-    let value = |item: &Item| item.as_str().map_or_else(|| item.to_string().trim().to_owned(), str::to_owned);
-    let expect = expect.iter().flat_map(|of| of.iter()).map(|(name, item)| (name.to_owned(), value(item))).collect();
-    Ok(StopSpec { when, variant: text("variant").map(str::to_owned), say: texts(table, "say")?, ask, expect })
+    let expect = table
+        .get("expect")
+        .map(|of| of.as_table_like().ok_or("`expect` is not a table"))
+        .transpose()?;
+    let value = |item: &Item| {
+        item.as_str().map_or_else(|| item.to_string().trim().to_owned(), str::to_owned)
+    };
+    let expect = expect
+        .iter()
+        .flat_map(|of| of.iter())
+        .map(|(name, item)| (name.to_owned(), value(item)))
+        .collect();
+    Ok(StopSpec {
+        when,
+        variant: text("variant").map(str::to_owned),
+        say: texts(table, "say")?,
+        ask,
+        expect,
+    })
 }
 
 /// Reads the list `show`.
 fn details(item: &Item) -> Result<Vec<String>, String> {
-    const DETAILS: [&str; 7] = ["log-start", "flushed", "segments", "batches", "index", "timestamps", "time-index"];
-    let known = |of: &toml_edit::Value| of.as_str().filter(|name| DETAILS.contains(name)).map(str::to_owned);
+    const DETAILS: [&str; 7] =
+        ["log-start", "flushed", "segments", "batches", "index", "timestamps", "time-index"];
+    let known = |of: &toml_edit::Value| {
+        of.as_str().filter(|name| DETAILS.contains(name)).map(str::to_owned)
+    };
     let names = item.as_array().and_then(|names| names.iter().map(known).collect());
     names.ok_or_else(|| format!("`show` is a list of some of these: {}", DETAILS.join(", ")))
 }
@@ -379,7 +466,10 @@ pub(crate) fn reject_unknown_keys(table: &dyn TableLike, keys: &[&str]) -> Resul
 
 /// Reads a text in every language, such as `say.en` and `say.zh`.
 pub(crate) fn texts(table: &dyn TableLike, key: &str) -> Result<Texts, String> {
-    let of = table.get(key).and_then(Item::as_table_like).ok_or_else(|| format!("`{key}` is missing"))?;
+    let of = table
+        .get(key)
+        .and_then(Item::as_table_like)
+        .ok_or_else(|| format!("`{key}` is missing"))?;
     reject_unknown_keys(of, &LANGUAGES)?;
     let text = |language: &'static str| {
         let text = of.get(language).and_then(Item::as_str).filter(|text| !text.trim().is_empty());
@@ -388,14 +478,17 @@ pub(crate) fn texts(table: &dyn TableLike, key: &str) -> Result<Texts, String> {
     LANGUAGES.into_iter().map(text).collect()
 }
 
-/// Reads a list in every language, such as `answers.en` and `answers.zh`. The lists must have equal lengths.
+/// Reads a list in every language, such as `answers.en` and `answers.zh`. The lists must have equal
+/// lengths.
 fn lists(item: &Item) -> Result<Vec<Texts>, String> {
     let mut all: Vec<Texts> = Vec::new();
     let of = item.as_table_like().ok_or("a list is needed for each language")?;
     reject_unknown_keys(of, &LANGUAGES)?;
     for language in LANGUAGES {
-        let list =
-            of.get(language).and_then(Item::as_array).ok_or_else(|| format!("the list in `{language}` is missing"))?;
+        let list = of
+            .get(language)
+            .and_then(Item::as_array)
+            .ok_or_else(|| format!("the list in `{language}` is missing"))?;
         all.resize(all.len().max(list.len()), Texts::new());
         for (texts, text) in all.iter_mut().zip(list) {
             texts.insert(language, text.as_str().ok_or("a list has texts")?.to_owned());

@@ -1,4 +1,5 @@
-//! A `[[lesson.section]]` stands below the run. It shows what a run cannot: code to type, or a path through a machine.
+//! A `[[lesson.section]]` stands below the run. It shows what a run cannot: code to type, or a path
+//! through a machine.
 
 use faultline_report::player::Texts;
 use serde::Serialize;
@@ -28,7 +29,9 @@ pub fn read(item: &Item) -> Result<Vec<Section>, String> {
 fn section(table: &Table) -> Result<Section, String> {
     reject_unknown_keys(table, &["say", "path", "file", "code", "run", "prints"])?;
     let text = |key: &str| {
-        let text = |item: &Item| item.as_str().map(str::to_owned).ok_or_else(|| format!("`{key}` must be a text"));
+        let text = |item: &Item| {
+            item.as_str().map(str::to_owned).ok_or_else(|| format!("`{key}` must be a text"))
+        };
         table.get(key).map(text).transpose()
     };
     Ok(Section {

@@ -31,7 +31,8 @@ say.zh = "结束。"
 
 fn played(from: &str, to: &str) -> Result<Vec<Tab>, String> {
     assert!(LESSON.contains(from), "{}", from);
-    let lesson = Lesson::parse("a", &LESSON.replacen(from, to, 1)).map_err(|error| error.to_string())?;
+    let lesson =
+        Lesson::parse("a", &LESSON.replacen(from, to, 1)).map_err(|error| error.to_string())?;
     lesson.play().map_err(|error| error.to_string())
 }
 
@@ -57,7 +58,10 @@ fn a_lesson_cannot_say_what_did_not_happen() {
         (("[lesson]", "[lesson]\nshow = [\"index\"]"), "needs a partition with one replica"),
         (("[lesson]", "[lesson]\npartition = \"orders\""), "one replica on a broker of its own"),
         (("[lesson]", "[expect]\n\"*\" = { lost = 1 }\n[lesson]"), "a: [expect]: `lost` is 0, not"),
-        (("[lesson]", "[lesson]\nfaults = { en = [\"a\"], zh = [\"a\"] }"), "`faults` names 1 of 0"),
+        (
+            ("[lesson]", "[lesson]\nfaults = { en = [\"a\"], zh = [\"a\"] }"),
+            "`faults` names 1 of 0",
+        ),
         (("title.zh", "title.de"), "unknown key `de`"),
         (("acked(orders) >= 3", "acked(orders) > many"), "a whole number is needed"),
     ];

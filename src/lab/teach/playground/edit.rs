@@ -40,11 +40,14 @@ impl Load {
     pub fn of(text: &str) -> Load {
         let document = text.parse::<DocumentMut>().unwrap_or_default();
         let workloads = document.get("workload").and_then(Item::as_array_of_tables);
-        let is_producer = |workload: &&Table| workload.get("kind").and_then(Item::as_str) == Some("produce");
+        let is_producer =
+            |workload: &&Table| workload.get("kind").and_then(Item::as_str) == Some("produce");
         let Some(of) = workloads.and_then(|workloads| workloads.iter().find(is_producer)) else {
             return Load::default();
         };
-        let rate = of.get("rate").and_then(|rate| rate.as_float().or(rate.as_integer().map(|rate| rate as f64)));
+        let rate = of
+            .get("rate")
+            .and_then(|rate| rate.as_float().or(rate.as_integer().map(|rate| rate as f64)));
         Load { records: of.get("records").and_then(Item::as_integer), rate }
     }
 }
@@ -58,7 +61,8 @@ impl Edit {
     /// # Errors
     /// If the text is not TOML, or has its tables in a form that cannot be extended.
     pub fn apply(&self, text: &str) -> Result<String, String> {
-        let mut document: DocumentMut = text.parse().map_err(|error| format!("this is not TOML: {error}"))?;
+        let mut document: DocumentMut =
+            text.parse().map_err(|error| format!("this is not TOML: {error}"))?;
         // The claims of homework are its task.
         if !document.contains_key("homework") {
             document.retain(|key, _| !CLAIMS.contains(&key));
@@ -82,7 +86,8 @@ impl Edit {
         }
         let changed = document.to_string();
         // The claim is attached to the first table, so removing that table also removes the claim.
-        let claim = text.lines().next().filter(|line| line.starts_with('#') && !changed.starts_with(line));
+        let claim =
+            text.lines().next().filter(|line| line.starts_with('#') && !changed.starts_with(line));
         Ok(claim.map_or(changed.clone(), |claim| format!("{claim}\n{}", changed.trim_start())))
     }
 }
@@ -107,7 +112,8 @@ fn set(document: &mut DocumentMut, key: &str, to: &Json) -> Result<(), String> {
         _ => {
             for topic in tables(document, "topic")?.iter_mut() {
                 let config = topic.entry("config").or_insert_with(|| value(InlineTable::new()));
-                let config = config.as_table_like_mut().ok_or("`config` of a topic is not a table")?;
+                let config =
+                    config.as_table_like_mut().ok_or("`config` of a topic is not a table")?;
                 match to.clone() {
                     Some(to) => drop(config.insert(key, Item::Value(to))),
                     None => drop(config.remove(key)),
@@ -131,7 +137,8 @@ fn put(table: &mut Table, key: &str, to: Option<Value>) {
 /// Returns the tables `[[name]]`, and creates the list if it is missing.
 fn tables<'a>(document: &'a mut DocumentMut, name: &str) -> Result<&'a mut ArrayOfTables, String> {
     let item = document.entry(name).or_insert_with(|| Item::ArrayOfTables(ArrayOfTables::new()));
-    item.as_array_of_tables_mut().ok_or_else(|| format!("write each `{name}` as a table of its own, [[{name}]]"))
+    item.as_array_of_tables_mut()
+        .ok_or_else(|| format!("write each `{name}` as a table of its own, [[{name}]]"))
 }
 
 fn table(keys: &Keys) -> Result<Table, String> {
@@ -152,7 +159,9 @@ fn toml(json: &Json) -> Result<Value, String> {
             (None, Some(number)) => Ok(Value::from(number)),
             (None, None) => Err(format!("{number} is not a number")),
         },
-        Json::Array(values) => values.iter().map(toml).collect::<Result<Array, _>>().map(Value::from),
+        Json::Array(values) => {
+            values.iter().map(toml).collect::<Result<Array, _>>().map(Value::from)
+        }
         Json::Null | Json::Object(_) => Err("a value is a text, a number or a list".to_owned()),
     }
 }

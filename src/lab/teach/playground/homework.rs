@@ -1,6 +1,7 @@
 //! Homework in the playground: a panel with the task, a menu for each choice, and the mark.
 //!
-//! The teacher's file is the text that the page was made from. So neither an edit nor a link can change the task.
+//! The teacher's file is the text that the page was made from. So neither an edit nor a link can
+//! change the task.
 
 use minijinja::{Environment, context};
 use serde::{Deserialize, Serialize};
@@ -31,22 +32,31 @@ struct MarkResponse {
 pub fn respond_in_json(name: &str, file: &str, request: &[u8]) -> serde_json::Result<String> {
     match serde_json::from_slice::<MarkRequest>(request) {
         Ok(request) => serde_json::to_string(&mark(request)),
-        Err(_) => serde_json::to_string(&respond(name, file, &serde_json::from_slice::<PlayRequest>(request)?)),
+        Err(_) => serde_json::to_string(&respond(
+            name,
+            file,
+            &serde_json::from_slice::<PlayRequest>(request)?,
+        )),
     }
 }
 
 fn mark(MarkRequest { homework, text, choose }: MarkRequest) -> MarkResponse {
     let Ok(Some(homework)) = Homework::parse("", &homework) else {
-        return MarkResponse { text, mark: Mark::rejected("the teacher's file cannot be read".to_owned()) };
+        return MarkResponse {
+            text,
+            mark: Mark::rejected("the teacher's file cannot be read".to_owned()),
+        };
     };
-    let text = choose.and_then(|(name, value)| homework.choose(&text, &name, &value)).unwrap_or(text);
+    let text =
+        choose.and_then(|(name, value)| homework.choose(&text, &name, &value)).unwrap_or(text);
     MarkResponse { mark: homework.mark(&text), text }
 }
 
 /// The panel as HTML. It is empty unless `text` is homework.
 pub(super) fn panel(text: &str) -> Result<String, minijinja::Error> {
     let Ok(Some(homework)) = Homework::parse("", text) else { return Ok(String::new()) };
-    let choices: Vec<_> = homework.choices.iter().map(|of| (of.name.clone(), of.values())).collect();
+    let choices: Vec<_> =
+        homework.choices.iter().map(|of| (of.name.clone(), of.values())).collect();
     let values = context! { task => &homework.task, seeds => homework.seeds, choices };
     Environment::new().render_named_str("homework.html", include_str!("homework.html"), values)
 }

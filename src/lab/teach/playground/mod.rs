@@ -1,8 +1,9 @@
 //! The playground: a cluster to break with the mouse.
 //!
-//! The text of a scenario is its only state. Each click changes the text ([`Edit`]), and the scenario runs again from
-//! its beginning. [`respond`] does both, and knows nothing of HTTP. The server of `faultline play` calls it, and on a
-//! site the page calls it in a WebAssembly module (`web`). `js/data.js` has the JavaScript types.
+//! The text of a scenario is its only state. Each click changes the text ([`Edit`]), and the
+//! scenario runs again from its beginning. [`respond`] does both, and knows nothing of HTTP. The
+//! server of `faultline play` calls it, and on a site the page calls it in a WebAssembly module
+//! (`web`). `js/data.js` has the JavaScript types.
 
 mod edit;
 mod homework;
@@ -99,12 +100,21 @@ pub struct Fault {
     pub ends: Option<[String; 2]>,
 }
 
-/// Changes the scenario, and runs it. `name` and `file` are passed to [`faultline_scenario::parse`].
+/// Changes the scenario, and runs it. `name` and `file` are passed to
+/// [`faultline_scenario::parse`].
 pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
-    let edited = request.edit.as_ref().map_or_else(|| Ok(request.text.clone()), |edit| edit.apply(&request.text));
+    let edited = request
+        .edit
+        .as_ref()
+        .map_or_else(|| Ok(request.text.clone()), |edit| edit.apply(&request.text));
     let text = match edited {
         Ok(text) => text,
-        Err(text) => return PlayResponse { text: request.text.clone(), result: Outcome::Mistakes { text, line: 0 } },
+        Err(text) => {
+            return PlayResponse {
+                text: request.text.clone(),
+                result: Outcome::Mistakes { text, line: 0 },
+            };
+        }
     };
     let result = match faultline_scenario::parse(name, file, &text) {
         Err(error) => {
@@ -127,8 +137,13 @@ pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
         }
         Ok(mut scenario) => {
             // The page shows only the outcome of the records. `faultline run` checks the claims.
-            let claims: Vec<_> = scenario.variants.iter_mut().flat_map(|of| std::mem::take(&mut of.expect)).collect();
-            let is_about_order = claims.is_empty() || claims.iter().any(|claim| claim.metric == "overtaken");
+            let claims: Vec<_> = scenario
+                .variants
+                .iter_mut()
+                .flat_map(|of| std::mem::take(&mut of.expect))
+                .collect();
+            let is_about_order =
+                claims.is_empty() || claims.iter().any(|claim| claim.metric == "overtaken");
             Outcome::Played(play(&scenario, &text, request.at, is_about_order))
         }
     };
@@ -150,11 +165,16 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>, is_about_order: bool) 
     for variant in 0..scenario.variants.len() {
         let outcome = run_one(scenario, variant, scenario.seed);
         let mut report = RunReport::of(scenario, variant, &outcome);
-        // Without its claims, every scenario with several partitions would seem to be about their order.
+        // Without its claims, every scenario with several partitions would seem to be about their
+        // order.
         report.accounts.retain(|account| is_about_order || account.told.kind != Kind::Overtaken);
         let at = at.map(|at| Time::from_nanos(outcome.started_at.as_nanos() + at * 1000));
         // The sentences of a story are hard to follow one by one, so the page uses its own.
-        tabs.extend(tab(&report, &outcome, at).map(|tab| Tab { stops: Vec::new(), opens: 0, ..tab }));
+        tabs.extend(tab(&report, &outcome, at).map(|tab| Tab {
+            stops: Vec::new(),
+            opens: 0,
+            ..tab
+        }));
         runs.push(Run {
             headline: player::headline(&report),
             is_harmless: report.is_harmless(),
@@ -200,7 +220,9 @@ fn ends(subject: Subject<'_>) -> Option<[String; 2]> {
             ([one], [other]) => Some([machine(one)?, machine(other)?]),
             _ => None,
         },
-        Subject::Groups { .. } | Subject::Messages(_) | Subject::Surroundings | Subject::Target => None,
+        Subject::Groups { .. } | Subject::Messages(_) | Subject::Surroundings | Subject::Target => {
+            None
+        }
     }
 }
 
@@ -213,11 +235,15 @@ pub struct Site {
     pub navigation: String,
 }
 
-/// The part of the page's address that opens it with this scenario. `js/packing.js` reads and writes it.
+/// The part of the page's address that opens it with this scenario. `js/packing.js` reads and
+/// writes it.
 pub fn address(text: &str) -> String {
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::best());
-    let packed = encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish()).expect("memory can be written");
+    let packed = encoder
+        .write_all(text.as_bytes())
+        .and_then(|()| encoder.finish())
+        .expect("memory can be written");
     let letters = packed.chunks(3).flat_map(|bytes| {
         let bits = (0..3).fold(0, |bits, at| bits << 8 | usize::from(*bytes.get(at).unwrap_or(&0)));
         (0..=bytes.len()).map(move |at| char::from(LETTERS[bits >> (18 - 6 * at) & 63]))
@@ -225,12 +251,16 @@ pub fn address(text: &str) -> String {
     format!("#//{}", letters.collect::<String>())
 }
 
-/// Renders the page with its first run. `name` is the name of the file that it saves. Without a `site`, the page asks
-/// its server for runs.
+/// Renders the page with its first run. `name` is the name of the file that it saves. Without a
+/// `site`, the page asks its server for runs.
 ///
 /// # Errors
 /// Only if the built-in template is broken.
-pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<String, minijinja::Error> {
+pub fn page(
+    name: &str,
+    mut first: PlayResponse,
+    site: Option<&Site>,
+) -> Result<String, minijinja::Error> {
     // The player embeds the tabs, so they are not sent twice.
     let tabs = match &mut first.result {
         Outcome::Played(played) => std::mem::take(&mut played.tabs),
@@ -238,7 +268,8 @@ pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<
     };
     let is_default = first.text == PLAYGROUND;
     let homework = homework::panel(&first.text)?;
-    let first = serde_json::to_string(&first).expect("a response has string keys and finite numbers");
+    let first =
+        serde_json::to_string(&first).expect("a response has string keys and finite numbers");
     let origin = Origin {
         input: "the scenario and the seed on this page".to_owned(),
         command: site.is_none().then(|| "faultline play 'THE ADDRESS OF THIS PAGE'".to_owned()),
@@ -252,7 +283,8 @@ pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<
         site => site.map(Serde),
         worker => script::link(modules!("js": wasm worker)),
         script => script::link(modules!(
-            "js": data words server module packing consequence scenario link faults hint selection settings result
+            "js": data words server module packing consequence scenario link faults hint selection
+                settings result
                 homework main
         )),
         player => player::html(&tabs, 0),

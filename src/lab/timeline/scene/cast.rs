@@ -1,4 +1,5 @@
-//! The machines around a partition's logs: clients, controllers, a mirror and its target. The map shows them.
+//! The machines around a partition's logs: clients, controllers, a mirror and its target. The map
+//! shows them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -82,14 +83,18 @@ impl SceneBuilder<'_> {
     }
 
     fn departure(&self, event: &TraceEvent) -> Option<Departure> {
-        let shown = |offsets: Range<Offset>| (offsets.start < self.to && offsets.end > self.from).then_some(offsets);
+        let shown = |offsets: Range<Offset>| {
+            (offsets.start < self.to && offsets.end > self.from).then_some(offsets)
+        };
         let (broker, message) = match &event.what {
             TraceKind::BatchSent { partition, values, broker, .. }
                 if values.iter().any(|value| self.is_followed(partition, *value)) =>
             {
                 (*broker, Message::Produce(values.to_vec()))
             }
-            TraceKind::Observed(Observation::Response(partition, response)) if partition == self.partition => {
+            TraceKind::Observed(Observation::Response(partition, response))
+                if partition == self.partition =>
+            {
                 let message = match *response {
                     ResponseEvent::Acknowledged { base_offset, last_offset, .. } => {
                         Message::Acknowledgement(shown(base_offset..last_offset + 1)?)
@@ -104,8 +109,8 @@ impl SceneBuilder<'_> {
         Some(Departure { at: self.micros(event.at), broker, message })
     }
 
-    /// Records what becomes of the records on a mirror's target. Those that are sent after a failover belong to the
-    /// scene only if it shows the end of the log.
+    /// Records what becomes of the records on a mirror's target. Those that are sent after a
+    /// failover belong to the scene only if it shows the end of the log.
     pub(super) fn record_mirror(&mut self, shows_end: bool) {
         let own = self.partition.name;
         let [mut copied, mut held, mut redirected] = [const { BTreeSet::<u64>::new() }; 3];
@@ -115,7 +120,9 @@ impl SceneBuilder<'_> {
             // A client keeps its name when it moves to the target's site.
             let client = || event.machine.rsplit('/').next().unwrap_or_default().to_owned();
             match what {
-                MirrorEvent::Placed { partition, .. } if partition == own => self.cast.has_mirror = true,
+                MirrorEvent::Placed { partition, .. } if partition == own => {
+                    self.cast.has_mirror = true
+                }
                 MirrorEvent::Copied { partition, offset, value, copy, .. } if partition == own => {
                     self.cast.copy.get_or_insert_with(|| copy.to_string());
                     if self.wanted.contains(&value) {
@@ -134,11 +141,17 @@ impl SceneBuilder<'_> {
                     self.cast.senders.insert(value, client());
                     self.record(event.at, Change::Redirected(value));
                 }
-                MirrorEvent::Processed { value, .. } if self.wanted.contains(&value) || redirected.contains(&value) => {
+                MirrorEvent::Processed { value, .. }
+                    if self.wanted.contains(&value) || redirected.contains(&value) =>
+                {
                     self.record(event.at, Change::ReadThere(client(), value));
                 }
-                MirrorEvent::TargetLost { copy } => has_target_lost |= self.cast.copy.as_deref() == Some(copy.as_str()),
-                MirrorEvent::Held { value, .. } if self.wanted.contains(&value) => drop(held.insert(value)),
+                MirrorEvent::TargetLost { copy } => {
+                    has_target_lost |= self.cast.copy.as_deref() == Some(copy.as_str())
+                }
+                MirrorEvent::Held { value, .. } if self.wanted.contains(&value) => {
+                    held.insert(value);
+                }
                 _ => {}
             }
         }
@@ -148,7 +161,9 @@ impl SceneBuilder<'_> {
             match (copied.contains(&value), held.contains(&value)) {
                 (false, true) => self.record(at, Change::Mirrored(value, None)),
                 (false, false) => self.record(at, Change::Missing(value)),
-                (true, false) if has_target_lost => self.record(self.run.period.end, Change::Missing(value)),
+                (true, false) if has_target_lost => {
+                    self.record(self.run.period.end, Change::Missing(value))
+                }
                 (true, _) => {}
             }
         }

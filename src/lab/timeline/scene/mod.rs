@@ -1,7 +1,8 @@
-//! The part of a run that the player shows: one partition, some of its records, and every visible change.
+//! The part of a run that the player shows: one partition, some of its records, and every visible
+//! change.
 //!
-//! Only changes are kept, so a scene is small however long its run was. The page applies them from the beginning up to
-//! any moment.
+//! Only changes are kept, so a scene is small however long its run was. The page applies them from
+//! the beginning up to any moment.
 
 mod cast;
 mod replay;
@@ -10,12 +11,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use faultline_protocol::observe::{
-    BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent, TruncationReason,
+    BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent,
+    TruncationReason,
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::history::{EventType, History};
 use faultline_trace::{
-    Gone, OperationError, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering, range,
+    Gone, OperationError, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering,
+    range,
 };
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -32,7 +35,8 @@ const OFFSETS: i64 = 20;
 const OFFSETS_MAX: i64 = 24;
 /// The number of offsets that are shown before the one in focus.
 const BEFORE: i64 = 5;
-/// A run with more changes than this drops role changes that follow each other too fast for the page to show.
+/// A run with more changes than this drops role changes that follow each other too fast for the
+/// page to show.
 const CHANGES_MAX: usize = 2_000;
 /// The number of moments that the page's chart of the whole run can tell apart.
 const MOMENTS: u64 = 1_000;
@@ -114,8 +118,8 @@ pub enum Removal {
     TopicDeleted,
 }
 
-/// A visible change. A record is named by its value, which is its number within the partition. The fields are
-/// serialised by position to keep pages small, and `FIELDS` in `js/data.js` names them.
+/// A visible change. A record is named by its value, which is its number within the partition. The
+/// fields are serialised by position to keep pages small, and `FIELDS` in `js/data.js` names them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Change {
@@ -127,7 +131,8 @@ pub enum Change {
     Failed(u64, OperationError),
     /// The send ended with this error, and its outcome is unknown.
     Unknown(u64, OperationError),
-    /// The broker's log has these values from this offset on, written in this epoch. An unknown value is -1.
+    /// The broker's log has these values from this offset on, written in this epoch. An unknown
+    /// value is -1.
     Has(BrokerId, Offset, LeaderEpoch, Vec<i64>),
     /// The broker's log no longer has the records from the first offset up to the second.
     Gone(BrokerId, Offset, Offset, Removal),
@@ -156,8 +161,8 @@ pub enum Change {
     Commit(usize, Offset),
     /// These records were written in a transaction that is open.
     Open(Vec<u64>),
-    /// The marker at this offset, written in this epoch, committed (`true`) or aborted the transaction of these
-    /// records.
+    /// The marker at this offset, written in this epoch, committed (`true`) or aborted the
+    /// transaction of these records.
     Ended(Offset, LeaderEpoch, bool, Vec<u64>),
     /// The leader's last stable offset: `isolation.level=read_committed` reads up to there.
     Stable(Offset),
@@ -166,9 +171,11 @@ pub enum Change {
     /// A machine that is no broker stopped. The flag is set if it lost power.
     Halted(String, bool),
     Restarted(String),
-    /// The mirror's target has the record. Its offset on the source is known if the mirror saw the acknowledgement.
+    /// The mirror's target has the record. Its offset on the source is known if the mirror saw the
+    /// acknowledgement.
     Mirrored(u64, Option<Offset>),
-    /// The clients move to the mirror's target. The empty field gives it the form of the other changes in JSON.
+    /// The clients move to the mirror's target. The empty field gives it the form of the other
+    /// changes in JSON.
     FailedOver(()),
     /// After the failover, the target lacks the record.
     Missing(u64),
@@ -203,11 +210,15 @@ impl Scene {
         builder.finish(log_end)
     }
 
-    /// Joins the scenes of a topic's partitions, and leaves out replication. Returns `None` unless each partition has
-    /// one replica on a broker of its own, because a broker has one row.
+    /// Joins the scenes of a topic's partitions, and leaves out replication. Returns `None` unless
+    /// each partition has one replica on a broker of its own, because a broker has one row.
     pub fn of_topic(scenes: &[Scene], history: &History) -> Option<Scene> {
-        let mut topic =
-            Scene { brokers: Vec::new(), readers: Vec::new(), changes: Vec::new(), ..scenes.first()?.clone() };
+        let mut topic = Scene {
+            brokers: Vec::new(),
+            readers: Vec::new(),
+            changes: Vec::new(),
+            ..scenes.first()?.clone()
+        };
         topic.cast.departures.clear();
         for scene in scenes {
             let [broker] = scene.brokers[..] else { return None };
@@ -217,7 +228,9 @@ impl Scene {
             for (at, mut change) in scene.changes.iter().cloned() {
                 match &mut change {
                     Change::Roles(..) | Change::Hw(..) | Change::Disk(..) => continue,
-                    Change::Read(reader, ..) | Change::Commit(reader, _) => *reader += topic.readers.len(),
+                    Change::Read(reader, ..) | Change::Commit(reader, _) => {
+                        *reader += topic.readers.len()
+                    }
                     _ => {}
                 }
                 topic.changes.push((at, change));
@@ -226,7 +239,9 @@ impl Scene {
             topic.cast.join(&scene.cast);
             topic.brokers.push(broker);
             topic.partitions.push(scene.partition.clone());
-            topic.readers.extend(scene.readers.iter().map(|of| Reader { broker: Some(broker), ..of.clone() }));
+            topic.readers.extend(
+                scene.readers.iter().map(|of| Reader { broker: Some(broker), ..of.clone() }),
+            );
         }
         for (_, sent) in history.sends() {
             topic.keys.extend(sent.value.as_u64().zip(sent.record_key.map(str::to_owned)));
@@ -240,8 +255,10 @@ impl Scene {
 fn offsets(trace: &[TraceEvent], focus: &Focus) -> (Offset, Offset, Offset) {
     let (mut end, mut end_then) = (0, 0);
     for event in trace {
-        if let TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { batches, as_leader, .. })) =
-            &event.what
+        if let TraceKind::Observed(Observation::Log(
+            partition,
+            LogEvent::Appended { batches, as_leader, .. },
+        )) = &event.what
             && *partition == focus.partition
             && let Some(last) = batches.last()
         {
@@ -267,12 +284,15 @@ type Values = FxHashMap<u32, SmallVec<[u64; 2]>>;
 
 fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
     let mut by_crc = Values::default();
-    // Transactional producers do not trace their batches. A log has their records in the order of the sends.
+    // Transactional producers do not trace their batches. A log has their records in the order of
+    // the sends.
     let mut ids: FxHashMap<i64, &str> = FxHashMap::default();
     let mut unwritten: BTreeMap<&str, (Name, VecDeque<u64>)> = BTreeMap::new();
     for event in trace {
         match &event.what {
-            TraceKind::BatchSent { partition, crc, values, .. } if *partition == wanted.name && !values.is_empty() => {
+            TraceKind::BatchSent { partition, crc, values, .. }
+                if *partition == wanted.name && !values.is_empty() =>
+            {
                 by_crc.insert(*crc, values.clone());
             }
             TraceKind::Transaction { id, call: TransactionCall::Begin } => {
@@ -286,7 +306,8 @@ fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
             }
             TraceKind::Observed(Observation::Transaction(
                 id,
-                TransactionEvent::Initialized { producer_id, .. } | TransactionEvent::Added { producer_id, .. },
+                TransactionEvent::Initialized { producer_id, .. }
+                | TransactionEvent::Added { producer_id, .. },
             )) => {
                 ids.insert(*producer_id, id);
             }
@@ -307,17 +328,27 @@ fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
     by_crc
 }
 
-/// Selects the records to follow: those that some log had between the offsets, and those that were sent right after
-/// them and never arrived.
-fn wanted(trace: &[TraceEvent], wanted: &TopicPartition, values: &Values, from: Offset, to: Offset) -> BTreeSet<u64> {
+/// Selects the records to follow: those that some log had between the offsets, and those that were
+/// sent right after them and never arrived.
+fn wanted(
+    trace: &[TraceEvent],
+    wanted: &TopicPartition,
+    values: &Values,
+    from: Offset,
+    to: Offset,
+) -> BTreeSet<u64> {
     let (mut appended, mut shown) = (Vec::new(), BTreeSet::new());
     for event in trace {
-        if let TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { batches, as_leader: true, .. })) =
-            &event.what
+        if let TraceKind::Observed(Observation::Log(
+            partition,
+            LogEvent::Appended { batches, as_leader: true, .. },
+        )) = &event.what
             && partition == wanted
         {
             for batch in batches {
-                for (value, offset) in values.get(&batch.crc).into_iter().flatten().zip(batch.base_offset.0..) {
+                for (value, offset) in
+                    values.get(&batch.crc).into_iter().flatten().zip(batch.base_offset.0..)
+                {
                     appended.push(*value);
                     shown.extend((from.0..to.0).contains(&offset).then_some(*value));
                 }
@@ -332,16 +363,19 @@ fn wanted(trace: &[TraceEvent], wanted: &TopicPartition, values: &Values, from: 
     let is_next = |value: &u64| {
         let at = appended.partition_point(|other| other < value);
         let before = at.checked_sub(1).map(|before| appended[before]);
-        appended.get(at) != Some(value) && before.map_or(from == Offset::ZERO, |before| shown.contains(&before))
+        appended.get(at) != Some(value)
+            && before.map_or(from == Offset::ZERO, |before| shown.contains(&before))
     };
     let never_appended: Vec<u64> = sent.filter(is_next).take(NEVER_APPENDED_MAX).collect();
     shown.extend(never_appended);
     shown
 }
 
-/// Finds out why `replicas` no longer have the record at `offset`. They note every reason except compaction.
+/// Finds out why `replicas` no longer have the record at `offset`. They note every reason except
+/// compaction.
 fn removal<'r>(replicas: impl Iterator<Item = &'r Replica>, offset: Offset) -> Removal {
-    match replicas.map(|replica| replica.gone(offset)).filter(|gone| *gone != Gone::NeverHad).last() {
+    match replicas.map(|replica| replica.gone(offset)).filter(|gone| *gone != Gone::NeverHad).last()
+    {
         None | Some(Gone::NeverHad) => Removal::Compacted,
         Some(Gone::Truncated(TruncationReason::DivergingEpoch)) => Removal::DivergingEpoch,
         Some(Gone::Truncated(TruncationReason::OutOfRange)) => Removal::OutOfRange,
@@ -398,7 +432,12 @@ struct Shown {
 }
 
 impl<'a> SceneBuilder<'a> {
-    fn new(run: &'a Source<'a>, partition: &'a TopicPartition, from: Offset, to: Offset) -> SceneBuilder<'a> {
+    fn new(
+        run: &'a Source<'a>,
+        partition: &'a TopicPartition,
+        from: Offset,
+        to: Offset,
+    ) -> SceneBuilder<'a> {
         SceneBuilder {
             run,
             partition,
@@ -432,7 +471,11 @@ impl<'a> SceneBuilder<'a> {
 
     fn shown(&mut self, broker: BrokerId) -> &mut Shown {
         let (from, to) = (self.from.0, self.to.0);
-        let nothing = || Shown { epochs: vec![None; (to - from) as usize], high_watermark: from, flushed: from };
+        let nothing = || Shown {
+            epochs: vec![None; (to - from) as usize],
+            high_watermark: from,
+            flushed: from,
+        };
         self.logs.entry(broker).or_insert_with(nothing)
     }
 
@@ -455,10 +498,14 @@ impl<'a> SceneBuilder<'a> {
             TraceKind::Acked { partition, value, .. } if self.is_followed(partition, *value) => {
                 self.record(event.at, Change::Acked(*value));
             }
-            TraceKind::Failed { partition, value, error } if self.is_followed(partition, *value) => {
+            TraceKind::Failed { partition, value, error }
+                if self.is_followed(partition, *value) =>
+            {
                 self.record(event.at, Change::Failed(*value, *error));
             }
-            TraceKind::Unknown { partition, value, error } if self.is_followed(partition, *value) => {
+            TraceKind::Unknown { partition, value, error }
+                if self.is_followed(partition, *value) =>
+            {
                 let change = if *error == OperationError::NotAwaited {
                     Change::NoAck(*value)
                 } else {
@@ -466,9 +513,13 @@ impl<'a> SceneBuilder<'a> {
                 };
                 self.record(event.at, change);
             }
-            TraceKind::Processed { partition, offset, value } if *partition == self.partition.name => {
+            TraceKind::Processed { partition, offset, value }
+                if *partition == self.partition.name =>
+            {
                 let value = value.map_or(-1, |value| i64::try_from(value).unwrap_or(-1));
-                let reader = self.reader(&event.machine).filter(|_| (self.from.0..self.to.0).contains(offset));
+                let reader = self
+                    .reader(&event.machine)
+                    .filter(|_| (self.from.0..self.to.0).contains(offset));
                 if let Some(reader) = reader {
                     self.record(event.at, Change::Read(reader, Offset(*offset), vec![value]));
                 }
@@ -486,7 +537,9 @@ impl<'a> SceneBuilder<'a> {
                 self.record(event.at, Change::Fault(*index, brokers));
             }
             TraceKind::FaultEnded { index, .. } => self.record(event.at, Change::Healed(*index)),
-            TraceKind::Started if let Some(broker) = broker => self.record(event.at, Change::Up(broker)),
+            TraceKind::Started if let Some(broker) = broker => {
+                self.record(event.at, Change::Up(broker))
+            }
             TraceKind::Stopped { power_lost } if let Some(broker) = broker => {
                 self.record(event.at, Change::Down(broker, *power_lost));
                 self.record_log_and_losses(event.at, broker);
@@ -531,7 +584,10 @@ impl<'a> SceneBuilder<'a> {
 
     fn observe(&mut self, at: Time, broker: Option<BrokerId>, observation: &Observation) {
         if self.replay.is_deleted && observation.partition() == Some(*self.partition) {
-            if matches!(observation, Observation::Controller(ControllerEvent::PartitionDeleted { .. })) {
+            if matches!(
+                observation,
+                Observation::Controller(ControllerEvent::PartitionDeleted { .. })
+            ) {
                 self.topic_deleted(at);
             }
             return;
@@ -540,18 +596,26 @@ impl<'a> SceneBuilder<'a> {
             (Observation::Log(partition, event), Some(broker)) if partition == self.partition => {
                 self.observe_log(at, broker, event);
             }
-            (Observation::Replica(partition, event), Some(broker)) if partition == self.partition => match event {
-                ReplicaEvent::HighWatermark { offset, .. } => self.high_watermark(at, broker, *offset),
-                ReplicaEvent::BecameLeader { leader_epoch, .. } => {
-                    self.record(at, Change::Leads(broker, *leader_epoch));
-                    self.record_log_and_losses(at, broker);
+            (Observation::Replica(partition, event), Some(broker))
+                if partition == self.partition =>
+            {
+                match event {
+                    ReplicaEvent::HighWatermark { offset, .. } => {
+                        self.high_watermark(at, broker, *offset)
+                    }
+                    ReplicaEvent::BecameLeader { leader_epoch, .. } => {
+                        self.record(at, Change::Leads(broker, *leader_epoch));
+                        self.record_log_and_losses(at, broker);
+                    }
+                    ReplicaEvent::BecameFollower { leader, .. } => {
+                        self.record(at, Change::Follows(broker, *leader));
+                        self.record_log_and_losses(at, broker);
+                    }
+                    ReplicaEvent::IsrView { .. }
+                    | ReplicaEvent::BeyondSegment
+                    | ReplicaEvent::BeforeLogEnd => {}
                 }
-                ReplicaEvent::BecameFollower { leader, .. } => {
-                    self.record(at, Change::Follows(broker, *leader));
-                    self.record_log_and_losses(at, broker);
-                }
-                ReplicaEvent::IsrView { .. } | ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd => {}
-            },
+            }
             (
                 Observation::Controller(ControllerEvent::PartitionChanged {
                     partition,
@@ -574,7 +638,8 @@ impl<'a> SceneBuilder<'a> {
             (
                 Observation::Transaction(
                     _,
-                    TransactionEvent::Initialized { producer_id, .. } | TransactionEvent::Added { producer_id, .. },
+                    TransactionEvent::Initialized { producer_id, .. }
+                    | TransactionEvent::Added { producer_id, .. },
                 ),
                 _,
             ) => drop(self.transactional.entry(*producer_id).or_default()),
@@ -600,7 +665,10 @@ impl<'a> SceneBuilder<'a> {
                 } else {
                     self.follower_appended(batches);
                 }
-                if batches.iter().any(|batch| batch.last_offset >= self.from && batch.base_offset < self.to) {
+                if batches
+                    .iter()
+                    .any(|batch| batch.last_offset >= self.from && batch.base_offset < self.to)
+                {
                     self.record_log(at, broker);
                 }
             }
@@ -629,7 +697,10 @@ impl<'a> SceneBuilder<'a> {
             self.record_log(at, broker);
         }
         self.record_losses(at);
-        self.record(at, Change::Roles(BrokerId::NONE, self.replay.leader_epoch, Vec::new(), Vec::new()));
+        self.record(
+            at,
+            Change::Roles(BrokerId::NONE, self.replay.leader_epoch, Vec::new(), Vec::new()),
+        );
     }
 
     fn leader_appended(&mut self, at: Time, batch: &BatchInfo) {
@@ -645,17 +716,21 @@ impl<'a> SceneBuilder<'a> {
         }
     }
 
-    /// A follower appended these batches. If one of their records was recorded as lost, it was only in flight.
+    /// A follower appended these batches. If one of their records was recorded as lost, it was only
+    /// in flight.
     fn follower_appended(&mut self, batches: &[BatchInfo]) {
         let is_there = |(offset, epoch): &(Offset, LeaderEpoch)| {
             let mut of_epoch = batches.iter().filter(|batch| batch.leader_epoch == *epoch);
             of_epoch.any(|batch| (batch.base_offset..=batch.last_offset).contains(offset))
         };
-        let arrived = self.lost.iter().copied().filter(|value| self.places[value].iter().any(is_there));
+        let arrived =
+            self.lost.iter().copied().filter(|value| self.places[value].iter().any(is_there));
         for value in arrived.collect::<Vec<u64>>() {
             self.lost.remove(&value);
-            let is_loss = |(_, change): &(u64, Change)| matches!(change, Change::Lost(of, _) if *of == value);
-            let loss = self.changes.iter().rposition(is_loss).expect("what is lost was written down");
+            let is_loss =
+                |(_, change): &(u64, Change)| matches!(change, Change::Lost(of, _) if *of == value);
+            let loss =
+                self.changes.iter().rposition(is_loss).expect("what is lost was written down");
             self.changes.remove(loss);
         }
     }
@@ -664,25 +739,44 @@ impl<'a> SceneBuilder<'a> {
     fn add_to_transaction(&mut self, at: Time, producer_id: i64, batch: &BatchInfo) {
         let Some(open) = self.transactional.get_mut(&producer_id) else { return };
         let held = self.values.get(&batch.crc).cloned().unwrap_or_default();
-        let values: Vec<u64> = held.iter().copied().filter(|value| self.wanted.contains(value)).collect();
+        let values: Vec<u64> =
+            held.iter().copied().filter(|value| self.wanted.contains(value)).collect();
         let first = (batch.base_offset, batch.leader_epoch);
-        open.get_or_insert_with(|| OpenTransaction { first, values: Vec::new() }).values.extend(&values);
+        open.get_or_insert_with(|| OpenTransaction { first, values: Vec::new() })
+            .values
+            .extend(&values);
         if !values.is_empty() {
             self.record(at, Change::Open(values));
         }
     }
 
     /// The leader appended the marker of a producer's transaction.
-    fn end_transaction(&mut self, at: Time, leader: BrokerId, offset: Offset, producer_id: i64, is_commit: bool) {
-        let values = self.transactional.get_mut(&producer_id).and_then(Option::take).map_or(Vec::new(), |of| of.values);
-        let marker = self.replay.replicas.get(&leader).and_then(|replica| covering(&replica.batches, offset));
+    fn end_transaction(
+        &mut self,
+        at: Time,
+        leader: BrokerId,
+        offset: Offset,
+        producer_id: i64,
+        is_commit: bool,
+    ) {
+        let values = self
+            .transactional
+            .get_mut(&producer_id)
+            .and_then(Option::take)
+            .map_or(Vec::new(), |of| of.values);
+        let marker = self
+            .replay
+            .replicas
+            .get(&leader)
+            .and_then(|replica| covering(&replica.batches, offset));
         let is_shown = !values.is_empty() || (self.from..self.to).contains(&offset);
         if let Some(epoch) = marker.filter(|_| is_shown).map(|batch| batch.leader_epoch) {
             self.record(at, Change::Ended(offset, epoch, is_commit, values));
         }
     }
 
-    /// Records the leader's last stable offset: the high watermark, or the first record of an open transaction.
+    /// Records the leader's last stable offset: the high watermark, or the first record of an open
+    /// transaction.
     fn record_last_stable_offset(&mut self, at: Time) {
         if self.transactional.is_empty() {
             return;
@@ -691,8 +785,14 @@ impl<'a> SceneBuilder<'a> {
         let holds = |(offset, epoch): &(Offset, LeaderEpoch)| {
             covering(&replica.batches, *offset).is_some_and(|batch| batch.leader_epoch == *epoch)
         };
-        let open =
-            self.transactional.values().flatten().map(|of| of.first).filter(holds).map(|(offset, _)| offset).min();
+        let open = self
+            .transactional
+            .values()
+            .flatten()
+            .map(|of| of.first)
+            .filter(holds)
+            .map(|(offset, _)| offset)
+            .min();
         let high_watermark = Offset(self.shown(self.replay.leader).high_watermark);
         let stable = open.map_or(high_watermark, |open| self.clamp(open).min(high_watermark));
         if self.stable.replace(stable) != Some(stable) {
@@ -705,7 +805,8 @@ impl<'a> SceneBuilder<'a> {
         let replicas = &self.replay.replicas;
         let holds = |(offset, epoch): &(Offset, LeaderEpoch)| {
             let covers = |replica: &Replica| {
-                let batch = covering(&replica.batches, *offset).filter(|batch| batch.leader_epoch == *epoch);
+                let batch = covering(&replica.batches, *offset)
+                    .filter(|batch| batch.leader_epoch == *epoch);
                 batch.is_some() && *offset >= replica.log_start() && *offset < replica.log_end()
             };
             replicas.values().any(covers)
@@ -714,7 +815,9 @@ impl<'a> SceneBuilder<'a> {
             .places
             .iter()
             .filter(|(value, places)| !self.lost.contains(value) && !places.iter().any(holds))
-            .filter_map(|(value, places)| Some((*value, removal(replicas.values(), places.last()?.0))))
+            .filter_map(|(value, places)| {
+                Some((*value, removal(replicas.values(), places.last()?.0)))
+            })
             .collect();
         for (value, why) in gone {
             self.lost.insert(value);
@@ -751,14 +854,18 @@ impl<'a> SceneBuilder<'a> {
         let mut index = 0;
         while index < epochs.len() {
             let (old, now) = (before[index], epochs[index]);
-            let run = (index..epochs.len()).take_while(|i| (before[*i], epochs[*i]) == (old, now)).count();
+            let run = (index..epochs.len())
+                .take_while(|i| (before[*i], epochs[*i]) == (old, now))
+                .count();
             if old != now {
                 if old.is_some() {
                     let why = removal(std::iter::once(replica), offsets(index));
                     new.push(Change::Gone(broker, offsets(index), offsets(index + run), why));
                 }
                 if let Some(epoch) = now {
-                    let value = |offset: i64| self.written.get(&(offset, epoch)).map_or(-1, |value| *value as i64);
+                    let value = |offset: i64| {
+                        self.written.get(&(offset, epoch)).map_or(-1, |value| *value as i64)
+                    };
                     let first = offsets(index);
                     let values = (first.0..first.0 + run as i64).map(value).collect();
                     new.push(Change::Has(broker, first, epoch, values));
@@ -789,9 +896,14 @@ impl<'a> SceneBuilder<'a> {
         for event in history.iter().filter(|event| event.kind == EventType::Ok) {
             let Some(reader) = readers.get(&event.process) else { continue };
             for (_, offset, value) in event.polled().filter(|(of, ..)| *of == self.partition.name) {
-                if let Some(offset) = offset.filter(|offset| (self.from.0..self.to.0).contains(offset)) {
+                if let Some(offset) =
+                    offset.filter(|offset| (self.from.0..self.to.0).contains(offset))
+                {
                     let value = value.as_i64().unwrap_or(-1);
-                    self.record(Time::from_nanos(event.time), Change::Read(*reader, Offset(offset), vec![value]));
+                    self.record(
+                        Time::from_nanos(event.time),
+                        Change::Read(*reader, Offset(offset), vec![value]),
+                    );
                 }
             }
         }
@@ -800,14 +912,18 @@ impl<'a> SceneBuilder<'a> {
     fn finish(mut self, log_end: Offset) -> Scene {
         self.changes.sort_by_key(|(at, _)| *at);
         // Consumers that read none of these records are not shown, so the others are renumbered.
-        let reads: BTreeSet<usize> = self
-            .changes
-            .iter()
-            .filter_map(|(_, change)| if let Change::Read(reader, ..) = change { Some(*reader) } else { None })
-            .collect();
+        let reads: BTreeSet<usize> =
+            self.changes
+                .iter()
+                .filter_map(|(_, change)| {
+                    if let Change::Read(reader, ..) = change { Some(*reader) } else { None }
+                })
+                .collect();
         let place = |reader: &usize| reads.iter().position(|other| other == reader);
         self.changes.retain_mut(|(_, change)| match change {
-            Change::Read(reader, ..) | Change::Commit(reader, _) => place(reader).map(|new| *reader = new).is_some(),
+            Change::Read(reader, ..) | Change::Commit(reader, _) => {
+                place(reader).map(|new| *reader = new).is_some()
+            }
             _ => true,
         });
         let end = self.micros(self.run.period.end);
@@ -851,7 +967,9 @@ mod tests {
 
     #[test]
     fn roles_that_flap_are_thinned_out() {
-        let roles = |at: u64| (at, Change::Roles(BrokerId(1), LeaderEpoch(0), vec![BrokerId(at as i32)], Vec::new()));
+        let roles = |at: u64| {
+            (at, Change::Roles(BrokerId(1), LeaderEpoch(0), vec![BrokerId(at as i32)], Vec::new()))
+        };
         let mut changes = vec![roles(0), roles(50), (55, Change::Sent(1)), roles(60), roles(500)];
         thin_out(&mut changes, 100);
         assert_eq!(changes, [(55, Change::Sent(1)), roles(60), roles(500)]);

@@ -1,10 +1,13 @@
-//! One partition replayed from the trace, event by event: the controller's view, and what every replica's log holds.
+//! One partition replayed from the trace, event by event: the controller's view, and what every
+//! replica's log holds.
 //!
 //! With foresight: a replica that loses power holds from that moment what it will come back with.
 
 use std::collections::BTreeMap;
 
-use faultline_protocol::observe::{ControllerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent};
+use faultline_protocol::observe::{
+    ControllerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent,
+};
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, broker_of};
 
@@ -18,7 +21,8 @@ pub struct Replay<'a> {
     pub leader_epoch: LeaderEpoch,
     /// The last that a leader stated.
     pub high_watermark: Offset,
-    /// Its topic was deleted, and the rest is as it was then: brokers that do not know it yet mean nothing any more.
+    /// Its topic was deleted, and the rest is as it was then: brokers that do not know it yet mean
+    /// nothing any more.
     pub is_deleted: bool,
     deleted_to: Offset,
 }
@@ -45,7 +49,9 @@ impl<'a> Replay<'a> {
         let trace = self.trace;
         let broker = broker_of(&trace[at].machine);
         match &trace[at].what {
-            TraceKind::Observed(Observation::Log(partition, event)) if partition == self.partition => {
+            TraceKind::Observed(Observation::Log(partition, event))
+                if partition == self.partition =>
+            {
                 if let LogEvent::StartMoved { to, reason, .. } = event
                     && *reason != LogStartReason::Leader
                 {
@@ -55,10 +61,14 @@ impl<'a> Replay<'a> {
                     self.replicas.entry(broker).or_default().apply(event, self.deleted_to);
                 }
             }
-            TraceKind::Observed(Observation::Replica(partition, event)) if partition == self.partition => {
+            TraceKind::Observed(Observation::Replica(partition, event))
+                if partition == self.partition =>
+            {
                 let replica = broker.map(|broker| self.replicas.entry(broker).or_default());
                 match (event, replica) {
-                    (ReplicaEvent::HighWatermark { offset, as_leader: true, .. }, _) => self.high_watermark = *offset,
+                    (ReplicaEvent::HighWatermark { offset, as_leader: true, .. }, _) => {
+                        self.high_watermark = *offset
+                    }
                     (ReplicaEvent::BecameLeader { leader_epoch, log_end, .. }, Some(replica)) => {
                         replica.begin(*leader_epoch, true, *log_end);
                     }
@@ -68,7 +78,9 @@ impl<'a> Replay<'a> {
                     _ => {}
                 }
             }
-            TraceKind::Observed(of @ Observation::Controller(event)) if of.partition() == Some(*self.partition) => {
+            TraceKind::Observed(of @ Observation::Controller(event))
+                if of.partition() == Some(*self.partition) =>
+            {
                 if let ControllerEvent::PartitionChanged { leader, leader_epoch, .. } = *event {
                     (self.leader, self.leader_epoch) = (leader, leader_epoch);
                 }
@@ -95,8 +107,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The first that the machine of event `at` says of its log after it: that it loaded it, or that it begins another
-    /// one.
+    /// The first that the machine of event `at` says of its log after it: that it loaded it, or
+    /// that it begins another one.
     fn comes_back_with(&self, at: usize) -> Option<&'a LogEvent> {
         const ANOTHER_LOG: &LogEvent = &LogEvent::Flushed { offset: Offset::ZERO };
         let machine = &self.trace[at].machine;

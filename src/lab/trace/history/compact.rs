@@ -9,7 +9,8 @@ use serde_json::Value as Json;
 use super::{EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, RecordValue, Value};
 use crate::OperationError;
 
-/// The history of a run. Nearly all of its lines are single sends, which take a quarter of a [`HistoryEvent`] here.
+/// The history of a run. Nearly all of its lines are single sends, which take a quarter of a
+/// [`HistoryEvent`] here.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct History(Vec<Entry>);
 
@@ -56,7 +57,15 @@ impl PlainSend {
         else {
             return None;
         };
-        let [MicroOp::Send { key, value, offset: offset @ (None | Some(0..)), record_key, tombstone }] = event.ops()
+        let [
+            MicroOp::Send {
+                key,
+                value,
+                offset: offset @ (None | Some(0..)),
+                record_key,
+                tombstone,
+            },
+        ] = event.ops()
         else {
             return None;
         };
@@ -87,11 +96,16 @@ impl PlainSend {
 
 impl History {
     /// Saves it as JSON Lines, see [`write`](super::write()).
-    pub fn write(&self, out: &mut impl std::io::Write, config: &super::HistoryConfig) -> std::io::Result<()> {
+    pub fn write(
+        &self,
+        out: &mut impl std::io::Write,
+        config: &super::HistoryConfig,
+    ) -> std::io::Result<()> {
         super::write(out, config, self.iter().map(Operation::to_event))
     }
 
-    /// Reserves addresses, which cost no memory until they are used. Without them it grows on demand.
+    /// Reserves addresses, which cost no memory until they are used. Without them it grows on
+    /// demand.
     pub fn reserve(&mut self, entries: usize) {
         _ = self.0.try_reserve(entries);
     }
@@ -122,7 +136,10 @@ impl History {
     }
 
     /// The operations whose indexes are in a range.
-    pub fn range(&self, indexes: std::ops::Range<usize>) -> impl DoubleEndedIterator<Item = Operation<'_>> + Clone {
+    pub fn range(
+        &self,
+        indexes: std::ops::Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = Operation<'_>> + Clone {
         (indexes.start..indexes.end.min(self.len())).map(|index| self.operation(index))
     }
 
@@ -205,7 +222,8 @@ impl Operations for Vec<HistoryEvent> {
     }
 }
 
-/// A view of one line of a history. [`HistoryEvent`] describes its fields and what its methods return.
+/// A view of one line of a history. [`HistoryEvent`] describes its fields and what its methods
+/// return.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation<'a> {
     pub index: u64,
@@ -248,10 +266,20 @@ impl<'a> Operation<'a> {
             Body::Whole(event) => (None, event.ops().iter()),
         };
         let sent = |op: &'a MicroOp| {
-            let &MicroOp::Send { key, ref value, offset, ref record_key, tombstone } = op else { return None };
-            Some(SentRecord { key, value: value.into(), offset, record_key: record_key.as_deref(), tombstone })
+            let &MicroOp::Send { key, ref value, offset, ref record_key, tombstone } = op else {
+                return None;
+            };
+            Some(SentRecord {
+                key,
+                value: value.into(),
+                offset,
+                record_key: record_key.as_deref(),
+                tombstone,
+            })
         };
-        std::iter::from_fn(move || plain.take().map(PlainSend::record).or_else(|| ops.find_map(sent)))
+        std::iter::from_fn(move || {
+            plain.take().map(PlainSend::record).or_else(|| ops.find_map(sent))
+        })
     }
 
     /// The partition, the offset and the value of each record that its polls have returned.
@@ -297,10 +325,20 @@ impl<'a> Operation<'a> {
             Body::Whole(event) => return Cow::Borrowed(event),
             Body::Send(send) => send.record(),
         };
-        let op =
-            MicroOp::Send { key, value: value.to_json(), offset, record_key: record_key.map(Box::from), tombstone };
+        let op = MicroOp::Send {
+            key,
+            value: value.to_json(),
+            offset,
+            record_key: record_key.map(Box::from),
+            tombstone,
+        };
         let value = Some(Value::Ops(Ops::from_buf([op])));
-        Cow::Owned(HistoryEvent { index, time, after_event, ..HistoryEvent::new(process, kind, f, value) })
+        Cow::Owned(HistoryEvent {
+            index,
+            time,
+            after_event,
+            ..HistoryEvent::new(process, kind, f, value)
+        })
     }
 
     #[inline]
@@ -333,7 +371,12 @@ mod tests {
                 record_key: key.map(Box::from),
                 tombstone: key.is_some(),
             };
-            let event = HistoryEvent::new(process, EventType::Info, Function::Send, Some(Value::Ops([op].into())));
+            let event = HistoryEvent::new(
+                process,
+                EventType::Info,
+                Function::Send,
+                Some(Value::Ops([op].into())),
+            );
             HistoryEvent { index, time: index * 9, after_event: 5, error, ..event }
         });
         let events: Vec<HistoryEvent> = events.collect();

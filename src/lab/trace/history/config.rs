@@ -1,13 +1,14 @@
-//! The optional first line of a history, `{"config": {…}}`, which holds the settings of the clients and the cluster. It
-//! decides which anomalies are allowed, never which are detected.
+//! The optional first line of a history, `{"config": {…}}`, which holds the settings of the clients
+//! and the cluster. It decides which anomalies are allowed, never which are detected.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The configuration as written. Unknown keys are kept, but an invalid value of a known key is an error. Both Kafka's
-/// property names (`isolation.level`) and Jepsen's (`isolation-level`) are accepted.
+/// The configuration as written. Unknown keys are kept, but an invalid value of a known key is an
+/// error. Both Kafka's property names (`isolation.level`) and Jepsen's (`isolation-level`) are
+/// accepted.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct HistoryConfig {
@@ -35,7 +36,12 @@ const KNOWN: &[(&str, ValueType)] = &[
     ("idempotence", ValueType::Flag),
     (
         "isolation_level",
-        ValueType::OneOf(&["read_committed", "read_uncommitted", "read-committed", "read-uncommitted"]),
+        ValueType::OneOf(&[
+            "read_committed",
+            "read_uncommitted",
+            "read-committed",
+            "read-uncommitted",
+        ]),
     ),
     ("leader_changed", ValueType::Flag),
     ("lossy_crashes", ValueType::Number),
@@ -68,10 +74,12 @@ impl HistoryConfig {
                     format!("one of {}", words.join(", ")),
                 ),
                 ValueType::AnyOf(allowed) => {
-                    let strings = value.as_array().is_none_or(|items| items.iter().all(Value::is_string));
+                    let strings =
+                        value.as_array().is_none_or(|items| items.iter().all(Value::is_string));
                     let words = self.words(name).filter(|_| strings);
-                    let is_usable =
-                        words.is_some_and(|words| words.iter().all(|word| allowed.contains(&word.as_str())));
+                    let is_usable = words.is_some_and(|words| {
+                        words.iter().all(|word| allowed.contains(&word.as_str()))
+                    });
                     (is_usable, format!("one or more of {}", allowed.join(", ")))
                 }
             };
@@ -93,7 +101,10 @@ impl HistoryConfig {
     /// The entry under `key`, treating `_`, `-` and `.` as equal.
     fn get(&self, key: &str) -> Option<&Value> {
         let plain = |c: char| if matches!(c, '-' | '.') { '_' } else { c };
-        self.entries.iter().find(|(name, _)| name.chars().map(plain).eq(key.chars().map(plain))).map(|(_, value)| value)
+        self.entries
+            .iter()
+            .find(|(name, _)| name.chars().map(plain).eq(key.chars().map(plain)))
+            .map(|(_, value)| value)
     }
 
     /// A scalar as text: `1` and `"1"` are the same setting.
@@ -117,7 +128,11 @@ impl HistoryConfig {
     /// The string entries of an object.
     pub fn texts(&self, key: &str) -> Option<BTreeMap<String, String>> {
         let entries = self.get(key)?.as_object()?.iter();
-        Some(entries.filter_map(|(name, text)| Some((name.clone(), text.as_str()?.to_owned()))).collect())
+        Some(
+            entries
+                .filter_map(|(name, text)| Some((name.clone(), text.as_str()?.to_owned())))
+                .collect(),
+        )
     }
 
     /// The configuration of one topic. Its entries under `topics` override the general ones.
@@ -134,8 +149,12 @@ impl HistoryConfig {
     /// A list of words, or one word.
     pub fn words(&self, key: &str) -> Option<Vec<String>> {
         match self.get(key)? {
-            Value::Array(items) => Some(items.iter().filter_map(|i| i.as_str().map(str::to_owned)).collect()),
-            Value::String(text) => Some(text.split([',', ' ']).filter(|w| !w.is_empty()).map(str::to_owned).collect()),
+            Value::Array(items) => {
+                Some(items.iter().filter_map(|i| i.as_str().map(str::to_owned)).collect())
+            }
+            Value::String(text) => {
+                Some(text.split([',', ' ']).filter(|w| !w.is_empty()).map(str::to_owned).collect())
+            }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => None,
         }
     }

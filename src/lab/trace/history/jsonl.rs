@@ -19,7 +19,8 @@ pub enum HistoryError {
     Io(#[from] io::Error),
 }
 
-/// The lines that are not events: the first few with their reasons, and the total. Lines count from 1.
+/// The lines that are not events: the first few with their reasons, and the total. Lines count
+/// from 1.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BadLines {
     pub first: Vec<(usize, String)>,
@@ -101,7 +102,9 @@ pub fn read(mut input: impl BufRead) -> Result<(HistoryConfig, Vec<HistoryEvent>
                     }
                     config = Some(found);
                 }
-                OtherLine::Config(_) => bad.add(line, "the configuration is the first line, and only there".to_owned()),
+                OtherLine::Config(_) => {
+                    bad.add(line, "the configuration is the first line, and only there".to_owned())
+                }
                 OtherLine::Neither => bad.add(line, reason),
             },
         }
@@ -120,11 +123,16 @@ enum OtherLine {
 }
 
 fn other_line(text: &str) -> OtherLine {
-    let Ok(serde_json::Value::Object(mut line)) = serde_json::from_str(text) else { return OtherLine::Neither };
-    let process = line.get("process").map(|process| process.as_str().unwrap_or_default().to_owned());
+    let Ok(serde_json::Value::Object(mut line)) = serde_json::from_str(text) else {
+        return OtherLine::Neither;
+    };
+    let process =
+        line.get("process").map(|process| process.as_str().unwrap_or_default().to_owned());
     match (process, line.remove("config")) {
         (Some(process), _) if process.trim_start_matches(':') == "nemesis" => OtherLine::Nemesis,
-        (None, Some(serde_json::Value::Object(entries))) => OtherLine::Config(HistoryConfig { entries }),
+        (None, Some(serde_json::Value::Object(entries))) => {
+            OtherLine::Config(HistoryConfig { entries })
+        }
         (Some(_) | None, _) => OtherLine::Neither,
     }
 }
@@ -139,7 +147,11 @@ fn parse_event(text: &str) -> Result<HistoryEvent, String> {
         MicroOp::Send { value, .. } => scalar(value),
         MicroOp::Poll { records } => records.values().flatten().all(|(_, value)| scalar(value)),
     });
-    if all_scalar { Ok(event) } else { Err("a record's value is a scalar, not a list or an object".to_owned()) }
+    if all_scalar {
+        Ok(event)
+    } else {
+        Err("a record's value is a scalar, not a list or an object".to_owned())
+    }
 }
 
 #[cfg(test)]
@@ -168,7 +180,8 @@ mod tests {
         assert_eq!(events[3].keys(), ["orders-0".into()]);
         let mut out = Vec::new();
         write(&mut out, &config, &events).expect("memory takes everything");
-        let again = parse(std::str::from_utf8(&out).expect("JSON is UTF-8")).expect("our own output");
+        let again =
+            parse(std::str::from_utf8(&out).expect("JSON is UTF-8")).expect("our own output");
         assert_eq!(again, (config, events));
     }
 
@@ -179,8 +192,10 @@ mod tests {
              \"value\":[{\"op\":\"send\",\"key\":3,\"value\":\"a\"}]}\n",
             "\n",
             "{\"process\":\"nemesis\",\"type\":\"info\",\"f\":\"kill\",\"value\":null}\n",
-            "{\"index\":90,\"process\":7,\"type\":\"fail\",\"f\":\"txn\",\"time\":1.5e3,\"error\":[\"x\",1],",
-            "\"value\":[{\"op\":\"poll\",\"records\":{\"3\":[[null,true],[4,null]]}},{\"op\":\"poll\"}]}\r\n",
+            "{\"index\":90,\"process\":7,\"type\":\"fail\",\"f\":\"txn\",\
+             \"time\":1.5e3,\"error\":[\"x\",1],",
+            "\"value\":[{\"op\":\"poll\",\"records\":{\"3\":[[null,true],[4,null]]}},\
+             {\"op\":\"poll\"}]}\r\n",
             "{\"index\":91,\"process\":7,\"type\":\"invoke\",\"f\":\"poll\",\
              \"value\":[{\"op\":\"poll\",\"records\":null}]}",
         ))
@@ -203,8 +218,14 @@ mod tests {
             (r#"{"index":0,"process":0,"type":"maybe","f":"send"}"#, "maybe"),
             (r#"{"index":0,"process":0,"type":"ok","f":"fly"}"#, "fly"),
             (r#"{"index":0,"type":"ok","f":"send"}"#, "process"),
-            (r#"{"index":0,"process":0,"type":"ok","f":"send","value":[{"op":"send","key":"x"}]}"#, "value"),
-            (r#"{"process":0,"type":"ok","f":"send","value":[{"op":"send","key":"x","value":[1]}]}"#, "scalar"),
+            (
+                r#"{"index":0,"process":0,"type":"ok","f":"send","value":[{"op":"send","key":"x"}]}"#,
+                "value",
+            ),
+            (
+                r#"{"process":0,"type":"ok","f":"send","value":[{"op":"send","key":"x","value":[1]}]}"#,
+                "scalar",
+            ),
             (r#"{"process":0,"type":"ok","f":"send","value":["x",{"op":"poll"}]}"#, "one list"),
             (r#"{"config":{}}"#, "first line"),
             (r#"{"process":0,"type":"ok","f":"poll","committed":{"x":"far"}}"#, "string"),
@@ -228,16 +249,21 @@ mod tests {
         for (config, said) in [
             (r#"{"acks":"2"}"#, "`acks` is \"2\"; it must be one of 0, 1, all, -1"),
             (r#"{"ww-deps":"yes"}"#, "`ww_deps` is \"yes\"; it must be true or false"),
-            (r#"{"min.insync.replicas":1.5}"#, "`min_insync_replicas` is 1.5; it must be an integer"),
+            (
+                r#"{"min.insync.replicas":1.5}"#,
+                "`min_insync_replicas` is 1.5; it must be an integer",
+            ),
             (r#"{"sub_via":["assign","guess"]}"#, "it must be one or more of assign, subscribe"),
             (r#"{"sub_via":[1]}"#, "it must be one or more of assign, subscribe"),
         ] {
-            let error = parse(&format!("\n{{\"config\":{config}}}\n")).expect_err(config).to_string();
+            let error =
+                parse(&format!("\n{{\"config\":{config}}}\n")).expect_err(config).to_string();
             assert!(error.starts_with("line 2: config: ") && error.contains(said), "{error}");
         }
-        for config in
-            [r#"{"acks":-1,"sub_via":null}"#, r#"{"sub-via":"assign subscribe","cleanup.policy":"compact,delete"}"#]
-        {
+        for config in [
+            r#"{"acks":-1,"sub_via":null}"#,
+            r#"{"sub-via":"assign subscribe","cleanup.policy":"compact,delete"}"#,
+        ] {
             parse(&format!("{{\"config\":{config},\"tool\":\"x\"}}\n")).expect("usable");
         }
     }
@@ -255,7 +281,8 @@ mod tests {
 
     #[test]
     fn an_empty_list_of_keys_is_no_keys() {
-        let (_, events) = parse(r#"{"process":0,"type":"ok","f":"assign","value":[]}"#).expect("valid");
+        let (_, events) =
+            parse(r#"{"process":0,"type":"ok","f":"assign","value":[]}"#).expect("valid");
         assert!(events[0].keys().is_empty());
         assert_eq!(events[0].value, Some(Value::Ops(Vec::new().into())));
     }

@@ -1,8 +1,8 @@
-//! The history of client operations, which holds only what clients can see. The format is JSON Lines with one event per
-//! line, as in Jepsen's Kafka workload.
+//! The history of client operations, which holds only what clients can see. The format is JSON
+//! Lines with one event per line, as in Jepsen's Kafka workload.
 //!
-//! [`read`] is lenient, because histories also come from other tools. It accepts gaps in the indexes, completions
-//! without an invocation, integer keys and any scalar value.
+//! [`read`] is lenient, because histories also come from other tools. It accepts gaps in the
+//! indexes, completions without an invocation, integer keys and any scalar value.
 
 mod compact;
 mod config;
@@ -66,7 +66,8 @@ pub enum MicroOp {
         /// The Kafka record key, by which compaction works. Jepsen does not have this field.
         #[serde(rename = "record_key", skip_serializing_if = "Option::is_none")]
         record_key: Option<Box<str>>,
-        /// The record is a tombstone, which deletes the record key. `value` only identifies it in the history.
+        /// The record is a tombstone, which deletes the record key. `value` only identifies it in
+        /// the history.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         tombstone: bool,
     },
@@ -131,13 +132,16 @@ pub struct HistoryEvent {
     pub seek_to_beginning: Option<bool>,
     #[serde(default, rename = "rebalance_log", skip_serializing_if = "Option::is_none")]
     pub rebalance_log: Option<Box<[Rebalance]>>,
-    /// The consumer group that the process is a member of; one operation of the process naming it is enough.
+    /// The consumer group that the process is a member of; one operation of the process naming it
+    /// is enough.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Name>,
-    /// Committed positions of the group that the operation made or saw: key -> offset of the next record.
+    /// Committed positions of the group that the operation made or saw: key -> offset of the next
+    /// record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<Box<BTreeMap<Name, i64>>>,
-    /// The index of the last event in the trace before this one. A saved history has no trace, and so no index.
+    /// The index of the last event in the trace before this one. A saved history has no trace, and
+    /// so no index.
     #[serde(skip)]
     pub after_event: usize,
 }
@@ -181,7 +185,9 @@ impl HistoryEvent {
             MicroOp::Poll { records } => Some(records),
             MicroOp::Send { .. } => None,
         });
-        polls.flatten().flat_map(|(key, records)| records.iter().map(|(offset, value)| (*key, *offset, value)))
+        polls
+            .flatten()
+            .flat_map(|(key, records)| records.iter().map(|(offset, value)| (*key, *offset, value)))
     }
 
     /// The keys of an assign or subscribe; none for the rest.
@@ -193,8 +199,8 @@ impl HistoryEvent {
     }
 }
 
-/// A micro-operation with every field optional: one flat struct is parsed without the buffering that a
-/// tagged enum needs.
+/// A micro-operation with every field optional: one flat struct is parsed without the buffering
+/// that a tagged enum needs.
 #[derive(Deserialize)]
 struct RawOp {
     op: OpName,
@@ -233,7 +239,9 @@ impl TryFrom<RawOp> for MicroOp {
 }
 
 /// Distinguishes `null`, which is a value, from an absent field.
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<serde_json::Value>, D::Error> {
+fn present<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<serde_json::Value>, D::Error> {
     serde_json::Value::deserialize(deserializer).map(Some)
 }
 
@@ -297,7 +305,9 @@ impl<'de> Deserialize<'de> for Value {
                     }
                 }
                 match (ops.is_empty(), keys.is_empty()) {
-                    (false, false) => Err(de::Error::custom("keys and micro-operations in one list")),
+                    (false, false) => {
+                        Err(de::Error::custom("keys and micro-operations in one list"))
+                    }
                     (true, false) => Ok(Value::Keys(keys)),
                     (false, true) | (true, true) => Ok(Value::Ops(ops)),
                 }
@@ -313,11 +323,14 @@ fn keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Name>, D::Erro
 
 fn nanoseconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     let number = Option::<serde_json::Number>::deserialize(deserializer)?;
-    Ok(number.map_or(0, |n| n.as_u64().unwrap_or_else(|| n.as_f64().unwrap_or(0.0).max(0.0) as u64)))
+    Ok(number
+        .map_or(0, |n| n.as_u64().unwrap_or_else(|| n.as_f64().unwrap_or(0.0).max(0.0) as u64)))
 }
 
 /// Jepsen's errors are any data; ours are strings.
-fn error_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<OperationError>, D::Error> {
+fn error_text<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<OperationError>, D::Error> {
     Ok(match serde_json::Value::deserialize(deserializer)? {
         serde_json::Value::Null => None,
         serde_json::Value::String(text) => Some(OperationError::parse(&text)),

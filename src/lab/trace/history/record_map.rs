@@ -1,7 +1,8 @@
-//! A map from the records of a history to facts about them, which stays fast with millions of records.
+//! A map from the records of a history to facts about them, which stays fast with millions of
+//! records.
 //!
-//! A plain hash map of that size misses the processor's cache on every access. Producers count their values up, so this
-//! map keeps neighbouring integers together.
+//! A plain hash map of that size misses the processor's cache on every access. Producers count
+//! their values up, so this map keeps neighbouring integers together.
 
 use std::ops::{Deref, DerefMut};
 
@@ -49,14 +50,15 @@ impl From<u64> for RecordValue<'_> {
     }
 }
 
-/// One `T` for each record, which its key (a partition) and its value identify. As a slice it has the order of
-/// insertion.
+/// One `T` for each record, which its key (a partition) and its value identify. As a slice it has
+/// the order of insertion.
 pub struct RecordMap<T> {
     places: Places,
     items: Vec<T>,
 }
 
-/// The index of a [`RecordMap`]. It is not generic, so it is compiled once, and with this crate's optimisation.
+/// The index of a [`RecordMap`]. It is not generic, so it is compiled once, and with this crate's
+/// optimisation.
 #[derive(Default)]
 struct Places {
     /// The key of the record at each place.
@@ -82,13 +84,23 @@ impl<T> RecordMap<T> {
     }
 
     /// The item of a record, which `new` makes if there is none.
-    pub fn entry<'v>(&mut self, key: Name, value: impl Into<RecordValue<'v>>, new: impl FnOnce() -> T) -> &mut T {
+    pub fn entry<'v>(
+        &mut self,
+        key: Name,
+        value: impl Into<RecordValue<'v>>,
+        new: impl FnOnce() -> T,
+    ) -> &mut T {
         let place = self.place(key, value, new);
         &mut self.items[place]
     }
 
     /// Like [`RecordMap::entry`], but returns the index of the item.
-    pub fn place<'v>(&mut self, key: Name, value: impl Into<RecordValue<'v>>, new: impl FnOnce() -> T) -> usize {
+    pub fn place<'v>(
+        &mut self,
+        key: Name,
+        value: impl Into<RecordValue<'v>>,
+        new: impl FnOnce() -> T,
+    ) -> usize {
         let value = value.into();
         let place = self.places.find(key, value).unwrap_or_else(|| self.places.add(key, value));
         if place == self.items.len() {
@@ -130,14 +142,18 @@ impl Places {
     }
 
     fn add(&mut self, key: Name, value: RecordValue<'_>) -> usize {
-        let place = u32::try_from(self.keys.len()).expect("four billion records do not fit into memory");
+        let place =
+            u32::try_from(self.keys.len()).expect("four billion records do not fit into memory");
         self.keys.push(key);
         let slot = value.as_u64().map(|integer| {
-            &mut self.integers.entry(integer / BLOCK).or_insert([ABSENT; _])[(integer % BLOCK) as usize]
+            &mut self.integers.entry(integer / BLOCK).or_insert([ABSENT; _])
+                [(integer % BLOCK) as usize]
         });
         match slot {
             Some(slot @ &mut ABSENT) => *slot = place,
-            Some(_) | None => drop(self.others.entry(key).or_default().insert(value.to_json(), place)),
+            Some(_) | None => {
+                self.others.entry(key).or_default().insert(value.to_json(), place);
+            }
         }
         place as usize
     }
@@ -151,8 +167,22 @@ mod tests {
 
     #[test]
     fn records_differ_by_key_or_by_value() {
-        let values = [json!(0), json!(15), json!(16), json!(u64::MAX), json!(-1), json!(0.0), json!("0"), json!(null)];
-        let records = || ["x", "y"].map(Name::of).into_iter().flat_map(|key| values.iter().map(move |v| (key, v)));
+        let values = [
+            json!(0),
+            json!(15),
+            json!(16),
+            json!(u64::MAX),
+            json!(-1),
+            json!(0.0),
+            json!("0"),
+            json!(null),
+        ];
+        let records = || {
+            ["x", "y"]
+                .map(Name::of)
+                .into_iter()
+                .flat_map(|key| values.iter().map(move |v| (key, v)))
+        };
         let mut map = RecordMap::default();
         for (number, (key, value)) in records().enumerate() {
             assert_eq!(map.find(key, value), None, "{key} {value}");

@@ -1,8 +1,8 @@
 //! Builds histories from the output of `kafka-verifiable-producer`, `kafka-verifiable-consumer`,
 //! `kafka-console-consumer` and `kcat -J`.
 //!
-//! Each file is the output of one client, so several files make one history. The tools identify records only by
-//! payload, which an application may send twice ([`tell_apart`]).
+//! Each file is the output of one client, so several files make one history. The tools identify
+//! records only by payload, which an application may send twice ([`tell_apart`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Cursor, Read};
@@ -30,8 +30,8 @@ pub struct Joined {
     pub has_times: bool,
 }
 
-/// Merges named files into one history. Each file is a history or the output of one of Kafka's tools. `group` is the
-/// consumer group of the tools' consumers, which no tool prints.
+/// Merges named files into one history. Each file is a history or the output of one of Kafka's
+/// tools. `group` is the consumer group of the tools' consumers, which no tool prints.
 ///
 /// # Errors
 /// Returns the name of the first file that cannot be read, with the reason.
@@ -144,8 +144,8 @@ struct Seen {
     payload: Json,
 }
 
-/// A line of the verifiable producer or consumer (`VerifiableProducer`, `VerifiableConsumer`). Lines with other names
-/// are about rebalances and the end.
+/// A line of the verifiable producer or consumer (`VerifiableProducer`, `VerifiableConsumer`).
+/// Lines with other names are about rebalances and the end.
 #[derive(Deserialize)]
 #[serde(tag = "name", rename_all = "snake_case")]
 enum Verifiable {
@@ -222,7 +222,8 @@ fn lines(tool: Tool, mut input: impl BufRead) -> Result<Vec<Line>, HistoryError>
             _ if !text.starts_with('{') => {}
             Tool::Kcat => match serde_json::from_str::<Kcat>(text) {
                 Ok(Kcat { topic, partition, offset, payload }) => {
-                    let seen = Seen { topic: Some(topic), partition, offset, payload: scalar(payload) };
+                    let seen =
+                        Seen { topic: Some(topic), partition, offset, payload: scalar(payload) };
                     found.push(Line { time: 0, what: What::Polled(vec![seen]) });
                 }
                 Err(error) => bad.add(number, error.to_string()),
@@ -258,8 +259,10 @@ fn verifiable(text: &str, polled: &mut Poll, found: &mut Vec<Line>) -> Result<()
     let what = match serde_json::from_str(text).map_err(error)? {
         Verifiable::StartupComplete {} => What::Started,
         Verifiable::ProducerSendSuccess { topic, partition, offset, value } => {
-            // With acks=0 the producer learns neither the offset nor whether the record was written.
-            let (offset, error) = if offset < 0 { (None, Some("acks=0".to_owned())) } else { (Some(offset), None) };
+            // With acks=0 the producer learns neither the offset nor whether the record was
+            // written.
+            let (offset, error) =
+                if offset < 0 { (None, Some("acks=0".to_owned())) } else { (Some(offset), None) };
             What::Sent { topic, partition: Some(partition), offset, payload: scalar(value), error }
         }
         Verifiable::ProducerSendError { topic, value, message } => {
@@ -268,18 +271,27 @@ fn verifiable(text: &str, polled: &mut Poll, found: &mut Vec<Line>) -> Result<()
         }
         Verifiable::RecordData { topic, partition, offset, value } => {
             polled.time = time;
-            polled.records.push(Seen { topic: Some(topic), partition, offset, payload: scalar(value) });
+            polled.records.push(Seen {
+                topic: Some(topic),
+                partition,
+                offset,
+                payload: scalar(value),
+            });
             return Ok(());
         }
         Verifiable::RecordsConsumed { partitions } => {
             let records = std::mem::take(&mut polled.records);
             if partitions.iter().map(|partition| partition.count).sum::<usize>() != records.len() {
-                return Err("the records are missing: run kafka-verifiable-consumer with --verbose".to_owned());
+                return Err(
+                    "the records are missing: run kafka-verifiable-consumer with --verbose"
+                        .to_owned(),
+                );
             }
             What::Polled(records)
         }
         Verifiable::OffsetsCommitted { offsets, success: true } => {
-            let key = |commit: &Committed| Name::from(format!("{}-{}", commit.topic, commit.partition));
+            let key =
+                |commit: &Committed| Name::from(format!("{}-{}", commit.topic, commit.partition));
             What::Committed(offsets.iter().map(|commit| (key(commit), commit.offset)).collect())
         }
         Verifiable::OffsetsCommitted { success: false, .. } | Verifiable::Other => return Ok(()),
@@ -289,10 +301,12 @@ fn verifiable(text: &str, polled: &mut Poll, found: &mut Vec<Line>) -> Result<()
 }
 
 /// Parses a record that `kafka-console-consumer` printed with `print.partition` and `print.offset`
-/// (`DefaultMessageFormatter`). The payload is everything after the offset, including the key if it was printed.
+/// (`DefaultMessageFormatter`). The payload is everything after the offset, including the key if it
+/// was printed.
 fn console_record(line: &str) -> Option<Seen> {
     let is_time = |column: &str| column == "NO_TIMESTAMP" || column.contains("Time:");
-    let line = line.split_once('\t').filter(|(first, _)| is_time(first)).map_or(line, |(_, rest)| rest);
+    let line =
+        line.split_once('\t').filter(|(first, _)| is_time(first)).map_or(line, |(_, rest)| rest);
     let (partition, rest) = line.strip_prefix("Partition:")?.split_once('\t')?;
     let (offset, payload) = rest.strip_prefix("Offset:")?.split_once('\t')?;
     let (partition, offset) = (partition.parse().ok()?, offset.parse().ok()?);
@@ -304,7 +318,8 @@ fn scalar(payload: Json) -> Json {
     if payload.is_array() || payload.is_object() { payload.to_string().into() } else { payload }
 }
 
-/// Joins the parts in the order of their times. Within a part, and so within a process, the order stays.
+/// Joins the parts in the order of their times. Within a part, and so within a process, the order
+/// stays.
 fn merge(parts: Vec<Part>, group: Option<&str>) -> Vec<HistoryEvent> {
     let known = Known::of(&parts);
     let taken = |part: &Part| match part {
@@ -347,7 +362,9 @@ impl Known {
             match part {
                 Part::History(_, events) => {
                     let keys = events.iter().flat_map(HistoryEvent::ops).flat_map(MicroOp::keys);
-                    topics.extend(keys.filter_map(|key| Some(key.as_str().rsplit_once('-')?.0.to_owned())));
+                    topics.extend(
+                        keys.filter_map(|key| Some(key.as_str().rsplit_once('-')?.0.to_owned())),
+                    );
                 }
                 Part::Printed(_, lines) => {
                     for line in lines {
@@ -357,7 +374,8 @@ impl Known {
                                 for Seen { topic, partition, payload, .. } in records {
                                     topics.extend(topic.clone());
                                     let topic = topic.clone().unwrap_or_default();
-                                    partitions_by_payload.insert((topic, payload.to_string()), *partition);
+                                    partitions_by_payload
+                                        .insert((topic, payload.to_string()), *partition);
                                 }
                             }
                             What::Started | What::Committed(_) => {}
@@ -375,9 +393,11 @@ impl Known {
         format!("{}-{}", topic.map_or(UNNAMED_TOPIC, String::as_str), seen.partition).into()
     }
 
-    /// The partition of a record whose producer did not learn it. A consumer may have found the record.
+    /// The partition of a record whose producer did not learn it. A consumer may have found the
+    /// record.
     fn partition_of(&self, topic: &str, payload: &Json) -> Name {
-        let in_topic = |topic: &str| self.partitions_by_payload.get(&(topic.to_owned(), payload.to_string()));
+        let in_topic =
+            |topic: &str| self.partitions_by_payload.get(&(topic.to_owned(), payload.to_string()));
         match in_topic(topic).or_else(|| in_topic("")) {
             Some(partition) => format!("{topic}-{partition}").into(),
             None => format!("{topic}-?").into(),
@@ -386,7 +406,13 @@ impl Known {
 }
 
 /// Converts one file to events. `process` is the next free process number.
-fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, process: &mut i64) -> Vec<HistoryEvent> {
+fn printed(
+    tool: Tool,
+    lines: Vec<Line>,
+    known: &Known,
+    group: Option<&str>,
+    process: &mut i64,
+) -> Vec<HistoryEvent> {
     let mut events: Vec<HistoryEvent> = Vec::new();
     // All but kcat are members of a group.
     let subscribes = group.is_some() || tool != Tool::Kcat;
@@ -394,7 +420,8 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
     let mut first = 0;
     let mut lines = lines.into_iter().peekable();
     while let Some(Line { time, what }) = lines.next() {
-        let event = |kind, f, value| HistoryEvent { time, ..HistoryEvent::new(*process, kind, f, value) };
+        let event =
+            |kind, f, value| HistoryEvent { time, ..HistoryEvent::new(*process, kind, f, value) };
         match what {
             What::Started => {}
             What::Sent { topic, partition, offset, payload, error } => {
@@ -424,11 +451,18 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
                 events.push(HistoryEvent { committed: Some(Box::new(offsets)), ..committed });
             }
         }
-        if lines.peek().is_none_or(|next| matches!(next.what, What::Started)) && first < events.len() {
+        if lines.peek().is_none_or(|next| matches!(next.what, What::Started))
+            && first < events.len()
+        {
             let keys: Vec<Name> = std::mem::take(&mut read).into_iter().collect();
             if subscribes && !keys.is_empty() {
                 let time = events[first].time;
-                let joined = HistoryEvent::new(*process, EventType::Ok, Function::Subscribe, Some(Value::Keys(keys)));
+                let joined = HistoryEvent::new(
+                    *process,
+                    EventType::Ok,
+                    Function::Subscribe,
+                    Some(Value::Keys(keys)),
+                );
                 events.insert(first, HistoryEvent { time, group: group.map(Name::of), ..joined });
             }
             first = events.len();
@@ -438,14 +472,15 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
     events
 }
 
-/// Distinguishes records with equal payloads. If one payload was acknowledged twice in a partition, the offsets become
-/// part of the values. Other records with that payload are dropped, because each could be a third send or a retry's
-/// copy.
+/// Distinguishes records with equal payloads. If one payload was acknowledged twice in a partition,
+/// the offsets become part of the values. Other records with that payload are dropped, because each
+/// could be a third send or a retry's copy.
 pub fn tell_apart(events: &mut Vec<HistoryEvent>) {
     let mut first: FxHashMap<(Name, &Json), i64> = FxHashMap::default();
     // These are the offsets of payloads that were acknowledged twice, by partition and payload.
     let mut acknowledged: BTreeMap<(Name, String), BTreeSet<i64>> = BTreeMap::new();
-    for op in events.iter().filter(|event| event.kind == EventType::Ok).flat_map(HistoryEvent::ops) {
+    for op in events.iter().filter(|event| event.kind == EventType::Ok).flat_map(HistoryEvent::ops)
+    {
         if let MicroOp::Send { key, value, offset: Some(offset), .. } = op {
             let first = *first.entry((*key, value)).or_insert(*offset);
             if first != *offset {
@@ -502,7 +537,10 @@ mod tests {
 {"timestamp":1007,"name":"reco"#;
 
     fn joined(files: &[&'static str]) -> Result<Joined, String> {
-        let files = files.iter().enumerate().map(|(at, text)| (at, Box::new(text.as_bytes()) as Box<dyn BufRead>));
+        let files = files
+            .iter()
+            .enumerate()
+            .map(|(at, text)| (at, Box::new(text.as_bytes()) as Box<dyn BufRead>));
         join(files, Some("billing")).map_err(|(file, error)| format!("{file}: {error}"))
     }
 
@@ -513,8 +551,12 @@ mod tests {
                 Some(value) => serde_json::to_string(value).expect("JSON"),
                 None => String::new(),
             };
-            let committed =
-                event.committed.as_deref().into_iter().flatten().map(|(key, offset)| format!(" {key}:{offset}"));
+            let committed = event
+                .committed
+                .as_deref()
+                .into_iter()
+                .flatten()
+                .map(|(key, offset)| format!(" {key}:{offset}"));
             format!("{} {:?} {what}{}", event.process, event.kind, committed.collect::<String>())
         };
         joined.events.iter().map(text).collect()
@@ -543,7 +585,10 @@ mod tests {
 {"timestamp":2,"name":"records_consumed","count":1,"partitions":[{"topic":"x","partition":0,"count":1,"minOffset":0,"maxOffset":0}]}
 "#;
         let error = joined(&[PRODUCER, silent]).expect_err("nobody knows which records");
-        assert_eq!(error, "1: line 2: the records are missing: run kafka-verifiable-consumer with --verbose");
+        assert_eq!(
+            error,
+            "1: line 2: the records are missing: run kafka-verifiable-consumer with --verbose"
+        );
     }
 
     #[test]
@@ -566,14 +611,23 @@ mod tests {
     #[test]
     fn runs_whose_output_is_in_one_file_are_processes_of_their_own() {
         let twice: &'static str = Box::leak(PRODUCER.repeat(2).into_boxed_str());
-        let processes = joined(&[twice]).expect("it is understood").events.iter().map(|event| event.process).max();
+        let processes = joined(&[twice])
+            .expect("it is understood")
+            .events
+            .iter()
+            .map(|event| event.process)
+            .max();
         assert_eq!(processes, Some(1));
     }
 
     #[test]
     fn equal_payloads_are_told_apart_by_their_offsets() {
-        let sent = |offset| Some(Value::Ops(Ops::from_buf([MicroOp::send("x-0", "paid".into(), offset)])));
-        let records = Records::from_iter([("x-0".into(), vec![(Some(0), "paid".into()), (Some(4), "paid".into())])]);
+        let sent =
+            |offset| Some(Value::Ops(Ops::from_buf([MicroOp::send("x-0", "paid".into(), offset)])));
+        let records = Records::from_iter([(
+            "x-0".into(),
+            vec![(Some(0), "paid".into()), (Some(4), "paid".into())],
+        )]);
         let polled = Some(Value::Ops(Ops::from_buf([MicroOp::Poll { records }])));
         let event = |kind, f, value| HistoryEvent::new(0, kind, f, value);
         let mut events = vec![

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use faultline_config::{ClientProfile, ConfigError, ConsumerConfig, ProducerConfig, Scope, canonical_name};
+use faultline_config::{
+    ClientProfile, ConfigError, ConsumerConfig, ProducerConfig, Scope, canonical_name,
+};
 use faultline_world::sim::Host;
 
 use super::error::{KafkaError, KafkaResult};
 
-/// The beginnings of keys that mean nothing here. Clients always reach the simulated brokers, without authentication.
+/// The beginnings of keys that mean nothing here. Clients always reach the simulated brokers,
+/// without authentication.
 const IGNORED: [&str; 10] = [
     "bootstrap.servers",
     "metadata.broker.list",
@@ -66,10 +69,13 @@ impl ClientConfig {
     pub(super) fn producer(&self) -> KafkaResult<ProducerConfig> {
         let mut config = ProducerConfig { client_id: self.client_id(), ..profile().producer() };
         self.apply(|key, value| config.set(key, value))?;
-        let is_set = |java: &str| self.0.keys().any(|key| canonical_name(Scope::Producer, key) == java);
+        let is_set =
+            |java: &str| self.0.keys().any(|key| canonical_name(Scope::Producer, key) == java);
         config.settle(is_set).map_err(|error| KafkaError::ClientCreation(error.to_string()))?;
         if !config.transactional_id.is_empty() {
-            return Err(KafkaError::ClientCreation("transactions are not simulated in this crate".to_owned()));
+            return Err(KafkaError::ClientCreation(
+                "transactions are not simulated in this crate".to_owned(),
+            ));
         }
         Ok(config)
     }
@@ -77,7 +83,11 @@ impl ClientConfig {
     pub(super) fn consumer(&self) -> KafkaResult<ConsumerConfig> {
         let mut config = ConsumerConfig { client_id: self.client_id(), ..profile().consumer() };
         self.apply(|key, value| config.set(key, value))?;
-        Ok(ConsumerConfig { group_id: self.get("group.id").map(str::to_owned), max_poll_records: 1, ..config })
+        Ok(ConsumerConfig {
+            group_id: self.get("group.id").map(str::to_owned),
+            max_poll_records: 1,
+            ..config
+        })
     }
 
     fn client_id(&self) -> String {
@@ -87,14 +97,25 @@ impl ClientConfig {
     fn apply(&self, mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>) -> KafkaResult<()> {
         for (key, value) in &self.0 {
             let is_default = (key.as_str(), value.as_str()) == ("enable.partition.eof", "false");
-            if is_default || key == "client.id" || key == "group.id" || IGNORED.iter().any(|it| key.starts_with(it)) {
+            if is_default
+                || key == "client.id"
+                || key == "group.id"
+                || IGNORED.iter().any(|it| key.starts_with(it))
+            {
                 continue;
             }
             let reason = match set(key, value) {
                 Ok(()) => continue,
-                // librdkafka only warns of a producer's setting in a consumer, and the other way round.
-                Err(ConfigError::Unknown { .. } | ConfigError::NotModelled { .. }) if profile().knows(key) => continue,
-                Err(ConfigError::Unknown { .. }) => format!("`{key}` is unknown, or Faultline does not simulate it"),
+                // librdkafka only warns of a producer's setting in a consumer, and the other way
+                // round.
+                Err(ConfigError::Unknown { .. } | ConfigError::NotModelled { .. })
+                    if profile().knows(key) =>
+                {
+                    continue;
+                }
+                Err(ConfigError::Unknown { .. }) => {
+                    format!("`{key}` is unknown, or Faultline does not simulate it")
+                }
                 Err(error) => error.to_string(),
             };
             return Err(KafkaError::ClientCreation(reason));

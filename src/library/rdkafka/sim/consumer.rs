@@ -53,7 +53,11 @@ impl FromClientConfig for StreamConsumer {
     fn from_config(config: &ClientConfig) -> KafkaResult<StreamConsumer> {
         let (config, host) = (config.consumer()?, host()?);
         let driver = Rc::new(RefCell::new(Driver {
-            consumer: faultline_client::Consumer::new(&host.world, config.clone(), host.servers.clone()),
+            consumer: faultline_client::Consumer::new(
+                &host.world,
+                config.clone(),
+                host.servers.clone(),
+            ),
             config,
             stored: BTreeMap::new(),
             awaited: None,
@@ -80,7 +84,9 @@ impl Consumer for StreamConsumer {
     fn subscribe(&self, topics: &[&str]) -> KafkaResult<()> {
         let driver = &mut *self.0.1.borrow_mut();
         if driver.config.group_id.is_none() || topics.iter().any(|topic| topic.starts_with('^')) {
-            return Err(KafkaError::Subscription("it needs a group.id, and patterns are not simulated".to_owned()));
+            return Err(KafkaError::Subscription(
+                "it needs a group.id, and patterns are not simulated".to_owned(),
+            ));
         }
         driver.consumer.subscribe(topics.iter().copied().map(topic_name).collect());
         for waker in driver.readers.drain(..) {
@@ -94,17 +100,22 @@ impl Consumer for StreamConsumer {
         if driver.borrow().config.group_id.is_none() {
             return Err(KafkaError::ConsumerCommit(RDKafkaErrorCode::UnknownGroup));
         }
-        let offsets = offsets.0.iter().map(|(partition, offset)| (*partition, Offset(*offset), LeaderEpoch::NONE));
+        let offsets = offsets
+            .0
+            .iter()
+            .map(|(partition, offset)| (*partition, Offset(*offset), LeaderEpoch::NONE));
         let is_sync = mode == CommitMode::Sync;
-        let begun =
-            host.act(|now, net| driver.borrow_mut().consumer.commit(now, Some(offsets.collect()), is_sync, net));
+        let begun = host.act(|now, net| {
+            driver.borrow_mut().consumer.commit(now, Some(offsets.collect()), is_sync, net)
+        });
         let Some(id) = begun.filter(|_| is_sync) else { return Ok(()) };
-        driver.borrow_mut().awaited = Some((id.ok_or(KafkaError::ConsumerCommit(RDKafkaErrorCode::NoOffset))?, None));
+        driver.borrow_mut().awaited =
+            Some((id.ok_or(KafkaError::ConsumerCommit(RDKafkaErrorCode::NoOffset))?, None));
         driver.borrow_mut().has_blocked = true;
         driver.borrow_mut().collect();
         host.block_until(|| matches!(driver.borrow().awaited, Some((_, Some(_)))));
-        // There is no result if the program was killed. An error would then make it panic, instead of ending at its
-        // next wait.
+        // There is no result if the program was killed. An error would then make it panic, instead
+        // of ending at its next wait.
         driver.borrow_mut().awaited.take().and_then(|(_, result)| result).unwrap_or(Ok(()))
     }
 
@@ -114,7 +125,8 @@ impl Consumer for StreamConsumer {
     }
 
     fn store_offset(&self, topic: &str, partition: i32, offset: i64) -> KafkaResult<()> {
-        let (driver, partition) = (&mut *self.0.1.borrow_mut(), TopicPartition::new(&topic_name(topic), partition));
+        let (driver, partition) =
+            (&mut *self.0.1.borrow_mut(), TopicPartition::new(&topic_name(topic), partition));
         if !driver.consumer.assignment().contains(&partition) {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::State));
         }
@@ -147,7 +159,8 @@ impl<'a> Stream for MessageStream<'a> {
             return Poll::Pending;
         }
         let next = host.act(|now, net| driver.poll(now, net)).flatten();
-        if next.is_none() && !driver.readers.iter().any(|reader| reader.will_wake(context.waker())) {
+        if next.is_none() && !driver.readers.iter().any(|reader| reader.will_wake(context.waker()))
+        {
             driver.readers.push(context.waker().clone());
         }
         next.map_or(Poll::Pending, |next| Poll::Ready(Some(next)))
@@ -161,7 +174,8 @@ struct Driver {
     stored: BTreeMap<TopicPartition, i64>,
     /// The commit for which the program blocks, and its result.
     awaited: Option<(CommitId, Option<KafkaResult<()>>)>,
-    /// The program has blocked since its last record. It then yields, so that a backlog does not starve other programs.
+    /// The program has blocked since its last record. It then yields, so that a backlog does not
+    /// starve other programs.
     has_blocked: bool,
     errors: VecDeque<KafkaError>,
     /// The tasks that wait for a record.
@@ -206,10 +220,13 @@ impl Driver {
         }
     }
 
-    /// Takes the consumer's results. Those that only the laboratory's own workloads need are dropped.
+    /// Takes the consumer's results. Those that only the laboratory's own workloads need are
+    /// dropped.
     fn collect(&mut self) {
         for CommitResult { id, offsets, result, .. } in self.consumer.take_commits() {
-            self.stored.retain(|partition, next| result.is_err() || !offsets.contains(&(*partition, Offset(*next))));
+            self.stored.retain(|partition, next| {
+                result.is_err() || !offsets.contains(&(*partition, Offset(*next)))
+            });
             if let Some((_, slot)) = self.awaited.as_mut().filter(|(awaited, _)| *awaited == id) {
                 *slot = Some(result.map_err(KafkaError::of_commit));
             }

@@ -17,7 +17,9 @@ pub enum Timestamp {
 impl Timestamp {
     pub fn to_millis(self) -> Option<i64> {
         match self {
-            Timestamp::NotAvailable | Timestamp::CreateTime(-1) | Timestamp::LogAppendTime(-1) => None,
+            Timestamp::NotAvailable | Timestamp::CreateTime(-1) | Timestamp::LogAppendTime(-1) => {
+                None
+            }
             Timestamp::CreateTime(millis) | Timestamp::LogAppendTime(millis) => Some(millis),
         }
     }
@@ -59,9 +61,26 @@ pub struct BorrowedMessage<'a> {
 
 impl BorrowedMessage<'_> {
     pub fn detach(&self) -> OwnedMessage {
-        let BorrowedMessage { topic, partition, offset, timestamp_ms, key, payload, headers, consumer: _ } =
-            self.clone();
-        BorrowedMessage { topic, partition, offset, timestamp_ms, key, payload, headers, consumer: PhantomData }
+        let BorrowedMessage {
+            topic,
+            partition,
+            offset,
+            timestamp_ms,
+            key,
+            payload,
+            headers,
+            consumer: _,
+        } = self.clone();
+        BorrowedMessage {
+            topic,
+            partition,
+            offset,
+            timestamp_ms,
+            key,
+            payload,
+            headers,
+            consumer: PhantomData,
+        }
     }
 }
 
@@ -122,8 +141,14 @@ impl OwnedHeaders {
         OwnedHeaders::default()
     }
 
-    pub fn insert<V: ToBytes + ?Sized>(mut self, Header { key, value }: Header<'_, &V>) -> OwnedHeaders {
-        self.0.push(RecordHeader { key: StrBytes::from_string(key.to_owned()), value: value.map(copy) });
+    pub fn insert<V: ToBytes + ?Sized>(
+        mut self,
+        Header { key, value }: Header<'_, &V>,
+    ) -> OwnedHeaders {
+        self.0.push(RecordHeader {
+            key: StrBytes::from_string(key.to_owned()),
+            value: value.map(copy),
+        });
         self
     }
 

@@ -1,4 +1,5 @@
-//! The modules have rdkafka's names, and each item does what rdkafka documents, unless its comment says otherwise.
+//! The modules have rdkafka's names, and each item does what rdkafka documents, unless its comment
+//! says otherwise.
 
 pub mod config;
 pub mod consumer;

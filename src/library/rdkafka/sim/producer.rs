@@ -35,7 +35,14 @@ pub struct FutureRecord<'a, K: ToBytes + ?Sized, P: ToBytes + ?Sized> {
 
 impl<'a, K: ToBytes + ?Sized, P: ToBytes + ?Sized> FutureRecord<'a, K, P> {
     pub fn to(topic: &'a str) -> Self {
-        FutureRecord { topic, partition: None, payload: None, key: None, timestamp: None, headers: None }
+        FutureRecord {
+            topic,
+            partition: None,
+            payload: None,
+            key: None,
+            timestamp: None,
+            headers: None,
+        }
     }
 
     pub fn partition(self, partition: i32) -> Self {
@@ -91,7 +98,11 @@ impl FromClientConfig for FutureProducer {
 
 impl FutureProducer {
     /// The queue is never full here, so its timeout has no effect.
-    pub async fn send<K, P, T>(&self, record: FutureRecord<'_, K, P>, _queue_timeout: T) -> OwnedDeliveryResult
+    pub async fn send<K, P, T>(
+        &self,
+        record: FutureRecord<'_, K, P>,
+        _queue_timeout: T,
+    ) -> OwnedDeliveryResult
     where
         K: ToBytes + ?Sized,
         P: ToBytes + ?Sized,
@@ -111,7 +122,10 @@ impl FutureProducer {
         Ok(self.enqueue(record))
     }
 
-    fn enqueue<K: ToBytes + ?Sized, P: ToBytes + ?Sized>(&self, record: FutureRecord<'_, K, P>) -> DeliveryFuture {
+    fn enqueue<K: ToBytes + ?Sized, P: ToBytes + ?Sized>(
+        &self,
+        record: FutureRecord<'_, K, P>,
+    ) -> DeliveryFuture {
         let ((host, driver), (sender, delivery)) = (&*self.0, oneshot::channel());
         host.act(|now, net| {
             let message = OwnedMessage {
@@ -145,7 +159,8 @@ impl Producer for FutureProducer {
         let (host, driver) = &*self.0;
         host.act(|now, net| driver.borrow_mut().producer.flush(now, net));
         let (start, timeout) = (host.world.now(), timeout.into());
-        let is_late = || matches!(timeout, Timeout::After(limit) if host.world.now().since(start) >= limit);
+        let is_late =
+            || matches!(timeout, Timeout::After(limit) if host.world.now().since(start) >= limit);
         host.block_until(|| self.in_flight_count() == 0 || is_late());
         match self.in_flight_count() > 0 && is_late() {
             true => Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut)),
@@ -174,9 +189,15 @@ impl Driver {
             let _ = sender.send(match outcome {
                 Outcome::Ok { offset } => {
                     let offset = offset.map_or(OFFSET_INVALID, |offset| offset.0);
-                    Ok(Delivery { partition: message.partition, offset, timestamp: message.timestamp() })
+                    Ok(Delivery {
+                        partition: message.partition,
+                        offset,
+                        timestamp: message.timestamp(),
+                    })
                 }
-                Outcome::Failed { error } | Outcome::Unknown { error } => Err((KafkaError::of_send(error), message)),
+                Outcome::Failed { error } | Outcome::Unknown { error } => {
+                    Err((KafkaError::of_send(error), message))
+                }
             });
         }
     }

@@ -23,7 +23,12 @@ impl TopicPartitionList {
         self.0.len()
     }
 
-    pub fn add_partition_offset(&mut self, topic: &str, partition: i32, offset: Offset) -> KafkaResult<()> {
+    pub fn add_partition_offset(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        offset: Offset,
+    ) -> KafkaResult<()> {
         let Offset::Offset(offset) = offset;
         self.0.push((TopicPartition::new(&super::topic_name(topic), partition), offset));
         Ok(())

@@ -1,4 +1,5 @@
-//! The signals and the output of `faultline serve` and `faultline node`. The server is in `faultline-serve`.
+//! The signals and the output of `faultline serve` and `faultline node`. The server is in
+//! `faultline-serve`.
 
 mod process;
 
@@ -17,15 +18,37 @@ use tokio::sync::oneshot;
 use tracing::level_filters::LevelFilter;
 
 fn settings(args: ServeArgs) -> Settings {
-    let ServeArgs { brokers, controllers, combined, log_dirs, racks, config, faults, tls, logins, .. } = args;
+    let ServeArgs {
+        brokers,
+        controllers,
+        combined,
+        log_dirs,
+        racks,
+        config,
+        faults,
+        tls,
+        logins,
+        ..
+    } = args;
     let ServeArgs { listen, advertise, controller_listen, data_dir, page, temporary, .. } = args;
     let racks = racks.iter().map(|rack| rack.trim().to_owned()).collect();
-    let options = Options { brokers, controllers, combined, log_dirs, racks, config, faults, tls, logins };
+    let options =
+        Options { brokers, controllers, combined, log_dirs, racks, config, faults, tls, logins };
     match temporary {
-        true => Settings { listen, advertise, controller_listen, page, ..Settings::temporary(options) },
+        true => {
+            Settings { listen, advertise, controller_listen, page, ..Settings::temporary(options) }
+        }
         false => {
             let page = page.or(Some(0));
-            Settings { options, listen, advertise, controller_listen, data_dir, page, is_temporary: false }
+            Settings {
+                options,
+                listen,
+                advertise,
+                controller_listen,
+                data_dir,
+                page,
+                is_temporary: false,
+            }
         }
     }
 }
@@ -40,12 +63,15 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
         let (ready, is_ready) = mpsc::channel();
         let mut input = serve_input(settings.data_dir.clone(), is_ready);
         let started = |addresses: &str| drop((print(&format!("{addresses}\n")), ready.send(())));
-        faultline_serve::serve(&settings, started, async || match select(pin!(stop_signal()), &mut input).await {
-            Either::Left((signal, _)) => signal,
-            Either::Right(_) => Ok(()),
+        faultline_serve::serve(&settings, started, async || {
+            match select(pin!(stop_signal()), &mut input).await {
+                Either::Left((signal, _)) => signal,
+                Either::Right(_) => Ok(()),
+            }
         })
     } else {
-        let started = |_: &str| eprintln!("data in {}; stop with Ctrl-C", settings.data_dir.display());
+        let started =
+            |_: &str| eprintln!("data in {}; stop with Ctrl-C", settings.data_dir.display());
         faultline_serve::serve(&settings, started, stop_signal)
     };
     report(ending?)
@@ -59,8 +85,10 @@ pub fn serve_node(args: &ServeNodeArgs) -> anyhow::Result<Exit> {
 }
 
 pub fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
-    let (request, count) =
-        (args.request.as_deref().unwrap_or("all"), args.count.map_or("all".into(), |it| it.to_string()));
+    let (request, count) = (
+        args.request.as_deref().unwrap_or("all"),
+        args.count.map_or("all".into(), |it| it.to_string()),
+    );
     let action = match &args.error {
         Some(error) => format!("{} {error} {request} {count}", args.action),
         None => args.action.clone(),
@@ -99,19 +127,25 @@ fn report(ending: Ending) -> anyhow::Result<Exit> {
     }
 }
 
-/// Passes each line of standard input to the server once it is ready, and prints the response. The result resolves at
-/// the end of the input, even while a request waits.
+/// Passes each line of standard input to the server once it is ready, and prints the response. The
+/// result resolves at the end of the input, even while a request waits.
 fn serve_input(data_dir: PathBuf, is_ready: mpsc::Receiver<()>) -> oneshot::Receiver<()> {
     let ((closed, input), (sender, lines)) = (oneshot::channel(), mpsc::channel::<String>());
     std::thread::spawn(move || {
         // An error also ends the input.
-        let _ = std::io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line));
+        let _ =
+            std::io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line));
         drop(closed);
     });
     std::thread::spawn(move || {
         for line in is_ready.recv().iter().flat_map(|()| &lines) {
-            let outcome = control::request(&data_dir, &line).unwrap_or_else(|error| Err(error.to_string()));
-            let _ = print(&outcome.map_or_else(|reason| format!("error {reason}\n"), |done| format!("ok {done}\n")));
+            let outcome =
+                control::request(&data_dir, &line).unwrap_or_else(|error| Err(error.to_string()));
+            let _ =
+                print(&outcome.map_or_else(
+                    |reason| format!("error {reason}\n"),
+                    |done| format!("ok {done}\n"),
+                ));
         }
     });
     input

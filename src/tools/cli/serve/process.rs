@@ -2,7 +2,8 @@
 
 use faultline_cli::{Exit, complain};
 
-/// Makes a panic in any thread end the process, because the rest of it would accept requests and never respond.
+/// Makes a panic in any thread end the process, because the rest of it would accept requests and
+/// never respond.
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -39,7 +40,8 @@ mod tests {
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(3), "{said}");
         assert!(
-            said.contains("a planted bug") && said.contains("error: a bug in Faultline ended the server"),
+            said.contains("a planted bug")
+                && said.contains("error: a bug in Faultline ended the server"),
             "{said}"
         );
     }

@@ -1,4 +1,5 @@
-//! Runs a program without faults, to see which topics it uses, when it works, and how much it writes.
+//! Runs a program without faults, to see which topics it uses, when it works, and how much it
+//! writes.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -29,7 +30,8 @@ use super::{TestArgs, machine_name};
 const NO_TOPIC: &str = "faultline-test";
 /// The work on the input is over at the first pause of this length.
 const WORK_GAP: Duration = Duration::from_millis(1_500);
-/// So many consecutive calls are each followed by a crash. They cover two transactions with BEGIN and COMMIT.
+/// So many consecutive calls are each followed by a crash. They cover two transactions with BEGIN
+/// and COMMIT.
 const STEPS: usize = 6;
 /// Fewer are enough if an `fsync` shows which calls take effect.
 const DURABLE_STEPS: usize = 3;
@@ -63,13 +65,16 @@ pub(super) struct Baseline {
     pub first_output: Duration,
     /// The request that makes its commits take effect.
     pub commit: Option<&'static str>,
-    /// The length of a run in which it has the time for its work, apart from the time that faults take.
+    /// The length of a run in which it has the time for its work, apart from the time that faults
+    /// take.
     pub duration: Duration,
     /// The reason why a missing output would not be noticed.
     pub uncounted: Option<&'static str>,
-    /// The times at which it asks to commit new offsets with seed 1, counted from the start of the run.
+    /// The times at which it asks to commit new offsets with seed 1, counted from the start of the
+    /// run.
     pub commit_requests: Vec<Duration>,
-    /// The same for its calls of `fsync` at work. Only a check sees its files, so without one this is empty.
+    /// The same for its calls of `fsync` at work. Only a check sees its files, so without one this
+    /// is empty.
     pub flushes: Vec<Duration>,
     pub companions: Vec<Companion>,
     pub reference: Reference,
@@ -80,7 +85,8 @@ pub(super) struct Companion {
     pub name: String,
     /// The time in which it responds to calls, counted from [`Baseline::origin`].
     pub calls: Option<Range<Duration>>,
-    /// The times of some consecutive responses amid the work with seed 1, counted from the start of the run.
+    /// The times of some consecutive responses amid the work with seed 1, counted from the start of
+    /// the run.
     pub steps: Vec<Duration>,
     /// The times of some calls that it receives with seed 1, counted from the start of the run.
     pub requests: Vec<Duration>,
@@ -111,15 +117,17 @@ impl Baseline {
     pub fn of(args: &TestArgs) -> anyhow::Result<(Baseline, RunReport)> {
         let (mut baseline, calm) = (Baseline::without_input(args)?, Incident::new(NO_FAULT, 0));
         baseline.is_at_work = true;
-        let length = if baseline.input.is_none() || args.input.is_some() { LONG_RUN } else { SHORT_RUN };
+        let length =
+            if baseline.input.is_none() || args.input.is_some() { LONG_RUN } else { SHORT_RUN };
         let mut trial = Trial::run(args, &baseline, &calm, length)?;
-        // A program that transforms records writes only when it has input, and only declared topics are counted.
+        // A program that transforms records writes only when it has input, and only declared topics
+        // are counted.
         if baseline.note_topics(&trial) {
             trial = Trial::run(args, &baseline, &calm, length)?;
         }
         baseline.check(args, &trial)?;
-        baseline.reference =
-            Reference::of(&trial.scenario, &trial.outcome).map_err(|why| anyhow!("{why}\n{}", trial.hints(args)))?;
+        baseline.reference = Reference::of(&trial.scenario, &trial.outcome)
+            .map_err(|why| anyhow!("{why}\n{}", trial.hints(args)))?;
         baseline.note_times(args, &trial);
         baseline.count_outputs(args, &trial, length)?;
         baseline.reference.judge(&trial.scenario.variants[0], &mut trial.outcome);
@@ -127,23 +135,30 @@ impl Baseline {
     }
 
     fn without_input(args: &TestArgs) -> anyhow::Result<Baseline> {
-        let (mut baseline, calm) =
-            (Baseline { input: args.topic.clone(), ..Baseline::default() }, Incident::new(NO_FAULT, 0));
+        let (mut baseline, calm) = (
+            Baseline { input: args.topic.clone(), ..Baseline::default() },
+            Incident::new(NO_FAULT, 0),
+        );
         baseline.topics.extend(args.topic.iter().chain(&args.create_topic).cloned());
         let alone = Trial::run(args, &baseline, &calm, SHORT_RUN)?;
         let has_new_topics = baseline.note_topics(&alone);
         let Activity { inputs, topics, .. } = alone.activity(&alone.name);
-        let is_input = |topic: &&str| !is_private_topic(topic) && baseline.outputs.iter().all(|of| of.topic != *topic);
-        let asked = inputs.into_iter().chain(topics.iter().map(|topic| topic.as_str())).find(is_input);
+        let is_input = |topic: &&str| {
+            !is_private_topic(topic) && baseline.outputs.iter().all(|of| of.topic != *topic)
+        };
+        let asked =
+            inputs.into_iter().chain(topics.iter().map(|topic| topic.as_str())).find(is_input);
         baseline.input = args.topic.clone().or(asked.map(str::to_owned));
         if baseline.input.is_none() && baseline.outputs.is_empty() {
             bail!(
-                "the program asked for no topic within 15 simulated seconds. Name the one that it reads with --topic{}",
+                "the program asked for no topic within 15 simulated seconds. Name the one that it \
+                 reads with --topic{}",
                 alone.last_lines()
             );
         }
-        let ends =
-            |trial: &Trial| trial.end_of(&trial.name).is_some_and(|at| at < INPUT_START + Duration::from_secs(1));
+        let ends = |trial: &Trial| {
+            trial.end_of(&trial.name).is_some_and(|at| at < INPUT_START + Duration::from_secs(1))
+        };
         // Kafka Streams also ends if its input topic does not exist.
         baseline.is_job = baseline.input.is_some()
             && ends(&alone)
@@ -153,20 +168,29 @@ impl Baseline {
 
     /// Returns whether the trial has used a topic that was not declared.
     fn note_topics(&mut self, trial: &Trial) -> bool {
-        let (known, mut written) = (self.topics.len(), trial.outcome.timeline.topics_written_by(&[&trial.name]));
+        let (known, mut written) =
+            (self.topics.len(), trial.outcome.timeline.topics_written_by(&[&trial.name]));
         written.retain(|topic| !is_private_topic(topic));
-        self.outputs =
-            written.iter().map(|topic| Output { topic: (*topic).to_owned(), first: None, expected: None }).collect();
+        self.outputs = written
+            .iter()
+            .map(|topic| Output { topic: (*topic).to_owned(), first: None, expected: None })
+            .collect();
         let asked = trial.activity(&trial.name).topics.into_iter().map(|topic| topic.as_str());
         self.topics.extend(
-            asked.filter(|topic| !is_private_topic(topic) && *topic != NO_TOPIC).chain(written).map(str::to_owned),
+            asked
+                .filter(|topic| !is_private_topic(topic) && *topic != NO_TOPIC)
+                .chain(written)
+                .map(str::to_owned),
         );
         self.topics.len() > known
     }
 
     /// The topic whose first record begins the program's work.
     pub fn main_topic(&self) -> &str {
-        self.input.as_ref().or(self.outputs.first().map(|of| &of.topic)).map_or(NO_TOPIC, String::as_str)
+        self.input
+            .as_ref()
+            .or(self.outputs.first().map(|of| &of.topic))
+            .map_or(NO_TOPIC, String::as_str)
     }
 
     /// Rejects a test that could not fail, or could only fail.
@@ -174,33 +198,47 @@ impl Baseline {
         let (name, lines) = (&trial.name, trial.last_lines());
         let input = input_hint(args);
         if self.input.is_some() && trial.first_record(self.main_topic()).is_none() {
-            bail!("the command of --input wrote nothing to {}{}", self.main_topic(), trial.refusal());
+            bail!(
+                "the command of --input wrote nothing to {}{}",
+                self.main_topic(),
+                trial.refusal()
+            );
         }
-        if let Some(topic) = self.input.as_ref().filter(|_| trial.activity(name).fetches.is_empty()) {
-            let help =
-                "If it reads another topic, say --topic. With auto.offset.reset=latest it must run before its input.";
+        if let Some(topic) = self.input.as_ref().filter(|_| trial.activity(name).fetches.is_empty())
+        {
+            let help = "If it reads another topic, say --topic. With auto.offset.reset=latest it \
+                 must run before its input.";
             bail!("without any fault, {name} fetched no record of {topic}{lines}\n{help}");
         }
         if let Some(problem) = trial.report.applications.iter().find_map(|of| of.problem()) {
-            let help = "{value} must be a record's whole value: its text, or parsed JSON with all fields in their \
-                        order. For any other line, print the record's place, and say {partition} and {offset}.";
+            let help = "{value} must be a record's whole value: its text, or parsed JSON with all \
+                        fields in their order. For any other line, print the record's place, and \
+                        say {partition} and {offset}.";
             bail!("without any fault, {problem}{lines}\n{help}{input}");
         }
         if self.outputs.is_empty() && args.processed.is_none() && args.check.is_none() {
             bail!(
-                "{name} writes to no topic, so name a command that prints its result: --check 'sort billed.txt'. Or \
-                 say what it prints for a record: --processed 'billed {{value}}'. If it needs a topic to exist, say \
-                 --create-topic NAME{lines}{input}"
+                "{name} writes to no topic, so name a command that prints its result: --check \
+                 'sort billed.txt'. Or say what it prints for a record: --processed 'billed \
+                 {{value}}'. If it needs a topic to exist, say --create-topic NAME{lines}{input}"
             );
         }
         if args.check.is_some() && self.is_endless(args, trial) {
-            bail!("the records were still coming after 60 s, so --check has no final result to compare");
+            bail!(
+                "the records were still coming after 60 s, so --check has no final result to \
+                 compare"
+            );
         }
         if self.input.is_none() && args.processed.is_some() {
-            bail!("{name} reads no topic, so it needs no --processed. If it does, name that topic with --topic");
+            bail!(
+                "{name} reads no topic, so it needs no --processed. If it does, name that topic \
+                 with --topic"
+            );
         }
         if self.outputs.is_empty() && args.outputs.is_some_and(|records| records > 0) {
-            bail!("{name} writes nothing without faults, although --outputs expects records{lines}");
+            bail!(
+                "{name} writes nothing without faults, although --outputs expects records{lines}"
+            );
         }
         Ok(())
     }
@@ -214,12 +252,17 @@ impl Baseline {
         let sends = trial.own_sends().map(|(_, sent)| sent.placed.at).collect();
         let [sends, processed, commits, fetches, effects] =
             [sends, own.processed, own.commits, own.fetches, own.effects].map(since_origin);
-        let work = [&processed, &fetches, &sends].into_iter().find(|times| !times.is_empty()).unwrap_or(&sends);
+        let work = [&processed, &fetches, &sends]
+            .into_iter()
+            .find(|times| !times.is_empty())
+            .unwrap_or(&sends);
         // A program may fetch everything at once, and then work for a long time.
         let later = effects.iter().merge(&sends).filter(|_| processed.is_empty());
-        let end = later
-            .fold(*work.last().unwrap_or(&origin), |end, at| if *at < end + WORK_GAP { end.max(*at) } else { end });
-        (self.origin, self.work) = (origin, *work.first().unwrap_or(&origin) - origin..end - origin);
+        let end = later.fold(*work.last().unwrap_or(&origin), |end, at| {
+            if *at < end + WORK_GAP { end.max(*at) } else { end }
+        });
+        (self.origin, self.work) =
+            (origin, *work.first().unwrap_or(&origin) - origin..end - origin);
         self.partition = trial
             .own_sends()
             .map(|(partition, _)| partition)
@@ -228,17 +271,23 @@ impl Baseline {
         (self.has_group, self.has_quick_jvm) =
             (own.has_group && self.input.is_some() && !self.is_job, trial.has_quick_jvm());
         let mut acked = trial.outcome.timeline.records().filter(|record| record.acked().is_some());
-        self.gets_acks = acked.any(|record| record.sent.is_some_and(|sent| *sent.producer == *trial.name));
+        self.gets_acks =
+            acked.any(|record| record.sent.is_some_and(|sent| *sent.producer == *trial.name));
         self.commit_requests = since_origin(own.commit_requests);
         self.flushes = since_origin(own.flushes);
-        self.flushes.retain(|at| args.check.is_some() && *at >= *fetches.first().unwrap_or(&origin));
-        self.companions = args.with.iter().map(|(name, _)| trial.companion(name, origin, &self.work)).collect();
+        self.flushes
+            .retain(|at| args.check.is_some() && *at >= *fetches.first().unwrap_or(&origin));
+        self.companions =
+            args.with.iter().map(|(name, _)| trial.companion(name, origin, &self.work)).collect();
         self.first_output = sends.first().copied().unwrap_or_default();
-        self.commit = commits.first().map(|_| if own.commits_in_transactions { "EndTxn" } else { "OffsetCommit" });
+        self.commit = commits
+            .first()
+            .map(|_| if own.commits_in_transactions { "EndTxn" } else { "OffsetCommit" });
         for output in &mut self.outputs {
             output.first = trial.first_record(&output.topic);
         }
-        // A late crash comes 6 s after the work has begun. A fault also waits for the first send to each topic.
+        // A late crash comes 6 s after the work has begun. A fault also waits for the first send to
+        // each topic.
         let first_sends = Vec::from_iter(self.outputs.iter().filter_map(|of| of.first));
         let begun = [work, &sends, &commits]
             .into_iter()
@@ -250,7 +299,11 @@ impl Baseline {
         // A source of records may have to begin again, or to wait for a request's timeout.
         if let Some(end) = self.source(args, trial).and_then(|source| trial.end_of(source)) {
             let is_over_at_once = self.input.is_some() && end < origin + Duration::from_secs(2);
-            self.duration = self.duration.max(if is_over_at_once { end } else { 2 * end + Duration::from_secs(45) });
+            self.duration = self.duration.max(if is_over_at_once {
+                end
+            } else {
+                2 * end + Duration::from_secs(45)
+            });
         }
     }
 
@@ -264,7 +317,12 @@ impl Baseline {
     }
 
     /// The output of the run without faults becomes the claim, if a short pause does not change it.
-    fn count_outputs(&mut self, args: &TestArgs, trial: &Trial, length: Duration) -> anyhow::Result<()> {
+    fn count_outputs(
+        &mut self,
+        args: &TestArgs,
+        trial: &Trial,
+        length: Duration,
+    ) -> anyhow::Result<()> {
         if self.outputs.is_empty() {
             return Ok(());
         } else if args.outputs == Some(0) {
@@ -284,21 +342,31 @@ impl Baseline {
                 *expected = calm.get(topic).copied().filter(|of| paused.get(topic) == Some(of));
             }
             let is_unsteady = self.outputs.iter().any(|of| of.expected.is_none());
-            self.uncounted = is_unsteady.then_some("a short pause changes the number of its records");
+            self.uncounted =
+                is_unsteady.then_some("a short pause changes the number of its records");
         }
         Ok(())
     }
 }
 
 impl Trial {
-    fn run(args: &TestArgs, baseline: &Baseline, incident: &Incident, length: Duration) -> anyhow::Result<Trial> {
+    fn run(
+        args: &TestArgs,
+        baseline: &Baseline,
+        incident: &Incident,
+        length: Duration,
+    ) -> anyhow::Result<Trial> {
         let scenario = incident.scenario(args, baseline, length)?;
         let outcome = with_clock("without faults", length, |progress| {
             run_without_results(Options { progress, ..Options::default() }, &scenario, 0, 1)
         });
 
-        let trial =
-            Trial { report: RunReport::of(&scenario, 0, &outcome), scenario, outcome, name: machine_name(args) };
+        let trial = Trial {
+            report: RunReport::of(&scenario, 0, &outcome),
+            scenario,
+            outcome,
+            name: machine_name(args),
+        };
         if let End::Unfinished(why) | End::Panicked(why) = &trial.outcome.end {
             bail!("{why}{}", trial.refusal());
         }
@@ -308,23 +376,40 @@ impl Trial {
     fn companion(&self, name: &str, origin: Duration, work: &Range<Duration>) -> Companion {
         let Activity { mut responses, effects, .. } = self.activity(name);
         // The check's own calls come after the program has been told to end.
-        let end = self.events(&self.name).find(|(_, what)| **what == CommandEvent::Terminated).map(|(at, _)| at);
+        let end = self
+            .events(&self.name)
+            .find(|(_, what)| **what == CommandEvent::Terminated)
+            .map(|(at, _)| at);
         let counts = |at: &Time| self.since_start(*at) >= origin && end.is_none_or(|end| *at < end);
         responses.retain(|(at, _)| counts(at));
         let flushes = responses.iter().any(|(_, is_after_fsync)| *is_after_fsync);
-        let times = responses.iter().filter(|it| it.1 == flushes).map(|(at, _)| self.since_start(*at) - origin);
+        let times = responses
+            .iter()
+            .filter(|it| it.1 == flushes)
+            .map(|(at, _)| self.since_start(*at) - origin);
         // The first calls may only open a connection, and those outside the work may only poll.
         let early = work.start..work.end.min(work.start + Duration::from_secs(2));
         let all = Vec::from_iter(times.clone().filter(|at| *at >= early.start).dedup());
         let count = if flushes { DURABLE_STEPS } else { STEPS };
-        let first = (all.partition_point(|at| early.contains(at)) / 2).min(all.len().saturating_sub(count));
+        let first =
+            (all.partition_point(|at| early.contains(at)) / 2).min(all.len().saturating_sub(count));
         let steps = all[first..].iter().take(count).map(|at| origin + *at).collect();
         let calls = times.minmax().into_option().map(|(first, last)| first..last);
-        // The program's last effect before a response is most likely the call, and no write to a file.
+        // The program's last effect before a response is most likely the call, and no write to a
+        // file.
         let own = self.activity(&self.name).effects;
-        let requests = responses.iter().filter_map(|(at, _)| own[..own.partition_point(|it| it < at)].last());
-        let requests = requests.map(|at| self.since_start(*at)).filter(|at| *at >= origin).dedup().collect();
-        Companion { name: name.to_owned(), calls, steps, requests, flushes, stores: effects.iter().any(counts) }
+        let requests =
+            responses.iter().filter_map(|(at, _)| own[..own.partition_point(|it| it < at)].last());
+        let requests =
+            requests.map(|at| self.since_start(*at)).filter(|at| *at >= origin).dedup().collect();
+        Companion {
+            name: name.to_owned(),
+            calls,
+            steps,
+            requests,
+            flushes,
+            stores: effects.iter().any(counts),
+        }
     }
 
     fn events(&self, machine: &str) -> impl Iterator<Item = (Time, &CommandEvent)> + use<'_> {
@@ -333,19 +418,25 @@ impl Trial {
 
     /// A JVM prints the options that it finds in its environment.
     fn has_quick_jvm(&self) -> bool {
-        self.events(&self.name)
-            .any(|(_, what)| matches!(what, CommandEvent::Printed { line } if line.contains(QUICK_JVM)))
+        self.events(&self.name).any(
+            |(_, what)| matches!(what, CommandEvent::Printed { line } if line.contains(QUICK_JVM)),
+        )
     }
 
-    /// A line on the first address at which the program or its input found nothing, if there is one.
+    /// A line on the first address at which the program or its input found nothing, if there is
+    /// one.
     fn refusal(&self) -> String {
         let refused = [&self.name, INPUT].into_iter().find_map(|machine| {
             self.events(machine).find_map(|(_, what)| match what {
-                CommandEvent::Refused { address } => Some(format!("\n{machine} found nothing at {address}.")),
+                CommandEvent::Refused { address } => {
+                    Some(format!("\n{machine} found nothing at {address}."))
+                }
                 _ => None,
             })
         });
-        refused.map(|line| line + " Start what it needs there with --with 'NAME=COMMAND'.").unwrap_or_default()
+        refused
+            .map(|line| line + " Start what it needs there with --with 'NAME=COMMAND'.")
+            .unwrap_or_default()
     }
 
     /// Lines that help if the program has not done its work.
@@ -367,7 +458,8 @@ impl Trial {
     }
 
     fn own_sends(&self) -> impl Iterator<Item = (Name, Sent)> {
-        self.sends().filter(|(of, sent)| *sent.producer == *self.name && !is_private_topic(topic_of(of)))
+        self.sends()
+            .filter(|(of, sent)| *sent.producer == *self.name && !is_private_topic(topic_of(of)))
     }
 
     /// The time at which a command first ended without an error.
@@ -376,7 +468,9 @@ impl Trial {
     }
 
     fn first_record(&self, topic: &str) -> Option<Duration> {
-        self.sends().find(|(of, _)| topic_of(of) == topic).map(|(_, sent)| self.since_start(sent.placed.at))
+        self.sends()
+            .find(|(of, _)| topic_of(of) == topic)
+            .map(|(_, sent)| self.since_start(sent.placed.at))
     }
 
     /// The end of the program's output, to follow a sentence.
@@ -392,6 +486,9 @@ impl Trial {
 fn input_hint(args: &TestArgs) -> &'static str {
     match args.input {
         Some(_) => "",
-        None => "\nIts input was 1000 numbers. If it needs other records, name a file or a program with --input.",
+        None => {
+            "\nIts input was 1000 numbers. If it needs other records, name a file or a program \
+             with --input."
+        }
     }
 }

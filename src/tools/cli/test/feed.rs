@@ -1,4 +1,5 @@
-//! `--input FILE`. The hidden command `faultline feed` sends the lines of that file from inside the simulation.
+//! `--input FILE`. The hidden command `faultline feed` sends the lines of that file from inside the
+//! simulation.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -20,7 +21,8 @@ use crate::cluster::name_of;
 /// The records are spread over this time, as those of the default input are.
 const LENGTH: Duration = Duration::from_secs(5);
 
-/// The words of the command that sends the file of `--input`. `None` if `--input` is itself a command.
+/// The words of the command that sends the file of `--input`. `None` if `--input` is itself a
+/// command.
 pub(super) fn command(args: &TestArgs, topic: &str) -> anyhow::Result<Option<Vec<String>>> {
     let Some(file) = args.input.as_ref().filter(|input| is_file_of_records(input)) else {
         ensure!(args.key.is_none(), "--key needs a file of records as --input");
@@ -33,7 +35,8 @@ pub(super) fn command(args: &TestArgs, topic: &str) -> anyhow::Result<Option<Vec
         key: args.key.clone(),
     })?;
     let program = std::env::current_exe()?.display().to_string();
-    let words = [program, "feed".to_owned(), file.clone(), topic.to_owned(), args.partitions.to_string()];
+    let words =
+        [program, "feed".to_owned(), file.clone(), topic.to_owned(), args.partitions.to_string()];
     Ok(Some(words.into_iter().chain(args.key.clone()).collect()))
 }
 
@@ -41,7 +44,10 @@ fn is_file_of_records(input: &str) -> bool {
     match fs::read(input) {
         Ok(bytes) => !bytes.starts_with(b"#!") && !bytes.starts_with(b"\x7fELF"),
         Err(_) => {
-            !input.contains(' ') && Path::new(input).extension().is_some_and(|it| it.to_string_lossy().contains("json"))
+            !input.contains(' ')
+                && Path::new(input)
+                    .extension()
+                    .is_some_and(|it| it.to_string_lossy().contains("json"))
         }
     }
 }
@@ -53,10 +59,16 @@ fn records(args: &FeedArgs) -> anyhow::Result<VecDeque<ProducerRecord>> {
     let mut records = VecDeque::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let value: Value = serde_json::from_str(line).map_err(|error| {
-            anyhow!("{file}:{number}:{}: each line of --input must be one JSON value", error.column())
+            anyhow!(
+                "{file}:{number}:{}: each line of --input must be one JSON value",
+                error.column()
+            )
         })?;
-        let field =
-            |name| value.get(name).with_context(|| format!("{file}:{number}: there is no field `{name}` for --key"));
+        let field = |name| {
+            value
+                .get(name)
+                .with_context(|| format!("{file}:{number}: there is no field `{name}` for --key"))
+        };
         let key = args
             .key
             .as_ref()
@@ -84,9 +96,17 @@ pub fn feed(args: &FeedArgs) -> anyhow::Result<Exit> {
         .map_err(anyhow::Error::msg)?;
     let (records, world) = (records(args)?, World::Real(RealWorld::new(std::env::temp_dir())?));
     let producer = Producer::new(&world, ProducerConfig::default(), brokers);
-    let mut feeder = Feeder { producer, interval: LENGTH / records.len() as u32, records, due: world.now(), world };
+    let mut feeder = Feeder {
+        producer,
+        interval: LENGTH / records.len() as u32,
+        records,
+        due: world.now(),
+        world,
+    };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async { faultline_world::run(&mut feeder, &mut Endpoint::Real(RealEndpoint::new())).await });
+    runtime.block_on(async {
+        faultline_world::run(&mut feeder, &mut Endpoint::Real(RealEndpoint::new())).await
+    });
     ensure!(
         feeder.producer.take_reports().all(|it| matches!(it.outcome, Outcome::Ok { .. })),
         "a record was not written"

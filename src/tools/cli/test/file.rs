@@ -1,4 +1,5 @@
-//! Writes an incident of `faultline test` as a scenario file. Strings and lists in JSON are also TOML.
+//! Writes an incident of `faultline test` as a scenario file. Strings and lists in JSON are also
+//! TOML.
 
 use std::fs;
 use std::time::Duration;
@@ -19,33 +20,57 @@ pub(super) const INPUT: &str = "input";
 
 impl Incident {
     /// Writes its file, and reads it back. The run lasts for `least` and the time of its faults.
-    pub fn scenario(&self, args: &TestArgs, baseline: &Baseline, least: Duration) -> anyhow::Result<Scenario> {
+    pub fn scenario(
+        &self,
+        args: &TestArgs,
+        baseline: &Baseline,
+        least: Duration,
+    ) -> anyhow::Result<Scenario> {
         let (name, seconds) = (machine_name(args), (least + self.lasts).as_secs());
         let mut text = match args.check {
-            Some(_) => format!("# {name} ends with the right result in the incident {}.\n", self.name),
+            Some(_) => {
+                format!("# {name} ends with the right result in the incident {}.\n", self.name)
+            }
             None => {
-                format!("# {name} loses nothing in the incident {}, and no retry writes a record twice.\n", self.name)
+                format!(
+                    "# {name} loses nothing in the incident {}, and no retry writes a record \
+                     twice.\n",
+                    self.name
+                )
             }
         };
         if let Seeds::Only(seed) = self.seeds {
             text += &format!("seed = {seed} # The faults are timed for this seed.\n");
         }
-        text += &format!("duration = '{seconds}s'\n{}", cluster(args, baseline, self.topic.as_ref()));
-        let (own_start, input_start) =
-            if baseline.is_job { (INPUT_START, Duration::ZERO) } else { (Duration::ZERO, INPUT_START) };
+        text +=
+            &format!("duration = '{seconds}s'\n{}", cluster(args, baseline, self.topic.as_ref()));
+        let (own_start, input_start) = if baseline.is_job {
+            (INPUT_START, Duration::ZERO)
+        } else {
+            (Duration::ZERO, INPUT_START)
+        };
         text += &instance(args, baseline, &name, own_start);
-        text.extend(self.second_instance.map(|start| instance(args, baseline, &format!("{name}-2"), start)));
+        text.extend(
+            self.second_instance.map(|start| instance(args, baseline, &format!("{name}-2"), start)),
+        );
         for (name, command) in &args.with {
             text += &workload(args, "companion", name, &shell(command));
         }
         if baseline.is_at_work && baseline.input.is_some() {
-            text += &format!("{}start = '{}s'\n", input(args, baseline.main_topic())?, input_start.as_secs());
+            text += &format!(
+                "{}start = '{}s'\n",
+                input(args, baseline.main_topic())?,
+                input_start.as_secs()
+            );
         }
         for fault in &self.faults {
             let fault = fault
                 .replace("'SELF'", &format!("'client({name})'"))
                 .replace("'SECOND'", &format!("'client({name}-2)'"));
-            text += &format!("\n[[fault]]\n{}\n", fault.replace("(PARTITION)", &format!("({})", baseline.partition)));
+            text += &format!(
+                "\n[[fault]]\n{}\n",
+                fault.replace("(PARTITION)", &format!("({})", baseline.partition))
+            );
         }
         text += &expectations(args, baseline);
         let file = args.out.join(format!("{}.toml", self.name));
@@ -55,13 +80,21 @@ impl Incident {
     }
 }
 
-fn cluster(TestArgs { partitions, .. }: &TestArgs, baseline: &Baseline, further: Option<&String>) -> String {
-    let mut text = "\n[cluster.config]\n'default.replication.factor' = 3\n'min.insync.replicas' = 2\n".to_owned();
+fn cluster(
+    TestArgs { partitions, .. }: &TestArgs,
+    baseline: &Baseline,
+    further: Option<&String>,
+) -> String {
+    let mut text =
+        "\n[cluster.config]\n'default.replication.factor' = 3\n'min.insync.replicas' = 2\n"
+            .to_owned();
     let main = baseline.main_topic();
-    for topic in std::iter::once(main)
-        .chain(baseline.topics.iter().merge(further).dedup().map(String::as_str).filter(|it| *it != main))
-    {
-        text += &format!("\n[[topic]]\nname = '{topic}'\npartitions = {partitions}\nreplication-factor = 3\n");
+    for topic in std::iter::once(main).chain(
+        baseline.topics.iter().merge(further).dedup().map(String::as_str).filter(|it| *it != main),
+    ) {
+        text += &format!(
+            "\n[[topic]]\nname = '{topic}'\npartitions = {partitions}\nreplication-factor = 3\n"
+        );
     }
     text
 }
@@ -69,7 +102,10 @@ fn cluster(TestArgs { partitions, .. }: &TestArgs, baseline: &Baseline, further:
 /// The keys that all commands have.
 fn workload(args: &TestArgs, kind: &str, name: &str, words: &[String]) -> String {
     let here = json!(std::env::current_dir().unwrap_or_default());
-    let text = format!("\n[[workload]]\nkind = '{kind}'\nprogram = '{name}'\ncommand = {}\n", json!(words));
+    let text = format!(
+        "\n[[workload]]\nkind = '{kind}'\nprogram = '{name}'\ncommand = {}\n",
+        json!(words)
+    );
     format!("{text}directory = {here}\n{}", table("environment", &args.env))
 }
 
@@ -90,11 +126,15 @@ fn instance(args: &TestArgs, baseline: &Baseline, name: &str, start: Duration) -
 /// Each default record has a key of its own, so all partitions get their share at all times.
 fn input(args: &TestArgs, topic: &str) -> anyhow::Result<String> {
     Ok(match &args.input {
-        Some(input) => {
-            application(args, INPUT, &super::feed::command(args, topic)?.unwrap_or_else(|| shell(input)), topic)
-        }
+        Some(input) => application(
+            args,
+            INPUT,
+            &super::feed::command(args, topic)?.unwrap_or_else(|| shell(input)),
+            topic,
+        ),
         None => format!(
-            "\n[[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 1000\nkeys = 1000\nrate = 200\n\
+            "\n[[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 1000\nkeys = 1000\n\
+             rate = 200\n\
              acks = 'all'\n"
         ),
     })
@@ -111,7 +151,8 @@ fn key(name: &str, value: &Option<String>) -> String {
 /// Of two pairs with the same key, the later one counts.
 fn table(name: &str, pairs: &[(String, String)]) -> String {
     let pairs = std::collections::BTreeMap::from_iter(pairs.iter().cloned());
-    let entries = pairs.iter().map(|(key, value)| format!("{} = {}", json!(key), json!(value))).join(", ");
+    let entries =
+        pairs.iter().map(|(key, value)| format!("{} = {}", json!(key), json!(value))).join(", ");
     if entries.is_empty() { entries } else { format!("{name} = {{ {entries} }}\n") }
 }
 

@@ -27,11 +27,18 @@ pub(super) fn of_baseline(args: &TestArgs, baseline: &Baseline) -> String {
         }
         _ => format!("to {}", output.topic),
     });
-    let writes = outputs.reduce(|all, next| format!("{all}, and {next}")).unwrap_or_else(|| "to no topic".to_owned());
-    let mut text =
-        format!("The program reads {}, and writes {writes}.", baseline.input.as_deref().unwrap_or("nothing"));
+    let writes = outputs
+        .reduce(|all, next| format!("{all}, and {next}"))
+        .unwrap_or_else(|| "to no topic".to_owned());
+    let mut text = format!(
+        "The program reads {}, and writes {writes}.",
+        baseline.input.as_deref().unwrap_or("nothing")
+    );
     if baseline.has_quick_jvm {
-        text += &format!("\nFor a quick start, its JVM gets {QUICK_JVM}. --env JAVA_TOOL_OPTIONS=… replaces that.");
+        text += &format!(
+            "\nFor a quick start, its JVM gets {QUICK_JVM}. --env JAVA_TOOL_OPTIONS=… replaces \
+             that."
+        );
     }
     text
 }
@@ -61,7 +68,8 @@ impl Summary<'_> {
     }
 
     fn human(&self) -> String {
-        let (look, name, runs, mut text) = (stdout_look(), machine_name(self.args), self.runs, String::new());
+        let (look, name, runs, mut text) =
+            (stdout_look(), machine_name(self.args), self.runs, String::new());
         for result in self.calm.results().filter(|it| it.is_right.is_some()) {
             text += &match &result.topic {
                 Some(topic) => format!("Without faults, the keys of {topic} ended with:\n"),
@@ -76,13 +84,23 @@ impl Summary<'_> {
             None => format!("{name} passed all {} runs.", runs.len()),
             Some(first) => {
                 write_failure(&mut text, &runs[first], look);
-                for run in failed.clone().dedup_by(|a, b| a.file == b.file).filter(|run| run.file != runs[first].file) {
-                    text += &format!("Also failed: faultline run {} --seed {}\n", run.file, run.seed);
+                for run in failed
+                    .clone()
+                    .dedup_by(|a, b| a.file == b.file)
+                    .filter(|run| run.file != runs[first].file)
+                {
+                    text +=
+                        &format!("Also failed: faultline run {} --seed {}\n", run.file, run.seed);
                 }
                 format!("{name} failed {} of {} runs.", failed.count(), runs.len())
             }
         };
-        wrap(&mut text, &format!("{verdict} The scenarios are in {}.", self.args.out.display()), "", look);
+        wrap(
+            &mut text,
+            &format!("{verdict} The scenarios are in {}.", self.args.out.display()),
+            "",
+            look,
+        );
         if let spots @ [_, ..] = &self.blind_spots()[..] {
             wrap(&mut text, &format!("Not looked at: {}.", spots.join("; ")), "", look);
         }
@@ -99,12 +117,20 @@ impl Summary<'_> {
     fn blind_spots(&self) -> Vec<&'static str> {
         let Summary { args, baseline, .. } = self;
         let is_counted = baseline.outputs.iter().any(|of| of.expected.is_some());
-        let sees_skips = args.processed.is_some() || is_counted || self.calm.figure(Figure::WrongResults).is_some();
+        let sees_skips = args.processed.is_some()
+            || is_counted
+            || self.calm.figure(Figure::WrongResults).is_some();
         let spots = [
             (args.check.is_none(), "its database, its files and its other effects (--check)"),
             (baseline.input.is_some() && !sees_skips, "skipped records (--processed)"),
-            (!args.exactly_once && args.check.is_none(), "work that is done twice (--exactly-once)"),
-            (args.exactly_once && !baseline.outputs.is_empty() && !is_counted, "repetitions in its output"),
+            (
+                !args.exactly_once && args.check.is_none(),
+                "work that is done twice (--exactly-once)",
+            ),
+            (
+                args.exactly_once && !baseline.outputs.is_empty() && !is_counted,
+                "repetitions in its output",
+            ),
             (!args.incident.is_empty(), "the other incidents"),
         ];
         spots.into_iter().filter_map(|(is_blind, what)| is_blind.then_some(what)).collect()
@@ -112,8 +138,11 @@ impl Summary<'_> {
 
     /// The faults that no incident has.
     fn not_tried(&self) -> Vec<String> {
-        let (calls, sends) = (!self.baseline.companions.is_empty(), !self.baseline.outputs.is_empty());
-        let long = format!("calls or sends that fail for more than {LONG_OUTAGE} s, or through many restarts");
+        let (calls, sends) =
+            (!self.baseline.companions.is_empty(), !self.baseline.outputs.is_empty());
+        let long = format!(
+            "calls or sends that fail for more than {LONG_OUTAGE} s, or through many restarts"
+        );
         let faults = [
             (true, "more than 50 s without the brokers"),
             (calls || sends, &long),
@@ -121,36 +150,58 @@ impl Summary<'_> {
             (self.args.check.is_some(), "writes to files that fail or hang"),
             (true, "a crash during the recovery from another"),
         ];
-        faults.into_iter().filter(|(applies, _)| *applies).map(|(_, what)| what.to_owned()).collect()
+        faults
+            .into_iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, what)| what.to_owned())
+            .collect()
     }
 
     fn notes(&self) -> Vec<String> {
         let Summary { args, baseline, .. } = self;
-        let unjudged = self.runs.iter().flat_map(RunReport::results).filter(|it| it.is_right.is_none());
+        let unjudged =
+            self.runs.iter().flat_map(RunReport::results).filter(|it| it.is_right.is_none());
         let mut notes = Vec::from_iter(unjudged.map(|it| it.sentence()).sorted().dedup());
         if let Some(why) = baseline.uncounted {
-            notes.push(format!("Its output was not counted, because {why}. --outputs N counts it."));
+            notes
+                .push(format!("Its output was not counted, because {why}. --outputs N counts it."));
         } else if !baseline.outputs.is_empty() && args.outputs.is_none() {
-            notes.push("If its output already misses records without faults, say --outputs N.".to_owned());
+            notes.push(
+                "If its output already misses records without faults, say --outputs N.".to_owned(),
+            );
         }
         if args.processed.is_some() && args.check.is_none() {
-            notes.push("A line of --processed counts as finished work, whatever your database has kept.".to_owned());
+            notes.push(
+                "A line of --processed counts as finished work, whatever your database has kept."
+                    .to_owned(),
+            );
         }
         for Companion { name, calls, stores, .. } in &baseline.companions {
             if calls.is_none() {
-                notes.push(format!("{name} got no call while the program worked, so no incident hit it."));
+                notes.push(format!(
+                    "{name} got no call while the program worked, so no incident hit it."
+                ));
             } else if !stores {
-                notes.push(format!("{name} wrote no file, so a crash would lose all its data. That was not tried."));
+                notes.push(format!(
+                    "{name} wrote no file, so a crash would lose all its data. That was not tried."
+                ));
             }
         }
         notes
     }
 }
 
-/// The time of this process and of all its children, killed ones included. `proc_pid_stat(5)` has the fields.
+/// The time of this process and of all its children, killed ones included. `proc_pid_stat(5)` has
+/// the fields.
 fn processor_seconds() -> Option<f64> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let ticks = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4).map(|ticks| ticks.parse::<f64>().ok());
+    let ticks = stat
+        .rsplit_once(") ")?
+        .1
+        .split(' ')
+        .skip(11)
+        .take(4)
+        .map(|ticks| ticks.parse::<f64>().ok());
     Some(ticks.sum::<Option<f64>>()? / 100.0)
 }
 
@@ -159,18 +210,26 @@ fn table(runs: &[RunReport]) -> String {
     type Cell = fn(&RunReport) -> Option<u64>;
     /// The sum over the output topics that the claim names.
     fn claimed(run: &RunReport, metric: &str) -> Option<u64> {
-        run.expectations.iter().filter(|of| of.metric == metric).map(|of| of.actual).reduce(|sum, next| sum + next)
+        run.expectations
+            .iter()
+            .filter(|of| of.metric == metric)
+            .map(|of| of.actual)
+            .reduce(|sum, next| sum + next)
     }
     const FIGURES: [(&str, Cell); 7] = [
         ("wrong results", |run| run.figure(Figure::WrongResults)),
         ("gone", |run| claimed(run, "gone")),
         ("missing", |run| claimed(run, "distinct").map(|_| run.missing())),
-        ("written twice", |run| claimed(run, "duplicate").map(|retried| retried.max(run.repeated_outputs()))),
+        ("written twice", |run| {
+            claimed(run, "duplicate").map(|retried| retried.max(run.repeated_outputs()))
+        }),
         ("skipped", |run| run.measured("skipped")),
         ("not reached", |run| run.measured("unprocessed")),
         ("done again", |run| run.measured("reprocessed")),
     ];
-    let figures = Vec::from_iter(FIGURES.iter().filter(|(_, figure)| runs.iter().any(|run| figure(run).is_some())));
+    let figures = Vec::from_iter(
+        FIGURES.iter().filter(|(_, figure)| runs.iter().any(|run| figure(run).is_some())),
+    );
     let titles: String = figures.iter().map(|(title, _)| format!("  {title}")).collect();
     let width = runs.iter().map(|run| run.scenario.len()).max().unwrap_or(0);
     let mut text = format!("{:<width$}{titles}  failed\n", "incident");
@@ -178,7 +237,11 @@ fn table(runs: &[RunReport]) -> String {
         text += &format!("{:<width$}", runs[0].scenario);
         for (title, figure) in &figures {
             let worst = runs.iter().filter_map(figure).max();
-            text += &format!("  {:>1$}", worst.map_or_else(|| "-".to_owned(), |worst| worst.to_string()), title.len());
+            text += &format!(
+                "  {:>1$}",
+                worst.map_or_else(|| "-".to_owned(), |worst| worst.to_string()),
+                title.len()
+            );
         }
         let failed = runs.iter().filter(|run| run.verdict != Verdict::AsExpected).count();
         text += &format!("  {failed} of {}\n", runs.len());

@@ -21,16 +21,21 @@ const USUAL: usize = 3;
 const PARTITIONS_MAX: usize = u16::MAX as usize;
 const LAST_WITH_ZOOKEEPER: Release = Release(3, 9);
 
-/// A producer may need this long to find the next leader after a power loss: a request timeout, and a broker's session.
+/// A producer may need this long to find the next leader after a power loss: a request timeout, and
+/// a broker's session.
 const FAILOVER_MS: u128 = 40_000;
 
 impl Draft {
     pub fn complete(mut self, inputs: &Inputs) -> Result<Inventory, String> {
         // Another input may have the rack of a broker whose own settings lack it.
-        let lacks =
-            |id: &Option<NodeId>| self.brokers.values().all(|it| it.rack.is_none() || id.is_some_and(|id| id != it.id));
-        self.inventory.lacks_racks |=
-            if self.strimzi.has_kafka { !self.strimzi.is_rack_aware } else { self.rackless.iter().any(lacks) };
+        let lacks = |id: &Option<NodeId>| {
+            self.brokers.values().all(|it| it.rack.is_none() || id.is_some_and(|id| id != it.id))
+        };
+        self.inventory.lacks_racks |= if self.strimzi.has_kafka {
+            !self.strimzi.is_rack_aware
+        } else {
+            self.rackless.iter().any(lacks)
+        };
         self.strimzi_nodes()?;
         self.contradiction.take().map_or(Ok(()), Err)?;
         let Known { value: release, origin } = self.release(inputs.kafka.as_deref())?;
@@ -43,10 +48,12 @@ impl Draft {
         self.apply_plan()?;
         self.complete_nodes(&inputs.racks, settings.default_replication_factor as usize)?;
         let settings = settings.entries();
-        if let Some(key) =
-            settings.keys().find(|key| key.ends_with("num.partitions") && count_of(&settings, key) > PARTITIONS_MAX)
-        {
-            return Err(format!("`{key}` exceeds {PARTITIONS_MAX}, which is the most that Faultline assesses"));
+        if let Some(key) = settings.keys().find(|key| {
+            key.ends_with("num.partitions") && count_of(&settings, key) > PARTITIONS_MAX
+        }) {
+            return Err(format!(
+                "`{key}` exceeds {PARTITIONS_MAX}, which is the most that Faultline assesses"
+            ));
         }
         self.complete_topics(&settings)?;
         self.complete_producer(release)?;
@@ -74,10 +81,13 @@ impl Draft {
         Ok(Known::assumed(match self.versions.first() {
             Some((sign, version, name)) => {
                 // A version may end in `-IV2`, and an image's tag may have only the major number.
-                let of_major = Release::ALL.into_iter().rfind(|release| release.0.to_string() == *version);
-                let release = version.split('-').next().and_then(|line| line.parse().ok()).or(of_major);
-                let release = release
-                    .ok_or_else(|| format!("{name} names no release that Faultline knows. Choose one with --kafka"))?;
+                let of_major =
+                    Release::ALL.into_iter().rfind(|release| release.0.to_string() == *version);
+                let release =
+                    version.split('-').next().and_then(|line| line.parse().ok()).or(of_major);
+                let release = release.ok_or_else(|| {
+                    format!("{name} names no release that Faultline knows. Choose one with --kafka")
+                })?;
                 if *sign <= Sign::Resource {
                     return Ok(Known::read(release));
                 }
@@ -91,31 +101,36 @@ impl Draft {
 
     /// All simulated nodes have the same settings, so those of the user's nodes are joined.
     fn merge_settings(&mut self) -> Result<(), String> {
-        let has_file = self.inventory.sources.iter().any(|source| source.ends_with("(server.properties)"));
+        let has_file =
+            self.inventory.sources.iter().any(|source| source.ends_with("(server.properties)"));
         if let Some(service) = self.mounting_service.as_ref().filter(|_| !has_file) {
             return Err(format!("{service} mounts its server.properties. Give that file too"));
         }
         let mut merged: BTreeMap<&String, (&String, &String)> = BTreeMap::new();
-        for (name, key, value) in
-            self.configs.iter().flat_map(|(name, config)| config.iter().map(move |(key, value)| (name, key, value)))
+        for (name, key, value) in self
+            .configs
+            .iter()
+            .flat_map(|(name, config)| config.iter().map(move |(key, value)| (name, key, value)))
         {
             let (first, known) = *merged.entry(key).or_insert((name, value));
             if known != value && matters(key) {
-                return Err(format!("`{key}` is {known} in {first}, and {value} in {name}. Give the nodes one value"));
+                return Err(format!(
+                    "`{key}` is {known} in {first}, and {value} in {name}. Give the nodes one value"
+                ));
             } else if known != value {
-                self.inventory
-                    .notes
-                    .push(format!("The nodes differ in `{key}`. The value of {first} is used for all."));
+                self.inventory.notes.push(format!(
+                    "The nodes differ in `{key}`. The value of {first} is used for all."
+                ));
             }
         }
-        let partial = merged
-            .keys()
-            .filter(|key| matters(key) && self.configs.iter().any(|(_, config)| !config.contains_key(**key)));
+        let partial = merged.keys().filter(|key| {
+            matters(key) && self.configs.iter().any(|(_, config)| !config.contains_key(**key))
+        });
         let partial = listed(partial);
         if !partial.is_empty() {
-            self.inventory
-                .notes
-                .push(format!("Only some nodes have these settings, which are used for all: {partial}"));
+            self.inventory.notes.push(format!(
+                "Only some nodes have these settings, which are used for all: {partial}"
+            ));
         }
         self.inventory.config.value =
             merged.into_iter().map(|(key, (_, value))| (key.clone(), value.clone())).collect();
@@ -126,16 +141,25 @@ impl Draft {
     }
 
     fn apply_plan(&mut self) -> Result<(), String> {
-        let mut topics: BTreeMap<_, _> =
-            self.inventory.topics.iter_mut().map(|topic| (&topic.name, &mut topic.partitions)).collect();
+        let mut topics: BTreeMap<_, _> = self
+            .inventory
+            .topics
+            .iter_mut()
+            .map(|topic| (&topic.name, &mut topic.partitions))
+            .collect();
         for step in std::mem::take(&mut self.plan) {
             let name = format!("{}-{}", step.topic, step.partition);
-            let partition = topics.get_mut(&step.topic).and_then(|partitions| partitions.get_mut(step.partition));
+            let partition = topics
+                .get_mut(&step.topic)
+                .and_then(|partitions| partitions.get_mut(step.partition));
             let hint = "Give the output of `kafka-topics --describe` too";
-            let partition =
-                partition.ok_or_else(|| format!("the reassignment moves {name}, which no input lists. {hint}"))?;
+            let partition = partition.ok_or_else(|| {
+                format!("the reassignment moves {name}, which no input lists. {hint}")
+            })?;
             if !are_replicas(&step.replicas) {
-                return Err(format!("the reassignment must give {name} at least one replica, and no broker twice"));
+                return Err(format!(
+                    "the reassignment must give {name} at least one replica, and no broker twice"
+                ));
             }
             partition.planned = Some(step.replicas);
         }
@@ -143,23 +167,43 @@ impl Draft {
     }
 
     /// A team's file is read alone, so it takes neither settings nor the library from another file.
-    fn add_team(&mut self, pattern: &str, path: &Path, inputs: &Inputs, release: Release) -> Result<(), String> {
-        let glob =
-            glob::Pattern::new(pattern).map_err(|error| format!("this is no pattern of topics: {}", error.msg))?;
-        let names = self.inventory.topics.iter().filter(|topic| !topic.is_internal()).map(|topic| &topic.name);
+    fn add_team(
+        &mut self,
+        pattern: &str,
+        path: &Path,
+        inputs: &Inputs,
+        release: Release,
+    ) -> Result<(), String> {
+        let glob = glob::Pattern::new(pattern)
+            .map_err(|error| format!("this is no pattern of topics: {}", error.msg))?;
+        let names = self
+            .inventory
+            .topics
+            .iter()
+            .filter(|topic| !topic.is_internal())
+            .map(|topic| &topic.name);
         let topics = BTreeSet::from_iter(names.clone().filter(|name| glob.matches(name)).cloned());
         if topics.is_empty() {
-            return Err(format!("no topic matches `{pattern}`. The first topics are {}", listed(names.take(5))));
-        } else if let Some((topic, nth)) = topics.iter().find_map(|it| Some((it, self.inventory.team_of(it)?))) {
+            return Err(format!(
+                "no topic matches `{pattern}`. The first topics are {}",
+                listed(names.take(5))
+            ));
+        } else if let Some((topic, nth)) =
+            topics.iter().find_map(|it| Some((it, self.inventory.team_of(it)?)))
+        {
             let other = &self.inventory.teams[nth].pattern;
-            return Err(format!("the topic {topic} also matches `{other}`, and a topic can have only one file"));
+            return Err(format!(
+                "the topic {topic} also matches `{other}`, and a topic can have only one file"
+            ));
         }
         let mut own = Draft::default();
         own.inventory.client = inputs.client.map(|client| Known::read(client.name.to_owned()));
         own.read_file(path, Some(Scope::Producer)).map_err(|error| error.0)?;
         self.inventory.notes.append(&mut own.inventory.notes);
         own.complete_producer(release)?;
-        self.inventory.notes.extend(own.inventory.notes.drain(..).map(|note| format!("{}: {note}", own.place)));
+        self.inventory
+            .notes
+            .extend(own.inventory.notes.drain(..).map(|note| format!("{}: {note}", own.place)));
         self.inventory.teams.push(Team {
             pattern: pattern.to_owned(),
             file: own.place,
@@ -170,7 +214,9 @@ impl Draft {
     }
 
     fn library(&self) -> &'static str {
-        Some(self.inventory.client()).filter(|client| !client.is_java()).map_or("Java", |client| client.name)
+        Some(self.inventory.client())
+            .filter(|client| !client.is_java())
+            .map_or("Java", |client| client.name)
     }
 
     fn complete_producer(&mut self, release: Release) -> Result<(), String> {
@@ -180,22 +226,24 @@ impl Draft {
             producer.iter().chain(consumer.iter()).find(|(key, value)| !client.allows(key, value))
         {
             return Err(format!(
-                "the clients' settings have `{key}={value}`, which {library} does not have; check --client"
+                "the clients' settings have `{key}={value}`, which {library} does not have; check \
+                 --client"
             ));
         }
         let mut defaults = client.producer();
         for (key, value) in producer.iter() {
             drop(defaults.set(key, value));
         }
-        let (has_acks, settled) = (producer.contains_key("acks"), defaults.settle(|key| producer.contains_key(key)));
+        let (has_acks, settled) =
+            (producer.contains_key("acks"), defaults.settle(|key| producer.contains_key(key)));
         let limits = [
             ("retries", u128::from(defaults.retries), i32::MAX as u128),
             ("delivery.timeout.ms", defaults.delivery_timeout.as_millis(), FAILOVER_MS),
         ];
         for (key, value, _) in limits.into_iter().filter(|(_, value, enough)| value < enough) {
             self.inventory.notes.push(format!(
-                "With {}, sends can fail with an error during a failover. This report does not count those; see \
-                 `faultline clients`.",
+                "With {}, sends can fail with an error during a failover. This report does not \
+                 count those; see `faultline clients`.",
                 client.spell(key, &value.to_string())
             ));
         }

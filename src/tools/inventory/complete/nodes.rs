@@ -12,13 +12,19 @@ type Racks = BTreeMap<NodeId, String>;
 
 const CONTROLLERS_MAX: usize = 5;
 
-/// Earlier releases of Faultline gave assumed controllers the ids from this one on, and users' scripts have them.
+/// Earlier releases of Faultline gave assumed controllers the ids from this one on, and users'
+/// scripts have them.
 const FORMER_FIRST_ID: i32 = 9001;
 
 impl Draft {
-    pub(super) fn complete_nodes(&mut self, racks: &Racks, default_factor: usize) -> Result<(), String> {
+    pub(super) fn complete_nodes(
+        &mut self,
+        racks: &Racks,
+        default_factor: usize,
+    ) -> Result<(), String> {
         self.inventory.has_zookeeper = self.controllers.is_empty() && self.zookeepers > 0;
-        let racks = Racks::from_iter(racks.iter().map(|(id, rack)| (self.present_name(*id), rack.clone())));
+        let racks =
+            Racks::from_iter(racks.iter().map(|(id, rack)| (self.present_name(*id), rack.clone())));
         self.complete_brokers(&racks, default_factor)?;
         self.complete_controllers(&racks)?;
         self.complete_racks(&racks)?;
@@ -40,11 +46,18 @@ impl Draft {
     }
 
     fn complete_brokers(&mut self, racks: &Racks, default_factor: usize) -> Result<(), String> {
-        for id in self.observers.iter().filter(|id| self.roster.is_none() && !self.controllers.contains_key(id)) {
+        for id in self
+            .observers
+            .iter()
+            .filter(|id| self.roster.is_none() && !self.controllers.contains_key(id))
+        {
             node(&mut self.brokers, *id).state = Known::read(State::Up);
         }
-        let may_be_broker = |id: &NodeId| matches!(id, NodeId::Number(_) | NodeId::Named(Role::Broker, _));
-        let further = Vec::from_iter(racks.keys().copied().filter(|id| may_be_broker(id) && !self.is_known(*id)));
+        let may_be_broker =
+            |id: &NodeId| matches!(id, NodeId::Number(_) | NodeId::Named(Role::Broker, _));
+        let further = Vec::from_iter(
+            racks.keys().copied().filter(|id| may_be_broker(id) && !self.is_known(*id)),
+        );
         for id in &further {
             self.add_broker("--racks", *id);
         }
@@ -53,22 +66,28 @@ impl Draft {
                 _ if ids.is_empty() => Err(format!("{source} has no broker")),
                 None => Ok(()),
                 Some((id, other)) => Err(format!(
-                    "there is no broker {id} in {source}, whose brokers are {}, but {other} names it. Give only \
-                     inputs that describe the same cluster",
+                    "there is no broker {id} in {source}, whose brokers are {}, but {other} names \
+                     it. Give only inputs that describe the same cluster",
                     listed(ids)
                 )),
             };
         }
         self.inventory.brokers.origin = Origin::AtLeast;
         if !self.inventory.topics.is_empty() {
-            let note = format!("Only --racks names these nodes, so they count as brokers: {}", listed(&further));
+            let note = format!(
+                "Only --racks names these nodes, so they count as brokers: {}",
+                listed(&further)
+            );
             self.inventory.notes.extend((!further.is_empty()).then_some(note));
             return Ok(());
         }
-        for id in self.controllers.keys().filter(|id| self.is_combined && !self.dedicated.contains(id)) {
+        for id in
+            self.controllers.keys().filter(|id| self.is_combined && !self.dedicated.contains(id))
+        {
             self.brokers.entry(*id).or_insert(Node { origin: Origin::Assumed, ..Node::new(*id) });
         }
-        let declared = self.strimzi.topics.iter().filter_map(|topic| topic.replicas).max().unwrap_or(0);
+        let declared =
+            self.strimzi.topics.iter().filter_map(|topic| topic.replicas).max().unwrap_or(0);
         let wanted = match self.brokers.len() {
             known @ 1.. if !racks.is_empty() || !self.observers.is_empty() => known,
             _ if self.is_combined => self.quorum_size.saturating_sub(self.dedicated.len()).max(1),
@@ -97,32 +116,45 @@ impl Draft {
         };
         if wanted > CONTROLLERS_MAX {
             return Err(format!(
-                "the cluster has {wanted} controllers, and Faultline simulates at most {CONTROLLERS_MAX}. Give the \
-                 output of `kafka-topics --describe` alone"
+                "the cluster has {wanted} controllers, and Faultline simulates at most \
+                 {CONTROLLERS_MAX}. Give the output of `kafka-topics --describe` alone"
             ));
         }
-        let hosts = self.brokers.keys().copied().filter(|id| self.is_combined && !self.controllers.contains_key(id));
+        let hosts = self
+            .brokers
+            .keys()
+            .copied()
+            .filter(|id| self.is_combined && !self.controllers.contains_key(id));
         for id in Vec::from_iter(hosts.chain(role.names()).take(wanted - known)) {
             let is_ephemeral = self.is_zookeeper_ephemeral;
-            self.controllers.insert(id, Node { origin: Origin::Assumed, is_ephemeral, ..Node::new(id) });
+            self.controllers
+                .insert(id, Node { origin: Origin::Assumed, is_ephemeral, ..Node::new(id) });
         }
         self.inventory.controllers.origin = origin;
         match racks.keys().find(|id| !self.is_known(**id)) {
-            Some(id) => Err(format!("--racks names {id}, but the controllers are {}", listed(self.controllers.keys()))),
+            Some(id) => Err(format!(
+                "--racks names {id}, but the controllers are {}",
+                listed(self.controllers.keys())
+            )),
             None => Ok(()),
         }
     }
 
     fn complete_racks(&mut self, given: &Racks) -> Result<(), String> {
         self.apply_racks(given)?;
-        let unknown = listed(self.brokers.values().filter(|broker| broker.rack.is_none()).map(|broker| broker.id));
+        let unknown = listed(
+            self.brokers.values().filter(|broker| broker.rack.is_none()).map(|broker| broker.id),
+        );
         if !unknown.is_empty() && self.strimzi.is_rack_aware {
-            for (broker, zone) in self.brokers.values_mut().zip(["a", "b", "c"].into_iter().cycle()) {
+            for (broker, zone) in self.brokers.values_mut().zip(["a", "b", "c"].into_iter().cycle())
+            {
                 broker.rack = Some(Known::assumed(zone.to_owned()));
             }
         } else if !unknown.is_empty() {
             if self.brokers.values().any(|broker| broker.rack.is_some()) {
-                self.inventory.notes.push(format!("No rack is known for the brokers {unknown}, so all are ignored."));
+                self.inventory.notes.push(format!(
+                    "No rack is known for the brokers {unknown}, so all are ignored."
+                ));
             }
             for node in self.brokers.values_mut().chain(self.controllers.values_mut()) {
                 node.rack = None;
@@ -133,22 +165,30 @@ impl Draft {
             controller.rack = self.brokers.get(id).unwrap_or(controller).rack.clone();
         }
         let zones = BTreeSet::from_iter(self.brokers.values().filter_map(Node::zone));
-        for id in Vec::from_iter(self.controllers.values().filter(|it| it.rack.is_none()).map(|it| it.id)) {
-            let inside = |zone: &&&str| self.controllers.values().filter(|it| it.zone() == Some(zone)).count();
-            let emptiest = zones.iter().min_by_key(inside).map(|zone| Known::assumed((*zone).to_owned()));
+        for id in
+            Vec::from_iter(self.controllers.values().filter(|it| it.rack.is_none()).map(|it| it.id))
+        {
+            let inside = |zone: &&&str| {
+                self.controllers.values().filter(|it| it.zone() == Some(zone)).count()
+            };
+            let emptiest =
+                zones.iter().min_by_key(inside).map(|zone| Known::assumed((*zone).to_owned()));
             node(&mut self.controllers, id).rack = emptiest;
         }
         Ok(())
     }
 
-    /// `--racks` names every broker or none, because it may call a zone by a different name from the files.
+    /// `--racks` names every broker or none, because it may call a zone by a different name from
+    /// the files.
     fn apply_racks(&mut self, given: &Racks) -> Result<(), String> {
         let missing = Vec::from_iter(self.brokers.keys().filter(|id| !given.contains_key(id)));
         if (1..self.brokers.len()).contains(&missing.len()) {
             return Err(format!("--racks must name every broker, and lacks {}", listed(missing)));
         }
         let mut renamed = BTreeSet::new();
-        for (broker, zone) in self.brokers.iter_mut().filter_map(|(id, broker)| Some((broker, given.get(id)?))) {
+        for (broker, zone) in
+            self.brokers.iter_mut().filter_map(|(id, broker)| Some((broker, given.get(id)?)))
+        {
             let old = broker.rack.replace(Known::read(zone.clone()));
             renamed.extend(old.map(|old| old.value).filter(|old| old != zone));
         }
@@ -157,21 +197,31 @@ impl Draft {
             controller.rack = given.get(id).cloned().map(Known::read).or(kept);
         }
         if !renamed.is_empty() {
-            self.inventory.notes.push(format!("--racks replaces these racks of the other inputs: {}", listed(renamed)));
+            self.inventory.notes.push(format!(
+                "--racks replaces these racks of the other inputs: {}",
+                listed(renamed)
+            ));
         }
         Ok(())
     }
 
-    /// Takes the state of each broker from its ISRs. A broker is also down if the controller in its process is.
+    /// Takes the state of each broker from its ISRs. A broker is also down if the controller in its
+    /// process is.
     fn complete_states(&mut self) {
         let partitions = || self.inventory.topics.iter().flat_map(|topic| topic.partitions.iter());
         let serving = BTreeSet::from_iter(partitions().flat_map(|partition| partition.serving()));
         let missing = BTreeSet::from_iter(partitions().flat_map(|partition| partition.missing()));
         for (id, broker) in &mut self.brokers {
             let controller = self.controllers.get_mut(id);
-            let seen = [Some(&*broker), controller.as_deref()].into_iter().flatten().filter(|it| !it.is_unseen());
-            let down =
-                seen.clone().map(|it| it.state.clone()).filter(|it| **it == State::Down).min_by_key(|it| it.origin);
+            let seen = [Some(&*broker), controller.as_deref()]
+                .into_iter()
+                .flatten()
+                .filter(|it| !it.is_unseen());
+            let down = seen
+                .clone()
+                .map(|it| it.state.clone())
+                .filter(|it| **it == State::Down)
+                .min_by_key(|it| it.origin);
             let runs = seen.count() > 0 || serving.contains(id);
             broker.is_disputed = down.is_some() && serving.contains(id);
             broker.state = down.unwrap_or(match (runs, missing.contains(id)) {
@@ -180,9 +230,12 @@ impl Draft {
                 (false, true) => Known::assumed(State::Down),
                 (false, false) => Known::assumed(State::Up),
             });
-            if let Some(controller) = controller.filter(|it| it.is_unseen() || broker.is_unreachable) {
+            if let Some(controller) =
+                controller.filter(|it| it.is_unseen() || broker.is_unreachable)
+            {
                 let is_behind = *broker.state == State::NotInSync;
-                controller.state = if is_behind { Known::read(State::Up) } else { broker.state.clone() };
+                controller.state =
+                    if is_behind { Known::read(State::Up) } else { broker.state.clone() };
             }
         }
     }

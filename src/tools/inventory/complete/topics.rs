@@ -1,4 +1,5 @@
-//! Completes the topics: those that only a `KafkaTopic` declares, a new one if there is none, and the internal ones.
+//! Completes the topics: those that only a `KafkaTopic` declares, a new one if there is none, and
+//! the internal ones.
 
 use indexmap::IndexMap;
 
@@ -10,7 +11,8 @@ use crate::{Config, INTERNAL, Known, NodeId, Origin, Partition, State, Topic};
 impl Draft {
     pub(super) fn complete_topics(&mut self, settings: &Settings) -> Result<(), String> {
         self.check_listed_topics()?;
-        self.inventory.topics.origin = if self.has_all_topics { Origin::Read } else { Origin::AtLeast };
+        self.inventory.topics.origin =
+            if self.has_all_topics { Origin::Read } else { Origin::AtLeast };
         self.add_declared_topics(settings)?;
         if self.inventory.topics.iter().all(Topic::is_internal) {
             self.add_new_topic(settings);
@@ -22,7 +24,8 @@ impl Draft {
 
     fn check_listed_topics(&self) -> Result<(), String> {
         let is_sound = |partition: &Partition| {
-            let mut named = partition.isr.iter().chain(&partition.leader).chain(partition.settled());
+            let mut named =
+                partition.isr.iter().chain(&partition.leader).chain(partition.settled());
             are_replicas(&partition.replicas)
                 && are_replicas(partition.settled())
                 && named.all(|id| partition.replicas.contains(id))
@@ -31,11 +34,15 @@ impl Draft {
         };
         for Topic { name, partitions, .. } in self.inventory.topics.iter() {
             if partitions.is_empty() {
-                return Err(format!("the topic {name} is listed without partitions. List the topics again"));
-            } else if let Some(number) = partitions.iter().position(|partition| !is_sound(partition)) {
                 return Err(format!(
-                    "{name}-{number} must have distinct replicas, an ISR among them, and its leader in the ISR. List \
-                     the topics again"
+                    "the topic {name} is listed without partitions. List the topics again"
+                ));
+            } else if let Some(number) =
+                partitions.iter().position(|partition| !is_sound(partition))
+            {
+                return Err(format!(
+                    "{name}-{number} must have distinct replicas, an ISR among them, and its \
+                     leader in the ISR. List the topics again"
                 ));
             }
         }
@@ -44,34 +51,48 @@ impl Draft {
 
     fn add_declared_topics(&mut self, settings: &Settings) -> Result<(), String> {
         let listed = std::mem::take(&mut self.inventory.topics.value).into_iter();
-        let mut topics: IndexMap<String, Topic> = listed.map(|topic| (topic.name.clone(), topic)).collect();
+        let mut topics: IndexMap<String, Topic> =
+            listed.map(|topic| (topic.name.clone(), topic)).collect();
         let (has_listing, brokers) = (!topics.is_empty(), self.brokers.len());
         for (first, declared) in std::mem::take(&mut self.strimzi.topics).into_iter().enumerate() {
             let name = declared.name.clone();
-            let factor = declared.replicas.unwrap_or(count_of(settings, "default.replication.factor"));
+            let factor =
+                declared.replicas.unwrap_or(count_of(settings, "default.replication.factor"));
             if !(1..=brokers).contains(&factor) || declared.partitions == Some(0) {
                 return Err(format!(
-                    "the topic {name} cannot be created: it needs a partition, and 1 to {brokers} replicas"
+                    "the topic {name} cannot be created: it needs a partition, and 1 to {brokers} \
+                     replicas"
                 ));
             }
             let notes = match topics.get_mut(&name) {
                 Some(_) if declared.resource.is_none() => {
-                    vec![format!("The Topic Operator does not apply the KafkaTopic of {name}, so it is ignored.")]
+                    vec![format!(
+                        "The Topic Operator does not apply the KafkaTopic of {name}, so it is \
+                         ignored."
+                    )]
                 }
                 Some(topic) => {
                     let (other, own) = (topic.resource.clone(), declared.resource.clone());
                     let differences = self.reconcile(topic, declared, settings);
                     if let Some((other, own)) = other.zip(own).filter(|_| !differences.is_empty()) {
-                        return Err(format!("the KafkaTopics {other} and {own} differ on {name}. Remove one of them"));
+                        return Err(format!(
+                            "the KafkaTopics {other} and {own} differ on {name}. Remove one of them"
+                        ));
                     }
                     differences
                 }
                 None => {
                     let Declared { config, resource, partitions, .. } = declared;
                     let count = partitions.unwrap_or(count_of(settings, "num.partitions"));
-                    let (config, partitions) = (Known::at_least(config), self.place_replicas(first, count, factor));
-                    let missing = format!("{name} has a KafkaTopic, and is in no listing. It may not exist yet.");
-                    topics.insert(name.clone(), Topic { name, config, partitions, resource, ..Topic::default() });
+                    let (config, partitions) =
+                        (Known::at_least(config), self.place_replicas(first, count, factor));
+                    let missing = format!(
+                        "{name} has a KafkaTopic, and is in no listing. It may not exist yet."
+                    );
+                    topics.insert(
+                        name.clone(),
+                        Topic { name, config, partitions, resource, ..Topic::default() },
+                    );
                     Vec::from_iter(has_listing.then_some(missing))
                 }
             };
@@ -82,13 +103,16 @@ impl Draft {
     }
 
     fn add_new_topic(&mut self, settings: &Settings) {
-        let (brokers, factor) = (self.brokers.len(), count_of(settings, "default.replication.factor"));
+        let (brokers, factor) =
+            (self.brokers.len(), count_of(settings, "default.replication.factor"));
         if factor > brokers {
             self.inventory.notes.push(format!(
-                "default.replication.factor={factor} exceeds the known brokers, so a topic needs its own factor."
+                "default.replication.factor={factor} exceeds the known brokers, so a topic needs \
+                 its own factor."
             ));
         }
-        // Without any settings the question is about a usual cluster, and not about Kafka's default of one replica.
+        // Without any settings the question is about a usual cluster, and not about Kafka's default
+        // of one replica.
         let factor = if self.inventory.config.is_assumed() { USUAL } else { factor };
         self.assume_topic(
             "new-topic",
@@ -98,15 +122,17 @@ impl Draft {
         );
     }
 
-    /// A topic that does not fit on the known brokers is left out, because nothing shows where else it may be.
+    /// A topic that does not fit on the known brokers is left out, because nothing shows where else
+    /// it may be.
     fn add_internal_topics(&mut self, settings: &Settings) {
         for (name, prefix) in INTERNAL {
-            let [count, factor] =
-                ["num.partitions", "replication.factor"].map(|key| count_of(settings, &format!("{prefix}.{key}")));
+            let [count, factor] = ["num.partitions", "replication.factor"]
+                .map(|key| count_of(settings, &format!("{prefix}.{key}")));
             if self.inventory.topics.iter().any(|topic| topic.name == name) {
                 continue;
             } else if factor <= self.brokers.len() {
-                let mut config = Config::from([("cleanup.policy".to_owned(), "compact".to_owned())]);
+                let mut config =
+                    Config::from([("cleanup.policy".to_owned(), "compact".to_owned())]);
                 let min_isr = settings.get(&*format!("{prefix}.min.isr"));
                 config.extend(min_isr.map(|min| ("min.insync.replicas".to_owned(), min.clone())));
                 self.assume_topic(name, config, count, factor);
@@ -119,18 +145,33 @@ impl Draft {
     fn assume_topic(&mut self, name: &str, config: Config, count: usize, factor: usize) {
         let config = Known { value: config, origin: self.inventory.config.origin };
         let (name, partitions) = (name.to_owned(), self.place_replicas(0, count, factor));
-        self.inventory.topics.push(Topic { name, origin: Origin::Assumed, config, partitions, ..Topic::default() });
+        self.inventory.topics.push(Topic {
+            name,
+            origin: Origin::Assumed,
+            config,
+            partitions,
+            ..Topic::default()
+        });
     }
 
-    /// A broker that is down leaves its ISRs when its session ends, which an input may not show yet. In an assumed
-    /// placement, a broker that is behind elsewhere is not counted on either.
+    /// A broker that is down leaves its ISRs when its session ends, which an input may not show
+    /// yet. In an assumed placement, a broker that is behind elsewhere is not counted on either.
     fn shrink_isrs(&mut self) {
         for topic in self.inventory.topics.iter_mut() {
             let absent = if topic.partitions.is_assumed() { State::NotInSync } else { State::Down };
-            for partition in topic.partitions.iter_mut().filter(|partition| partition.leader.is_some()) {
+            for partition in
+                topic.partitions.iter_mut().filter(|partition| partition.leader.is_some())
+            {
                 let state = |id: &NodeId| *self.brokers[id].state;
-                let leader = partition.leader.iter().chain(&partition.isr).copied().find(|id| state(id) < State::Down);
-                partition.isr.retain(|id| leader.is_none_or(|leader| leader == *id) || state(id) < absent);
+                let leader = partition
+                    .leader
+                    .iter()
+                    .chain(&partition.isr)
+                    .copied()
+                    .find(|id| state(id) < State::Down);
+                partition
+                    .isr
+                    .retain(|id| leader.is_none_or(|leader| leader == *id) || state(id) < absent);
                 partition.leader = leader;
             }
         }
@@ -138,25 +179,38 @@ impl Draft {
 
     /// The brokers lead in turn, beginning with the `first`.
     fn place_replicas(&self, first: usize, count: usize, factor: usize) -> Known<Vec<Partition>> {
-        Known::assumed((first..first + count).map(|number| Partition::on(self.place(number, &[], factor))).collect())
+        Known::assumed(
+            (first..first + count)
+                .map(|number| Partition::on(self.place(number, &[], factor)))
+                .collect(),
+        )
     }
 
-    /// Each replica after those that are `kept` is on the next broker in the least used rack. If Kafka does not know
-    /// the racks, it may choose any brokers, so each follower is in the most used and largest rack.
+    /// Each replica after those that are `kept` is on the next broker in the least used rack. If
+    /// Kafka does not know the racks, it may choose any brokers, so each follower is in the most
+    /// used and largest rack.
     pub fn place(&self, number: usize, kept: &[NodeId], factor: usize) -> Vec<NodeId> {
         let zone = |id: &NodeId| self.brokers[id].zone();
         let mut ids = Vec::from_iter(self.brokers.keys().copied());
         if !self.inventory.lacks_racks {
             // Kafka alternates between the racks (`StripedReplicaPlacer`).
-            ids.sort_by_key(|id| self.brokers.range(..id).filter(|(other, _)| zone(other) == zone(id)).count());
+            ids.sort_by_key(|id| {
+                self.brokers.range(..id).filter(|(other, _)| zone(other) == zone(id)).count()
+            });
         }
         ids.rotate_left(number % self.brokers.len());
         let mut replicas = kept[..factor.min(kept.len())].to_vec();
         while replicas.len() < factor {
-            let near = |id: &NodeId, all: &[NodeId]| all.iter().filter(|it| zone(it) == zone(id)).count() as isize;
+            let near = |id: &NodeId, all: &[NodeId]| {
+                all.iter().filter(|it| zone(it) == zone(id)).count() as isize
+            };
             let is_blind = self.inventory.lacks_racks && !replicas.is_empty();
             let rank = |id: &&NodeId| {
-                if is_blind { (-near(id, &replicas), -near(id, &ids)) } else { (near(id, &replicas), 0) }
+                if is_blind {
+                    (-near(id, &replicas), -near(id, &ids))
+                } else {
+                    (near(id, &replicas), 0)
+                }
             };
             let next = ids.iter().filter(|id| !replicas.contains(id)).min_by_key(rank);
             replicas.push(*next.expect("the factor does not exceed the number of brokers"));

@@ -1,11 +1,14 @@
-//! One blocking connection to a broker. Every request passes [`Connection::send`], which takes only those that read.
+//! One blocking connection to a broker. Every request passes [`Connection::send`], which takes only
+//! those that read.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader};
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
+};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConnection, StreamOwned};
@@ -39,10 +42,12 @@ const READS: [(ApiKey, i16, i16); 12] = [
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// This has room for millions of partitions. It is below the length that the start of a TLS alert seems to state.
+/// This has room for millions of partitions. It is below the length that the start of a TLS alert
+/// seems to state.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-/// A failure is a clause that can follow "because". It never quotes a secret, or a text that a broker has sent.
+/// A failure is a clause that can follow "because". It never quotes a secret, or a text that a
+/// broker has sent.
 pub type Outcome<T> = Result<T, String>;
 
 trait Stream: Read + Write + Send {}
@@ -56,17 +61,26 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn open(host: &str, port: u16, tls: Option<&Tls>, login: Option<&Login>) -> Outcome<Connection> {
-        let socket = connect(host, port).map_err(|error| format!("no connection was made ({error})"))?;
+    pub fn open(
+        host: &str,
+        port: u16,
+        tls: Option<&Tls>,
+        login: Option<&Login>,
+    ) -> Outcome<Connection> {
+        let socket =
+            connect(host, port).map_err(|error| format!("no connection was made ({error})"))?;
         let stream: Box<dyn Stream> = match tls {
             None => Box::new(socket),
             Some(tls) => {
-                let name = ServerName::try_from(host.to_owned()).map_err(|_| "TLS does not allow this host name")?;
-                let session = ClientConnection::new(tls.clone(), name).map_err(|error| explain_tls(&error))?;
+                let name = ServerName::try_from(host.to_owned())
+                    .map_err(|_| "TLS does not allow this host name")?;
+                let session = ClientConnection::new(tls.clone(), name)
+                    .map_err(|error| explain_tls(&error))?;
                 Box::new(StreamOwned::new(session, socket))
             }
         };
-        let mut connection = Connection { stream: Ok(stream), correlation_id: 0, versions: Default::default() };
+        let mut connection =
+            Connection { stream: Ok(stream), correlation_id: 0, versions: Default::default() };
         let request = ApiVersionsRequest::default()
             .with_client_software_name("faultline".into())
             .with_client_software_version(env!("CARGO_PKG_VERSION").into());
@@ -78,13 +92,16 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Sends a request in the highest version that both sides know. A request outside of [`READS`] does not compile.
+    /// Sends a request in the highest version that both sides know. A request outside of [`READS`]
+    /// does not compile.
     pub fn send<R: Request>(&mut self, request: &R) -> Outcome<R::Response> {
         let (key, lowest, mut version) = const { allowed(R::KEY) };
         if key != ApiKey::ApiVersions {
             let theirs = self.versions.api_keys.iter().find(|api| api.api_key == R::KEY);
-            let common = theirs.filter(|api| api.min_version <= version && lowest <= api.max_version);
-            version = version.min(common.ok_or(format!("the broker does not offer {key:?}"))?.max_version);
+            let common =
+                theirs.filter(|api| api.min_version <= version && lowest <= api.max_version);
+            version = version
+                .min(common.ok_or(format!("the broker does not offer {key:?}"))?.max_version);
         }
         self.correlation_id += 1;
         let header = RequestHeader::default()
@@ -93,8 +110,10 @@ impl Connection {
             .with_correlation_id(self.correlation_id)
             .with_client_id(Some("faultline-assess".into()));
         let mut frame = vec![0; 4];
-        (header.encode(&mut frame, R::header_version(version)).and_then(|()| request.encode(&mut frame, version)))
-            .map_err(|error| format!("{key:?} cannot be encoded ({error})"))?;
+        (header
+            .encode(&mut frame, R::header_version(version))
+            .and_then(|()| request.encode(&mut frame, version)))
+        .map_err(|error| format!("{key:?} cannot be encoded ({error})"))?;
         let length = frame.len() as u32 - 4;
         frame[..4].copy_from_slice(&length.to_be_bytes());
 
@@ -111,7 +130,9 @@ impl Connection {
 
 /// Turns the error code of a response into a failure.
 pub fn accepted(error_code: i16) -> Outcome<()> {
-    use ResponseError::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
+    use ResponseError::{
+        ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
+    };
     match ResponseError::try_from_code(error_code) {
         None => Ok(()),
         Some(ClusterAuthorizationFailed) => Err("an ACL on the cluster denies it".to_owned()),
@@ -160,7 +181,9 @@ fn explain(error: &io::Error) -> String {
     let advice = "check the port, and that `security.protocol` is the listener's";
     match (error.get_ref().and_then(|inner| inner.downcast_ref()), error.kind()) {
         (Some(tls), _) => explain_tls(tls),
-        (None, ErrorKind::InvalidData) => format!("the response is not Kafka's, and may be TLS; {advice}"),
+        (None, ErrorKind::InvalidData) => {
+            format!("the response is not Kafka's, and may be TLS; {advice}")
+        }
         (None, ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
             format!("no response came in {} s; {advice}", REQUEST_TIMEOUT.as_secs())
         }
@@ -172,13 +195,19 @@ fn explain_tls(error: &rustls::Error) -> String {
     use CertificateError::{BadSignature, NotValidForName, NotValidForNameContext, UnknownIssuer};
     let advice = match error {
         rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
-            "name the authority that signed the broker's certificate in `ssl.truststore.location` or `ssl.ca.location`"
+            "name the authority that signed the broker's certificate in `ssl.truststore.location` \
+             or `ssl.ca.location`"
         }
         rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
-            "use a name of the certificate, or skip this check with an empty `ssl.endpoint.identification.algorithm`"
+            "use a name of the certificate, or skip this check with an empty \
+             `ssl.endpoint.identification.algorithm`"
         }
-        rustls::Error::InvalidCertificate(_) => "the broker needs a valid X.509 v3 certificate that is not a CA's own",
-        rustls::Error::AlertReceived(_) => "the listener may need a client certificate in `ssl.keystore.location`",
+        rustls::Error::InvalidCertificate(_) => {
+            "the broker needs a valid X.509 v3 certificate that is not a CA's own"
+        }
+        rustls::Error::AlertReceived(_) => {
+            "the listener may need a client certificate in `ssl.keystore.location`"
+        }
         _ => "check the port, and that `security.protocol` is the listener's",
     };
     format!("TLS failed ({error}); {advice}")

@@ -1,4 +1,5 @@
-//! SASL with PLAIN (RFC 4616) and SCRAM (RFC 5802). Like Kafka's `ScramFormatter`, it does not normalize passwords.
+//! SASL with PLAIN (RFC 4616) and SCRAM (RFC 5802). Like Kafka's `ScramFormatter`, it does not
+//! normalize passwords.
 
 use std::num::NonZeroU32;
 
@@ -13,7 +14,8 @@ use super::connection::{Connection, Outcome, accepted};
 use super::setting;
 use crate::Config;
 
-/// Kafka allows 4,096 to 16,384 iterations. Fewer would make it cheap to guess the password from the proof.
+/// Kafka allows 4,096 to 16,384 iterations. Fewer would make it cheap to guess the password from
+/// the proof.
 const ITERATIONS: std::ops::RangeInclusive<u32> = 4096..=1 << 20;
 
 /// It has no `Debug`, so that the password cannot be printed.
@@ -26,53 +28,81 @@ pub struct Login {
 
 impl Login {
     pub fn new(config: &Config) -> Outcome<Login> {
-        let mechanism = setting(config, &["sasl.mechanism", "sasl.mechanisms"]).unwrap_or_default().to_uppercase();
+        let mechanism = setting(config, &["sasl.mechanism", "sasl.mechanisms"])
+            .unwrap_or_default()
+            .to_uppercase();
         let scram = match mechanism.as_str() {
             "PLAIN" => None,
             name if let Some(scram) = Scram::named(name) => Some(scram),
             _ => {
-                return Err("`sasl.mechanism` must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512; with any other, \
-                            assess the output of `kafka-topics --describe` instead"
-                    .to_owned());
+                return Err(
+                    "`sasl.mechanism` must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512; with \
+                            any other, assess the output of `kafka-topics --describe` instead"
+                        .to_owned(),
+                );
             }
         };
         let jaas = jaas_options(setting(config, &["sasl.jaas.config"]).unwrap_or_default());
         let credential = |name: &str| {
             let value = jaas.get(name).or(config.get(&format!("sasl.{name}"))).cloned();
-            value.ok_or(format!("there is no {name}; give it in `sasl.jaas.config` or as `sasl.{name}`"))
+            value.ok_or(format!(
+                "there is no {name}; give it in `sasl.jaas.config` or as `sasl.{name}`"
+            ))
         };
-        Ok(Login { mechanism, scram, username: credential("username")?, password: credential("password")? })
+        Ok(Login {
+            mechanism,
+            scram,
+            username: credential("username")?,
+            password: credential("password")?,
+        })
     }
 
     pub fn authenticate(&self, connection: &mut Connection) -> Outcome<()> {
         let Login { mechanism, scram, username, password } = self;
-        let handshake = connection.send(&SaslHandshakeRequest::default().with_mechanism(mechanism.clone().into()))?;
+        let handshake = connection
+            .send(&SaslHandshakeRequest::default().with_mechanism(mechanism.clone().into()))?;
         match ResponseError::try_from_code(handshake.error_code) {
             Some(ResponseError::UnsupportedSaslMechanism) => {
-                let offered: Vec<&str> = handshake.mechanisms.iter().map(|name| name.as_str()).collect();
-                return Err(format!("the listener has no {mechanism}; set `sasl.mechanism` to one of {offered:?}"));
+                let offered: Vec<&str> =
+                    handshake.mechanisms.iter().map(|name| name.as_str()).collect();
+                return Err(format!(
+                    "the listener has no {mechanism}; set `sasl.mechanism` to one of {offered:?}"
+                ));
             }
             Some(ResponseError::IllegalSaslState) => {
-                return Err("the listener has no SASL; check the port and `security.protocol`".to_owned());
+                return Err(
+                    "the listener has no SASL; check the port and `security.protocol`".to_owned()
+                );
             }
             _ => accepted(handshake.error_code)?,
         }
         let mut exchange = |message: String| {
-            let response = connection.send(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()))?;
+            let response = connection
+                .send(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()))?;
             accepted(response.error_code).map_err(|_| {
-                format!("the broker rejected the login; check the username and password for {mechanism}")
+                format!(
+                    "the broker rejected the login; check the username and password for {mechanism}"
+                )
             })?;
             Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned())
         };
-        let Some(scram) = scram else { return exchange(format!("\0{username}\0{password}")).map(drop) };
+        let Some(scram) = scram else {
+            return exchange(format!("\0{username}\0{password}")).map(drop);
+        };
         let mut nonce = [0; 24];
         SystemRandom::new().fill(&mut nonce).map_err(|_| "the system gives no random numbers")?;
         self.prove(*scram, &BASE64.encode(nonce), exchange)
     }
 
     /// Runs SCRAM, in which both sides prove that they know the password.
-    fn prove(&self, scram: Scram, nonce: &str, mut exchange: impl FnMut(String) -> Outcome<String>) -> Outcome<()> {
-        let first = format!("n={},r={nonce}", self.username.replace('=', "=3D").replace(',', "=2C"));
+    fn prove(
+        &self,
+        scram: Scram,
+        nonce: &str,
+        mut exchange: impl FnMut(String) -> Outcome<String>,
+    ) -> Outcome<()> {
+        let first =
+            format!("n={},r={nonce}", self.username.replace('=', "=3D").replace(',', "=2C"));
         let challenge = exchange(format!("n,,{first}"))?;
         let field = |name| challenge.split(',').find_map(|field| field.strip_prefix(name));
         let nonces = field("r=").filter(|nonces| nonces.starts_with(nonce));
@@ -86,9 +116,13 @@ impl Login {
         let last = format!("c=biws,r={nonces}");
         let transcript = format!("{first},{challenge},{last}");
         let [proof, signature] = scram.proofs(&self.password, &salt, iterations, &transcript);
-        let (verdict, expected) = (exchange(format!("{last},p={proof}"))?, format!("v={signature}"));
+        let (verdict, expected) =
+            (exchange(format!("{last},p={proof}"))?, format!("v={signature}"));
         if verdict.split(',').next() != Some(&expected) {
-            return Err("the broker did not prove that it knows the password, so it may be an impostor".to_owned());
+            return Err(
+                "the broker did not prove that it knows the password, so it may be an impostor"
+                    .to_owned(),
+            );
         }
         Ok(())
     }
@@ -101,7 +135,9 @@ fn jaas_options(mut text: &str) -> Config {
         let after = after.trim_start();
         let quote = after.chars().next().filter(|first| matches!(first, '"' | '\''));
         let mut rest = after[usize::from(quote.is_some())..].chars();
-        let is_inside = |next: &char| quote.map_or(!next.is_whitespace() && *next != ';', |quote| *next != quote);
+        let is_inside = |next: &char| {
+            quote.map_or(!next.is_whitespace() && *next != ';', |quote| *next != quote)
+        };
         let mut value = String::new();
         while let Some(next) = rest.next().filter(is_inside) {
             value.extend(if next == '\\' { rest.next() } else { Some(next) });
@@ -118,11 +154,19 @@ mod tests {
 
     /// Plays the server of the example in RFC 7677, with one text of its messages replaced.
     fn rfc_7677(from: &str, to: &str) -> Outcome<()> {
-        let config = [("sasl.mechanism", "SCRAM-SHA-256"), ("sasl.username", "user"), ("sasl.password", "pencil")];
-        let login = Login::new(&config.map(|(key, value)| (key.to_owned(), value.to_owned())).into())?;
+        let config = [
+            ("sasl.mechanism", "SCRAM-SHA-256"),
+            ("sasl.username", "user"),
+            ("sasl.password", "pencil"),
+        ];
+        let login =
+            Login::new(&config.map(|(key, value)| (key.to_owned(), value.to_owned())).into())?;
         let nonces = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
         let mut script = [
-            ("n,,n=user,r=rOprNGfwEbeRWgbNEkqO".to_owned(), format!("r={nonces},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")),
+            (
+                "n,,n=user,r=rOprNGfwEbeRWgbNEkqO".to_owned(),
+                format!("r={nonces},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"),
+            ),
             (
                 format!("c=biws,r={nonces},p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="),
                 "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=".to_owned(),
@@ -146,7 +190,9 @@ mod tests {
 
     #[test]
     fn a_jaas_value_may_hold_quotes_and_look_like_an_option() {
-        let options = jaas_options(r#"a.Module required password = "x\" username=y;" username='a b' debug=true;"#);
+        let options = jaas_options(
+            r#"a.Module required password = "x\" username=y;" username='a b' debug=true;"#,
+        );
         assert_eq!(options.values().collect::<Vec<_>>(), ["true", "x\" username=y;", "a b"]);
     }
 }

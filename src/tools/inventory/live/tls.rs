@@ -1,6 +1,7 @@
 //! TLS and mutual TLS, from the settings of Java's clients or of librdkafka.
 //!
-//! Only PEM is read. JKS and PKCS12 need ciphers of their own, so the error names the command that converts them.
+//! Only PEM is read. JKS and PKCS12 need ciphers of their own, so the error names the command that
+//! converts them.
 
 use std::sync::Arc;
 
@@ -19,9 +20,14 @@ pub type Tls = Arc<ClientConfig>;
 /// Each list has Java's keys, and then librdkafka's. A key that ends in `.location` names a file.
 const AUTHORITIES: [&str; 4] =
     ["ssl.truststore.certificates", "ssl.truststore.location", "ssl.ca.pem", "ssl.ca.location"];
-const CHAIN: [&str; 4] =
-    ["ssl.keystore.certificate.chain", "ssl.keystore.location", "ssl.certificate.pem", "ssl.certificate.location"];
-const KEY: [&str; 4] = ["ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem", "ssl.key.location"];
+const CHAIN: [&str; 4] = [
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.location",
+    "ssl.certificate.pem",
+    "ssl.certificate.location",
+];
+const KEY: [&str; 4] =
+    ["ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem", "ssl.key.location"];
 
 const JKS_MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 
@@ -31,12 +37,19 @@ pub fn configure(config: &Config) -> Outcome<Tls> {
         Some((key, text)) => certificates(key, &text)?,
         None => rustls_native_certs::load_native_certs().certs,
     });
-    #[allow(deprecated, reason = "ring lacks post-quantum key exchange, but aws-lc takes minutes to build")]
+    #[allow(
+        deprecated,
+        reason = "ring lacks post-quantum key exchange, but aws-lc takes minutes to build"
+    )]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let algorithm = config.get("ssl.endpoint.identification.algorithm").map(|value| value.trim().to_lowercase());
+    let algorithm = config
+        .get("ssl.endpoint.identification.algorithm")
+        .map(|value| value.trim().to_lowercase());
     let checks_name = !matches!(algorithm.as_deref(), Some("" | "none"));
-    let verifier = Verifier { roots, checks_name, algorithms: provider.signature_verification_algorithms };
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let verifier =
+        Verifier { roots, checks_name, algorithms: provider.signature_verification_algorithms };
+    let builder =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.expect("ring has TLS 1.2 and 1.3").dangerous();
     let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
     Ok(Arc::new(match (pem(config, CHAIN)?, pem(config, KEY)?) {
@@ -44,15 +57,21 @@ pub fn configure(config: &Config) -> Outcome<Tls> {
         (Some((chain_key, chain)), Some((key, text))) => {
             let private = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| {
                 format!(
-                    "`{key}` has no unencrypted private key; `openssl pkey -in FILE -out client.key` decrypts one, \
-                     and `openssl x509 -in FILE >> client.key` adds its certificate"
+                    "`{key}` has no unencrypted private key; `openssl pkey -in FILE -out \
+                     client.key` decrypts one, and `openssl x509 -in FILE >> client.key` adds its \
+                     certificate"
                 )
             })?;
-            (builder.with_client_auth_cert(certificates(chain_key, &chain)?, private))
-                .map_err(|error| format!("`{key}` and `{chain_key}` are no usable key and certificate ({error})"))?
+            (builder.with_client_auth_cert(certificates(chain_key, &chain)?, private)).map_err(
+                |error| {
+                    format!("`{key}` and `{chain_key}` are no usable key and certificate ({error})")
+                },
+            )?
         }
         (Some((key, _)), None) | (None, Some((key, _))) => {
-            return Err(format!("mutual TLS needs both a certificate and its key, and only `{key}` is set"));
+            return Err(format!(
+                "mutual TLS needs both a certificate and its key, and only `{key}` is set"
+            ));
         }
     }))
 }
@@ -60,34 +79,40 @@ pub fn configure(config: &Config) -> Outcome<Tls> {
 /// Returns the first of the keys that is set, and its PEM text.
 fn pem(config: &Config, keys: [&'static str; 4]) -> Outcome<Option<(&'static str, String)>> {
     // With `probe`, librdkafka looks for the system's authorities.
-    let given =
-        keys.into_iter().find_map(|key| Some((key, setting(config, &[key]).filter(|&value| value != "probe")?)));
+    let given = keys
+        .into_iter()
+        .find_map(|key| Some((key, setting(config, &[key]).filter(|&value| value != "probe")?)));
     let Some((key, value)) = given else { return Ok(None) };
     let mut text = value.to_owned();
     if key.ends_with(".location") {
-        // The value is not quoted before it proves to be a path, because it may be a key in the wrong place.
-        let bytes = std::fs::read(value).map_err(|error| format!("the file of `{key}` cannot be read ({error})"))?;
+        // The value is not quoted before it proves to be a path, because it may be a key in the
+        // wrong place.
+        let bytes = std::fs::read(value)
+            .map_err(|error| format!("the file of `{key}` cannot be read ({error})"))?;
         text = String::from_utf8_lossy(&bytes).into_owned();
         if !text.contains("-----BEGIN ") {
             let command = if keys == AUTHORITIES {
                 format!("keytool -list -rfc -keystore '{value}' > ca.pem")
             } else if bytes.starts_with(&JKS_MAGIC) {
                 format!(
-                    "keytool -importkeystore -srckeystore '{value}' -destkeystore client.p12 -deststoretype PKCS12 && \
-                     openssl pkcs12 -in client.p12 -nodes -out client.pem"
+                    "keytool -importkeystore -srckeystore '{value}' -destkeystore client.p12 \
+                     -deststoretype PKCS12 && openssl pkcs12 -in client.p12 -nodes -out client.pem"
                 )
             } else {
                 format!("openssl pkcs12 -in '{value}' -nodes -out client.pem")
             };
             return Err(format!(
-                "`{key}` is not a PEM file; convert JKS or PKCS12 with `{command}`, and name the result"
+                "`{key}` is not a PEM file; convert JKS or PKCS12 with `{command}`, and name the \
+                 result"
             ));
         }
     }
     // A value in a properties file has lost its line breaks.
-    let lines = text.split("-----").map(|part| match part.starts_with("BEGIN ") || part.starts_with("END ") {
-        true => format!("\n-----{part}-----\n"),
-        false => part.split_whitespace().collect(),
+    let lines = text.split("-----").map(|part| {
+        match part.starts_with("BEGIN ") || part.starts_with("END ") {
+            true => format!("\n-----{part}-----\n"),
+            false => part.split_whitespace().collect(),
+        }
     });
     Ok(Some((key, lines.collect())))
 }
@@ -97,7 +122,8 @@ fn certificates(key: &str, text: &str) -> Outcome<Vec<CertificateDer<'static>>> 
     if all.is_empty() { Err(format!("`{key}` has no certificate in PEM")) } else { Ok(all) }
 }
 
-/// Makes the checks of rustls's own verifier, which cannot leave out the host name as Kafka's clients can.
+/// Makes the checks of rustls's own verifier, which cannot leave out the host name as Kafka's
+/// clients can.
 #[derive(Debug)]
 struct Verifier {
     roots: RootCertStore,

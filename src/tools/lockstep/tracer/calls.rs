@@ -19,11 +19,16 @@ use crate::Output;
 pub const TRACED: &[Sysno] = &[
     clock_gettime, gettimeofday, time, times, getrusage, sysinfo, getrandom, getcpu,
     sched_getaffinity, sched_setaffinity,
-    sched_yield, nanosleep, clock_nanosleep, futex, poll, ppoll, select, pselect6, epoll_wait, epoll_pwait, epoll_ctl,
-    read, readv, recvfrom, recvmsg, write, writev, sendto, sendmsg, sendfile, close, dup2, dup3, fsync, fdatasync,
-    socket, bind, connect, accept, accept4, getsockname, getpeername, setsockopt, getsockopt, shutdown,
-    clone, set_tid_address, exit, exit_group, wait4, waitid, kill, tkill, tgkill, pause, rt_sigsuspend, rt_sigtimedwait,
-    clone3, rseq, io_uring_setup, epoll_pwait2, listen, signalfd, signalfd4, pwrite64, pwritev, msync,
+    sched_yield, nanosleep, clock_nanosleep, futex, poll, ppoll, select, pselect6, epoll_wait,
+    epoll_pwait, epoll_ctl,
+    read, readv, recvfrom, recvmsg, write, writev, sendto, sendmsg, sendfile, close, dup2, dup3,
+    fsync, fdatasync,
+    socket, bind, connect, accept, accept4, getsockname, getpeername, setsockopt, getsockopt,
+    shutdown,
+    clone, set_tid_address, exit, exit_group, wait4, waitid, kill, tkill, tgkill, pause,
+    rt_sigsuspend, rt_sigtimedwait,
+    clone3, rseq, io_uring_setup, epoll_pwait2, listen, signalfd, signalfd4, pwrite64, pwritev,
+    msync,
     alarm, setitimer, getitimer, timerfd_create, timerfd_settime, timerfd_gettime,
     timer_create, timer_settime, timer_gettime, timer_getoverrun, timer_delete,
 ];
@@ -31,7 +36,8 @@ pub const TRACED: &[Sysno] = &[
 pub enum Outcome {
     /// The kernel performs the call, which does not block.
     Native,
-    /// The same, but the call takes no time and draws no number. Otherwise the contents of caches would decide the run.
+    /// The same, but the call takes no time and draws no number. Otherwise the contents of caches
+    /// would decide the run.
     Free,
     Returns(i64),
     /// The thread waits. Its call is performed again when it is woken.
@@ -49,8 +55,9 @@ impl From<Errno> for Outcome {
 impl Tracer {
     pub(super) fn perform(&mut self, call: Call) -> Result<Outcome> {
         let (Call { memory, tid, .. }, [a, b, c, d, e, f]) = (call, call.arguments);
-        let milliseconds =
-            |timeout: u64| if (timeout as i32) < 0 { NEVER } else { timeout as i32 as i64 * MILLISECOND };
+        let milliseconds = |timeout: u64| {
+            if (timeout as i32) < 0 { NEVER } else { timeout as i32 as i64 * MILLISECOND }
+        };
         Ok(match call.name {
             clock_gettime | gettimeofday | time => {
                 self.attach_clock(call)?;
@@ -69,16 +76,22 @@ impl Tracer {
             sched_yield if self.thread(tid).woken.is_some() => DONE,
             sched_yield => self.block(tid, Wait::Time, self.after(10 * MICROSECOND)),
             nanosleep => self.sleep(call, None, a, b),
-            clock_nanosleep => self.sleep(call, (b as i32 & libc::TIMER_ABSTIME != 0).then_some(a as i32), c, d),
+            clock_nanosleep => {
+                self.sleep(call, (b as i32 & libc::TIMER_ABSTIME != 0).then_some(a as i32), c, d)
+            }
             futex => self.futex(call)?,
             poll => self.poll(call, milliseconds(c))?,
             ppoll if unblocks_a_signal(call, d) => Outcome::Native,
             epoll_pwait if unblocks_a_signal(call, e) => Outcome::Native,
-            pselect6 if f != 0 && unblocks_a_signal(call, memory.words::<1>(f)[0]) => Outcome::Native,
+            pselect6 if f != 0 && unblocks_a_signal(call, memory.words::<1>(f)[0]) => {
+                Outcome::Native
+            }
             ppoll => self.poll(call, memory.time(c, 1))?,
             select => self.select(call, MICROSECOND)?,
             pselect6 => self.select(call, 1)?,
-            epoll_wait | epoll_pwait => self.await_ready(call, &[(a as i32, PollFlags::POLLIN)], milliseconds(d))?,
+            epoll_wait | epoll_pwait => {
+                self.await_ready(call, &[(a as i32, PollFlags::POLLIN)], milliseconds(d))?
+            }
             read | readv | write | writev | sendfile => self.transfer(call, 0)?,
             recvfrom | sendto => self.transfer(call, d)?,
             recvmsg | sendmsg => self.transfer(call, c)?,
@@ -93,8 +106,8 @@ impl Tracer {
                 self.is_dirty = true;
                 Outcome::Free
             }
-            socket | bind | listen | connect | accept | accept4 | getsockname | getpeername | setsockopt
-            | getsockopt => self.use_socket(call)?,
+            socket | bind | listen | connect | accept | accept4 | getsockname | getpeername
+            | setsockopt | getsockopt => self.use_socket(call)?,
             clone | exit | exit_group => Outcome::Native,
             set_tid_address => {
                 self.thread(tid).exit_futex = a;
@@ -104,7 +117,9 @@ impl Tracer {
             waitid if a as u32 == libc::P_PIDFD && d as i32 & libc::WNOHANG == 0 => {
                 self.await_ready(call, &[(b as i32, PollFlags::POLLIN)], NEVER)?
             }
-            waitid => self.await_child(call, if a as u32 == libc::P_PID { b as i32 } else { -1 }, d),
+            waitid => {
+                self.await_child(call, if a as u32 == libc::P_PID { b as i32 } else { -1 }, d)
+            }
             kill => self.kill(call, a as i32, b as i32)?,
             tkill => self.kill_thread(a as i32, b as i32)?,
             tgkill => self.kill_thread(b as i32, c as i32)?,
@@ -113,8 +128,10 @@ impl Tracer {
             rt_sigtimedwait => self.await_signal(tid, memory.words::<1>(a)[0], memory.time(c, 1)),
             // Every library falls back to an older call.
             clone3 | rseq | io_uring_setup | epoll_pwait2 => Errno::ENOSYS.into(),
-            alarm | setitimer | getitimer | timerfd_create | timerfd_settime | timerfd_gettime | timer_create
-            | timer_settime | timer_gettime | timer_getoverrun | timer_delete => self.use_timer(call)?,
+            alarm | setitimer | getitimer | timerfd_create | timerfd_settime | timerfd_gettime
+            | timer_create | timer_settime | timer_gettime | timer_getoverrun | timer_delete => {
+                self.use_timer(call)?
+            }
             signalfd => self.open_signalfd(call, 0)?,
             signalfd4 => self.open_signalfd(call, d)?,
             other => bail!("it uses the system call `{}`, which is not simulated", other.name()),
@@ -132,9 +149,10 @@ impl Tracer {
             time => memory.write_words(a, &[date / SECOND]),
             times => memory.write_words(a, &[now / CLOCK_TICK, 0, 0, 0]),
             getrusage => memory.write(b, &[0; size_of::<libc::rusage>()]),
-            sysinfo => {
-                memory.write_words(a, &[(UPTIME + now) / SECOND, 0, 0, 0, 4 << 30, 3 << 30, 0, 0, 0, 0, 1, 0, 0, 1])
-            }
+            sysinfo => memory.write_words(
+                a,
+                &[(UPTIME + now) / SECOND, 0, 0, 0, 4 << 30, 3 << 30, 0, 0, 0, 0, 1, 0, 0, 1],
+            ),
             getcpu => {
                 for at in [a, b] {
                     memory.write(at, &[0; 4]);
@@ -183,12 +201,22 @@ impl Tracer {
         Outcome::Blocked
     }
 
-    fn sleep(&mut self, Call { tid, memory, .. }: Call, clock: Option<i32>, wanted: u64, left: u64) -> Outcome {
+    fn sleep(
+        &mut self,
+        Call { tid, memory, .. }: Call,
+        clock: Option<i32>,
+        wanted: u64,
+        left: u64,
+    ) -> Outcome {
         match self.thread(tid).woken {
             None => self.block(tid, Wait::Time, self.deadline(memory.time(wanted, 1), clock)),
             Some(Woken::Signal) => {
                 if clock.is_none() {
-                    memory.write_time(left, (self.threads[&tid].deadline - self.clock.now()).max(0), 1);
+                    memory.write_time(
+                        left,
+                        (self.threads[&tid].deadline - self.clock.now()).max(0),
+                        1,
+                    );
                 }
                 Errno::EINTR.into()
             }
@@ -196,7 +224,8 @@ impl Tracer {
         }
     }
 
-    /// Futexes cover mutexes, condition variables, Python's lock, the JVM's parking and the scheduler of Go.
+    /// Futexes cover mutexes, condition variables, Python's lock, the JVM's parking and the
+    /// scheduler of Go.
     fn futex(&mut self, Call { pid, tid, memory, arguments, .. }: Call) -> Result<Outcome> {
         let [at, flags, value, timeout, other, third] = arguments;
         let operation = flags as i32 & libc::FUTEX_CMD_MASK;
@@ -211,28 +240,46 @@ impl Tracer {
                 None => {
                     let is_date = flags as i32 & libc::FUTEX_CLOCK_REALTIME != 0;
                     let clock = if is_date { libc::CLOCK_REALTIME } else { libc::CLOCK_MONOTONIC };
-                    let deadline = self.deadline(memory.time(timeout, 1), has_bits.then_some(clock));
+                    let deadline =
+                        self.deadline(memory.time(timeout, 1), has_bits.then_some(clock));
                     let ticket = self.next_serial();
-                    self.block(tid, Wait::Futex { at: futex_key(pid, at, flags), bits, ticket }, deadline)
+                    self.block(
+                        tid,
+                        Wait::Futex { at: futex_key(pid, at, flags), bits, ticket },
+                        deadline,
+                    )
                 }
             },
-            libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => {
-                Outcome::Returns(self.wake_futex(futex_key(pid, at, flags), value as u32, bits, None))
-            }
+            libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => Outcome::Returns(self.wake_futex(
+                futex_key(pid, at, flags),
+                value as u32,
+                bits,
+                None,
+            )),
             libc::FUTEX_CMP_REQUEUE if memory.int(at) != third as i32 => Errno::EAGAIN.into(),
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
                 let (from, to) = (futex_key(pid, at, flags), futex_key(pid, other, flags));
                 let woken = self.wake_futex(from, value as u32, bits, None);
                 Outcome::Returns(woken + self.wake_futex(from, timeout as u32, bits, Some(to)))
             }
-            _ => bail!("it uses operation {operation} of the system call `futex`, which is not simulated"),
+            _ => bail!(
+                "it uses operation {operation} of the system call `futex`, which is not simulated"
+            ),
         })
     }
 
     /// Wakes the oldest waiters of a futex, or moves them to another one. Returns their number.
-    pub(super) fn wake_futex(&mut self, key: FutexKey, most: u32, mask: u32, move_to: Option<FutexKey>) -> i64 {
+    pub(super) fn wake_futex(
+        &mut self,
+        key: FutexKey,
+        most: u32,
+        mask: u32,
+        move_to: Option<FutexKey>,
+    ) -> i64 {
         let waiters = self.threads.values_mut().filter_map(|thread| match thread.wait {
-            Some(Wait::Futex { at, bits, ticket }) if at == key && bits & mask != 0 => Some((ticket, bits, thread)),
+            Some(Wait::Futex { at, bits, ticket }) if at == key && bits & mask != 0 => {
+                Some((ticket, bits, thread))
+            }
             _ => None,
         });
         let mut waiters: Vec<_> = waiters.collect();
@@ -263,7 +310,9 @@ impl Tracer {
         match self.thread(tid).woken {
             None => self.block(tid, Wait::Signal, self.after(timeout)),
             Some(Woken::Time) => Errno::EAGAIN.into(),
-            Some(Woken::Event | Woken::Signal) => self.block(tid, Wait::Signal, self.threads[&tid].deadline),
+            Some(Woken::Event | Woken::Signal) => {
+                self.block(tid, Wait::Signal, self.threads[&tid].deadline)
+            }
         }
     }
 
@@ -284,7 +333,9 @@ impl Tracer {
 
     fn kill_thread(&mut self, tid: i32, signal: i32) -> Result<Outcome> {
         match (self.threads.get(&tid), signal) {
-            (Some(thread), libc::SIGKILL | libc::SIGSTOP) => self.signal_process(thread.pid, signal).map(|()| DONE),
+            (Some(thread), libc::SIGKILL | libc::SIGSTOP) => {
+                self.signal_process(thread.pid, signal).map(|()| DONE)
+            }
             (Some(_), 1..=64) => {
                 self.interrupt(tid, signal);
                 Ok(Outcome::Native)
@@ -296,10 +347,12 @@ impl Tracer {
 
 /// Whether a call that waits with the signal mask at this address returns at once.
 fn unblocks_a_signal(Call { tid, memory, .. }: Call, mask: u64) -> bool {
-    mask != 0 && pending_signals(tid) & !memory.words::<1>(mask)[0] & signal_set(tid, &["SigCgt"]) != 0
+    mask != 0
+        && pending_signals(tid) & !memory.words::<1>(mask)[0] & signal_set(tid, &["SigCgt"]) != 0
 }
 
-/// The process and the address of a futex. One in shared memory has the file's inode and its place in that file.
+/// The process and the address of a futex. One in shared memory has the file's inode and its place
+/// in that file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum FutexKey {
     Private(i32, u64),
@@ -308,13 +361,17 @@ pub enum FutexKey {
 
 fn futex_key(pid: i32, at: u64, flags: u64) -> FutexKey {
     let in_mapping = |line: &str| {
-        let [range, rights, offset, _, inode, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
-        let (hexadecimal, (from, to)) = (|text| u64::from_str_radix(text, 16).ok(), range.split_once('-')?);
-        let from =
-            hexadecimal(from).filter(|from| rights.ends_with('s') && *from <= at && hexadecimal(to) > Some(at))?;
+        let [range, rights, offset, _, inode, ..] = line.split(' ').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let (hexadecimal, (from, to)) =
+            (|text| u64::from_str_radix(text, 16).ok(), range.split_once('-')?);
+        let from = hexadecimal(from)
+            .filter(|from| rights.ends_with('s') && *from <= at && hexadecimal(to) > Some(at))?;
         Some(FutexKey::Shared(inode.parse().ok()?, hexadecimal(offset)? + at - from))
     };
     let may_be_shared = flags as i32 & libc::FUTEX_PRIVATE_FLAG == 0;
-    let maps = may_be_shared.then(|| std::fs::read_to_string(format!("/proc/{pid}/maps")).ok()).flatten();
+    let maps =
+        may_be_shared.then(|| std::fs::read_to_string(format!("/proc/{pid}/maps")).ok()).flatten();
     maps.and_then(|maps| maps.lines().find_map(in_mapping)).unwrap_or(FutexKey::Private(pid, at))
 }

@@ -1,4 +1,5 @@
-//! Reads, writes and waits for descriptors. To learn what is ready, the tracer borrows the descriptors and polls them.
+//! Reads, writes and waits for descriptors. To learn what is ready, the tracer borrows the
+//! descriptors and polls them.
 
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
 use std::path::PathBuf;
@@ -23,8 +24,9 @@ use crate::Output;
 /// `/dev/random` and `/dev/urandom`.
 const RANDOM_DEVICES: [u64; 2] = [makedev(1, 8), makedev(1, 9)];
 
-/// Files of `/proc` that read as empty, because their numbers differ in each run. A JVM parses them, and their lengths
-/// decide when it compiles. Without the list of mounts, it also ignores the host's control groups.
+/// Files of `/proc` that read as empty, because their numbers differ in each run. A JVM parses
+/// them, and their lengths decide when it compiles. Without the list of mounts, it also ignores the
+/// host's control groups.
 const VOLATILE: [&str; 3] = ["mountinfo", "io", "schedstat"];
 
 pub fn is_ready(fd: &OwnedFd, events: PollFlags) -> bool {
@@ -47,9 +49,11 @@ fn path_of(file: &OwnedFd) -> Option<PathBuf> {
 }
 
 impl Tracer {
-    /// Returns a copy of a descriptor if it is still an `eventfd`. Not every way to close one is traced.
+    /// Returns a copy of a descriptor if it is still an `eventfd`. Not every way to close one is
+    /// traced.
     pub(super) fn eventfd(&self, pid: i32, fd: i32) -> Option<OwnedFd> {
-        let file = pidfd_getfd(&self.processes.get(&pid)?.pidfd, fd, PidfdGetfdFlags::empty()).ok()?;
+        let file =
+            pidfd_getfd(&self.processes.get(&pid)?.pidfd, fd, PidfdGetfdFlags::empty()).ok()?;
         (path_of(&file)?.as_os_str() == "anon_inode:[eventfd]").then_some(file)
     }
 
@@ -74,11 +78,17 @@ impl Tracer {
     }
 
     /// Leaves the call to the kernel once a descriptor is ready. It returns 0 when the time is up.
-    pub(super) fn await_ready(&mut self, call: Call, wanted: &[(i32, PollFlags)], timeout: i64) -> Result<Outcome> {
+    pub(super) fn await_ready(
+        &mut self,
+        call: Call,
+        wanted: &[(i32, PollFlags)],
+        timeout: i64,
+    ) -> Result<Outcome> {
         let watched: Option<Vec<_>> =
             wanted.iter().map(|(fd, events)| Some((self.borrow(call, *fd)?, *events))).collect();
         let Some(watched) = watched else { return Ok(Outcome::Native) };
-        let mut fds: Vec<PollFd> = watched.iter().map(|(fd, events)| PollFd::new(fd.as_fd(), *events)).collect();
+        let mut fds: Vec<PollFd> =
+            watched.iter().map(|(fd, events)| PollFd::new(fd.as_fd(), *events)).collect();
         if poll(&mut fds, PollTimeout::ZERO)? > 0 {
             return Ok(Outcome::Native);
         }
@@ -94,11 +104,15 @@ impl Tracer {
     }
 
     pub(super) fn poll(&mut self, call: Call, timeout: i64) -> Result<Outcome> {
-        let mut bytes = call.memory.read(call.arguments[0], size_of::<libc::pollfd>() * call.arguments[1] as usize);
+        let mut bytes = call
+            .memory
+            .read(call.arguments[0], size_of::<libc::pollfd>() * call.arguments[1] as usize);
         let mut wanted = Vec::new();
         for [a, b, c, d, low, high, results @ ..] in bytes.as_chunks_mut::<8>().0 {
             let events = PollFlags::from_bits_retain(i16::from_le_bytes([*low, *high]));
-            wanted.extend(Some((i32::from_le_bytes([*a, *b, *c, *d]), events)).filter(|(fd, _)| *fd >= 0));
+            wanted.extend(
+                Some((i32::from_le_bytes([*a, *b, *c, *d]), events)).filter(|(fd, _)| *fd >= 0),
+            );
             results.fill(0);
         }
         let outcome = self.await_ready(call, &wanted, timeout)?;
@@ -111,10 +125,18 @@ impl Tracer {
     pub(super) fn select(&mut self, call: Call, unit: i64) -> Result<Outcome> {
         let [count, to_read, to_write, urgent, timeout, _] = call.arguments;
         let (count, mut wanted) = (count as u32 as usize, Vec::new());
-        let sets = [(to_read, PollFlags::POLLIN), (to_write, PollFlags::POLLOUT), (urgent, PollFlags::POLLPRI)];
+        let sets = [
+            (to_read, PollFlags::POLLIN),
+            (to_write, PollFlags::POLLOUT),
+            (urgent, PollFlags::POLLPRI),
+        ];
         for (at, events) in sets.into_iter().filter(|(at, _)| *at != 0) {
             let set = call.memory.read(at, count.div_ceil(8));
-            wanted.extend((0..count).filter(|fd| set[fd / 8] >> (fd % 8) & 1 == 1).map(|fd| (fd as i32, events)));
+            wanted.extend(
+                (0..count)
+                    .filter(|fd| set[fd / 8] >> (fd % 8) & 1 == 1)
+                    .map(|fd| (fd as i32, events)),
+            );
         }
         let outcome = self.await_ready(call, &wanted, call.memory.time(timeout, unit))?;
         if let Outcome::Returns(0) = outcome {
@@ -126,7 +148,8 @@ impl Tracer {
         Ok(outcome)
     }
 
-    /// Performs `read`, `write`, `accept` and their relatives. `flags` are those of `send` and `recv`.
+    /// Performs `read`, `write`, `accept` and their relatives. `flags` are those of `send` and
+    /// `recv`.
     pub(super) fn transfer(&mut self, call: Call, flags: u64) -> Result<Outcome> {
         let (fd, [_, buffer, length, ..]) = (call.arguments[0] as i32, call.arguments);
         let Some(file) = self.borrow(call, fd) else { return Ok(Outcome::Native) };
@@ -136,7 +159,8 @@ impl Tracer {
         {
             return self.read_signalfd(call, mask, is_blocking(&file));
         }
-        let (stat, is_write) = (fstat(&file)?, matches!(call.name, Sysno::write | Sysno::writev | Sysno::sendto));
+        let (stat, is_write) =
+            (fstat(&file)?, matches!(call.name, Sysno::write | Sysno::writev | Sysno::sendto));
         match stat.st_mode & libc::S_IFMT {
             libc::S_IFCHR if call.name == Sysno::read && RANDOM_DEVICES.contains(&stat.st_rdev) => {
                 return Ok(Outcome::Returns(self.write_random(call.memory, buffer, length)));
@@ -149,8 +173,9 @@ impl Tracer {
                 if is_write && self.watched_file.is_some() && self.watched_file == path() {
                     self.print(call, None);
                 }
-                let is_volatile =
-                    |path: PathBuf| path.starts_with("/proc") && VOLATILE.iter().any(|name| path.ends_with(name));
+                let is_volatile = |path: PathBuf| {
+                    path.starts_with("/proc") && VOLATILE.iter().any(|name| path.ends_with(name))
+                };
                 let is_hidden = !is_write && stat.st_size == 0 && path().is_some_and(is_volatile);
                 return Ok(if is_hidden {
                     DONE
@@ -187,7 +212,8 @@ impl Tracer {
         })
     }
 
-    /// A descriptor that is ready takes `PIPE_BUF` bytes at once. With more, the kernel could block the thread.
+    /// A descriptor that is ready takes `PIPE_BUF` bytes at once. With more, the kernel could block
+    /// the thread.
     fn write_in_pieces(&mut self, call: Call, file: &OwnedFd, bytes: &[u8]) -> Result<Outcome> {
         let thread = self.thread(call.tid);
         while thread.written < bytes.len() && is_ready(file, PollFlags::POLLOUT) {
@@ -200,12 +226,15 @@ impl Tracer {
         }
         match thread.written {
             0 if thread.is_signalled => Ok(Outcome::Native),
-            written if written == bytes.len() || thread.is_signalled => Ok(Outcome::Returns(written as i64)),
+            written if written == bytes.len() || thread.is_signalled => {
+                Ok(Outcome::Returns(written as i64))
+            }
             _ => self.await_ready(call, &[(call.arguments[0] as i32, PollFlags::POLLOUT)], NEVER),
         }
     }
 
-    /// Reports the lines that a write completes, and returns its length. `fd` is `None` for the watched file.
+    /// Reports the lines that a write completes, and returns its length. `fd` is `None` for the
+    /// watched file.
     fn print(&mut self, call: Call, fd: Option<i32>) -> i64 {
         let (bytes, line) = (bytes_of(call), self.lines.entry((call.pid, fd)).or_default());
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
@@ -219,7 +248,8 @@ impl Tracer {
 
     /// Reports the incomplete lines of a process that has ended.
     pub(super) fn end_lines(&mut self, pid: i32) {
-        let lines = self.lines.extract_if(.., |(of, _), _| *of == pid).filter(|(_, line)| !line.is_empty());
+        let lines =
+            self.lines.extract_if(.., |(of, _), _| *of == pid).filter(|(_, line)| !line.is_empty());
         self.report.outputs.extend(lines.map(|((_, fd), line)| output(fd, &line)));
     }
 }

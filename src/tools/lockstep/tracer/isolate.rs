@@ -1,4 +1,5 @@
-//! Gives a command the same surroundings in every run: process ids, host names, files and no network.
+//! Gives a command the same surroundings in every run: process ids, host names, files and no
+//! network.
 
 use std::fs;
 use std::os::fd::{AsRawFd as _, OwnedFd};
@@ -21,14 +22,16 @@ use crate::{Launch, PRIVATE_DIRECTORY};
 pub const FORBIDDEN: &str = "this system or container forbids it";
 
 /// Servers keep their sockets and locks here. Runs at the same time must not meet there.
-pub const RUNTIME_DIRECTORIES: [&str; 4] = ["/run/postgresql", "/run/mysqld", "/run/redis", PRIVATE_DIRECTORY];
+pub const RUNTIME_DIRECTORIES: [&str; 4] =
+    ["/run/postgresql", "/run/mysqld", "/run/redis", PRIVATE_DIRECTORY];
 
 const NONE: Option<&str> = None;
 
 /// Covers a directory with a copy, in new namespaces that tracers can join.
 pub fn hold(directory: &Path, changes: &Path) -> Result<()> {
     leave(CloneFlags::CLONE_NEWNS)?;
-    overlay(directory, changes).with_context(|| format!("cannot make a copy of {}", directory.display()))
+    overlay(directory, changes)
+        .with_context(|| format!("cannot make a copy of {}", directory.display()))
 }
 
 /// Moves to new namespaces. Only root can do that without a new user namespace.
@@ -47,16 +50,19 @@ fn leave(spaces: CloneFlags) -> Result<()> {
 }
 
 fn join(holder: u32) -> Result<()> {
-    let [users, mounts] = ["user", "mnt"].map(|kind| fs::File::open(format!("/proc/{holder}/ns/{kind}")));
+    let [users, mounts] =
+        ["user", "mnt"].map(|kind| fs::File::open(format!("/proc/{holder}/ns/{kind}")));
     // This fails if the holder needed no user namespace of its own.
     _ = setns(users?, CloneFlags::CLONE_NEWUSER);
     Ok(setns(mounts?, CloneFlags::CLONE_NEWNS)?)
 }
 
-/// Returns in the first process of new namespaces. When that process ends, the kernel kills all others in them.
+/// Returns in the first process of new namespaces. When that process ends, the kernel kills all
+/// others in them.
 pub fn enter(launch: &Launch) -> Result<()> {
     if let Some(files) = &launch.files {
-        join(files.holder).with_context(|| format!("cannot join namespaces, because {FORBIDDEN}"))?;
+        join(files.holder)
+            .with_context(|| format!("cannot join namespaces, because {FORBIDDEN}"))?;
     }
     leave(
         CloneFlags::CLONE_NEWPID
@@ -82,20 +88,29 @@ pub fn enter(launch: &Launch) -> Result<()> {
 fn mount_all(launch: &Launch) -> Result<()> {
     mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), NONE)
         .with_context(|| format!("cannot mount /proc, because {FORBIDDEN}"))?;
-    let others: String = launch.hosts.iter().map(|(address, name)| format!("{address} {name}\n")).collect();
+    let others: String =
+        launch.hosts.iter().map(|(address, name)| format!("{address} {name}\n")).collect();
     let hosts = format!("127.0.0.1 localhost {}\n{others}", launch.host_name);
     replace(Path::new("/etc/hosts"), hosts.as_bytes())?;
     if let Some(files) = &launch.files {
         let shared = fs::File::open(&launch.directory)?;
-        // A user may not cover /tmp if something is mounted below it. The program then sees the real one.
+        // A user may not cover /tmp if something is mounted below it. The program then sees the
+        // real one.
         _ = overlay(Path::new("/tmp"), &files.changes);
         for directory in RUNTIME_DIRECTORIES.into_iter().filter(|it| Path::new(it).is_dir()) {
-            mount(Some("tmpfs"), directory, Some("tmpfs"), MsFlags::empty(), NONE).context(directory)?;
+            mount(Some("tmpfs"), directory, Some("tmpfs"), MsFlags::empty(), NONE)
+                .context(directory)?;
         }
         // The working directory may lie below one of these mounts.
         fs::create_dir_all(&launch.directory)?;
         let source = format!("/proc/self/fd/{}", shared.as_raw_fd());
-        mount(Some(source.as_str()), &launch.directory, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
+        mount(
+            Some(source.as_str()),
+            &launch.directory,
+            NONE,
+            MsFlags::MS_BIND | MsFlags::MS_REC,
+            NONE,
+        )?;
     }
     for (path, contents) in &launch.replaced_files {
         if path.is_file() {
@@ -108,7 +123,8 @@ fn mount_all(launch: &Launch) -> Result<()> {
 }
 
 fn replace(path: &Path, contents: &[u8]) -> Result<()> {
-    let file = tempfile::NamedTempFile::new_in(PRIVATE_DIRECTORY).or_else(|_| tempfile::NamedTempFile::new())?;
+    let file = tempfile::NamedTempFile::new_in(PRIVATE_DIRECTORY)
+        .or_else(|_| tempfile::NamedTempFile::new())?;
     fs::write(&file, contents)?;
     // A server may change to another user.
     fs::set_permissions(&file, fs::Permissions::from_mode(0o644))?;
@@ -117,27 +133,45 @@ fn replace(path: &Path, contents: &[u8]) -> Result<()> {
 }
 
 fn overlay(directory: &Path, changes: &Path) -> Result<()> {
-    let (upper, work, original) = (changes.join("upper"), changes.join("work"), fs::metadata(directory)?);
+    let (upper, work, original) =
+        (changes.join("upper"), changes.join("work"), fs::metadata(directory)?);
     fs::create_dir_all(&upper).and_then(|()| fs::create_dir_all(&work))?;
     fs::set_permissions(&upper, original.permissions())?;
     // Only root may give a directory away.
     _ = chown(&upper, Some(original.uid()), Some(original.gid()));
     let lower = directory.display().to_string().replace(',', "\\,").replace(':', "\\:");
-    let options = format!("lowerdir={lower},upperdir={},workdir={}", upper.display(), work.display());
-    let mounted = mount(Some("overlay"), directory, Some("overlay"), MsFlags::empty(), Some(options.as_str()));
+    let options =
+        format!("lowerdir={lower},upperdir={},workdir={}", upper.display(), work.display());
+    let mounted = mount(
+        Some("overlay"),
+        directory,
+        Some("overlay"),
+        MsFlags::empty(),
+        Some(options.as_str()),
+    );
     // The kernel leaves a directory there that its owner could not delete.
     _ = fs::set_permissions(work.join("work"), fs::metadata(&work)?.permissions());
     Ok(mounted?)
 }
 
-/// Starts the command, which stops after `exec`. Its output is a terminal, because programs buffer all other output,
-/// and a crash would lose lines.
+/// Starts the command, which stops after `exec`. Its output is a terminal, because programs buffer
+/// all other output, and a crash would lose lines.
 pub fn spawn(launch: &Launch, terminal: &OwnedFd, stdout: Option<&fs::File>) -> Result<i32> {
     let (program, arguments) = launch.command.split_first().context("the command is empty")?;
-    std::env::set_current_dir(&launch.directory).with_context(|| launch.directory.display().to_string())?;
-    ensure!(launch.has_program(), "there is no program `{program}` in PATH or {}", launch.directory.display());
+    std::env::set_current_dir(&launch.directory)
+        .with_context(|| launch.directory.display().to_string())?;
+    ensure!(
+        launch.has_program(),
+        "there is no program `{program}` in PATH or {}",
+        launch.directory.display()
+    );
     let traced = calls::TRACED.iter().map(|call| (call.id().into(), Vec::new())).collect();
-    let filter = SeccompFilter::new(traced, SeccompAction::Allow, SeccompAction::Trace(0), TargetArch::x86_64)?;
+    let filter = SeccompFilter::new(
+        traced,
+        SeccompAction::Allow,
+        SeccompAction::Trace(0),
+        TargetArch::x86_64,
+    )?;
     let mut command = Command::new(program);
     command.args(arguments).env_clear().envs(&launch.environment).process_group(0);
     command.stdin(Stdio::null()).stdout(terminal.try_clone()?).stderr(terminal.try_clone()?);
@@ -145,5 +179,8 @@ pub fn spawn(launch: &Launch, terminal: &OwnedFd, stdout: Option<&fs::File>) -> 
         command.stdout(file.try_clone()?);
     }
     sys::trace_after_exec(&mut command, filter.try_into()?);
-    Ok(command.spawn().with_context(|| format!("cannot use ptrace and seccomp, because {FORBIDDEN}"))?.id() as i32)
+    Ok(command
+        .spawn()
+        .with_context(|| format!("cannot use ptrace and seccomp, because {FORBIDDEN}"))?
+        .id() as i32)
 }

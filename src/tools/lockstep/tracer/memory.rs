@@ -11,7 +11,8 @@ use syscalls::Sysno;
 
 use super::{NEVER, SECOND, sys};
 
-/// The memory of a thread. A bad address reads as zeros, and the address 0 ignores what is written to it.
+/// The memory of a thread. A bad address reads as zeros, and the address 0 ignores what is written
+/// to it.
 #[derive(Clone, Copy)]
 pub struct Memory(pub i32);
 
@@ -42,7 +43,8 @@ impl Memory {
         self.write(at, &words.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>());
     }
 
-    /// Reads a `timespec`, whose `unit` is 1, or a `timeval`, whose `unit` is a microsecond. Without one it is never.
+    /// Reads a `timespec`, whose `unit` is 1, or a `timeval`, whose `unit` is a microsecond.
+    /// Without one it is never.
     pub fn time(self, at: u64, unit: i64) -> i64 {
         if at == 0 {
             return NEVER;
@@ -71,19 +73,31 @@ impl Call {
         let registers = ptrace::getregs(Pid::from_raw(tid))?;
         let user_regs_struct { orig_rax, rdi, rsi, rdx, r10, r8, r9, .. } = registers;
         let name = Sysno::new(orig_rax as usize).context("an unknown system call")?;
-        Ok(Call { pid, tid, name, arguments: [rdi, rsi, rdx, r10, r8, r9], memory: Memory(tid), registers })
+        Ok(Call {
+            pid,
+            tid,
+            name,
+            arguments: [rdi, rsi, rdx, r10, r8, r9],
+            memory: Memory(tid),
+            registers,
+        })
     }
 
     /// Makes the call return `result` without reaching the kernel.
     pub fn finish(&self, result: i64) -> Result<()> {
-        let registers = user_regs_struct { orig_rax: u64::MAX, rax: result as u64, ..self.registers };
+        let registers =
+            user_regs_struct { orig_rax: u64::MAX, rax: result as u64, ..self.registers };
         Ok(ptrace::setregs(Pid::from_raw(self.tid), registers)?)
     }
 
-    /// Lets the kernel perform another call in place of this one. After that the call can only be finished.
+    /// Lets the kernel perform another call in place of this one. After that the call can only be
+    /// finished.
     pub fn replace(&self, name: Sysno, [rdi, rsi, rdx, r10]: [u64; 4]) -> Result<i64> {
         let tid = Pid::from_raw(self.tid);
-        ptrace::setregs(tid, user_regs_struct { orig_rax: name.id() as u64, rdi, rsi, rdx, r10, ..self.registers })?;
+        ptrace::setregs(
+            tid,
+            user_regs_struct { orig_rax: name.id() as u64, rdi, rsi, rdx, r10, ..self.registers },
+        )?;
         ptrace::syscall(tid, None)?;
         sys::wait(self.tid)?;
         Ok(ptrace::getregs(tid)?.rax as i64)

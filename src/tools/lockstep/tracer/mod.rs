@@ -1,7 +1,8 @@
-//! The tracer. A seccomp filter stops a thread at each call of `calls::TRACED`, and ptrace hands it over.
+//! The tracer. A seccomp filter stops a thread at each call of `calls::TRACED`, and ptrace hands it
+//! over.
 //!
-//! All threads except one stand at such a stop. A call that would block never reaches the kernel: the thread waits in a
-//! table here. When all threads wait, the turn is over.
+//! All threads except one stand at such a stop. A call that would block never reaches the kernel:
+//! the thread waits in a table here. When all threads wait, the turn is over.
 
 mod calls;
 mod files;
@@ -41,7 +42,8 @@ const NEVER: i64 = i64::MAX;
 const UPTIME: i64 = 1_000 * SECOND;
 /// A busy program hands back after this time, so that it cannot run ahead of the faults.
 const TURN_MAX: i64 = MILLISECOND;
-/// A wait that ends this early in a turn is not worth another turn. It is below the round trip of a network.
+/// A wait that ends this early in a turn is not worth another turn. It is below the round trip of a
+/// network.
 const SHORT_WAIT: i64 = 100 * MICROSECOND;
 
 struct Tracer {
@@ -112,7 +114,8 @@ fn serve() -> Result<()> {
     while let Ok(turn) = receive(&mut turns) {
         send(&mut answers, &Ok::<_, String>(tracer.run(turn)?))?;
     }
-    // The kernel would kill them too, but then nobody would count their processor time. Only this namespace is hit.
+    // The kernel would kill them too, but then nobody would count their processor time. Only this
+    // namespace is hit.
     assert_eq!(process::id(), 1, "a tracer is the first process of its namespace");
     sys::signal(-1, None, libc::SIGKILL);
     while sys::wait(-1).is_ok() {}
@@ -122,8 +125,12 @@ fn serve() -> Result<()> {
 impl Tracer {
     fn start(launch: &Launch, terminal: &OwnedFd) -> Result<Tracer> {
         let (clock, clock_id) = Clock::create()?;
-        for id in [libc::CLOCK_MONOTONIC, libc::CLOCK_MONOTONIC_RAW, libc::CLOCK_MONOTONIC_COARSE, libc::CLOCK_BOOTTIME]
-        {
+        for id in [
+            libc::CLOCK_MONOTONIC,
+            libc::CLOCK_MONOTONIC_RAW,
+            libc::CLOCK_MONOTONIC_COARSE,
+            libc::CLOCK_BOOTTIME,
+        ] {
             clock.zeros[id as usize].store(UPTIME, Relaxed);
         }
         let mut order = Xoshiro256PlusPlus::seed_from_u64(launch.seed);
@@ -177,7 +184,9 @@ impl Tracer {
             }
             match self.choose() {
                 Ok(tid) => while self.step(tid)? && self.clock.now() < began + TURN_MAX {},
-                Err(deadline) if deadline <= began + SHORT_WAIT => self.clock.now.store(deadline, Relaxed),
+                Err(deadline) if deadline <= began + SHORT_WAIT => {
+                    self.clock.now.store(deadline, Relaxed)
+                }
                 Err(deadline) => break deadline,
             }
         };
@@ -185,7 +194,9 @@ impl Tracer {
         if let Some(mut file) = self.captured.take_if(|_| self.report.exit_code.is_some()) {
             let mut bytes = Vec::new();
             file.rewind().and_then(|()| file.read_to_end(&mut bytes))?;
-            self.report.outputs.push(Output::Captured(String::from_utf8_lossy(&bytes).into_owned()));
+            self.report
+                .outputs
+                .push(Output::Captured(String::from_utf8_lossy(&bytes).into_owned()));
         }
         self.report.wake_at = (wake_at != NEVER).then_some(wake_at as u64);
         Ok(std::mem::take(&mut self.report))
@@ -203,10 +214,15 @@ impl Tracer {
                 None => ready.push(*tid),
             }
         }
-        if ready.is_empty() { Err(next) } else { Ok(ready[self.order.random_range(0..ready.len())]) }
+        if ready.is_empty() {
+            Err(next)
+        } else {
+            Ok(ready[self.order.random_range(0..ready.len())])
+        }
     }
 
-    /// Performs the call at which a thread stands, and runs it to the next one. Returns whether it may continue.
+    /// Performs the call at which a thread stands, and runs it to the next one. Returns whether it
+    /// may continue.
     fn step(&mut self, tid: i32) -> Result<bool> {
         let mut is_free = false;
         if let Some(call) = self.threads[&tid].call {
@@ -235,7 +251,8 @@ impl Tracer {
             watchdog::watch(tid);
         }
         self.resume(tid)?;
-        let can_run = self.threads.get(&tid).is_some_and(|thread| thread.wait.is_none() && !thread.is_paused);
+        let can_run =
+            self.threads.get(&tid).is_some_and(|thread| thread.wait.is_none() && !thread.is_paused);
         Ok(can_run && (is_free || !self.order.random_ratio(1, 16)))
     }
 
@@ -245,16 +262,20 @@ impl Tracer {
             self.flush_links();
             let of_links = self.links.values().map(net::Link::interest);
             let watched = self.threads.values().flat_map(|thread| &thread.watched);
-            let mut all: Vec<PollFd> =
-                of_links.chain(watched.map(|(fd, events)| PollFd::new(fd.as_fd(), *events))).collect();
+            let mut all: Vec<PollFd> = of_links
+                .chain(watched.map(|(fd, events)| PollFd::new(fd.as_fd(), *events)))
+                .collect();
             if poll(&mut all, PollTimeout::ZERO)? == 0 {
                 break;
             }
             let ready: Vec<bool> = all.iter().map(|fd| fd.any() != Some(false)).collect();
             let mut ready = ready.into_iter();
-            let readable: Vec<Connection> = self.links.keys().copied().filter(|_| ready.next() == Some(true)).collect();
+            let readable: Vec<Connection> =
+                self.links.keys().copied().filter(|_| ready.next() == Some(true)).collect();
             for thread in self.threads.values_mut() {
-                if ready.by_ref().take(thread.watched.len()).filter(|is_ready| *is_ready).count() > 0 {
+                if ready.by_ref().take(thread.watched.len()).filter(|is_ready| *is_ready).count()
+                    > 0
+                {
                     thread.wake(Woken::Event);
                 }
             }

@@ -1,7 +1,9 @@
-//! TCP sockets are Unix sockets in disguise. Their abstract names have a serial number and an IP address with a port.
+//! TCP sockets are Unix sockets in disguise. Their abstract names have a serial number and an IP
+//! address with a port.
 //!
-//! Processes of one machine connect to each other directly. For any other address the tracer holds the far end, and
-//! relays its bytes. It also holds the far end of a connection from another machine. There is no UDP and no IPv6.
+//! Processes of one machine connect to each other directly. For any other address the tracer holds
+//! the far end, and relays its bytes. It also holds the far end of a connection from another
+//! machine. There is no UDP and no IPv6.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
@@ -10,7 +12,9 @@ use anyhow::Result;
 use nix::errno::Errno;
 use nix::libc;
 use nix::poll::{PollFd, PollFlags};
-use nix::sys::socket::{self, AddressFamily, Backlog, MsgFlags, SockFlag, SockType, UnixAddr, sockopt};
+use nix::sys::socket::{
+    self, AddressFamily, Backlog, MsgFlags, SockFlag, SockType, UnixAddr, sockopt,
+};
 use syscalls::Sysno;
 
 use super::calls::{DONE, Outcome};
@@ -26,7 +30,8 @@ const BOUND: u32 = 0;
 /// The tracer's end of a connection that leaves the machine.
 pub struct Link {
     socket: OwnedFd,
-    /// A Unix socket connects at once. So this many bytes keep the program's end unwritable until the peer accepts.
+    /// A Unix socket connects at once. So this many bytes keep the program's end unwritable until
+    /// the peer accepts.
     filler: usize,
     /// Received bytes that the socket has no room for yet.
     backlog: Vec<u8>,
@@ -35,7 +40,10 @@ pub struct Link {
 
 impl Link {
     pub fn interest(&self) -> PollFd<'_> {
-        PollFd::new(self.socket.as_fd(), if self.filler > 0 { PollFlags::empty() } else { PollFlags::POLLIN })
+        PollFd::new(
+            self.socket.as_fd(),
+            if self.filler > 0 { PollFlags::empty() } else { PollFlags::POLLIN },
+        )
     }
 }
 
@@ -55,11 +63,20 @@ impl Tracer {
         Ok(match name {
             Sysno::bind | Sysno::connect => match memory.read(b, 8)[..] {
                 [2, 0, high, low, one, two, three, four] => {
-                    let address = SocketAddrV4::new([one, two, three, four].into(), u16::from_be_bytes([high, low]));
-                    if name == Sysno::bind { self.bind(&own, address) } else { self.connect(call, &own, address)? }
+                    let address = SocketAddrV4::new(
+                        [one, two, three, four].into(),
+                        u16::from_be_bytes([high, low]),
+                    );
+                    if name == Sysno::bind {
+                        self.bind(&own, address)
+                    } else {
+                        self.connect(call, &own, address)?
+                    }
                 }
                 // The host's daemons, such as its cache of names, are outside the simulation.
-                [1, 0, ..] if is_of_host(&memory.read(b + 2, (c as usize).saturating_sub(2))) => Errno::ENOENT.into(),
+                [1, 0, ..] if is_of_host(&memory.read(b + 2, (c as usize).saturating_sub(2))) => {
+                    Errno::ENOENT.into()
+                }
                 _ => {
                     self.is_dirty = true;
                     Outcome::Native
@@ -67,14 +84,19 @@ impl Tracer {
             },
             Sysno::listen => {
                 let address = socket::getsockname(own.as_raw_fd()).ok().and_then(address_in);
-                self.report.outputs.extend(address.map(|address| Output::Listening(address.port())));
-                // A full queue would block a Unix socket, where TCP only waits. So the queue is as long as possible.
+                self.report
+                    .outputs
+                    .extend(address.map(|address| Output::Listening(address.port())));
+                // A full queue would block a Unix socket, where TCP only waits. So the queue is as
+                // long as possible.
                 socket::listen(&own, Backlog::MAXCONN).map_or_else(Outcome::from, |()| DONE)
             }
             Sysno::accept | Sysno::accept4 => match self.transfer(call, 0)? {
                 Outcome::Native if is_ready(&own, PollFlags::POLLIN) => {
                     let accepted = call.replace(name, [a, 0, 0, d])?;
-                    let peer = self.borrow(call, accepted as i32).map(|fd| socket::getpeername(fd.as_raw_fd()));
+                    let peer = self
+                        .borrow(call, accepted as i32)
+                        .map(|fd| socket::getpeername(fd.as_raw_fd()));
                     peer.map(|peer| write_address(call, peer));
                     Outcome::Returns(accepted)
                 }
@@ -82,11 +104,14 @@ impl Tracer {
             },
             Sysno::getsockname => write_address(call, socket::getsockname(own.as_raw_fd())),
             Sysno::getpeername => write_address(call, socket::getpeername(own.as_raw_fd())),
-            _ if b as i32 == libc::SOL_SOCKET && ![libc::SO_ERROR, libc::SO_REUSEPORT].contains(&(c as i32)) => {
+            _ if b as i32 == libc::SOL_SOCKET
+                && ![libc::SO_ERROR, libc::SO_REUSEPORT].contains(&(c as i32)) =>
+            {
                 Outcome::Native
             }
             Sysno::getsockopt => {
-                let is_error = (b as i32, c as i32) == (libc::SOL_SOCKET, libc::SO_ERROR) && was_refused(&own);
+                let is_error =
+                    (b as i32, c as i32) == (libc::SOL_SOCKET, libc::SO_ERROR) && was_refused(&own);
                 memory.write(d, &if is_error { libc::ECONNREFUSED } else { 0 }.to_le_bytes());
                 DONE
             }
@@ -98,7 +123,8 @@ impl Tracer {
         if address.port() == 0 {
             address.set_port(self.free_port());
         }
-        socket::bind(own.as_raw_fd(), &name_of(BOUND, address)).map_or_else(Outcome::from, |()| DONE)
+        socket::bind(own.as_raw_fd(), &name_of(BOUND, address))
+            .map_or_else(Outcome::from, |()| DONE)
     }
 
     fn free_port(&mut self) -> u16 {
@@ -129,18 +155,24 @@ impl Tracer {
     }
 
     fn bind_to_any_port(&mut self, own: &OwnedFd) {
-        let (from, serial) = (SocketAddrV4::new(Ipv4Addr::LOCALHOST, self.free_port()), self.next_serial());
+        let (from, serial) =
+            (SocketAddrV4::new(Ipv4Addr::LOCALHOST, self.free_port()), self.next_serial());
         // This fails if the program has bound the socket itself.
         _ = socket::bind(own.as_raw_fd(), &name_of(serial, from));
     }
 
-    /// Connects a peer to a port of this machine. It seems to come from `localhost`, which servers trust by default.
+    /// Connects a peer to a port of this machine. It seems to come from `localhost`, which servers
+    /// trust by default.
     pub(super) fn admit(&mut self, connection: Connection, port: u16) -> Result<()> {
-        let socket = socket::socket(AddressFamily::Unix, SockType::Stream, SockFlag::SOCK_NONBLOCK, None)?;
+        let socket =
+            socket::socket(AddressFamily::Unix, SockType::Stream, SockFlag::SOCK_NONBLOCK, None)?;
         self.bind_to_any_port(&socket);
         self.is_dirty = true;
         if reaches_listener(&socket, SocketAddrV4::new(Ipv4Addr::LOCALHOST, port)) {
-            self.links.insert(connection, Link { socket, filler: 0, backlog: Vec::new(), is_closed: false });
+            self.links.insert(
+                connection,
+                Link { socket, filler: 0, backlog: Vec::new(), is_closed: false },
+            );
             self.report.outputs.push(Output::Accepted(connection));
         } else {
             self.report.outputs.push(Output::Close(connection));
@@ -158,14 +190,19 @@ impl Tracer {
         let filler = vec![0; socket::getsockopt(own, sockopt::SndBuf)? / 4 + 1];
         let filler = socket::send(own.as_raw_fd(), &filler, MsgFlags::MSG_DONTWAIT)?;
         let socket = socket::accept4(&door, SockFlag::SOCK_NONBLOCK)?;
-        self.links.insert(connection, Link { socket, filler, backlog: Vec::new(), is_closed: false });
+        self.links
+            .insert(connection, Link { socket, filler, backlog: Vec::new(), is_closed: false });
         self.report.outputs.push(Output::Connect(connection, to));
         Ok(())
     }
 
     pub(super) fn establish(&mut self, connection: Connection) -> Result<()> {
         let Some(link) = self.links.get_mut(&connection) else { return Ok(()) };
-        socket::recv(link.socket.as_raw_fd(), &mut vec![0; std::mem::take(&mut link.filler)], MsgFlags::empty())?;
+        socket::recv(
+            link.socket.as_raw_fd(),
+            &mut vec![0; std::mem::take(&mut link.filler)],
+            MsgFlags::empty(),
+        )?;
         self.is_dirty = true;
         Ok(())
     }
@@ -184,7 +221,8 @@ impl Tracer {
     pub(super) fn flush_links(&mut self) {
         self.links.retain(|_, link| {
             if !link.backlog.is_empty() {
-                let sent = socket::send(link.socket.as_raw_fd(), &link.backlog, MsgFlags::MSG_NOSIGNAL);
+                let sent =
+                    socket::send(link.socket.as_raw_fd(), &link.backlog, MsgFlags::MSG_NOSIGNAL);
                 link.backlog.drain(..sent.unwrap_or(0));
             }
             !link.is_closed || !link.backlog.is_empty()
@@ -197,7 +235,9 @@ impl Tracer {
         let received = socket::recv(link.socket.as_raw_fd(), &mut bytes, MsgFlags::empty());
         self.is_dirty = true;
         self.report.outputs.push(match received {
-            Ok(count @ 1..) if link.filler == 0 => Output::Sent(connection, bytes[..count].to_vec()),
+            Ok(count @ 1..) if link.filler == 0 => {
+                Output::Sent(connection, bytes[..count].to_vec())
+            }
             _ => {
                 self.links.remove(&connection);
                 Output::Close(connection)
@@ -206,14 +246,16 @@ impl Tracer {
     }
 }
 
-/// Closing a link with its filler unread leaves an error at the program's end. Asking for the error clears it.
+/// Closing a link with its filler unread leaves an error at the program's end. Asking for the error
+/// clears it.
 fn was_refused(own: &OwnedFd) -> bool {
     socket::getsockopt(own, sockopt::SocketError).is_ok_and(|error| error != 0)
 }
 
 /// Connects a socket to the listener at an address of this machine. Returns whether there is one.
 fn reaches_listener(own: &OwnedFd, to: SocketAddrV4) -> bool {
-    let listeners = [*to.ip(), Ipv4Addr::UNSPECIFIED].map(|ip| name_of(BOUND, SocketAddrV4::new(ip, to.port())));
+    let listeners = [*to.ip(), Ipv4Addr::UNSPECIFIED]
+        .map(|ip| name_of(BOUND, SocketAddrV4::new(ip, to.port())));
     listeners.iter().any(|listener| socket::connect(own.as_raw_fd(), listener).is_ok())
 }
 
@@ -222,7 +264,9 @@ fn is_of_host(path: &[u8]) -> bool {
     let path = path.strip_prefix(b"/var").unwrap_or(path);
     // A machine that works on the real files has no directories of its own.
     let device = |path: &str| nix::sys::stat::stat(path).map(|it| it.st_dev);
-    let is_own = |directory: &&str| path.starts_with(directory.as_bytes()) && device(directory) != device("/run");
+    let is_own = |directory: &&str| {
+        path.starts_with(directory.as_bytes()) && device(directory) != device("/run")
+    };
     path.starts_with(b"/run/") && !RUNTIME_DIRECTORIES.iter().any(is_own)
 }
 
@@ -237,7 +281,10 @@ fn name_of(serial: u32, address: SocketAddrV4) -> UnixAddr {
 /// Returns the address in a socket's name to the caller. A true Unix socket is left to the kernel.
 fn write_address(Call { memory, arguments, .. }: Call, name: nix::Result<UnixAddr>) -> Outcome {
     let Some(address) = name.ok().and_then(address_in) else { return Outcome::Native };
-    memory.write(arguments[1], &[&[2, 0][..], &address.port().to_be_bytes(), &address.ip().octets(), &[0; 8]].concat());
+    memory.write(
+        arguments[1],
+        &[&[2, 0][..], &address.port().to_be_bytes(), &address.ip().octets(), &[0; 8]].concat(),
+    );
     memory.write(arguments[2], &16_i32.to_le_bytes());
     DONE
 }

@@ -1,5 +1,6 @@
-//! A real `signalfd` reports the signals of the process that polls it, which here is the tracer. So a program gets an
-//! `eventfd` instead, which the tracer keeps readable while its owner has a matching signal pending.
+//! A real `signalfd` reports the signals of the process that polls it, which here is the tracer. So
+//! a program gets an `eventfd` instead, which the tracer keeps readable while its owner has a
+//! matching signal pending.
 
 use anyhow::Result;
 use nix::errno::Errno;
@@ -28,7 +29,12 @@ impl Tracer {
     }
 
     /// Takes one pending signal of `mask`.
-    pub(super) fn read_signalfd(&mut self, call: Call, mask: u64, is_blocking: bool) -> Result<Outcome> {
+    pub(super) fn read_signalfd(
+        &mut self,
+        call: Call,
+        mask: u64,
+        is_blocking: bool,
+    ) -> Result<Outcome> {
         let (Call { tid, memory, .. }, [_, buffer, length, ..]) = (call, call.arguments);
         if length < INFO_BYTES as u64 {
             return Ok(Errno::EINVAL.into());
@@ -62,7 +68,11 @@ impl Tracer {
             self.eventfd(*pid, *fd).inspect(drain);
         }
         for ((pid, fd), mask) in self.signalfds.clone() {
-            if self.threads.iter().any(|(tid, thread)| thread.pid == pid && pending_signals(*tid) & mask != 0) {
+            if self
+                .threads
+                .iter()
+                .any(|(tid, thread)| thread.pid == pid && pending_signals(*tid) & mask != 0)
+            {
                 self.add_to_eventfd(pid, fd, 1);
             }
         }

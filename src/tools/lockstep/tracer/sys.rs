@@ -1,4 +1,5 @@
-//! All unsafe code of the tracer: the start of a process, the calls that `nix` lacks, and the clock's shared page.
+//! All unsafe code of the tracer: the start of a process, the calls that `nix` lacks, and the
+//! clock's shared page.
 
 #![allow(unsafe_code)]
 
@@ -15,7 +16,8 @@ use nix::sys::personality::{self, Persona};
 use nix::sys::ptrace;
 use nix::unistd::ForkResult;
 
-/// The address of the clock's page in every traced process. The next page has the code that reads it.
+/// The address of the clock's page in every traced process. The next page has the code that reads
+/// it.
 pub const PAGE: u64 = 0x10000;
 const PAGE_BYTES: usize = 4096;
 
@@ -25,7 +27,8 @@ pub fn fork() -> nix::Result<ForkResult> {
     unsafe { nix::unistd::fork() }
 }
 
-/// Makes a command stop after `exec`, traced, with `filter`, fixed addresses, and nothing inherited by accident.
+/// Makes a command stop after `exec`, traced, with `filter`, fixed addresses, and nothing inherited
+/// by accident.
 pub fn trace_after_exec(command: &mut Command, filter: seccompiler::BpfProgram) {
     let prepare = move || {
         // SAFETY: these calls take only numbers.
@@ -44,9 +47,11 @@ pub fn trace_after_exec(command: &mut Command, filter: seccompiler::BpfProgram) 
     unsafe { command.pre_exec(prepare) };
 }
 
-/// Continues a thread with a signal, or with 0. The signals of `nix` lack the real-time ones, which the JVM uses.
+/// Continues a thread with a signal, or with 0. The signals of `nix` lack the real-time ones, which
+/// the JVM uses.
 pub fn resume(tid: i32, signal: i32) {
-    // SAFETY: this request takes no pointer. It fails only for a killed thread, whose end `wait` reports.
+    // SAFETY: this request takes no pointer. It fails only for a killed thread, whose end `wait`
+    // reports.
     unsafe { libc::ptrace(libc::PTRACE_CONT, tid, 0_usize, signal as usize) };
 }
 
@@ -79,7 +84,8 @@ pub fn wait(tid: i32) -> nix::Result<(i32, i32)> {
 
 /// The place of a function in the vDSO, which is the same in all processes.
 pub fn vdso_offset(name: &CStr) -> Option<u64> {
-    // SAFETY: both strings end with a zero, and `RTLD_NOLOAD` runs no code. A null handle is not used.
+    // SAFETY: both strings end with a zero, and `RTLD_NOLOAD` runs no code. A null handle is not
+    // used.
     unsafe {
         let vdso = libc::dlopen(c"linux-vdso.so.1".as_ptr(), libc::RTLD_NOW | libc::RTLD_NOLOAD);
         let address = if vdso.is_null() { 0 } else { libc::dlsym(vdso, name.as_ptr()) as u64 };
@@ -87,7 +93,8 @@ pub fn vdso_offset(name: &CStr) -> Option<u64> {
     }
 }
 
-/// The page that all traced processes read the time from. Most stops would otherwise only ask for the time.
+/// The page that all traced processes read the time from. Most stops would otherwise only ask for
+/// the time.
 #[repr(C)]
 pub struct Clock {
     pub now: AtomicI64,
@@ -103,8 +110,8 @@ impl Clock {
     /// Creates the page. Also returns the id with which other processes attach it.
     pub fn create() -> nix::Result<(&'static Clock, i32)> {
         let (start, end) = (&raw const faultline_clock_start, &raw const faultline_clock_end);
-        // SAFETY: the segment has two zeroed pages and is never detached. Zeros are a valid `Clock`, which has only
-        // atomics. The code between the two labels is shorter than a page.
+        // SAFETY: the segment has two zeroed pages and is never detached. Zeros are a valid
+        // `Clock`, which has only atomics. The code between the two labels is shorter than a page.
         unsafe {
             let id = Errno::result(libc::shmget(libc::IPC_PRIVATE, 2 * PAGE_BYTES, 0o777))?;
             let page = Errno::result(libc::shmat(id, ptr::null(), 0))?.cast::<u8>();
@@ -124,8 +131,14 @@ impl Clock {
 
     /// The addresses of `clock_gettime`, `gettimeofday` and `time` in a process that has the page.
     pub fn functions() -> [u64; 3] {
-        [&raw const faultline_clock_gettime, &raw const faultline_gettimeofday, &raw const faultline_time]
-            .map(|label| PAGE + (PAGE_BYTES + label.addr() - (&raw const faultline_clock_start).addr()) as u64)
+        [
+            &raw const faultline_clock_gettime,
+            &raw const faultline_gettimeofday,
+            &raw const faultline_time,
+        ]
+        .map(|label| {
+            PAGE + (PAGE_BYTES + label.addr() - (&raw const faultline_clock_start).addr()) as u64
+        })
     }
 }
 
@@ -138,12 +151,13 @@ unsafe extern "C" {
     static faultline_clock_end: u8;
 }
 
-// The replacements of the vDSO's functions. They run only in traced processes. The first routine returns the time in
-// rax. When the free readings are used up, it calls `time(NULL)`, at which the thread stops.
+// The replacements of the vDSO's functions. They run only in traced processes. The first routine
+// returns the time in rax. When the free readings are used up, it calls `time(NULL)`, at which the
+// thread stops.
 std::arch::global_asm!(
     ".pushsection .rodata.faultline_clock, \"a\"",
-    ".globl faultline_clock_start, faultline_clock_gettime, faultline_gettimeofday, faultline_time, \
-     faultline_clock_end",
+    ".globl faultline_clock_start, faultline_clock_gettime, faultline_gettimeofday, \
+     faultline_time, faultline_clock_end",
     "faultline_clock_start:",
     "2:  dec qword ptr [{free_readings}]; jns 3f",
     "    push rdi; xor edi, edi; mov eax, {time}; syscall; pop rdi",

@@ -81,7 +81,10 @@ impl Thread {
 /// Sets of signals from `/proc/TID/status`, joined. Bit 0 is signal 1.
 pub fn signal_set(tid: i32, fields: &[&str]) -> u64 {
     let status = fs::read_to_string(format!("/proc/{tid}/status")).unwrap_or_default();
-    let sets = status.lines().filter_map(|line| line.split_once(":\t")).filter(|(name, _)| fields.contains(name));
+    let sets = status
+        .lines()
+        .filter_map(|line| line.split_once(":\t"))
+        .filter(|(name, _)| fields.contains(name));
     sets.fold(0, |all, (_, set)| all | u64::from_str_radix(set, 16).unwrap_or(0))
 }
 
@@ -92,9 +95,16 @@ pub fn pending_signals(tid: i32) -> u64 {
 impl Tracer {
     pub(super) fn adopt_first(&mut self) -> Result<()> {
         let pid = self.first_process;
-        ensure!(libc::WIFSTOPPED(sys::wait(pid)?.1), "it is no program that this system can execute");
-        let children = Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_TRACEFORK | Options::PTRACE_O_TRACEVFORK;
-        let others = Options::PTRACE_O_TRACESECCOMP | Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_EXITKILL;
+        ensure!(
+            libc::WIFSTOPPED(sys::wait(pid)?.1),
+            "it is no program that this system can execute"
+        );
+        let children = Options::PTRACE_O_TRACECLONE
+            | Options::PTRACE_O_TRACEFORK
+            | Options::PTRACE_O_TRACEVFORK;
+        let others = Options::PTRACE_O_TRACESECCOMP
+            | Options::PTRACE_O_TRACEEXEC
+            | Options::PTRACE_O_EXITKILL;
         ptrace::setoptions(Pid::from_raw(pid), children | others)?;
         self.add_process(pid, 0, None)?;
         pidfd_getfd(&self.processes[&pid].pidfd, 1, PidfdGetfdFlags::empty())
@@ -103,7 +113,10 @@ impl Tracer {
     }
 
     fn add_process(&mut self, pid: i32, parent: i32, vdso: Option<u64>) -> Result<()> {
-        let pidfd = pidfd_open(rustix::process::Pid::from_raw(pid).context("no process")?, PidfdFlags::empty())?;
+        let pidfd = pidfd_open(
+            rustix::process::Pid::from_raw(pid).context("no process")?,
+            PidfdFlags::empty(),
+        )?;
         self.processes.insert(pid, Process { pidfd, vdso, parent });
         self.threads.insert(pid, Thread { pid, ..Thread::default() });
         Ok(())
@@ -118,7 +131,11 @@ impl Tracer {
             sys::resume(tid, std::mem::take(&mut signal));
             let Some(status) = self.next_stop(pid, tid)? else {
                 // Every other end of a thread is the end of its process.
-                return if call.is_some_and(|call| call.name == Sysno::exit) { Ok(()) } else { self.reap(pid) };
+                return if call.is_some_and(|call| call.name == Sysno::exit) {
+                    Ok(())
+                } else {
+                    self.reap(pid)
+                };
             };
             match status >> 16 {
                 libc::PTRACE_EVENT_SECCOMP => {
@@ -130,7 +147,9 @@ impl Tracer {
                     self.threads.retain(|_, thread| thread.pid != pid);
                     self.threads.insert(pid, Thread { pid, ..Thread::default() });
                     self.prepare_image(pid)?;
-                    self.timers.retain(|(of, handle), _| *of != pid || matches!(handle, Handle::Interval(_)));
+                    self.timers.retain(|(of, handle), _| {
+                        *of != pid || matches!(handle, Handle::Interval(_))
+                    });
                     self.signalfds.retain(|(of, _), _| *of != pid);
                     self.wake_all(|thread| thread.wait == Some(Wait::Vfork { child: pid }));
                 }
@@ -147,7 +166,8 @@ impl Tracer {
         }
     }
 
-    /// Returns the status of a thread's next stop, or `None` if it ends. A thread that calls `exec` gets the id `pid`.
+    /// Returns the status of a thread's next stop, or `None` if it ends. A thread that calls `exec`
+    /// gets the id `pid`.
     fn next_stop(&mut self, pid: i32, tid: i32) -> Result<Option<i32>> {
         loop {
             // The first thread of a process ends only after the others have been waited for.
@@ -171,7 +191,8 @@ impl Tracer {
             sys::wait(child)?;
         }
         if call.name == Sysno::clone && call.arguments[0] & libc::CLONE_THREAD as u64 != 0 {
-            self.threads.insert(child, Thread { pid, exit_futex: call.arguments[3], ..Thread::default() });
+            self.threads
+                .insert(child, Thread { pid, exit_futex: call.arguments[3], ..Thread::default() });
         } else {
             self.add_process(child, pid, self.processes[&pid].vdso)?;
             let inherited = self.signalfds.clone().into_iter().filter(|((of, _), _)| *of == pid);
@@ -192,7 +213,8 @@ impl Tracer {
         let Some(thread) = self.threads.remove(&tid) else { return Ok(()) };
         self.is_dirty = true;
         let Some(Process { parent, .. }) = self.processes.remove(&tid) else {
-            // The kernel has woken its own futex, on which nobody waits. `pthread_join` waits on ours.
+            // The kernel has woken its own futex, on which nobody waits. `pthread_join` waits on
+            // ours.
             self.wake_futex(FutexKey::Private(thread.pid, thread.exit_futex), 1, u32::MAX, None);
             return Ok(());
         };
@@ -200,10 +222,16 @@ impl Tracer {
         self.timers.retain(|(of, _), _| *of != tid);
         self.signalfds.retain(|(of, _), _| *of != tid);
         if tid == self.first_process {
-            let code = if libc::WIFEXITED(status) { libc::WEXITSTATUS(status) } else { 128 + libc::WTERMSIG(status) };
+            let code = if libc::WIFEXITED(status) {
+                libc::WEXITSTATUS(status)
+            } else {
+                128 + libc::WTERMSIG(status)
+            };
             self.report.exit_code = Some(code);
         }
-        self.wake_all(|thread| thread.wait == Some(Wait::Child) || thread.wait == Some(Wait::Vfork { child: tid }));
+        self.wake_all(|thread| {
+            thread.wait == Some(Wait::Child) || thread.wait == Some(Wait::Vfork { child: tid })
+        });
         // The kernel's own SIGCHLD wakes no thread that waits here.
         if signal_set(parent, &["SigCgt", "SigBlk"]) >> (libc::SIGCHLD - 1) & 1 == 1 {
             self.signal_process(parent, libc::SIGCHLD)?;
@@ -218,7 +246,8 @@ impl Tracer {
         }
     }
 
-    /// Sends a signal to the first thread that does not block it. The kernel would choose one by itself.
+    /// Sends a signal to the first thread that does not block it. The kernel would choose one by
+    /// itself.
     pub(super) fn signal_process(&mut self, pid: i32, signal: i32) -> Result<()> {
         let threads = self.threads.iter().filter(|(_, thread)| thread.pid == pid);
         let tids: Vec<i32> = threads.map(|(tid, _)| *tid).collect();
@@ -237,7 +266,8 @@ impl Tracer {
         Ok(())
     }
 
-    /// Prepares a thread for a signal that is about to be sent. Returns false if the thread blocks that signal.
+    /// Prepares a thread for a signal that is about to be sent. Returns false if the thread blocks
+    /// that signal.
     pub(super) fn interrupt(&mut self, tid: i32, signal: i32) -> bool {
         let Some(thread) = self.threads.get_mut(&tid) else { return false };
         let is_taken = signal_set(tid, &["SigBlk"]) >> (signal - 1) & 1 == 0;
@@ -254,22 +284,28 @@ impl Tracer {
         is_taken
     }
 
-    /// Whether `wait4` would return at once. `wanted` is a process id, or not above zero for any child.
+    /// Whether `wait4` would return at once. `wanted` is a process id, or not above zero for any
+    /// child.
     pub(super) fn has_child_to_report(&self, pid: i32, wanted: i32) -> bool {
         let lives = |child: &i32| self.processes.contains_key(child);
         if wanted > 0 {
             return !lives(&wanted);
         }
         let threads = self.threads.iter().filter(|(_, thread)| thread.pid == pid);
-        let lists = threads.filter_map(|(tid, _)| fs::read_to_string(format!("/proc/{pid}/task/{tid}/children")).ok());
-        let children: Vec<i32> = lists.collect::<String>().split(' ').filter_map(|child| child.parse().ok()).collect();
+        let lists = threads.filter_map(|(tid, _)| {
+            fs::read_to_string(format!("/proc/{pid}/task/{tid}/children")).ok()
+        });
+        let children: Vec<i32> =
+            lists.collect::<String>().split(' ').filter_map(|child| child.parse().ok()).collect();
         children.is_empty() || !children.iter().all(lives)
     }
 
-    /// Takes the host's clock and randomness out of a new program. `AT_RANDOM` seeds the hash maps of Go.
+    /// Takes the host's clock and randomness out of a new program. `AT_RANDOM` seeds the hash maps
+    /// of Go.
     fn prepare_image(&mut self, pid: i32) -> Result<()> {
         let (memory, stack) = (Memory(pid), ptrace::getregs(Pid::from_raw(pid))?.rsp);
-        // The stack has the number of arguments, the arguments, the environment, and then the auxiliary vector.
+        // The stack has the number of arguments, the arguments, the environment, and then the
+        // auxiliary vector.
         let mut at = stack + 8 * (memory.words::<1>(stack)[0] + 2);
         while memory.words(at) != [0] {
             at += 8;
@@ -288,10 +324,12 @@ impl Tracer {
 
     /// Gives a process the clock's page, at its first reading of the clock.
     pub(super) fn attach_clock(&mut self, call: Call) -> Result<()> {
-        let Some(vdso) = self.processes.get_mut(&call.pid).and_then(|process| process.vdso.take()) else {
+        let Some(vdso) = self.processes.get_mut(&call.pid).and_then(|process| process.vdso.take())
+        else {
             return Ok(());
         };
-        let address = call.replace(Sysno::shmat, [self.clock_id as u64, sys::PAGE, libc::SHM_EXEC as u64, 0])?;
+        let address = call
+            .replace(Sysno::shmat, [self.clock_id as u64, sys::PAGE, libc::SHM_EXEC as u64, 0])?;
         if address == sys::PAGE as i64 { patch_vdso(call.tid, vdso, true) } else { Ok(()) }
     }
 
@@ -310,7 +348,8 @@ impl Tracer {
     }
 }
 
-/// Turns the functions of the vDSO into system calls. In a process with the clock's page, they jump there instead.
+/// Turns the functions of the vDSO into system calls. In a process with the clock's page, they jump
+/// there instead.
 fn patch_vdso(tid: i32, vdso: u64, has_page: bool) -> Result<()> {
     // mov eax, N; syscall; ret
     const CALL: u64 = 0xc305_0f00_0000_00b8;
@@ -324,10 +363,14 @@ fn patch_vdso(tid: i32, vdso: u64, has_page: bool) -> Result<()> {
         // `rseq` returns ENOSYS here, so the caller uses the system call `getrandom`.
         (c"__vdso_getrandom", Sysno::rseq),
     ];
-    ensure!(sys::vdso_offset(functions[0].0).is_some(), "this build cannot find the kernel's clock functions");
+    ensure!(
+        sys::vdso_offset(functions[0].0).is_some(),
+        "this build cannot find the kernel's clock functions"
+    );
     for (index, (name, call)) in functions.into_iter().enumerate() {
         let Some(offset) = sys::vdso_offset(name) else { continue };
-        let jump = Clock::functions().get(index).filter(|_| has_page).map(|address| JUMP | address << 8);
+        let jump =
+            Clock::functions().get(index).filter(|_| has_page).map(|address| JUMP | address << 8);
         let code = jump.unwrap_or(CALL | (call.id() as u64) << 8);
         ptrace::write(Pid::from_raw(tid), (vdso + offset) as ptrace::AddressType, code as i64)?;
     }

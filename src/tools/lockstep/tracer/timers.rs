@@ -1,5 +1,5 @@
-//! Timers that send a signal or make a descriptor readable. The kernel never hears of them: a `timerfd` is an
-//! `eventfd`, to which the tracer adds the expiries.
+//! Timers that send a signal or make a descriptor readable. The kernel never hears of them: a
+//! `timerfd` is an `eventfd`, to which the tracer adds the expiries.
 
 use anyhow::{Result, bail};
 use nix::errno::Errno;
@@ -47,8 +47,14 @@ enum Notice {
 impl Timer {
     fn new(clock: i32, notice: Notice) -> Timer {
         // Computing takes no simulated time, so a timer on processor time never fires.
-        let counts_computing = matches!(clock, ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID);
-        Timer { clock, deadline: NEVER, interval: 0, notice: if counts_computing { Notice::None } else { notice } }
+        let counts_computing =
+            matches!(clock, ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID);
+        Timer {
+            clock,
+            deadline: NEVER,
+            interval: 0,
+            notice: if counts_computing { Notice::None } else { notice },
+        }
     }
 
     fn left(&self, now: i64) -> i64 {
@@ -69,46 +75,75 @@ impl Tracer {
             }
             Sysno::setitimer | Sysno::getitimer => {
                 let key = self.interval_timer(pid, a as i32);
-                self.exchange(key, memory, if name == Sysno::setitimer { [b, c] } else { [0, b] }, false)?
+                self.exchange(
+                    key,
+                    memory,
+                    if name == Sysno::setitimer { [b, c] } else { [0, b] },
+                    false,
+                )?
             }
             Sysno::timer_create => {
                 let id = self.next_serial() as i32;
-                self.timers.insert((pid, Handle::Posix(id)), Timer::new(a as i32, notice_at(memory, b)));
+                self.timers
+                    .insert((pid, Handle::Posix(id)), Timer::new(a as i32, notice_at(memory, b)));
                 memory.write(c, &id.to_le_bytes());
                 DONE
             }
             Sysno::timerfd_create => {
                 let fd = call.replace(Sysno::eventfd2, [0, b, 0, 0])? as i32;
-                self.timers.insert((pid, Handle::Descriptor(fd)), Timer::new(a as i32, Notice::Descriptor(fd)));
+                self.timers.insert(
+                    (pid, Handle::Descriptor(fd)),
+                    Timer::new(a as i32, Notice::Descriptor(fd)),
+                );
                 Outcome::Returns(fd.into())
             }
-            Sysno::timer_settime => self.exchange((pid, Handle::Posix(a as i32)), memory, [c, d], is_absolute)?,
-            Sysno::timer_gettime => self.exchange((pid, Handle::Posix(a as i32)), memory, [0, b], false)?,
+            Sysno::timer_settime => {
+                self.exchange((pid, Handle::Posix(a as i32)), memory, [c, d], is_absolute)?
+            }
+            Sysno::timer_gettime => {
+                self.exchange((pid, Handle::Posix(a as i32)), memory, [0, b], false)?
+            }
             Sysno::timerfd_settime => {
                 self.eventfd(pid, a as i32).inspect(drain);
                 self.exchange((pid, Handle::Descriptor(a as i32)), memory, [c, d], is_absolute)?
             }
-            Sysno::timerfd_gettime => self.exchange((pid, Handle::Descriptor(a as i32)), memory, [0, b], false)?,
-            Sysno::timer_delete => {
-                self.timers.remove(&(pid, Handle::Posix(a as i32))).map_or(Errno::EINVAL.into(), |_| DONE)
+            Sysno::timerfd_gettime => {
+                self.exchange((pid, Handle::Descriptor(a as i32)), memory, [0, b], false)?
             }
+            Sysno::timer_delete => self
+                .timers
+                .remove(&(pid, Handle::Posix(a as i32)))
+                .map_or(Errno::EINVAL.into(), |_| DONE),
             // No overrun is counted.
             _ => DONE,
         })
     }
 
     fn interval_timer(&mut self, pid: i32, which: i32) -> Key {
-        let clock = if which == libc::ITIMER_REAL { libc::CLOCK_MONOTONIC } else { libc::CLOCK_PROCESS_CPUTIME_ID };
+        let clock = if which == libc::ITIMER_REAL {
+            libc::CLOCK_MONOTONIC
+        } else {
+            libc::CLOCK_PROCESS_CPUTIME_ID
+        };
         let key = (pid, Handle::Interval(which));
         self.timers.entry(key).or_insert(Timer::new(clock, Notice::Signal(libc::SIGALRM)));
         key
     }
 
-    /// Writes a timer's setting to the address `old`, and takes the next one from `new`. Either may be null.
-    fn exchange(&mut self, key: Key, memory: Memory, [new, old]: [u64; 2], is_absolute: bool) -> Result<Outcome> {
+    /// Writes a timer's setting to the address `old`, and takes the next one from `new`. Either may
+    /// be null.
+    fn exchange(
+        &mut self,
+        key: Key,
+        memory: Memory,
+        [new, old]: [u64; 2],
+        is_absolute: bool,
+    ) -> Result<Outcome> {
         let timer = match (self.timers.get(&key), key.1) {
             (Some(timer), _) => *timer,
-            (None, Handle::Descriptor(_)) => bail!("it uses a copy of a `timerfd`, which is not simulated"),
+            (None, Handle::Descriptor(_)) => {
+                bail!("it uses a copy of a `timerfd`, which is not simulated")
+            }
             (None, _) => return Ok(Errno::EINVAL.into()),
         };
         let unit = if let Handle::Interval(_) = key.1 { MICROSECOND } else { 1 };
@@ -124,7 +159,11 @@ impl Tracer {
 
     fn arm(&mut self, key: Key, [interval, value]: [i64; 2], is_absolute: bool) {
         let timer = self.timers[&key];
-        let deadline = if value == 0 { NEVER } else { self.deadline(value, is_absolute.then_some(timer.clock)) };
+        let deadline = if value == 0 {
+            NEVER
+        } else {
+            self.deadline(value, is_absolute.then_some(timer.clock))
+        };
         self.timers.insert(key, Timer { deadline, interval, ..timer });
     }
 
@@ -135,10 +174,15 @@ impl Tracer {
 
     pub(super) fn fire_timers(&mut self) -> Result<()> {
         let now = self.clock.now();
-        while let Some((&(pid, _), timer)) = self.timers.iter_mut().find(|(_, timer)| timer.deadline <= now) {
+        while let Some((&(pid, _), timer)) =
+            self.timers.iter_mut().find(|(_, timer)| timer.deadline <= now)
+        {
             let expiries = 1 + (now - timer.deadline).checked_div(timer.interval).unwrap_or(0);
-            timer.deadline =
-                if timer.interval > 0 { timer.deadline.saturating_add(expiries * timer.interval) } else { NEVER };
+            timer.deadline = if timer.interval > 0 {
+                timer.deadline.saturating_add(expiries * timer.interval)
+            } else {
+                NEVER
+            };
             match timer.notice {
                 Notice::None => {}
                 Notice::Signal(signal) => self.signal_process(pid, signal)?,
@@ -159,7 +203,9 @@ fn notice_at(memory: Memory, at: u64) -> Notice {
     match kind {
         _ if at == 0 => Notice::Signal(libc::SIGALRM),
         libc::SIGEV_NONE => Notice::None,
-        libc::SIGEV_THREAD_ID => Notice::ThreadSignal { tid, signal, value: memory.words::<1>(at)[0] },
+        libc::SIGEV_THREAD_ID => {
+            Notice::ThreadSignal { tid, signal, value: memory.words::<1>(at)[0] }
+        }
         _ => Notice::Signal(signal),
     }
 }

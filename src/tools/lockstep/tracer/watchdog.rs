@@ -1,4 +1,5 @@
-//! Ends a program that keeps the turn: it computes forever, or the kernel blocks it in a call that is not simulated.
+//! Ends a program that keeps the turn: it computes forever, or the kernel blocks it in a call that
+//! is not simulated.
 
 use std::fs;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::Relaxed};
@@ -6,7 +7,8 @@ use std::time::Duration;
 
 use syscalls::Sysno;
 
-/// A busy host only makes a program slow, so the limit is on processor time. Its unit is a hundredth of a second.
+/// A busy host only makes a program slow, so the limit is on processor time. Its unit is a
+/// hundredth of a second.
 const COMPUTING_MAX: u64 = 1_000;
 /// The number of looks in a row at which the thread may sleep in the kernel.
 const SLEEPING_MAX: u32 = 3;
@@ -28,7 +30,10 @@ pub fn start() {
     std::thread::spawn(|| {
         let (mut seen, mut computed_before, mut sleeping) = (0, None, 0);
         loop {
-            #[allow(clippy::disallowed_methods, reason = "it watches real time, and can only end a run")]
+            #[allow(
+                clippy::disallowed_methods,
+                reason = "it watches real time, and can only end a run"
+            )]
             std::thread::sleep(Duration::from_secs(1));
             let (steps, tid) = (STEPS.load(Relaxed), RUNNING.load(Relaxed));
             let Some((name, is_asleep, computed)) = state_of(tid).filter(|_| steps == seen) else {
@@ -38,19 +43,23 @@ pub fn start() {
             sleeping = if is_asleep { sleeping + 1 } else { 0 };
             if sleeping >= SLEEPING_MAX {
                 let call = call_of(tid).map_or("?", |call| call.name());
-                super::fail(format!("`{name}` waits in the system call `{call}`, which is not simulated"));
+                super::fail(format!(
+                    "`{name}` waits in the system call `{call}`, which is not simulated"
+                ));
             }
             if computed.saturating_sub(*computed_before.get_or_insert(computed)) >= COMPUTING_MAX {
                 super::fail(format!(
                     "`{name}` has computed for 10 s without waiting or reading the clock. \
-                     Threads change only at system calls, so a loop that spins on a variable never ends"
+                     Threads change only at system calls, so a loop that spins on a variable never \
+                     ends"
                 ));
             }
         }
     });
 }
 
-/// The name of a thread, whether it sleeps in the kernel, and its processor time. `proc_pid_stat(5)` has the fields.
+/// The name of a thread, whether it sleeps in the kernel, and its processor time.
+/// `proc_pid_stat(5)` has the fields.
 fn state_of(tid: i32) -> Option<(String, bool, u64)> {
     let stat = fs::read_to_string(format!("/proc/{tid}/task/{tid}/stat")).ok()?;
     let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
@@ -60,5 +69,7 @@ fn state_of(tid: i32) -> Option<(String, bool, u64)> {
 }
 
 fn call_of(tid: i32) -> Option<Sysno> {
-    Sysno::new(fs::read_to_string(format!("/proc/{tid}/syscall")).ok()?.split(' ').next()?.parse().ok()?)
+    Sysno::new(
+        fs::read_to_string(format!("/proc/{tid}/syscall")).ok()?.split(' ').next()?.parse().ok()?,
+    )
 }

@@ -1,4 +1,5 @@
-//! Measures how the machine treated a real run, so that a busy machine is not mistaken for a difference.
+//! Measures how the machine treated a real run, so that a busy machine is not mistaken for a
+//! difference.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,14 +11,15 @@ use faultline_world::Time;
 /// The threads are looked at this often.
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// A run is starved if a thread waits this long for a processor within one [`WINDOW`]. Generated scenarios have no
-/// timeout below two seconds, so a shorter wait does not end one by itself.
+/// A run is starved if a thread waits this long for a processor within one [`WINDOW`]. Generated
+/// scenarios have no timeout below two seconds, so a shorter wait does not end one by itself.
 const STARVED: Duration = Duration::from_millis(1_500);
 
 /// The conditions of a run, from the start of its workloads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Conditions {
-    /// The longest time that a thread of the clients or of a started server waited for a processor within one window.
+    /// The longest time that a thread of the clients or of a started server waited for a processor
+    /// within one window.
     pub longest_wait: Duration,
     /// The longest time in which some server was starting.
     pub longest_start: Duration,
@@ -27,8 +29,12 @@ impl Conditions {
     /// Returns the evidence if the run was starved.
     pub fn starvation(self) -> Option<String> {
         let (waited, window) = (self.longest_wait.as_secs_f64(), WINDOW.as_secs());
-        (self.longest_wait >= STARVED)
-            .then(|| format!("the machine was too busy: within {window} s, a thread stood still for {waited:.1} s"))
+        (self.longest_wait >= STARVED).then(|| {
+            format!(
+                "the machine was too busy: within {window} s, a thread stood still for {waited:.1} \
+                 s"
+            )
+        })
     }
 }
 
@@ -43,20 +49,32 @@ pub struct Gauge {
 }
 
 impl Gauge {
-    /// `since` is the time since the last call, which also shows a machine that was suspended. `servers` are process
-    /// ids.
-    pub fn look(&mut self, now: Time, since: Duration, is_starting: bool, servers: impl Iterator<Item = u32>) {
+    /// `since` is the time since the last call, which also shows a machine that was suspended.
+    /// `servers` are process ids.
+    pub fn look(
+        &mut self,
+        now: Time,
+        since: Duration,
+        is_starting: bool,
+        servers: impl Iterator<Item = u32>,
+    ) {
         let Conditions { longest_wait, longest_start } = &mut self.conditions;
         self.starting_for = if is_starting { self.starting_for + since } else { Duration::ZERO };
-        (*longest_start, *longest_wait) = (self.starting_for.max(*longest_start), since.max(*longest_wait));
+        (*longest_start, *longest_wait) =
+            (self.starting_for.max(*longest_start), since.max(*longest_wait));
         // Simulated time stands still while a thread waits for a processor.
         if now.since(self.window_began) < WINDOW || super::is_repeatable() {
             return;
         }
-        let threads = servers.flat_map(|id| fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten());
-        let threads = threads.map(|thread| thread.path()).chain([PathBuf::from("/proc/thread-self")]);
-        let waited: BTreeMap<_, _> = threads.filter_map(|thread| Some((thread.clone(), waited(&thread)?))).collect();
-        let more = waited.iter().filter_map(|(thread, now)| now.checked_sub(*self.waited.get(thread)?));
+        let threads = servers.flat_map(|id| {
+            fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten()
+        });
+        let threads =
+            threads.map(|thread| thread.path()).chain([PathBuf::from("/proc/thread-self")]);
+        let waited: BTreeMap<_, _> =
+            threads.filter_map(|thread| Some((thread.clone(), waited(&thread)?))).collect();
+        let more =
+            waited.iter().filter_map(|(thread, now)| now.checked_sub(*self.waited.get(thread)?));
         *longest_wait = more.fold(*longest_wait, Duration::max);
         (self.window_began, self.waited) = (now, waited);
     }

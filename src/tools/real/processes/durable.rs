@@ -1,5 +1,6 @@
-//! Simulates a power loss for real processes. A preloaded library (`durable.c`) notes the synced length on each file,
-//! and [`PageCache`] follows what Linux would have written back. A power loss truncates each file to the longer one.
+//! Simulates a power loss for real processes. A preloaded library (`durable.c`) notes the synced
+//! length on each file, and [`PageCache`] follows what Linux would have written back. A power loss
+//! truncates each file to the longer one.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
@@ -26,21 +27,25 @@ pub fn library(directory: &Path) -> io::Result<PathBuf> {
         .args([&library, &source])
         .args(["-ldl", "-lpthread"])
         .output()
-        .map_err(|error| io::Error::other(format!("a power loss needs a C compiler, `cc`: {error}")))?;
+        .map_err(|error| {
+            io::Error::other(format!("a power loss needs a C compiler, `cc`: {error}"))
+        })?;
     match compiled.status.success() {
         true => Ok(library),
         false => Err(io::Error::other(String::from_utf8_lossy(&compiled.stderr).into_owned())),
     }
 }
 
-/// The faults of one server's `fsync`. Each is a file that the library reads at every call: `fault-N` says what happens
-/// to which files, and the library creates `struck-N` when it has happened.
+/// The faults of one server's `fsync`. Each is a file that the library reads at every call:
+/// `fault-N` says what happens to which files, and the library creates `struck-N` when it has
+/// happened.
 pub struct SyncFaults {
     pub directory: PathBuf,
 }
 
 impl SyncFaults {
-    /// The library's name for a fault, with a delay in milliseconds. Returns `None` if the library cannot inject it.
+    /// The library's name for a fault, with a delay in milliseconds. Returns `None` if the library
+    /// cannot inject it.
     pub fn effect(fault: &DiskFault) -> Option<String> {
         match fault {
             DiskFault::SyncSlow(by) => Some(format!("slow {}", by.as_millis())),
@@ -50,12 +55,20 @@ impl SyncFaults {
         }
     }
 
-    pub fn begin(&self, FaultId(id): FaultId, fault: &DiskFault, scope: &DiskScope) -> io::Result<()> {
+    pub fn begin(
+        &self,
+        FaultId(id): FaultId,
+        fault: &DiskFault,
+        scope: &DiskScope,
+    ) -> io::Result<()> {
         let effect = SyncFaults::effect(fault).ok_or(io::ErrorKind::Unsupported)?;
         let log_dir = scope.log_dir.as_deref().unwrap_or("*");
         let files = scope.files.as_ref().map_or("*", |files| files.as_str());
         fs::create_dir_all(&self.directory)?;
-        fs::write(self.directory.join(format!("fault-{id}")), format!("{effect} */{log_dir}/{files}\n"))
+        fs::write(
+            self.directory.join(format!("fault-{id}")),
+            format!("{effect} */{log_dir}/{files}\n"),
+        )
     }
 
     /// Ends a fault, unless it has ended already.
@@ -78,7 +91,9 @@ pub fn note_all(directory: &Path) -> io::Result<()> {
         let length = fs::metadata(path)?.len().to_string();
         setxattr(path, NOTE, length.as_bytes(), XattrFlags::empty()).map_err(|error| {
             let place = path.display();
-            io::Error::other(format!("{place}: a power loss needs a file system with extended attributes: {error}"))
+            io::Error::other(format!(
+                "{place}: a power loss needs a file system with extended attributes: {error}"
+            ))
         })
     })
 }
@@ -105,16 +120,22 @@ impl PageCache {
         PageCache { flusher, files: BTreeMap::new() }
     }
 
-    /// Notes how the files below `directory` have changed. Those that vanish meanwhile wait for the next call.
+    /// Notes how the files below `directory` have changed. Those that vanish meanwhile wait for the
+    /// next call.
     pub fn look(&mut self, directory: &Path, now: Time) {
         let Some(flusher) = &self.flusher else { return };
         let mut present = Vec::new();
         let walk = for_each_file(directory, &mut |path| {
             let (inode, len) = fs::metadata(path).map(|file| (file.ino(), file.len()))?;
-            let new =
-                Seen { len: 0, written_back: 0, dirty: DirtyFile::default(), named_at: flusher.commit_after(now) };
+            let new = Seen {
+                len: 0,
+                written_back: 0,
+                dirty: DirtyFile::default(),
+                named_at: flusher.commit_after(now),
+            };
             let seen = self.files.entry(inode).or_insert(new);
-            seen.written_back = seen.dirty.advance(flusher, now, seen.len).unwrap_or(seen.written_back).min(len);
+            seen.written_back =
+                seen.dirty.advance(flusher, now, seen.len).unwrap_or(seen.written_back).min(len);
             let before = std::mem::replace(&mut seen.len, len);
             if len < before {
                 seen.written_back = seen.dirty.commit_now().unwrap_or(seen.written_back).min(len);
@@ -143,9 +164,14 @@ impl PageCache {
         note_all(directory)
     }
 
-    /// Cuts every file below `directory` to what was synced or written back, unless the pages survive. Other files are
-    /// gone, or empty if their names survive.
-    pub fn lose_power(&mut self, directory: &Path, now: Time, survivors: Survivors) -> io::Result<()> {
+    /// Cuts every file below `directory` to what was synced or written back, unless the pages
+    /// survive. Other files are gone, or empty if their names survive.
+    pub fn lose_power(
+        &mut self,
+        directory: &Path,
+        now: Time,
+        survivors: Survivors,
+    ) -> io::Result<()> {
         self.look(directory, now);
         let files = std::mem::take(&mut self.files);
         for_each_file(directory, &mut |path| {
@@ -196,7 +222,8 @@ mod tests {
     #[test]
     fn a_power_loss_takes_only_what_linux_has_not_written_back() {
         let directory = tempfile::tempdir().unwrap();
-        let mut cache = PageCache::new(Some(Flusher::new(Writeback::LINUX, &mut Rng::seed_from_u64(1))));
+        let mut cache =
+            PageCache::new(Some(Flusher::new(Writeback::LINUX, &mut Rng::seed_from_u64(1))));
         let log = directory.path().join("log");
         for second in 1..=100 {
             fs::write(&log, vec![0; second]).unwrap();
@@ -215,10 +242,20 @@ mod tests {
         let syncs = |file: &str| {
             fs::write(data.join(file), "1").unwrap();
             let variables = [("LD_PRELOAD", &library), ("DURABLE_FAULTS", &faults.directory)];
-            Command::new("sync").arg(data.join(file)).envs(variables).output().unwrap().status.success()
+            Command::new("sync")
+                .arg(data.join(file))
+                .envs(variables)
+                .output()
+                .unwrap()
+                .status
+                .success()
         };
-        for (id, fault, files) in [(0, DiskFault::SyncFail, "fail*"), (1, DiskFault::SyncLie, "lie*")] {
-            faults.begin(FaultId(id), &fault, &DiskScope { log_dir: None, files: files.parse().ok() }).unwrap();
+        for (id, fault, files) in
+            [(0, DiskFault::SyncFail, "fail*"), (1, DiskFault::SyncLie, "lie*")]
+        {
+            faults
+                .begin(FaultId(id), &fault, &DiskScope { log_dir: None, files: files.parse().ok() })
+                .unwrap();
         }
         assert!(syncs("sound") && !faults.has_struck(FaultId(0)));
         assert!(!syncs("failed") && faults.has_struck(FaultId(0)) && syncs("lied"));
@@ -244,7 +281,10 @@ mod tests {
         assert!(done.unwrap().success());
         cut(&data, Survivors { pages: Survival::Nothing, entries: Survival::Everything }).unwrap();
         let read = |name: &str| fs::read_to_string(data.join(name)).ok();
-        assert_eq!((read("synced"), read("never")), (Some("12345".to_owned()), Some(String::new())));
+        assert_eq!(
+            (read("synced"), read("never")),
+            (Some("12345".to_owned()), Some(String::new()))
+        );
         fs::write(data.join("new"), "1").unwrap();
         cut(&data, Survivors::NOTHING).unwrap();
         assert_eq!(read("new"), None);

@@ -1,6 +1,6 @@
-//! Stands in for a producer or a consumer of Apache Kafka that runs in a JVM (`Clients.java`). A call becomes a line
-//! of JSON, and its result arrives later as a [`Reply`]. Java's clients only log their retries and their resets of a
-//! position, so those are read from their log.
+//! Stands in for a producer or a consumer of Apache Kafka that runs in a JVM (`Clients.java`). A
+//! call becomes a line of JSON, and its result arrives later as a [`Reply`]. Java's clients only
+//! log their retries and their resets of a position, so those are read from their log.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -14,9 +14,9 @@ use std::vec::Drain;
 
 use bytes::Bytes;
 use faultline_client::{
-    Attempt, ClientError, CommitError, CommitId, CommitResult, ConsumerError, ConsumerGroupMetadata, ConsumerRecord,
-    DeliveryReport, GroupError, GroupNotice, Outcome, PositionReset, ProducerRecord, RebalanceEvent, RecordId,
-    TransactionState, may_have_appended,
+    Attempt, ClientError, CommitError, CommitId, CommitResult, ConsumerError,
+    ConsumerGroupMetadata, ConsumerRecord, DeliveryReport, GroupError, GroupNotice, Outcome,
+    PositionReset, ProducerRecord, RebalanceEvent, RecordId, TransactionState, may_have_appended,
 };
 use faultline_config::{Acks, ConsumerConfig, ProducerConfig};
 use faultline_protocol::detail::PositionStep;
@@ -31,10 +31,12 @@ use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-/// Carries calls to the JVM and replies back. A client is known by its `client.id`, such as `producer-1.7`.
+/// Carries calls to the JVM and replies back. A client is known by its `client.id`, such as
+/// `producer-1.7`.
 pub struct Bridge {
     send: Box<dyn Fn(Json)>,
-    /// The replies to all clients stay in one order, so a member releases a partition before the next one gets it.
+    /// The replies to all clients stay in one order, so a member releases a partition before the
+    /// next one gets it.
     replies: RefCell<VecDeque<(String, Reply)>>,
     /// The machine of each client that has not been killed.
     alive: RefCell<BTreeMap<String, Name>>,
@@ -48,7 +50,8 @@ pub struct Bridge {
 enum Reply {
     /// The producer has chosen a partition for this record.
     Placed(u64, Partition),
-    /// Records have ended, each with its partition, its offset and its error. A batch is never split over two replies.
+    /// Records have ended, each with its partition, its offset and its error. A batch is never
+    /// split over two replies.
     Ended(Vec<(u64, Option<Partition>, i64, Option<Thrown>)>),
     /// A blocking call of a transactional producer has returned.
     Returned(Option<Thrown>),
@@ -136,8 +139,8 @@ impl Bridge {
         Rc::new(Bridge { send: Box::new(send), replies, alive, silenced, wakers, clients })
     }
 
-    /// The machine of a client that may still send. A client that has crashed must neither commit nor leave its group,
-    /// but the JVM can only close it.
+    /// The machine of a client that may still send. A client that has crashed must neither commit
+    /// nor leave its group, but the JVM can only close it.
     pub fn machine_of(&self, client: &str) -> Option<Name> {
         let is_silenced = self.silenced.borrow().contains(client);
         client.rsplit_once('.').filter(|_| !is_silenced).map(|(machine, _)| Name::of(machine))
@@ -153,11 +156,14 @@ impl Bridge {
     /// Takes in a line of the clients' log.
     pub fn overhear(&self, line: &str) {
         let Some((client, facts)) = logged(line) else { return };
-        self.replies.borrow_mut().extend(facts.into_iter().map(|fact| (client.to_owned(), Reply::Logged(fact))));
+        self.replies
+            .borrow_mut()
+            .extend(facts.into_iter().map(|fact| (client.to_owned(), Reply::Logged(fact))));
         self.wake_next();
     }
 
-    /// Takes in a request of a client. Java's producer does not say whether `commitTransaction` has sent anything yet.
+    /// Takes in a request of a client. Java's producer does not say whether `commitTransaction` has
+    /// sent anything yet.
     pub fn note_request(&self, client: &str, frame: &[u8]) {
         if frame.starts_with(&(ApiKey::EndTxn as i16).to_be_bytes()) {
             self.replies.borrow_mut().push_back((client.to_owned(), Reply::SentEndTxn));
@@ -183,11 +189,19 @@ impl Bridge {
 }
 
 impl ExternalClients for Bridge {
-    fn producer(self: Rc<Self>, machine: Name, config: &ProducerConfig) -> Box<dyn ExternalProducer> {
+    fn producer(
+        self: Rc<Self>,
+        machine: Name,
+        config: &ProducerConfig,
+    ) -> Box<dyn ExternalProducer> {
         Box::new(Producer::new(&self, machine, config))
     }
 
-    fn consumer(self: Rc<Self>, machine: Name, config: &ConsumerConfig) -> Box<dyn ExternalConsumer> {
+    fn consumer(
+        self: Rc<Self>,
+        machine: Name,
+        config: &ConsumerConfig,
+    ) -> Box<dyn ExternalConsumer> {
         Box::new(Consumer::new(&self, machine, config))
     }
 
@@ -204,7 +218,8 @@ impl ExternalClients for Bridge {
             process.start(&mut net);
             while !process.is_finished() {
                 let latest = testbed.now() + IDLE_MAX;
-                let mut timer = testbed.sleep_until(process.deadline().map_or(latest, |at| at.min(latest)));
+                let mut timer =
+                    testbed.sleep_until(process.deadline().map_or(latest, |at| at.min(latest)));
                 let mut has_waited = false;
                 poll_fn(|context| {
                     if std::mem::replace(&mut has_waited, true) {
@@ -221,7 +236,8 @@ impl ExternalClients for Bridge {
     }
 }
 
-/// Reads the client and its facts from a line of `Sender`, `FetchCollector`, `SubscriptionState` or a heartbeat.
+/// Reads the client and its facts from a line of `Sender`, `FetchCollector`, `SubscriptionState` or
+/// a heartbeat.
 fn logged(line: &str) -> Option<(&str, Vec<Logged>)> {
     static PATTERNS: LazyLock<[Regex; 5]> = LazyLock::new(|| {
         [
@@ -239,11 +255,22 @@ fn logged(line: &str) -> Option<(&str, Vec<Logged>)> {
     let mut facts = Vec::new();
     if let Some(found) = retry.captures(line) {
         let mut codes = (-1..i16::from(u8::MAX)).filter_map(ErrorCode::try_from_code);
-        facts.push(Logged::Retry(partition(&found[1])?, codes.find(|code| ErrorName(*code).to_string() == found[2])?));
+        facts.push(Logged::Retry(
+            partition(&found[1])?,
+            codes.find(|code| ErrorName(*code).to_string() == found[2])?,
+        ));
     } else if let Some(found) = out_of_range.captures(line) {
-        facts.push(Logged::Invalid(partition(&found[2])?, offset(&found[1])?, ResetReason::OutOfRange));
+        facts.push(Logged::Invalid(
+            partition(&found[2])?,
+            offset(&found[1])?,
+            ResetReason::OutOfRange,
+        ));
     } else if let Some(found) = truncated.captures(line) {
-        facts.push(Logged::Invalid(partition(&found[1])?, offset(&found[2])?, ResetReason::Truncation));
+        facts.push(Logged::Invalid(
+            partition(&found[1])?,
+            offset(&found[2])?,
+            ResetReason::Truncation,
+        ));
     } else if line.to_lowercase().contains("consumer poll timeout has expired") {
         facts.push(Logged::PollOverdue);
     }
@@ -261,7 +288,8 @@ struct Remote {
 }
 
 impl Remote {
-    /// Only the settings that differ from our defaults are passed, so a default that we have wrong shows.
+    /// Only the settings that differ from our defaults are passed, so a default that we have wrong
+    /// shows.
     fn open(
         bridge: &Rc<Bridge>,
         machine: Name,
@@ -282,7 +310,8 @@ impl Remote {
 
     /// Takes one reply at most, so that the application records each before it sees the next.
     fn next(&self) -> Option<Reply> {
-        let (_, reply) = self.bridge.replies.borrow_mut().pop_front_if(|(client, _)| *client == self.id)?;
+        let (_, reply) =
+            self.bridge.replies.borrow_mut().pop_front_if(|(client, _)| *client == self.id)?;
         self.bridge.wake_next();
         Some(reply)
     }
@@ -307,7 +336,10 @@ fn names<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> Json {
 }
 
 fn offsets_json(offsets: &Offsets) -> Json {
-    offsets.iter().map(|(partition, offset, epoch)| json!([partition.plain().to_string(), offset.0, epoch.0])).collect()
+    offsets
+        .iter()
+        .map(|(partition, offset, epoch)| json!([partition.plain().to_string(), offset.0, epoch.0]))
+        .collect()
 }
 
 struct Producer {
@@ -328,32 +360,48 @@ struct Producer {
 impl Producer {
     fn new(bridge: &Rc<Bridge>, machine: Name, config: &ProducerConfig) -> Producer {
         Producer {
-            remote: Remote::open(bridge, machine, "producer", [config.entries(), ProducerConfig::default().entries()]),
+            remote: Remote::open(
+                bridge,
+                machine,
+                "producer",
+                [config.entries(), ProducerConfig::default().entries()],
+            ),
             acks: config.acks,
             next_id: 0,
             assigned: Vec::new(),
             reports: Vec::new(),
             attempts: Vec::new(),
             in_doubt: BTreeMap::new(),
-            transaction: (!config.transactional_id.is_empty()).then_some(TransactionState::Initializing),
+            transaction: (!config.transactional_id.is_empty())
+                .then_some(TransactionState::Initializing),
             may_have_committed: false,
             is_aborting: false,
             fatal: None,
         }
     }
 
-    /// Java's producer does not say whether an expired batch was ever sent, so the outcome of that is unknown.
-    fn end(&mut self, id: u64, partition: Option<TopicPartition>, offset: i64, error: Option<ClientError>) {
+    /// Java's producer does not say whether an expired batch was ever sent, so the outcome of that
+    /// is unknown.
+    fn end(
+        &mut self,
+        id: u64,
+        partition: Option<TopicPartition>,
+        offset: i64,
+        error: Option<ClientError>,
+    ) {
         let is_rejected = |error, partition| {
             matches!(error, ClientError::Broker(code) if !may_have_appended(code, self.acks))
                 && self.in_doubt.get(&partition).is_none_or(|next| id >= *next)
         };
         let outcome = match error {
             None => Outcome::Ok { offset: (offset >= 0).then_some(Offset(offset)) },
-            Some(error) if partition.is_none_or(|of| is_rejected(error, of)) => Outcome::Failed { error },
+            Some(error) if partition.is_none_or(|of| is_rejected(error, of)) => {
+                Outcome::Failed { error }
+            }
             Some(error) => Outcome::Unknown { error },
         };
-        if let (Some(error), Some(state @ TransactionState::Open)) = (error, &mut self.transaction) {
+        if let (Some(error), Some(state @ TransactionState::Open)) = (error, &mut self.transaction)
+        {
             *state = TransactionState::AbortableError(error);
         }
         self.reports.push(DeliveryReport { id: RecordId(id), partition, outcome });
@@ -363,10 +411,17 @@ impl Producer {
 impl ExternalProducer for Producer {
     fn on_timer(&mut self, _: &mut Endpoint) {
         match self.remote.next() {
-            Some(Reply::Placed(id, Partition(partition))) => self.assigned.push((RecordId(id), partition)),
+            Some(Reply::Placed(id, Partition(partition))) => {
+                self.assigned.push((RecordId(id), partition))
+            }
             Some(Reply::Ended(records)) => {
                 for (id, partition, offset, thrown) in records {
-                    self.end(id, partition.map(|of| of.0), offset, thrown.as_ref().map(Thrown::of_producer));
+                    self.end(
+                        id,
+                        partition.map(|of| of.0),
+                        offset,
+                        thrown.as_ref().map(Thrown::of_producer),
+                    );
                 }
             }
             Some(Reply::Returned(Some(thrown))) => {
@@ -374,7 +429,8 @@ impl ExternalProducer for Producer {
             }
             Some(Reply::Returned(None)) => {
                 let stays_open = self.transaction == Some(TransactionState::SendingOffsets);
-                self.transaction = Some(if stays_open { TransactionState::Open } else { TransactionState::Ready });
+                self.transaction =
+                    Some(if stays_open { TransactionState::Open } else { TransactionState::Ready });
                 self.may_have_committed &= !take(&mut self.is_aborting);
             }
             Some(Reply::SentEndTxn) => self.may_have_committed |= !self.is_aborting,
@@ -386,7 +442,12 @@ impl ExternalProducer for Producer {
                     self.in_doubt.insert(partition, self.next_id);
                 }
                 // The log says neither which batch it is, nor which attempt.
-                self.attempts.push(Attempt::Failed { partition, crc: 0, number: 0, error: ClientError::Broker(code) });
+                self.attempts.push(Attempt::Failed {
+                    partition,
+                    crc: 0,
+                    number: 0,
+                    error: ClientError::Broker(code),
+                });
             }
             _ => {}
         }
@@ -394,12 +455,18 @@ impl ExternalProducer for Producer {
 
     fn send(&mut self, _: Time, record: ProducerRecord, _: &mut Endpoint) -> RecordId {
         let ProducerRecord { topic, partition, key, value, headers, timestamp_ms } = record;
-        let text = |bytes: &Option<Bytes>| bytes.as_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-        let headers = Json::from_iter(headers.iter().map(|header| json!([header.key.as_str(), text(&header.value)])));
+        let text = |bytes: &Option<Bytes>| {
+            bytes.as_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+        };
+        let headers = Json::from_iter(
+            headers.iter().map(|header| json!([header.key.as_str(), text(&header.value)])),
+        );
         let id = self.next_id;
         self.next_id += 1;
-        self.remote
-            .call("send", json!([id, topic.as_str(), partition, timestamp_ms, text(&key), text(&value), headers]));
+        self.remote.call(
+            "send",
+            json!([id, topic.as_str(), partition, timestamp_ms, text(&key), text(&value), headers]),
+        );
         RecordId(id)
     }
 
@@ -412,9 +479,21 @@ impl ExternalProducer for Producer {
         self.remote.call("begin", Json::Null);
     }
 
-    fn send_offsets_to_transaction(&mut self, _: Time, of: ConsumerGroupMetadata, next: Offsets, _: &mut Endpoint) {
+    fn send_offsets_to_transaction(
+        &mut self,
+        _: Time,
+        of: ConsumerGroupMetadata,
+        next: Offsets,
+        _: &mut Endpoint,
+    ) {
         self.transaction = Some(TransactionState::SendingOffsets);
-        let arguments = json!([offsets_json(&next), of.group_id, of.generation_id, of.member_id, of.group_instance_id]);
+        let arguments = json!([
+            offsets_json(&next),
+            of.group_id,
+            of.generation_id,
+            of.member_id,
+            of.group_instance_id
+        ]);
         self.remote.call("offsets", arguments);
     }
 
@@ -519,9 +598,23 @@ impl Consumer {
             member_id: String::new(),
             group_instance_id: config.group_instance_id.clone(),
         });
-        let remote = Remote::open(bridge, machine, "consumer", [entries, ConsumerConfig::default().entries()]);
-        let (assignment, paused, positions, invalid, polling, last_commit, committing, is_closed, news) =
-            Default::default();
+        let remote = Remote::open(
+            bridge,
+            machine,
+            "consumer",
+            [entries, ConsumerConfig::default().entries()],
+        );
+        let (
+            assignment,
+            paused,
+            positions,
+            invalid,
+            polling,
+            last_commit,
+            committing,
+            is_closed,
+            news,
+        ) = Default::default();
         Consumer {
             remote,
             group,
@@ -551,23 +644,37 @@ impl Consumer {
 
     fn note_commit(&mut self, offsets: Positions, result: Result<(), CommitError>) {
         let (id, offsets) = (CommitId(self.last_commit), offsets_of(offsets).collect());
-        self.news.commits.push(CommitResult { id, offsets, is_automatic: false, is_retried: false, result });
+        self.news.commits.push(CommitResult {
+            id,
+            offsets,
+            is_automatic: false,
+            is_retried: false,
+            result,
+        });
     }
 
     fn note_thrown(&mut self, thrown: &Thrown, positions: Positions) {
         if positions.is_empty() {
             return self.news.group_errors.push(GroupError(thrown.code()));
         }
-        self.news.errors.extend(offsets_of(positions).map(|(partition, position)| match thrown.0.as_str() {
-            "OffsetOutOfRangeException" => ConsumerError::OffsetOutOfRange { partition, position },
-            "LogTruncationException" => ConsumerError::LogTruncation { partition, position, divergent: None },
-            "NoOffsetForPartitionException" => ConsumerError::NoOffsetForPartition { partition },
-            _ => ConsumerError::Broker { partition, error: thrown.code() },
+        self.news.errors.extend(offsets_of(positions).map(|(partition, position)| {
+            match thrown.0.as_str() {
+                "OffsetOutOfRangeException" => {
+                    ConsumerError::OffsetOutOfRange { partition, position }
+                }
+                "LogTruncationException" => {
+                    ConsumerError::LogTruncation { partition, position, divergent: None }
+                }
+                "NoOffsetForPartitionException" => {
+                    ConsumerError::NoOffsetForPartition { partition }
+                }
+                _ => ConsumerError::Broker { partition, error: thrown.code() },
+            }
         }));
     }
 
-    /// Makes a call that uses or changes the positions. They must not be past records that the application has not
-    /// seen.
+    /// Makes a call that uses or changes the positions. They must not be past records that the
+    /// application has not seen.
     fn call_between_polls(&mut self, name: &str, arguments: Json) {
         if matches!(self.polling, Polling::Waiting | Polling::Returned(..)) {
             self.remote.call("take-back", Json::Null);
@@ -583,7 +690,8 @@ impl ExternalConsumer for Consumer {
         match reply {
             Reply::Polled(records, positions) => {
                 let is_awaited = matches!(self.polling, Polling::Waiting);
-                self.polling = if is_awaited { Polling::Returned(records, positions) } else { Polling::No };
+                self.polling =
+                    if is_awaited { Polling::Returned(records, positions) } else { Polling::No };
             }
             Reply::Threw(thrown, positions) => self.note_thrown(&thrown, positions),
             Reply::Member(generation, id) => {
@@ -672,7 +780,10 @@ impl ExternalConsumer for Consumer {
     }
 
     fn seek(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
-        self.call_between_polls("seek", offsets_json(&vec![(*partition, offset, LeaderEpoch::NONE)]));
+        self.call_between_polls(
+            "seek",
+            offsets_json(&vec![(*partition, offset, LeaderEpoch::NONE)]),
+        );
         self.positions.get_mut(partition).map(|position| *position = offset).is_some()
     }
 
@@ -698,7 +809,13 @@ impl ExternalConsumer for Consumer {
         }
     }
 
-    fn commit(&mut self, _: Time, offsets: Option<Offsets>, is_sync: bool, _: &mut Endpoint) -> Option<CommitId> {
+    fn commit(
+        &mut self,
+        _: Time,
+        offsets: Option<Offsets>,
+        is_sync: bool,
+        _: &mut Endpoint,
+    ) -> Option<CommitId> {
         self.last_commit += 1;
         self.committing.insert(self.last_commit);
         let arguments = json!([self.last_commit, is_sync, offsets.as_ref().map(offsets_json)]);
@@ -714,7 +831,11 @@ impl ExternalConsumer for Consumer {
     }
 
     fn kill(&mut self) {
-        self.remote.bridge.silenced.borrow_mut().extend((!self.is_closed).then(|| self.remote.id.clone()));
+        self.remote
+            .bridge
+            .silenced
+            .borrow_mut()
+            .extend((!self.is_closed).then(|| self.remote.id.clone()));
         self.remote.kill();
     }
 
@@ -786,14 +907,15 @@ mod tests {
 
     use super::*;
 
-    const POSITION: &str =
-        "offsetEpoch=Optional[0], currentLeader=LeaderAndEpoch{leader=Optional[broker-1:9092], epoch=1}}";
+    const POSITION: &str = "offsetEpoch=Optional[0], \
+         currentLeader=LeaderAndEpoch{leader=Optional[broker-1:9092], epoch=1}}";
 
     /// A bridge without a JVM, and the names of the calls that it has sent.
     fn bridge() -> (Rc<Bridge>, Rc<RefCell<Vec<String>>>, Endpoint) {
         let calls = Rc::<RefCell<Vec<String>>>::default();
         let noted = calls.clone();
-        let bridge = Bridge::new(move |call| noted.borrow_mut().push(call[1].as_str().unwrap().to_owned()));
+        let bridge =
+            Bridge::new(move |call| noted.borrow_mut().push(call[1].as_str().unwrap().to_owned()));
         (bridge, calls, Endpoint::Real(RealEndpoint::new()))
     }
 
@@ -820,8 +942,8 @@ mod tests {
             let mut producer = Producer::new(&bridge, Name::of("p"), &ProducerConfig::default());
             producer.next_id = 1;
             bridge.overhear(&format!(
-                "[Producer clientId=p.0] Got error produce response with correlation id 5 on topic-partition orders-0, \
-                 retrying (0 attempts left). Error: {retried}"
+                "[Producer clientId=p.0] Got error produce response with correlation id 5 on \
+                 topic-partition orders-0, retrying (0 attempts left). Error: {retried}"
             ));
             bridge.receive(r#"["p.0", {"ended": [[0, "orders-0", -1, ["", 19]]]}]"#).unwrap();
             for _ in 0..2 {
@@ -831,14 +953,18 @@ mod tests {
         };
         let error = ClientError::Broker(ErrorCode::NotEnoughReplicas);
         assert_eq!(outcome("NOT_ENOUGH_REPLICAS"), Outcome::Failed { error });
-        assert_eq!(outcome("NETWORK_EXCEPTION. Error Message: Disconnected from node 1"), Outcome::Unknown { error });
+        assert_eq!(
+            outcome("NETWORK_EXCEPTION. Error Message: Disconnected from node 1"),
+            Outcome::Unknown { error }
+        );
     }
 
     #[test]
     fn a_producer_that_crashes_may_have_committed_only_if_it_has_sent_the_request() {
         let may_have_committed = |is_commit, request: ApiKey, steps| {
             let (bridge, _, mut net) = bridge();
-            let config = ProducerConfig { transactional_id: "job".to_owned(), ..ProducerConfig::default() };
+            let config =
+                ProducerConfig { transactional_id: "job".to_owned(), ..ProducerConfig::default() };
             let mut producer = Producer::new(&bridge, Name::of("p"), &config);
             producer.begin_transaction();
             producer.end_transaction(Time::ZERO, is_commit, &mut net);
@@ -860,12 +986,15 @@ mod tests {
     #[test]
     fn a_truncation_is_read_from_the_log() {
         let line = format!(
-            "[Consumer clientId=c.3, groupId=g] Truncation detected for partition orders-0 at offset \
-             FetchPosition{{offset=9, {POSITION}, resetting offset to the first offset known to diverge \
-             FetchPosition{{offset=4, {POSITION}"
+            "[Consumer clientId=c.3, groupId=g] Truncation detected for partition orders-0 at \
+             offset FetchPosition{{offset=9, {POSITION}, resetting offset to the first offset \
+             known to diverge FetchPosition{{offset=4, {POSITION}"
         );
         let orders = TopicPartition::new("orders", 0);
-        let facts = vec![Logged::Invalid(orders, Offset(9), ResetReason::Truncation), Logged::Reset(orders, Offset(4))];
+        let facts = vec![
+            Logged::Invalid(orders, Offset(9), ResetReason::Truncation),
+            Logged::Reset(orders, Offset(4)),
+        ];
         assert_eq!(logged(&line), Some(("c.3", facts)));
     }
 
@@ -881,6 +1010,9 @@ mod tests {
         first.kill();
         second.on_timer(&mut net);
         assert_eq!(second.assignment(), [TopicPartition::new("orders", 0)]);
-        assert_eq!([bridge.machine_of("a.0"), bridge.machine_of("b.1")], [None, Some(Name::of("b"))]);
+        assert_eq!(
+            [bridge.machine_of("a.0"), bridge.machine_of("b.1")],
+            [None, Some(Name::of("b"))]
+        );
     }
 }

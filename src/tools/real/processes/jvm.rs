@@ -37,19 +37,30 @@ struct Progress {
 
 impl Jvm {
     /// Starts the JVM, with its log in `directory`. It must be called on a `LocalSet`.
-    pub async fn start(kafka: &Kafka, directory: &Path, brokers: u32, network: &Rc<Network>) -> io::Result<Jvm> {
+    pub async fn start(
+        kafka: &Kafka,
+        directory: &Path,
+        brokers: u32,
+        network: &Rc<Network>,
+    ) -> io::Result<Jvm> {
         let (calls, mut queued) = mpsc::unbounded_channel();
         // The calls of the last clients come after the end of the run.
         let bridge = Bridge::new(move |call| _ = calls.send(format!("{call}\n")));
         let hosts = directory.join("clients.hosts");
         write_hosts(&hosts, &network.admit(&bridge).await?)?;
-        let bootstrap = Vec::from_iter((1..=brokers).map(|id| format!("broker-{id}:{}", network.port())));
+        let bootstrap =
+            Vec::from_iter((1..=brokers).map(|id| format!("broker-{id}:{}", network.port())));
         let (ours, theirs) = os::unix::net::UnixStream::pair()?;
         let log = directory.join("clients.log");
         let file = fs::File::options().create(true).append(true).open(&log)?;
         let mut command = kafka.java(Some(&classes(kafka)?));
-        command.arg(format!("-Djdk.net.hosts.file={}", hosts.display())).args(["Clients", &bootstrap.join(",")]);
-        command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs)).stderr(file.try_clone()?);
+        command
+            .arg(format!("-Djdk.net.hosts.file={}", hosts.display()))
+            .args(["Clients", &bootstrap.join(",")]);
+        command
+            .stdin(OwnedFd::from(theirs.try_clone()?))
+            .stdout(OwnedFd::from(theirs))
+            .stderr(file.try_clone()?);
         let process = spawn(&mut command)?;
         ours.set_nonblocking(true)?;
         let (output, mut input) = UnixStream::from_std(ours)?.into_split();

@@ -1,11 +1,14 @@
-//! Finds the features of a scenario that only a simulation has. Such a variant does not run on real processes.
+//! Finds the features of a scenario that only a simulation has. Such a variant does not run on real
+//! processes.
 
 use std::collections::BTreeSet;
 
 use faultline_config::BrokerConfig;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_scenario::disk::DiskAction;
-use faultline_scenario::{Action, AdminAction, Fault, ProcessAction, Scenario, SeekTo, Target, Variant, Workload};
+use faultline_scenario::{
+    Action, AdminAction, Fault, ProcessAction, Scenario, SeekTo, Target, Variant, Workload,
+};
 use faultline_world::sim::{Survival, Survivors};
 
 use super::Software;
@@ -25,8 +28,10 @@ pub fn missing(software: &Software, scenario: &Scenario, variant: usize) -> Opti
 /// The part of [`missing`] that applies only if the workloads use Kafka's own clients.
 pub fn missing_in_java_client(variant: &Variant) -> Option<String> {
     let pauses_client = |fault: &&Fault| {
-        matches!(fault.action, Action::Process(ProcessAction::Pause | ProcessAction::PauseLoop { .. }))
-            && matches!(fault.target, Some(Target::Client(_) | Target::Group(_)))
+        matches!(
+            fault.action,
+            Action::Process(ProcessAction::Pause | ProcessAction::PauseLoop { .. })
+        ) && matches!(fault.target, Some(Target::Client(_) | Target::Group(_)))
     };
     if let Some(fault) = variant.faults.iter().find(pauses_client) {
         return Some(format!("`{}` of a client: a JVM for each Java client", fault.action.name()));
@@ -47,7 +52,11 @@ pub fn missing_in_java_client(variant: &Variant) -> Option<String> {
 fn missing_for(action: &Action) -> Option<String> {
     let is_whole = |survival| matches!(survival, Survival::Nothing | Survival::Everything);
     match action {
-        Action::Disk { what: DiskAction::Fault(fault), on: _ } if SyncFaults::effect(fault).is_some() => None,
+        Action::Disk { what: DiskAction::Fault(fault), on: _ }
+            if SyncFaults::effect(fault).is_some() =>
+        {
+            None
+        }
         Action::Disk { what: _, on: _ } => Some(format!("`{}`: a simulated disk", action.name())),
         Action::Clock(_) => Some(format!("`{}`: a clock for each machine", action.name())),
         Action::Process(ProcessAction::SlowCpu { .. } | ProcessAction::SlowDrain { .. }) => {
@@ -56,15 +65,19 @@ fn missing_for(action: &Action) -> Option<String> {
         Action::Process(ProcessAction::ChangeAddress) => {
             Some(format!("`{}`: a name that can point to another address", action.name()))
         }
-        Action::Process(ProcessAction::ChangeId { .. }) => {
-            Some(format!("`{}`: a broker that joins later, which only a simulation has", action.name()))
-        }
+        Action::Process(ProcessAction::ChangeId { .. }) => Some(format!(
+            "`{}`: a broker that joins later, which only a simulation has",
+            action.name()
+        )),
         Action::Process(ProcessAction::PowerLoss(Survivors { pages, entries })) => {
             let is_possible = is_whole(*pages) && is_whole(*entries);
-            (!is_possible).then(|| "`power-loss` after which a part of the pages survives".to_owned())
+            (!is_possible)
+                .then(|| "`power-loss` after which a part of the pages survives".to_owned())
         }
         Action::Admin(
-            AdminAction::AddController(_) | AdminAction::RemoveController(_) | AdminAction::MoveReplica { .. },
+            AdminAction::AddController(_)
+            | AdminAction::RemoveController(_)
+            | AdminAction::MoveReplica { .. },
         ) => Some(format!("`{}`: the addresses and paths of a simulation", action.name())),
         Action::Process(_) | Action::Network(_) | Action::Admin(_) => None,
     }
@@ -72,7 +85,8 @@ fn missing_for(action: &Action) -> Option<String> {
 
 fn missing_in_cluster(variant: &Variant) -> Option<String> {
     let cluster = &variant.cluster;
-    let mut links = cluster.links.iter().map(|link| link.forgets_idle).chain([cluster.link.forgets_idle]);
+    let mut links =
+        cluster.links.iter().map(|link| link.forgets_idle).chain([cluster.link.forgets_idle]);
     let need = if let Some(program) = variant.workloads.iter().find_map(Workload::program) {
         return Some(format!("the program `{program}`, which runs only in a simulation"));
     } else if variant.producers().any(|(_, load, _)| load.resumption.is_some()) {
@@ -81,7 +95,9 @@ fn missing_in_cluster(variant: &Variant) -> Option<String> {
         "`[mirror]`: a second cluster, which only a simulation has"
     } else if cluster.config.kraft_version > 0 {
         "`kraft.version` 1: controllers that are formatted with their voters"
-    } else if cluster.config.producer_id_block_size != BrokerConfig::default().producer_id_block_size {
+    } else if cluster.config.producer_id_block_size
+        != BrokerConfig::default().producer_id_block_size
+    {
         "`producer.id.block.size`, which is a constant in Kafka"
     } else if !cluster.clocks.is_empty() {
         "`[[clock]]`: a clock for each machine"
@@ -95,11 +111,12 @@ fn missing_in_cluster(variant: &Variant) -> Option<String> {
     Some(need.to_owned())
 }
 
-/// A release of Kafka has its own defects and no others. Of variants that differ by one of them, only the one with it
-/// is about that release.
+/// A release of Kafka has its own defects and no others. Of variants that differ by one of them,
+/// only the one with it is about that release.
 fn missing_defects(software: &Software, scenario: &Scenario, variant: &Variant) -> Option<String> {
     let own = software.release().map_or(Defects::NONE, Defects::of);
-    let all: BTreeSet<Defect> = scenario.variants.iter().flat_map(|variant| variant.cluster.defects.iter()).collect();
+    let all: BTreeSet<Defect> =
+        scenario.variants.iter().flat_map(|variant| variant.cluster.defects.iter()).collect();
     let is_on = |defect: &Defect| variant.cluster.defects.contains(*defect);
     let different = all.into_iter().find(|defect| own.contains(*defect) != is_on(defect))?;
     Some(match is_on(&different) {

@@ -1,5 +1,5 @@
-//! Runs a scenario on real processes: brokers and controllers of Apache Kafka, or our own. The clients, the faults and
-//! the history are those of a simulated run. [`play`] is the entry point.
+//! Runs a scenario on real processes: brokers and controllers of Apache Kafka, or our own. The
+//! clients, the faults and the history are those of a simulated run. [`play`] is the entry point.
 //!
 //! | part | what it does |
 //! |---|---|
@@ -13,7 +13,8 @@
 //! | `conditions` | measures whether the machine was too busy |
 //! | `missing` | tells what a scenario needs that real processes do not have |
 //!
-//! Real time passes, and no two runs are the same, unless the whole program runs on simulated time ([`is_repeatable`]).
+//! Real time passes, and no two runs are the same, unless the whole program runs on simulated time
+//! ([`is_repeatable`]).
 
 mod conditions;
 mod durable;
@@ -45,7 +46,9 @@ use faultline_runner::clients::ExternalClients;
 use faultline_runner::cluster::{Cluster, Configs};
 use faultline_runner::environment::sim_config;
 use faultline_runner::recorder::{Prelude, Recorder};
-use faultline_runner::run::{Executor, Programs, RunFigures, blank_state, run_in_thread, simulate, supervise};
+use faultline_runner::run::{
+    Executor, Programs, RunFigures, blank_state, run_in_thread, simulate, supervise,
+};
 use faultline_runner::testbed::{Boot, Testbed};
 use faultline_scenario::{Scenario, Topic, Variant};
 use faultline_trace::Phase;
@@ -53,7 +56,8 @@ use faultline_trace::outcome::End;
 use faultline_world::name::Name;
 use faultline_world::real::{RealEndpoint, RealWorld};
 use faultline_world::sim::{
-    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, MessageTap, ProcessFuture, RuleId, Survivors,
+    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, MessageTap, ProcessFuture,
+    RuleId, Survivors,
 };
 use faultline_world::{Endpoint, Rng, Time, World};
 use futures_util::FutureExt as _;
@@ -71,13 +75,16 @@ pub const NODE_STARTED: &str = "the node has started";
 /// The variable that this program has when it runs itself on simulated time, with all its children.
 pub const ON_SIMULATED_TIME: &str = "FAULTLINE_SIMULATED";
 
-/// The interval at which disks and processes are polled. A condition is noticed at most this much later.
+/// The interval at which disks and processes are polled. A condition is noticed at most this much
+/// later.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The time that a new Kafka broker gets to start its fetchers and coordinators, after it has created their logs.
+/// The time that a new Kafka broker gets to start its fetchers and coordinators, after it has
+/// created their logs.
 const LOADING: Duration = Duration::from_secs(3);
 
-/// A run is ended this long after twice its simulated length, because the supervisor would wait for many minutes.
+/// A run is ended this long after twice its simulated length, because the supervisor would wait for
+/// many minutes.
 const OVERTIME: Duration = Duration::from_secs(45);
 
 const INTERNAL_TOPICS: [&str; 2] = [coordinators::OFFSETS_TOPIC, coordinators::TRANSACTION_TOPIC];
@@ -96,35 +103,47 @@ pub fn play(
     let (software, directory) = (software.clone(), directory.to_owned());
     let length_max = simulated.ended_at.since(simulated.started_at) * 2 + OVERTIME;
     let (measured, conditions) = std::sync::mpsc::channel();
-    let outcome = run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let run = async {
-            let processes =
-                Processes::start(&software, variant, seed, placement, directory, recorder.clone(), length_max).await?;
-            let configs = processes.configs.clone();
-            let cluster = Cluster::new(processes.clone(), recorder, variant, configs);
-            let run = pin!(supervise(cluster, variant.clone(), duration, Programs::default()));
-            let (end, mut figures) = match select(run, pin!(processes.keep_polling())).await {
-                Either::Left((done, _)) => done,
-                Either::Right((never, _)) => match never {},
+    let outcome =
+        run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let run = async {
+                let processes = Processes::start(
+                    &software,
+                    variant,
+                    seed,
+                    placement,
+                    directory,
+                    recorder.clone(),
+                    length_max,
+                )
+                .await?;
+                let configs = processes.configs.clone();
+                let cluster = Cluster::new(processes.clone(), recorder, variant, configs);
+                let run = pin!(supervise(cluster, variant.clone(), duration, Programs::default()));
+                let (end, mut figures) = match select(run, pin!(processes.keep_polling())).await {
+                    Either::Left((done, _)) => done,
+                    Either::Right((never, _)) => match never {},
+                };
+                if let Some(jvm) = &processes.jvm {
+                    jvm.borrow_mut().kill();
+                }
+                processes.servers.borrow_mut().kill_all();
+                figures.digest = processes.network.digest();
+                let _ = measured.send(processes.gauge.borrow().conditions);
+                // After a failure the supervisor waits for nothing, so its last checks mean
+                // nothing.
+                Ok::<_, io::Error>((processes.failure().map_or(end, End::Unfinished), figures))
             };
-            if let Some(jvm) = &processes.jvm {
-                jvm.borrow_mut().kill();
-            }
-            processes.servers.borrow_mut().kill_all();
-            figures.digest = processes.network.digest();
-            let _ = measured.send(processes.gauge.borrow().conditions);
-            // After a failure the supervisor waits for nothing, so its last checks mean nothing.
-            Ok::<_, io::Error>((processes.failure().map_or(end, End::Unfinished), figures))
-        };
-        let done = runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, run));
-        done.unwrap_or_else(|error| (End::Unfinished(format!("the cluster to start: {error}")), RunFigures::default()))
-    });
+            let done = runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, run));
+            done.unwrap_or_else(|error| {
+                (End::Unfinished(format!("the cluster to start: {error}")), RunFigures::default())
+            })
+        });
     (outcome, conditions.try_recv().unwrap_or_default())
 }
 
-/// Simulates a variant with the start that [`play`] gives it. A real cluster has run for some seconds when its
-/// workloads begin, so here that is `uptime`.
+/// Simulates a variant with the start that [`play`] gives it. A real cluster has run for some
+/// seconds when its workloads begin, so here that is `uptime`.
 pub fn imitate(
     (scenario, variant): (&Scenario, usize),
     simulated: &RunOutcome,
@@ -143,7 +162,10 @@ fn prelude(variant: &Variant, placement: &Placement, idle: Duration) -> Prelude 
     let new_topic = |name: &str| {
         let replicas = |index| placement.get(&TopicPartition::new(name, index)).cloned();
         let topic = creatable_topic(&TopicPartition::new(name, 0).topic, &variant.cluster.config);
-        let configs = topic.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())));
+        let configs = topic
+            .configs
+            .iter()
+            .filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())));
         Some(NewTopic {
             name: name.to_owned(),
             partitions: topic.num_partitions,
@@ -162,14 +184,21 @@ pub fn is_repeatable() -> bool {
 
 type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
 
-/// The first replicas of each partition in a simulated run. Kafka would place them at random, and then a fault of
-/// `broker(1)` would not hit the role that the scenario means. A topic that was created after the first fault is left
-/// to Kafka.
+/// The first replicas of each partition in a simulated run. Kafka would place them at random, and
+/// then a fault of `broker(1)` would not hit the role that the scenario means. A topic that was
+/// created after the first fault is left to Kafka.
 fn placement(simulated: &RunOutcome) -> Placement {
     let mut placement = Placement::new();
-    let first_fault = simulated.faults.iter().map(|fault| simulated.started_at + fault.at.since(Time::ZERO)).min();
-    for state in
-        simulated.timeline.leaderships().iter().take_while(|state| first_fault.is_none_or(|at| state.from.at <= at))
+    let first_fault = simulated
+        .faults
+        .iter()
+        .map(|fault| simulated.started_at + fault.at.since(Time::ZERO))
+        .min();
+    for state in simulated
+        .timeline
+        .leaderships()
+        .iter()
+        .take_while(|state| first_fault.is_none_or(|at| state.from.at <= at))
     {
         placement.entry(state.partition).or_insert_with(|| state.replicas.clone());
     }
@@ -201,7 +230,8 @@ struct Processes {
     logs_created_at: Cell<Option<Time>>,
     loading: Duration,
     gauge: RefCell<conditions::Gauge>,
-    /// The longest time that the run may take from the start of its workloads, and the time at which they started.
+    /// The longest time that the run may take from the start of its workloads, and the time at
+    /// which they started.
     length_max: Duration,
     started_at: Cell<Option<Time>>,
 }
@@ -243,13 +273,23 @@ impl Processes {
         let clients = directory.join("clients");
         let (world, configs) = (RealWorld::new(clients.clone())?, Configs::new(variant));
         let names = servers::Servers::names(variant);
-        let network = network::Network::open(world.clone(), seed, sim_config(variant), &names).await?;
+        let network =
+            network::Network::open(world.clone(), seed, sim_config(variant), &names).await?;
         let rng = &mut world.rng("writeback");
         let jvm = match software.java_client() {
-            Some(kafka) => Some(jvm::Jvm::start(kafka, &directory, variant.cluster.brokers, &network).await?),
+            Some(kafka) => {
+                Some(jvm::Jvm::start(kafka, &directory, variant.cluster.brokers, &network).await?)
+            }
             None => None,
         };
-        let mut servers = servers::Servers::new(software, directory, variant, configs.clone(), network.port(), rng)?;
+        let mut servers = servers::Servers::new(
+            software,
+            directory,
+            variant,
+            configs.clone(),
+            network.port(),
+            rng,
+        )?;
         for name in &names {
             servers.start(name, &network)?;
         }
@@ -304,9 +344,16 @@ impl Processes {
                 self.time_to_start.set(self.time_to_start.get() + since);
             }
             if let Some(started_at) = self.started_at.get() {
-                self.gauge.borrow_mut().look(now, since, servers.is_any_starting(), servers.started());
+                self.gauge.borrow_mut().look(
+                    now,
+                    since,
+                    servers.is_any_starting(),
+                    servers.started(),
+                );
                 if now.since(started_at) > self.length_max + self.time_to_start.get() {
-                    self.failure.borrow_mut().get_or_insert("it took far longer than its simulation".to_owned());
+                    self.failure
+                        .borrow_mut()
+                        .get_or_insert("it took far longer than its simulation".to_owned());
                 }
             }
             if let Err(failure) = servers.poll(now) {
@@ -315,15 +362,18 @@ impl Processes {
         }
         let mut watch = self.watch.borrow_mut();
         let active = watch.active_controller().map(Name::of);
-        let (observer, machine) = (self.recorder.observer(), active.unwrap_or_else(|| Name::of("controller")));
+        let (observer, machine) =
+            (self.recorder.observer(), active.unwrap_or_else(|| Name::of("controller")));
         for event in watch.changes() {
             observer(now, machine, Observation::Controller(event));
         }
         let mut state = self.recorder.state();
         state.cluster.quorum.leader = active;
-        let is_watched =
-            |partition: &&TopicPartition| self.topics.iter().any(|topic| *topic == partition.topic.0.as_str());
-        let partitions: Vec<TopicPartition> = state.cluster.partitions.keys().filter(is_watched).copied().collect();
+        let is_watched = |partition: &&TopicPartition| {
+            self.topics.iter().any(|topic| *topic == partition.topic.0.as_str())
+        };
+        let partitions: Vec<TopicPartition> =
+            state.cluster.partitions.keys().filter(is_watched).copied().collect();
         let servers = self.servers.borrow();
         for partition in &partitions {
             watch.note_ends(partition, &mut state.cluster, |broker| servers.data_of(broker));
@@ -377,7 +427,8 @@ impl Testbed for Processes {
     /// Adds a client. The servers exist from the start.
     fn add_machine(&self, name: &str, _listens: bool, boot: Boot) {
         // Each client has its own random streams.
-        let world = RealWorld::new(self.directory.clone()).expect("the first one of this directory could be made");
+        let world = RealWorld::new(self.directory.clone())
+            .expect("the first one of this directory could be made");
         let endpoint = RealEndpoint::new().dialing(self.network.dial(name));
         let process = boot(World::Real(world), Endpoint::Real(endpoint));
         let pause = Rc::<Pause>::default();
@@ -453,7 +504,11 @@ impl Testbed for Processes {
     }
 
     fn age_disk(&self, name: &str) {
-        let done = self.servers.borrow_mut().age_disk(name, self.now(), &mut self.rng(&format!("age-{name}")));
+        let done = self.servers.borrow_mut().age_disk(
+            name,
+            self.now(),
+            &mut self.rng(&format!("age-{name}")),
+        );
         self.note(name, done);
     }
 
@@ -482,7 +537,8 @@ impl Testbed for Processes {
     }
 
     fn assignments(&self, topic: &Topic) -> Vec<Vec<BrokerId>> {
-        let replicas = |index| self.placement.get(&TopicPartition::new(&topic.name, index)).cloned();
+        let replicas =
+            |index| self.placement.get(&TopicPartition::new(&topic.name, index)).cloned();
         (0..topic.partitions).filter_map(replicas).collect()
     }
 
@@ -504,10 +560,15 @@ impl Testbed for Processes {
     fn has_loaded_topics(&self) -> bool {
         let servers = self.servers.borrow();
         let has_logs = |(partition, replicas): (&TopicPartition, &Vec<BrokerId>)| {
-            replicas.iter().all(|broker| servers.data_of(*broker).any(|data| data.join(partition.to_string()).exists()))
+            replicas.iter().all(|broker| {
+                servers.data_of(*broker).any(|data| data.join(partition.to_string()).exists())
+            })
         };
-        let is_created = |topic: &str| INTERNAL_TOPICS.contains(&topic) || self.topics.iter().any(|own| own == topic);
-        let mut created = self.placement.iter().filter(|(partition, _)| is_created(partition.topic.as_str()));
+        let is_created = |topic: &str| {
+            INTERNAL_TOPICS.contains(&topic) || self.topics.iter().any(|own| own == topic)
+        };
+        let mut created =
+            self.placement.iter().filter(|(partition, _)| is_created(partition.topic.as_str()));
         if self.logs_created_at.get().is_none() && created.all(has_logs) {
             self.logs_created_at.set(Some(self.now()));
         }

@@ -1,9 +1,10 @@
-//! The network between real processes. Every connection passes through here, so that links can be cut, slowed down and
-//! listened to. The rules for messages and the arithmetic of links are those of the simulated network.
+//! The network between real processes. Every connection passes through here, so that links can be
+//! cut, slowed down and listened to. The rules for messages and the arithmetic of links are those
+//! of the simulated network.
 //!
-//! Each server has its own address on the loopback interface. It reaches each server at one more address, which
-//! leads here and identifies both ends of the connection. Our clients send their names, and Java's are
-//! known by the `client.id` of their first request.
+//! Each server has its own address on the loopback interface. It reaches each server at one more
+//! address, which leads here and identifies both ends of the connection. Our clients send their
+//! names, and Java's are known by the `client.id` of their first request.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +73,8 @@ struct Leg {
     is_request: bool,
     from: Machine,
     to: Machine,
-    /// The `client.id` of a Java client that sends on this leg. Nothing passes once it has no machine.
+    /// The `client.id` of a Java client that sends on this leg. Nothing passes once it has no
+    /// machine.
     sender: Option<(String, Rc<Bridge>)>,
 }
 
@@ -89,7 +91,8 @@ enum Ends {
 /// The number that stands for all Java clients in an [`address`].
 const JAVA: usize = 250;
 
-/// The address at which server `from` reaches server `to`. Without `from`, the address at which `to` listens.
+/// The address at which server `from` reaches server `to`. Without `from`, the address at which
+/// `to` listens.
 fn address(from: Option<usize>, to: usize) -> Ipv4Addr {
     let octet = |number: usize| u8::try_from(number).expect("a cluster has fewer than 250 servers");
     Ipv4Addr::new(127, 77, octet(from.map_or(0, |from| from + 1)), octet(to + 1))
@@ -113,12 +116,20 @@ async fn listen(servers: usize) -> io::Result<(u16, Vec<([usize; 2], TcpListener
 
 impl Network {
     /// Begins to listen for the named servers. It must be called on a `LocalSet`.
-    pub async fn open(world: RealWorld, seed: u64, config: SimConfig, servers: &[String]) -> io::Result<Rc<Network>> {
-        // The port is free for a moment before it is used, so somebody else can take it. Another port is tried then.
+    pub async fn open(
+        world: RealWorld,
+        seed: u64,
+        config: SimConfig,
+        servers: &[String],
+    ) -> io::Result<Rc<Network>> {
+        // The port is free for a moment before it is used, so somebody else can take it. Another
+        // port is tried then.
         let mut attempts = 1;
         let (port, listeners) = loop {
             match listen(servers.len()).await {
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempts < PORTS_MAX => attempts += 1,
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempts < PORTS_MAX => {
+                    attempts += 1
+                }
                 result => break result?,
             }
         };
@@ -139,7 +150,11 @@ impl Network {
         });
         spawn_local(network.clone().accept(gateway, Ends::Sent));
         for (ends, listener) in listeners {
-            spawn_local(network.clone().accept(listener, Ends::Servers(ends.map(|end| network.servers[end].clone()))));
+            spawn_local(
+                network
+                    .clone()
+                    .accept(listener, Ends::Servers(ends.map(|end| network.servers[end].clone()))),
+            );
         }
         Ok(network)
     }
@@ -159,7 +174,10 @@ impl Network {
 
     /// The address at which a server must listen.
     pub fn listen_address(&self, server: &str) -> SocketAddrV4 {
-        SocketAddrV4::new(address(None, self.number(server).expect("it is one of the servers")), self.port)
+        SocketAddrV4::new(
+            address(None, self.number(server).expect("it is one of the servers")),
+            self.port,
+        )
     }
 
     /// The addresses at which one server reaches all servers, in the format of `/etc/hosts`.
@@ -184,8 +202,8 @@ impl Network {
         })
     }
 
-    /// Begins to listen for Java clients. Returns the addresses at which they reach all servers, as [`Network::hosts`]
-    /// does.
+    /// Begins to listen for Java clients. Returns the addresses at which they reach all servers, as
+    /// [`Network::hosts`] does.
     pub async fn admit(self: &Rc<Network>, bridge: &Rc<Bridge>) -> io::Result<String> {
         let mut hosts = String::new();
         for (to, name) in self.servers.iter().enumerate() {
@@ -215,14 +233,18 @@ impl Network {
             Ends::Sent => read_ends(&mut near).await,
             Ends::Java(bridge, to) => {
                 sender = peek_client_id(&near).await.map(|client| (client, bridge));
-                sender.as_ref().and_then(|(client, bridge)| Some([bridge.machine_of(client)?.as_str().into(), to]))
+                sender.as_ref().and_then(|(client, bridge)| {
+                    Some([bridge.machine_of(client)?.as_str().into(), to])
+                })
             }
         };
         let Some([from, to]) = ends else { return };
         let Some(server) = self.number(&to) else { return };
         // The TCP handshake needs both directions.
         self.until(|| self.is_open(&from, &to) && self.is_open(&to, &from)).await;
-        let Ok(mut far) = TcpStream::connect((address(None, server), self.port)).await else { return };
+        let Ok(mut far) = TcpStream::connect((address(None, server), self.port)).await else {
+            return;
+        };
         if is_client && near.write_u8(ESTABLISHED).await.is_err() {
             return;
         }
@@ -231,15 +253,26 @@ impl Network {
             let _ = stream.set_nodelay(true);
         }
         let conn = self.connections.replace(self.connections.get() + 2);
-        let there = Leg { conn: ConnId(conn), is_request: true, from: from.clone(), to: to.clone(), sender };
-        let back = Leg { conn: ConnId(conn + 1), is_request: false, from: to, to: from, sender: None };
+        let there = Leg {
+            conn: ConnId(conn),
+            is_request: true,
+            from: from.clone(),
+            to: to.clone(),
+            sender,
+        };
+        let back =
+            Leg { conn: ConnId(conn + 1), is_request: false, from: to, to: from, sender: None };
         let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-        select(pin!(self.forward(&there, near_in, far_out)), pin!(self.forward(&back, far_in, near_out))).await;
+        select(
+            pin!(self.forward(&there, near_in, far_out)),
+            pin!(self.forward(&back, far_in, near_out)),
+        )
+        .await;
         self.tap.borrow_mut().forget(there.conn);
     }
 
-    /// Forwards messages until the sender closes the connection or a message is dropped. Earlier messages are still
-    /// delivered.
+    /// Forwards messages until the sender closes the connection or a message is dropped. Earlier
+    /// messages are still delivered.
     async fn forward(&self, leg: &Leg, reader: OwnedReadHalf, mut writer: OwnedWriteHalf) {
         let (queue, mut queued) = mpsc::channel(QUEUED_MAX);
         let reading = async move {
@@ -267,8 +300,11 @@ impl Network {
                     tokio::time::sleep(left).await;
                 }
                 self.until(|| self.is_open(&leg.from, &leg.to)).await;
-                let length = u32::try_from(frame.len()).expect("a frame says its length in 32 bits");
-                if writer.write_u32(length).await.is_err() || writer.write_all(&frame).await.is_err() {
+                let length =
+                    u32::try_from(frame.len()).expect("a frame says its length in 32 bits");
+                if writer.write_u32(length).await.is_err()
+                    || writer.write_all(&frame).await.is_err()
+                {
                     return;
                 }
             }
@@ -299,7 +335,11 @@ impl Network {
         let mut links = self.links.borrow_mut();
         act(links.entry((from.into(), to.into())).or_insert_with(|| {
             let names = [from.to_owned(), to.to_owned()];
-            let model = *self.config.links.get(&(from.to_owned(), to.to_owned())).unwrap_or(&self.config.link);
+            let model = *self
+                .config
+                .links
+                .get(&(from.to_owned(), to.to_owned()))
+                .unwrap_or(&self.config.link);
             Link { timing: LinkTiming::new(self.seed, names, model), is_cut: false }
         }))
     }
@@ -307,7 +347,9 @@ impl Network {
     /// A machine without power neither sends nor receives.
     fn is_open(&self, from: &str, to: &str) -> bool {
         let without_power = self.without_power.borrow();
-        !without_power.contains(from) && !without_power.contains(to) && !self.link(from, to, |link| link.is_cut)
+        !without_power.contains(from)
+            && !without_power.contains(to)
+            && !self.link(from, to, |link| link.is_cut)
     }
 
     async fn until(&self, holds: impl Fn() -> bool) {
@@ -368,7 +410,8 @@ async fn read_ends(stream: &mut TcpStream) -> Option<[Machine; 2]> {
 
 /// Reads the `client.id` of the first request, and leaves the request in the stream.
 async fn peek_client_id(stream: &TcpStream) -> Option<String> {
-    // The id follows the frame's length, the API key, its version and the correlation id. All are written at once.
+    // The id follows the frame's length, the API key, its version and the correlation id. All are
+    // written at once.
     let mut start = [0; 512];
     let length = stream.peek(&mut start).await.ok()?;
     let (size, rest) = start[..length].get(12..)?.split_first_chunk()?;
@@ -384,8 +427,8 @@ mod tests {
 
     const FETCH: [u8; 8] = [0, 1, 0, 12, 0, 0, 0, 7];
 
-    /// Runs a test with a client that is connected to a broker. The broker responds to each request with its
-    /// correlation id.
+    /// Runs a test with a client that is connected to a broker. The broker responds to each request
+    /// with its correlation id.
     fn with_connection(test: impl AsyncFnOnce(Rc<Network>, TcpStream)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         LocalSet::new().block_on(&runtime, async {
@@ -401,7 +444,9 @@ mod tests {
                     writer.write_all(&[&[0, 0, 0, 4], &request[4..8]].concat()).await.unwrap();
                 }
             });
-            let stream = network.dial("client")(faultline_world::HostPort::new("broker-1", 1)).await.unwrap();
+            let stream = network.dial("client")(faultline_world::HostPort::new("broker-1", 1))
+                .await
+                .unwrap();
             test(network, stream).await;
         });
     }
@@ -419,12 +464,16 @@ mod tests {
             network.set_cut("broker-1", "client", true);
             {
                 let mut asking = pin!(ask(&mut stream));
-                assert!(tokio::time::timeout(Duration::from_millis(50), asking.as_mut()).await.is_err());
+                assert!(
+                    tokio::time::timeout(Duration::from_millis(50), asking.as_mut()).await.is_err()
+                );
                 network.heal();
                 assert_eq!(asking.await.unwrap(), 7);
             }
             network.set_power("broker-1", false);
-            assert!(tokio::time::timeout(Duration::from_millis(50), ask(&mut stream)).await.is_err());
+            assert!(
+                tokio::time::timeout(Duration::from_millis(50), ask(&mut stream)).await.is_err()
+            );
         });
     }
 
@@ -446,7 +495,10 @@ mod tests {
             assert_eq!(ask(&mut stream).await.unwrap(), 7);
             assert!(network.world.now().since(before) >= late);
             let hits = network.tap(MessageTap::take_hits);
-            assert_eq!(hits.iter().map(|hit| (&*hit.from, &*hit.to)).collect::<Vec<_>>(), [("client", "broker-1")]);
+            assert_eq!(
+                hits.iter().map(|hit| (&*hit.from, &*hit.to)).collect::<Vec<_>>(),
+                [("client", "broker-1")]
+            );
             network.tap(|tap| tap.add(rule(MessageEffect::Drop)));
             assert!(ask(&mut stream).await.is_err());
         });
@@ -456,7 +508,8 @@ mod tests {
     fn a_server_knows_all_servers_by_addresses_of_its_own() {
         with_connection(async |network, _| {
             assert_eq!(network.hosts("broker-2"), "127.77.2.1 broker-1\n127.77.2.2 broker-2\n");
-            let nobody = network.dial("client")(faultline_world::HostPort::new("broker-2", 1)).await;
+            let nobody =
+                network.dial("client")(faultline_world::HostPort::new("broker-2", 1)).await;
             assert!(nobody.is_err(), "nothing listens there");
         });
     }

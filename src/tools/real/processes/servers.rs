@@ -37,7 +37,11 @@ pub enum Software {
 
 impl Software {
     /// Finds or installs Apache Kafka, as [`Kafka::find`] does. An error is one line for the user.
-    pub fn kafka(release: Option<&str>, has_java_client: bool, say: &dyn Fn(&str)) -> io::Result<Software> {
+    pub fn kafka(
+        release: Option<&str>,
+        has_java_client: bool,
+        say: &dyn Fn(&str),
+    ) -> io::Result<Software> {
         if has_java_client {
             require("javac", "the Java client needs a JDK")?;
         }
@@ -60,7 +64,9 @@ impl Software {
     pub fn name(&self) -> String {
         match self {
             Software::Kafka { kafka, has_java_client: false } => format!("Kafka {}", kafka.version),
-            Software::Kafka { kafka, has_java_client: true } => format!("Kafka {} with its Java client", kafka.version),
+            Software::Kafka { kafka, has_java_client: true } => {
+                format!("Kafka {} with its Java client", kafka.version)
+            }
             Software::Faultline(_) => "faultline serve".to_owned(),
         }
     }
@@ -73,7 +79,8 @@ impl Software {
         }
     }
 
-    /// The log lines that show that a server has started. The time before them does not exist in a simulation.
+    /// The log lines that show that a server has started. The time before them does not exist in a
+    /// simulation.
     fn start_lines(&self) -> [&'static str; 2] {
         match self {
             Software::Kafka { .. } => ["is now STARTING", "Kafka Server started"],
@@ -120,8 +127,9 @@ impl Servers {
         rng: &mut Rng,
     ) -> io::Result<Servers> {
         let mut actions = variant.faults.iter().map(|fault| &fault.action);
-        let needs_library =
-            actions.any(|action| matches!(action, Action::Process(ProcessAction::PowerLoss(_)) | Action::Disk { .. }));
+        let needs_library = actions.any(|action| {
+            matches!(action, Action::Process(ProcessAction::PowerLoss(_)) | Action::Disk { .. })
+        });
         fs::create_dir_all(&directory)?;
         let library = needs_library.then(|| durable::library(&directory)).transpose()?;
         let voters = voters(variant, port);
@@ -135,10 +143,12 @@ impl Servers {
             cache: PageCache::default(),
             sync_failures: Vec::new(),
         };
-        let controllers = voters.iter().map(|(id, address)| (address.host.clone(), server(*id, true, None)));
+        let controllers =
+            voters.iter().map(|(id, address)| (address.host.clone(), server(*id, true, None)));
         let brokers = (0..variant.cluster.brokers as usize).map(|index| {
             let id = BrokerId(i32::try_from(index + 1).expect("a scenario has few brokers"));
-            let rack = variant.cluster.racks.get(index).filter(|_| variant.cluster.rack_aware).cloned();
+            let rack =
+                variant.cluster.racks.get(index).filter(|_| variant.cluster.rack_aware).cloned();
             (machine_of(id), server(id, false, rack))
         });
         let mut all: BTreeMap<String, Server> = controllers.chain(brokers).collect();
@@ -146,7 +156,8 @@ impl Servers {
         for server in all.values_mut() {
             server.cache = PageCache::new(writeback.map(|settings| Flusher::new(settings, rng)));
         }
-        let voters: Vec<String> = voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
+        let voters: Vec<String> =
+            voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
         let log_dirs = variant.cluster.log_dirs.clone();
         let servers = Servers {
             software: software.clone(),
@@ -185,7 +196,10 @@ impl Servers {
             for entry in fs::read_dir(metadata)? {
                 let entry = entry?;
                 let name = entry.file_name();
-                fs::copy(entry.path(), if name == BOOTSTRAP { to.with_file_name(name) } else { to.join(name) })?;
+                fs::copy(
+                    entry.path(),
+                    if name == BOOTSTRAP { to.with_file_name(name) } else { to.join(name) },
+                )?;
             }
         }
         if self.library.is_some() { durable::note_all(&directory) } else { Ok(()) }
@@ -211,7 +225,8 @@ impl Servers {
         self.sync_faults(name).begin(id, fault, scope)
     }
 
-    /// Ends all faults of disks. A failed log directory returns only with a new process, so its server is ended too.
+    /// Ends all faults of disks. A failed log directory returns only with a new process, so its
+    /// server is ended too.
     pub fn heal_disks(&mut self) {
         for name in self.all.keys().cloned().collect::<Vec<_>>() {
             let faults = self.sync_faults(&name);
@@ -236,7 +251,11 @@ impl Servers {
     pub fn metadata_logs(&self) -> Vec<(BrokerId, String, PathBuf)> {
         let controllers = self.all.iter().filter(|(_, server)| server.is_controller);
         let log = |(name, server): (&String, &Server)| {
-            (server.id, name.clone(), self.directory(name).join(&self.log_dirs_of(server)[0]).join(METADATA))
+            (
+                server.id,
+                name.clone(),
+                self.directory(name).join(&self.log_dirs_of(server)[0]).join(METADATA),
+            )
         };
         controllers.map(log).collect()
     }
@@ -256,7 +275,9 @@ impl Servers {
     }
 
     pub fn is_starting(&self, name: &str) -> bool {
-        self.all.get(name).is_some_and(|server| server.process.is_some() && server.starting_from.is_some())
+        self.all
+            .get(name)
+            .is_some_and(|server| server.process.is_some() && server.starting_from.is_some())
     }
 
     pub fn is_any_starting(&self) -> bool {
@@ -279,14 +300,19 @@ impl Servers {
         if self.is_running(name) {
             return Ok(());
         }
-        let (properties, hosts) =
-            (self.directory.join(format!("{name}.properties")), self.directory.join(name.to_owned() + ".hosts"));
+        let (properties, hosts) = (
+            self.directory.join(format!("{name}.properties")),
+            self.directory.join(name.to_owned() + ".hosts"),
+        );
         fs::write(&properties, self.properties(name, network))?;
         write_hosts(&hosts, &network.hosts(name))?;
         let mut command = match &self.software {
             Software::Kafka { kafka, .. } => {
                 let mut command = kafka.java(None);
-                command.arg(format!("-Djdk.net.hosts.file={}", hosts.display())).arg("kafka.Kafka").arg(&properties);
+                command
+                    .arg(format!("-Djdk.net.hosts.file={}", hosts.display()))
+                    .arg("kafka.Kafka")
+                    .arg(&properties);
                 command
             }
             Software::Faultline(program) => {
@@ -311,11 +337,17 @@ impl Servers {
     /// The text of a server's `server.properties`.
     fn properties(&self, name: &str, network: &Network) -> String {
         let (server, listen) = (&self.all[name], network.listen_address(name));
-        let (role, listener) =
-            if server.is_controller { ("controller", "CONTROLLER") } else { ("broker", "PLAINTEXT") };
+        let (role, listener) = if server.is_controller {
+            ("controller", "CONTROLLER")
+        } else {
+            ("broker", "PLAINTEXT")
+        };
         let directory = self.directory(name);
-        let log_dirs: Vec<String> =
-            self.log_dirs_of(server).iter().map(|log_dir| directory.join(log_dir).display().to_string()).collect();
+        let log_dirs: Vec<String> = self
+            .log_dirs_of(server)
+            .iter()
+            .map(|log_dir| directory.join(log_dir).display().to_string())
+            .collect();
         let mut lines = vec![
             format!("process.roles={role}"),
             format!("node.id={}", server.id),
@@ -328,17 +360,23 @@ impl Servers {
         ];
         lines.extend(server.rack.as_ref().map(|rack| format!("broker.rack={rack}")));
         if let Software::Kafka { .. } = self.software {
-            // Many brokers share one machine. These settings limit their resources, and do not change their behaviour.
+            // Many brokers share one machine. These settings limit their resources, and do not
+            // change their behaviour.
             lines.extend(
-                ["num.network.threads=2", "num.io.threads=4", "log.cleaner.dedupe.buffer.size=8388608"]
-                    .map(str::to_owned),
+                [
+                    "num.network.threads=2",
+                    "num.io.threads=4",
+                    "log.cleaner.dedupe.buffer.size=8388608",
+                ]
+                .map(str::to_owned),
             );
         }
         let defaults = BrokerConfig::default().entries();
         let mut config = self.configs.of(name).entries();
         // Each topic gets its small segments when it is created.
-        config
-            .retain(|key, value| !key.ends_with("segment.bytes") || !value.parse().is_ok_and(|n| self.is_too_small(n)));
+        config.retain(|key, value| {
+            !key.ends_with("segment.bytes") || !value.parse().is_ok_and(|n| self.is_too_small(n))
+        });
         let changed = config.iter().filter(|(key, value)| defaults.get(*key) != Some(*value));
         lines.extend(changed.map(|(key, value)| format!("{key}={value}")));
         lines.join("\n") + "\n"
@@ -396,7 +434,8 @@ impl Servers {
         &mut self.all.get_mut(name).expect("it is a server").cache
     }
 
-    /// Notes which servers have finished starting, and which have ended. The error names one that ended unexpectedly.
+    /// Notes which servers have finished starting, and which have ended. The error names one that
+    /// ended unexpectedly.
     pub fn poll(&mut self, now: Time) -> Result<(), String> {
         let start_lines = self.software.start_lines();
         for name in self.all.keys().cloned().collect::<Vec<_>>() {
@@ -410,7 +449,10 @@ impl Servers {
             {
                 server.process = None;
                 if !server.may_end && !has_bad_disk {
-                    return Err(format!("{name} has ended by itself ({status}); {}", failure_line(&path)));
+                    return Err(format!(
+                        "{name} has ended by itself ({status}); {}",
+                        failure_line(&path)
+                    ));
                 }
             }
             server.starting_from.take_if(|from| {
@@ -432,13 +474,15 @@ pub const METADATA: &str = "__cluster_metadata-0";
 /// Older releases keep the first metadata in this file, beside the metadata log.
 pub const BOOTSTRAP: &str = "bootstrap.checkpoint";
 
-/// Starts a process that ends with this one. Ctrl-C is for this process alone, which then ends the others.
+/// Starts a process that ends with this one. Ctrl-C is for this process alone, which then ends the
+/// others.
 pub fn spawn(command: &mut Command) -> io::Result<Child> {
     command.process_group(0);
     // SAFETY: between fork and exec it only makes a system call.
     #[cfg(target_os = "linux")]
     unsafe {
-        command.pre_exec(|| Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?));
+        command
+            .pre_exec(|| Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?));
     }
     command.spawn()
 }
@@ -463,7 +507,13 @@ fn output_since(log: &Path, from: u64) -> String {
 /// The line of a server's log that most likely says why it has ended.
 pub fn failure_line(log: &Path) -> String {
     let printed = output_since(log, 0);
-    let is_reason = |line: &&str| ["ERROR", "Exception", "error:"].iter().any(|word| line.contains(word));
-    let reason = printed.lines().rev().find(is_reason).or(printed.lines().next_back()).unwrap_or("it said nothing");
+    let is_reason =
+        |line: &&str| ["ERROR", "Exception", "error:"].iter().any(|word| line.contains(word));
+    let reason = printed
+        .lines()
+        .rev()
+        .find(is_reason)
+        .or(printed.lines().next_back())
+        .unwrap_or("it said nothing");
     format!("{}: {reason}", log.display())
 }

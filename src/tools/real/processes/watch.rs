@@ -1,5 +1,6 @@
-//! Observes a real cluster through its disks. The controllers' metadata log has the leaders, the ISR and the fenced
-//! brokers, in the order of the decisions. The brokers' logs have the end offsets.
+//! Observes a real cluster through its disks. The controllers' metadata log has the leaders, the
+//! ISR and the fenced brokers, in the order of the decisions. The brokers' logs have the end
+//! offsets.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt as _;
@@ -12,7 +13,9 @@ use faultline_judge::ClusterState;
 use faultline_log::batch::{HEADER_BYTES, Header};
 use faultline_protocol::observe::ControllerEvent;
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
-use faultline_server::metadata::{ForeignRecord, ImageChanges, MetadataImage, MetadataRecord, decode_foreign_records};
+use faultline_server::metadata::{
+    ForeignRecord, ImageChanges, MetadataImage, MetadataRecord, decode_foreign_records,
+};
 use serde::Deserialize;
 
 /// Reads the metadata log of every controller.
@@ -44,8 +47,13 @@ struct QuorumState {
 impl Watch {
     /// `logs` has the node id, the machine and the metadata log directory of each controller.
     pub fn new(logs: Vec<(BrokerId, String, PathBuf)>) -> Watch {
-        let controller =
-            |(id, machine, log)| Controller { id, machine, log, read: BTreeMap::new(), records: BTreeMap::new() };
+        let controller = |(id, machine, log)| Controller {
+            id,
+            machine,
+            log,
+            read: BTreeMap::new(),
+            records: BTreeMap::new(),
+        };
         Watch {
             controllers: logs.into_iter().map(controller).collect(),
             image: MetadataImage::default(),
@@ -54,7 +62,8 @@ impl Watch {
         }
     }
 
-    /// Returns the changes that were committed since the last call. A record is committed once a majority has it.
+    /// Returns the changes that were committed since the last call. A record is committed once a
+    /// majority has it.
     pub fn changes(&mut self) -> Vec<ControllerEvent> {
         for controller in &mut self.controllers {
             // A file that is being replaced is there the next time.
@@ -74,9 +83,11 @@ impl Watch {
     }
 
     fn committed(&self, offset: Offset) -> Option<(LeaderEpoch, Option<MetadataRecord>)> {
-        let held = || self.controllers.iter().filter_map(|controller| controller.records.get(&offset));
-        let is_committed =
-            |epoch: &LeaderEpoch| held().filter(|(other, _)| other == epoch).count() > self.controllers.len() / 2;
+        let held =
+            || self.controllers.iter().filter_map(|controller| controller.records.get(&offset));
+        let is_committed = |epoch: &LeaderEpoch| {
+            held().filter(|(other, _)| other == epoch).count() > self.controllers.len() / 2
+        };
         held().find(|(epoch, _)| is_committed(epoch)).cloned()
     }
 
@@ -86,13 +97,15 @@ impl Watch {
             let text = fs::read_to_string(controller.log.join("quorum-state")).ok()?;
             serde_json::from_str::<QuorumState>(&text).ok()
         };
-        let latest = self.controllers.iter().filter_map(state).max_by_key(|state| state.leader_epoch)?;
-        let active = self.controllers.iter().find(|controller| controller.id.0 == latest.leader_id)?;
+        let latest =
+            self.controllers.iter().filter_map(state).max_by_key(|state| state.leader_epoch)?;
+        let active =
+            self.controllers.iter().find(|controller| controller.id.0 == latest.leader_id)?;
         Some(&active.machine)
     }
 
-    /// Reports the leader's log end offset, and the lowest one in the ISR. `data_of` returns the log
-    /// directories of a broker.
+    /// Reports the leader's log end offset, and the lowest one in the ISR. `data_of` returns the
+    /// log directories of a broker.
     pub fn note_ends<D: Iterator<Item = PathBuf>>(
         &mut self,
         partition: &TopicPartition,
@@ -104,7 +117,10 @@ impl Watch {
         let name = partition.plain().to_string();
         let mut end_of = |broker| {
             let logs = data_of(broker).map(|directory| directory.join(&name));
-            logs.filter_map(|log| self.tails.entry(log.clone()).or_insert_with(Tail::new).end(&log).ok()).max()
+            logs.filter_map(|log| {
+                self.tails.entry(log.clone()).or_insert_with(Tail::new).end(&log).ok()
+            })
+            .max()
         };
         let Some(log_end) = end_of(leader) else { return };
         let in_sync: Option<Vec<Offset>> = isr.into_iter().map(end_of).collect();
@@ -114,8 +130,8 @@ impl Watch {
     }
 }
 
-/// Whether the metadata image needs the record for brokers and partitions. Other records may refer to features that are
-/// not modelled.
+/// Whether the metadata image needs the record for brokers and partitions. Other records may refer
+/// to features that are not modelled.
 fn is_replayed(record: &MetadataRecord) -> bool {
     match record {
         MetadataRecord::RegisterBroker { .. }
@@ -186,7 +202,10 @@ impl Tail {
     fn end(&mut self, log: &Path) -> io::Result<Offset> {
         let last = segments(log)?.pop().ok_or(io::ErrorKind::NotFound)?;
         let file = fs::File::open(&last)?;
-        if last != self.segment || file.metadata()?.len() < self.position || !self.read_new(&file)? {
+        if last != self.segment
+            || file.metadata()?.len() < self.position
+            || !self.read_new(&file)?
+        {
             // The segment is new, or was truncated and may have grown again since.
             let base = last.file_stem().and_then(|name| name.to_str()?.parse().ok());
             *self = Tail { segment: last, position: 0, end: Offset(base.unwrap_or(0)) };
@@ -195,13 +214,15 @@ impl Tail {
         Ok(self.end)
     }
 
-    /// Returns false if the next bytes are not a batch that continues the log. Compaction leaves gaps.
+    /// Returns false if the next bytes are not a batch that continues the log. Compaction leaves
+    /// gaps.
     fn read_new(&mut self, file: &fs::File) -> io::Result<bool> {
         let length = file.metadata()?.len();
         let mut header = [0; HEADER_BYTES];
         while self.position + HEADER_BYTES as u64 <= length {
             file.read_exact_at(&mut header, self.position)?;
-            let header = Header::parse(&header).ok().filter(|header| header.base_offset >= self.end);
+            let header =
+                Header::parse(&header).ok().filter(|header| header.base_offset >= self.end);
             let Some(header) = header else { return Ok(false) };
             if self.position + header.size_bytes as u64 > length {
                 break;
@@ -219,8 +240,8 @@ mod tests {
 
     use super::*;
 
-    /// Written by a controller of Apache Kafka 4.4.0: one broker, and a topic with two partitions. Then the broker
-    /// died.
+    /// Written by a controller of Apache Kafka 4.4.0: one broker, and a topic with two partitions.
+    /// Then the broker died.
     const LOG: &[u8] = include_bytes!("testdata/kafka-4.4-metadata.log");
 
     fn watch(directory: &Path, logs: &[&[u8]]) -> Watch {
@@ -243,16 +264,27 @@ mod tests {
         });
         assert_eq!(fenced.collect::<Vec<_>>(), [false, true]);
         let leaders = events.iter().filter_map(|event| match event {
-            ControllerEvent::PartitionChanged { partition, leader, partition_epoch, isr, unclean: false, .. } => {
-                Some((partition.to_string(), leader.0, *partition_epoch, isr.len()))
-            }
+            ControllerEvent::PartitionChanged {
+                partition,
+                leader,
+                partition_epoch,
+                isr,
+                unclean: false,
+                ..
+            } => Some((partition.to_string(), leader.0, *partition_epoch, isr.len())),
             _ => None,
         });
         // A fenced broker leaves the ISR, and remains eligible to lead.
-        let led = |name: &str, (leader, epoch, in_sync)| (name.to_owned(), leader, PartitionEpoch(epoch), in_sync);
+        let led = |name: &str, (leader, epoch, in_sync)| {
+            (name.to_owned(), leader, PartitionEpoch(epoch), in_sync)
+        };
         let (before, after) = ((1, 0, 1), (-1, 1, 0));
-        let expected =
-            [led("orders-0", before), led("orders-1", before), led("orders-0", after), led("orders-1", after)];
+        let expected = [
+            led("orders-0", before),
+            led("orders-1", before),
+            led("orders-0", after),
+            led("orders-1", after),
+        ];
         assert_eq!(leaders.collect::<Vec<_>>(), expected);
     }
 

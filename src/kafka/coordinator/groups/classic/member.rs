@@ -10,7 +10,8 @@ use crate::groups::record::MemberMetadata;
 use crate::groups::request::{join_error, sync_error};
 use crate::{RequestContext, Response, Ticket};
 
-/// The protocols (assignors) that a member supports, the preferred one first, each with its subscription.
+/// The protocols (assignors) that a member supports, the preferred one first, each with its
+/// subscription.
 pub(crate) type Protocols = Vec<(StrBytes, Bytes)>;
 
 #[derive(Clone, Debug)]
@@ -25,8 +26,8 @@ pub(crate) struct Member {
     pub protocol_type: StrBytes,
     pub protocols: Protocols,
     pub assignment: Bytes,
-    /// Earlier assignments, which the member may still consume until it receives a new one. They affect no decision and
-    /// are not stored.
+    /// Earlier assignments, which the member may still consume until it receives a new one. They
+    /// affect no decision and are not stored.
     pub withdrawn: Vec<Bytes>,
     /// The member's JoinGroup or SyncGroup that waits for a response.
     pub awaiting_join: Option<Ticket>,
@@ -37,7 +38,11 @@ pub(crate) struct Member {
 
 /// The protocols of a JoinGroup request.
 pub(crate) fn protocols_of(request: &JoinGroupRequest) -> Protocols {
-    request.protocols.iter().map(|protocol| (protocol.name.clone(), protocol.metadata.clone())).collect()
+    request
+        .protocols
+        .iter()
+        .map(|protocol| (protocol.name.clone(), protocol.metadata.clone()))
+        .collect()
 }
 
 impl Member {
@@ -59,7 +64,11 @@ impl Member {
         }
     }
 
-    pub fn from_record(record: MemberMetadata, protocol: &StrBytes, protocol_type: StrBytes) -> Member {
+    pub fn from_record(
+        record: MemberMetadata,
+        protocol: &StrBytes,
+        protocol_type: StrBytes,
+    ) -> Member {
         Member {
             id: record.member_id,
             instance_id: record.group_instance_id,
@@ -87,7 +96,8 @@ impl Member {
 
     /// Rejects the member's waiting JoinGroup and SyncGroup.
     pub fn refuse_waiting(&mut self, error: ErrorCode, responses: &mut Vec<(Ticket, Response)>) {
-        responses.extend(self.awaiting_join.take().map(|ticket| (ticket, join_error(&self.id, error))));
+        responses
+            .extend(self.awaiting_join.take().map(|ticket| (ticket, join_error(&self.id, error))));
         responses.extend(self.awaiting_sync.take().map(|ticket| (ticket, sync_error(error))));
     }
 
@@ -101,8 +111,8 @@ impl Member {
         metadata.map(|(_, metadata)| metadata.clone()).unwrap_or_default()
     }
 
-    /// A member that waits for a rebalance need not send heartbeats. A new member has no id to send them with, and is
-    /// removed when its timeout ends.
+    /// A member that waits for a rebalance need not send heartbeats. A new member has no id to send
+    /// them with, and is removed when its timeout ends.
     pub fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())
     }

@@ -1,5 +1,5 @@
-//! A group of the classic protocol (`ClassicGroup`): its members and its state, without timers and without I/O.
-//! [`membership`](super::membership) changes the state.
+//! A group of the classic protocol (`ClassicGroup`): its members and its state, without timers and
+//! without I/O. [`membership`](super::membership) changes the state.
 
 mod member;
 
@@ -19,7 +19,8 @@ use super::record::{GroupMetadataValue, GroupRecord, MemberMetadata};
 /// `ConsumerProtocol.PROTOCOL_TYPE`
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// `ClassicGroupState`. Kafka's fifth state, Dead, marks the groups of an unloaded coordinator. We drop those.
+/// `ClassicGroupState`. Kafka's fifth state, Dead, marks the groups of an unloaded coordinator. We
+/// drop those.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 pub(super) enum ClassicGroupState {
     /// The group has no members, but may have offsets.
@@ -37,7 +38,8 @@ impl ClassicGroupState {
     }
 }
 
-/// The remaining and the last delay of an initial rebalance (`tryCompleteInitialRebalanceElseSchedule`).
+/// The remaining and the last delay of an initial rebalance
+/// (`tryCompleteInitialRebalanceElseSchedule`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct InitialDelay {
     pub delay_ms: u64,
@@ -49,7 +51,8 @@ pub(super) struct ClassicGroup {
     pub id: StrBytes,
     pub state: ClassicGroupState,
     pub previous_state: Option<ClassicGroupState>,
-    /// The wall-clock time from which offset retention counts (KIP-211). `None` after loading an old record.
+    /// The wall-clock time from which offset retention counts (KIP-211). `None` after loading an
+    /// old record.
     pub state_timestamp_ms: Option<i64>,
     pub protocol_type: Option<StrBytes>,
     /// The protocol (assignor) of the current generation.
@@ -96,9 +99,17 @@ impl ClassicGroup {
     }
 
     /// A stable group of these members, with a protocol that all support and without assignments.
-    pub fn stable(id: StrBytes, generation: i32, members: Vec<Member>, wall_clock_ms: i64) -> ClassicGroup {
-        let mut group =
-            ClassicGroup { state: ClassicGroupState::Stable, generation, ..ClassicGroup::new(id, wall_clock_ms) };
+    pub fn stable(
+        id: StrBytes,
+        generation: i32,
+        members: Vec<Member>,
+        wall_clock_ms: i64,
+    ) -> ClassicGroup {
+        let mut group = ClassicGroup {
+            state: ClassicGroupState::Stable,
+            generation,
+            ..ClassicGroup::new(id, wall_clock_ms)
+        };
         for member in members {
             group.add(member);
         }
@@ -108,18 +119,32 @@ impl ClassicGroup {
     }
 
     /// Builds the group from its record.
-    pub fn from_record(id: StrBytes, value: GroupMetadataValue, visible_from: Offset) -> ClassicGroup {
+    pub fn from_record(
+        id: StrBytes,
+        value: GroupMetadataValue,
+        visible_from: Offset,
+    ) -> ClassicGroup {
         let mut group = ClassicGroup::new(id, 0);
-        group.state = if value.members.is_empty() { ClassicGroupState::Empty } else { ClassicGroupState::Stable };
-        group.state_timestamp_ms = (value.state_timestamp_ms != -1).then_some(value.state_timestamp_ms);
+        group.state = if value.members.is_empty() {
+            ClassicGroupState::Empty
+        } else {
+            ClassicGroupState::Stable
+        };
+        group.state_timestamp_ms =
+            (value.state_timestamp_ms != -1).then_some(value.state_timestamp_ms);
         group.protocol_type = Some(value.protocol_type).filter(|t| !t.is_empty());
         group.protocol_name.clone_from(&value.protocol);
         group.generation = value.generation;
         group.leader = value.leader;
         group.visible_from = visible_from;
-        let (protocol, protocol_type) = (value.protocol.unwrap_or_default(), group.protocol_type.clone());
+        let (protocol, protocol_type) =
+            (value.protocol.unwrap_or_default(), group.protocol_type.clone());
         for member in value.members {
-            group.add(Member::from_record(member, &protocol, protocol_type.clone().unwrap_or_default()));
+            group.add(Member::from_record(
+                member,
+                &protocol,
+                protocol_type.clone().unwrap_or_default(),
+            ));
         }
         group.subscribed_topics = group.compute_subscribed_topics();
         group
@@ -151,7 +176,8 @@ impl ClassicGroup {
     /// The record of a group that has just been made: without the members that are about to join
     /// (`newEmptyGroupMetadataRecord`).
     pub fn empty_record(&self) -> GroupRecord {
-        ClassicGroup::new(self.id.clone(), self.state_timestamp_ms.unwrap_or(-1)).record(|_| bytes::Bytes::new())
+        ClassicGroup::new(self.id.clone(), self.state_timestamp_ms.unwrap_or(-1))
+            .record(|_| bytes::Bytes::new())
     }
 
     pub fn transition_to(&mut self, state: ClassicGroupState, wall_clock_ms: i64) {
@@ -215,17 +241,33 @@ impl ClassicGroup {
         if self.members.get(leader).is_some_and(|leader| leader.awaiting_join.is_some()) {
             return true;
         }
-        let Some(member) = self.members.values().find(|member| member.awaiting_join.is_some()) else { return false };
+        let Some(member) = self.members.values().find(|member| member.awaiting_join.is_some())
+        else {
+            return false;
+        };
         self.leader = Some(member.id.clone());
         true
     }
 
-    /// A static member comes back under a new id (KIP-345). A member that waits under the old one is returned.
-    pub fn replace_static_member(&mut self, instance: &StrBytes, old: &StrBytes, new: &StrBytes) -> Member {
+    /// A static member comes back under a new id (KIP-345). A member that waits under the old one
+    /// is returned.
+    pub fn replace_static_member(
+        &mut self,
+        instance: &StrBytes,
+        old: &StrBytes,
+        new: &StrBytes,
+    ) -> Member {
         assert!(!self.members.contains_key(new), "a member id is given once");
-        let (at, _, removed) = self.members.shift_remove_full(old).expect("static members are members");
+        let (at, _, removed) =
+            self.members.shift_remove_full(old).expect("static members are members");
         let fenced = removed.clone();
-        let member = Member { id: new.clone(), awaiting_join: None, awaiting_sync: None, is_new: false, ..removed };
+        let member = Member {
+            id: new.clone(),
+            awaiting_join: None,
+            awaiting_sync: None,
+            is_new: false,
+            ..removed
+        };
         self.members.shift_insert(at, new.clone(), member);
         if self.is_leader(old) {
             self.leader = Some(new.clone());
@@ -235,11 +277,12 @@ impl ClassicGroup {
     }
 
     pub fn has_all_members_joined(&self) -> bool {
-        self.pending_join.is_empty() && self.members.values().all(|member| member.awaiting_join.is_some())
+        self.pending_join.is_empty()
+            && self.members.values().all(|member| member.awaiting_join.is_some())
     }
 
-    /// Returns whether the rebalance has nobody left to wait for. The first members of a group wait for others
-    /// (`group.initial.rebalance.delay.ms`).
+    /// Returns whether the rebalance has nobody left to wait for. The first members of a group wait
+    /// for others (`group.initial.rebalance.delay.ms`).
     pub fn may_complete_join(&self) -> bool {
         self.state == ClassicGroupState::PreparingRebalance
             && self.previous_state != Some(ClassicGroupState::Empty)
@@ -257,7 +300,11 @@ impl ClassicGroup {
     }
 
     /// `ClassicGroup.validateMember`: static members are fenced by their successors.
-    pub fn validate_member(&self, member: &StrBytes, instance: Option<&StrBytes>) -> Result<(), ErrorCode> {
+    pub fn validate_member(
+        &self,
+        member: &StrBytes,
+        instance: Option<&StrBytes>,
+    ) -> Result<(), ErrorCode> {
         if let Some(instance) = instance {
             match self.static_members.get(instance) {
                 None => return Err(ErrorCode::UnknownMemberId),
@@ -268,37 +315,48 @@ impl ClassicGroup {
         if self.members.contains_key(member) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    /// Returns whether a member with these protocols can join. All members must support one of them.
+    /// Returns whether a member with these protocols can join. All members must support one of
+    /// them.
     pub fn supports_protocols(&self, protocol_type: &StrBytes, protocols: &Protocols) -> bool {
         if self.state == ClassicGroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         self.protocol_type.as_ref() == Some(protocol_type)
-            && protocols.iter().any(|(name, _)| self.members.values().all(|member| member.supports(name)))
+            && protocols
+                .iter()
+                .any(|(name, _)| self.members.values().all(|member| member.supports(name)))
     }
 
-    /// Selects the protocol that most members prefer, among those that all support (`selectProtocol`). Kafka breaks a
-    /// tie arbitrarily. Here the protocol that got the first vote wins.
+    /// Selects the protocol that most members prefer, among those that all support
+    /// (`selectProtocol`). Kafka breaks a tie arbitrarily. Here the protocol that got the first
+    /// vote wins.
     pub fn select_protocol(&self) -> StrBytes {
-        let is_candidate = |name: &StrBytes| self.members.values().all(|member| member.supports(name));
+        let is_candidate =
+            |name: &StrBytes| self.members.values().all(|member| member.supports(name));
         let mut votes: IndexMap<&StrBytes, usize, FxBuildHasher> = IndexMap::default();
         for member in self.members.values() {
-            let vote = member.protocols.iter().map(|(name, _)| name).find(|name| is_candidate(name));
+            let vote =
+                member.protocols.iter().map(|(name, _)| name).find(|name| is_candidate(name));
             *votes.entry(vote.expect("joining needs a protocol that all have")).or_default() += 1;
         }
         let most = votes.values().copied().max().expect("a group with members");
-        let (name, _) = votes.into_iter().find(|(_, count)| *count == most).expect("there is a largest");
+        let (name, _) =
+            votes.into_iter().find(|(_, count)| *count == most).expect("there is a largest");
         name.clone()
     }
 
     /// Starts the next generation with the current members (`initNextGeneration`).
     pub fn init_next_generation(&mut self, wall_clock_ms: i64) {
         assert!(
-            self.members.is_empty() || self.leader.as_ref().is_some_and(|leader| self.members.contains_key(leader))
+            self.members.is_empty()
+                || self.leader.as_ref().is_some_and(|leader| self.members.contains_key(leader))
         );
         self.generation += 1;
-        let state =
-            if self.members.is_empty() { ClassicGroupState::Empty } else { ClassicGroupState::CompletingRebalance };
+        let state = if self.members.is_empty() {
+            ClassicGroupState::Empty
+        } else {
+            ClassicGroupState::CompletingRebalance
+        };
         self.protocol_name = (!self.members.is_empty()).then(|| self.select_protocol());
         self.subscribed_topics = self.compute_subscribed_topics();
         self.transition_to(state, wall_clock_ms);
@@ -306,7 +364,11 @@ impl ClassicGroup {
     }
 
     /// A JoinGroup response of the current generation that names `leader`.
-    pub fn join_response_with(&self, member: StrBytes, leader: Option<StrBytes>) -> JoinGroupResponse {
+    pub fn join_response_with(
+        &self,
+        member: StrBytes,
+        leader: Option<StrBytes>,
+    ) -> JoinGroupResponse {
         JoinGroupResponse::default()
             .with_member_id(member)
             .with_generation_id(self.generation)
@@ -315,7 +377,8 @@ impl ClassicGroup {
             .with_leader(leader.unwrap_or_default())
     }
 
-    /// The response to a member's JoinGroup. That of the leader lists the members, because it computes the assignment.
+    /// The response to a member's JoinGroup. That of the leader lists the members, because it
+    /// computes the assignment.
     pub fn join_response(&self, id: &StrBytes) -> JoinGroupResponse {
         let member = |member: &Member| {
             JoinGroupResponseMember::default()
@@ -323,7 +386,11 @@ impl ClassicGroup {
                 .with_group_instance_id(member.instance_id.clone())
                 .with_metadata(member.metadata_of(self.protocol_name.as_ref()))
         };
-        let members = if self.is_leader(id) { self.members.values().map(member).collect() } else { Vec::new() };
+        let members = if self.is_leader(id) {
+            self.members.values().map(member).collect()
+        } else {
+            Vec::new()
+        };
         self.join_response_with(id.clone(), self.leader.clone()).with_members(members)
     }
 

@@ -1,7 +1,7 @@
 //! The server-side assignors `uniform` and `range` (KIP-848; `UniformAssignor`, `RangeAssignor`).
 //!
-//! Kafka's assignors iterate over hash maps where order matters. Ours take members and topics in the order of their
-//! ids.
+//! Kafka's assignors iterate over hash maps where order matters. Ours take members and topics in
+//! the order of their ids.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,12 +25,13 @@ pub(crate) struct Subscriber<'a> {
 /// The target assignment, by member id: every subscriber is in it.
 pub(crate) type Assignment = BTreeMap<StrBytes, Partitions>;
 
-/// The members have more partitions than the coordinator knows of (`PartitionAssignorException`). The leader of a
-/// formerly classic group may have known more.
+/// The members have more partitions than the coordinator knows of (`PartitionAssignorException`).
+/// The leader of a formerly classic group may have known more.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LeftUnassigned;
 
-/// Assigns the partitions of the topics. `counts` has each topic's partition count. Member ids are unique.
+/// Assigns the partitions of the topics. `counts` has each topic's partition count. Member ids are
+/// unique.
 pub(crate) fn assign(
     assignor: ServerAssignor,
     subscribers: &[Subscriber<'_>],
@@ -47,14 +48,22 @@ pub(crate) fn assign(
     Ok(assignment)
 }
 
-/// The leader of a formerly classic group may have assigned a partition twice, or one that does not exist. Such a
-/// target can stay wrong, so it is not checked.
-fn assert_legal(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>, assignment: &Assignment) {
+/// The leader of a formerly classic group may have assigned a partition twice, or one that does not
+/// exist. Such a target can stay wrong, so it is not checked.
+fn assert_legal(
+    subscribers: &[Subscriber<'_>],
+    counts: &BTreeMap<Uuid, i32>,
+    assignment: &Assignment,
+) {
     let mut seen = BTreeSet::new();
     let mut before = subscribers.iter().flat_map(|member| each(member.assigned));
-    if before.all(|(topic, index)| (0..count_of(counts, &topic)).contains(&index) && seen.insert((topic, index))) {
+    if before.all(|(topic, index)| {
+        (0..count_of(counts, &topic)).contains(&index) && seen.insert((topic, index))
+    }) {
         let topics = BTreeSet::from_iter(subscribers.iter().flat_map(|member| &member.topics));
-        let due = topics.into_iter().flat_map(|topic| (0..count_of(counts, topic)).map(|index| (*topic, index)));
+        let due = topics
+            .into_iter()
+            .flat_map(|topic| (0..count_of(counts, topic)).map(|index| (*topic, index)));
         let mut assigned = Vec::from_iter(assignment.values().flat_map(each));
         assigned.sort_unstable();
         assert!(due.eq(assigned), "a target has every subscribed partition once");
@@ -65,14 +74,16 @@ fn count_of(counts: &BTreeMap<Uuid, i32>, topic: &Uuid) -> i32 {
     counts.get(topic).copied().unwrap_or(0)
 }
 
-/// Assigns consecutive partitions of each topic, so that topics of equal size are assigned alike (`RangeAssignor`).
-/// Static members come first, in the order of their instance ids.
+/// Assigns consecutive partitions of each topic, so that topics of equal size are assigned alike
+/// (`RangeAssignor`). Static members come first, in the order of their instance ids.
 fn range(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Assignment {
     let mut members: Vec<&Subscriber<'_>> = subscribers.iter().collect();
     members.sort_by_key(|member| (member.instance.is_none(), member.instance, member.id));
-    let mut assignment: Assignment = members.iter().map(|member| (member.id.clone(), Partitions::new())).collect();
+    let mut assignment: Assignment =
+        members.iter().map(|member| (member.id.clone(), Partitions::new())).collect();
     for (topic, count) in counts {
-        let takers: Vec<&StrBytes> = members.iter().filter(|m| m.topics.contains(topic)).map(|m| m.id).collect();
+        let takers: Vec<&StrBytes> =
+            members.iter().filter(|m| m.topics.contains(topic)).map(|m| m.id).collect();
         let Ok(number @ 1..) = i32::try_from(takers.len()) else { continue };
         let mut next = 0;
         for (at, member) in (0..).zip(takers) {
@@ -87,14 +98,22 @@ fn range(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Assign
     assignment
 }
 
-/// Assigns to members with the same subscription (`UniformHomogeneousAssignmentBuilder`). Their shares differ by at
-/// most one partition, and each member keeps its partitions up to its share.
-fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Result<Assignment, LeftUnassigned> {
+/// Assigns to members with the same subscription (`UniformHomogeneousAssignmentBuilder`). Their
+/// shares differ by at most one partition, and each member keeps its partitions up to its share.
+fn uniform(
+    subscribers: &[Subscriber<'_>],
+    counts: &BTreeMap<Uuid, i32>,
+) -> Result<Assignment, LeftUnassigned> {
     let Some(first) = subscribers.first() else { return Ok(Assignment::new()) };
-    let taken: BTreeSet<(Uuid, i32)> = subscribers.iter().flat_map(|member| each(member.assigned)).collect();
-    let all = first.topics.iter().flat_map(|topic| (0..count_of(counts, topic)).map(move |index| (*topic, index)));
+    let taken: BTreeSet<(Uuid, i32)> =
+        subscribers.iter().flat_map(|member| each(member.assigned)).collect();
+    let all = first
+        .topics
+        .iter()
+        .flat_map(|topic| (0..count_of(counts, topic)).map(move |index| (*topic, index)));
     let all: Vec<(Uuid, i32)> = all.collect();
-    let mut unassigned: Vec<(Uuid, i32)> = all.iter().filter(|partition| !taken.contains(partition)).copied().collect();
+    let mut unassigned: Vec<(Uuid, i32)> =
+        all.iter().filter(|partition| !taken.contains(partition)).copied().collect();
     let (quota, mut extra) = (all.len() / subscribers.len(), all.len() % subscribers.len());
     let mut assignment = Assignment::new();
     let mut unfilled = Vec::new();
@@ -102,7 +121,9 @@ fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Resu
         let mut room = quota + usize::from(extra > 0);
         extra = extra.saturating_sub(1);
         let mut kept = Partitions::new();
-        for (topic, partition) in each(member.assigned).filter(|(topic, _)| first.topics.contains(topic)) {
+        for (topic, partition) in
+            each(member.assigned).filter(|(topic, _)| first.topics.contains(topic))
+        {
             if room > 0 {
                 room -= 1;
                 kept.entry(topic).or_default().insert(partition);
@@ -125,9 +146,10 @@ fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Resu
     if unassigned.next().is_none() { Ok(assignment) } else { Err(LeftUnassigned) }
 }
 
-/// Assigns to members with different subscriptions (`UniformHeterogeneousAssignmentBuilder`). Each member keeps the
-/// partitions that it still subscribes to, and the rest go to the least loaded member. Then partitions move from the
-/// most to the least loaded subscriber of a topic while that improves the balance.
+/// Assigns to members with different subscriptions (`UniformHeterogeneousAssignmentBuilder`). Each
+/// member keeps the partitions that it still subscribes to, and the rest go to the least loaded
+/// member. Then partitions move from the most to the least loaded subscriber of a topic while that
+/// improves the balance.
 struct Mixed<'a> {
     members: &'a [Subscriber<'a>],
     counts: &'a BTreeMap<Uuid, i32>,
@@ -149,7 +171,9 @@ impl<'a> Mixed<'a> {
             for topic in &member.topics {
                 takers.entry(*topic).or_default().push(at);
             }
-            for partition in each(member.assigned).filter(|(topic, _)| member.topics.contains(topic)) {
+            for partition in
+                each(member.assigned).filter(|(topic, _)| member.topics.contains(topic))
+            {
                 owner.insert(partition, at);
                 load[at] += 1;
             }
@@ -174,7 +198,8 @@ impl<'a> Mixed<'a> {
     fn sorted_topics(&self) -> Vec<Uuid> {
         let mut topics: Vec<Uuid> = self.takers.keys().copied().collect();
         let count = |topic: &Uuid| i64::from(count_of(self.counts, topic));
-        let takers = |topic: &Uuid| i64::try_from(self.takers[topic].len()).expect("members in memory");
+        let takers =
+            |topic: &Uuid| i64::try_from(self.takers[topic].len()).expect("members in memory");
         topics.sort_by(|a, b| {
             let per_taker = (count(b) * takers(a)).cmp(&(count(a) * takers(b)));
             per_taker.then_with(|| takers(a).cmp(&takers(b))).then_with(|| a.cmp(b))
@@ -208,7 +233,8 @@ impl<'a> Mixed<'a> {
     }
 
     fn balance(&mut self, topics: &[Uuid]) {
-        let topics: Vec<Uuid> = topics.iter().filter(|topic| self.takers[*topic].len() > 1).copied().collect();
+        let topics: Vec<Uuid> =
+            topics.iter().filter(|topic| self.takers[*topic].len() > 1).copied().collect();
         let mut last_moved = None;
         for _ in 0..ROUNDS_MAX {
             for topic in &topics {
@@ -234,7 +260,8 @@ impl<'a> Mixed<'a> {
         }
         let mut is_moved = false;
         loop {
-            let may_give = takers.iter().filter(|at| has.get(at).is_some_and(|has| !has.is_empty()));
+            let may_give =
+                takers.iter().filter(|at| has.get(at).is_some_and(|has| !has.is_empty()));
             let Some(most) = may_give.copied().max_by_key(|at| self.load[*at]) else { break };
             let least = self.least_loaded(&takers);
             if self.load[most] - self.load[least] <= 1 {
@@ -264,7 +291,8 @@ mod tests {
         counts: &[(Uuid, i32)],
     ) -> Assignment {
         let nothing = Partitions::new();
-        let ids: Vec<StrBytes> = members.iter().map(|(id, _)| StrBytes::from_static_str(id)).collect();
+        let ids: Vec<StrBytes> =
+            members.iter().map(|(id, _)| StrBytes::from_static_str(id)).collect();
         let subscribers: Vec<Subscriber<'_>> = ids
             .iter()
             .zip(members)
@@ -275,7 +303,8 @@ mod tests {
                 assigned: had.get(id).unwrap_or(&nothing),
             })
             .collect();
-        assign(assignor, &subscribers, &counts.iter().copied().collect()).expect("nobody has more than there is")
+        assign(assignor, &subscribers, &counts.iter().copied().collect())
+            .expect("nobody has more than there is")
     }
 
     fn of<'a>(assignment: &'a Assignment, member: &'static str) -> &'a Partitions {
@@ -289,7 +318,9 @@ mod tests {
     fn moved(before: &Assignment, after: &Assignment) -> usize {
         let all = |assignment: &Assignment| -> BTreeSet<(StrBytes, Uuid, i32)> {
             let of = |(id, partitions): (&StrBytes, &Partitions)| {
-                each(partitions).map(|(topic, index)| (id.clone(), topic, index)).collect::<Vec<_>>()
+                each(partitions)
+                    .map(|(topic, index)| (id.clone(), topic, index))
+                    .collect::<Vec<_>>()
             };
             assignment.iter().flat_map(of).collect()
         };
@@ -298,25 +329,43 @@ mod tests {
 
     #[test]
     fn range_gives_neighbours_and_the_first_members_one_more() {
-        let share =
-            shares(ServerAssignor::Range, &[("m1", &[A, B]), ("m2", &[A, B])], &Assignment::new(), &[(A, 3), (B, 2)]);
-        assert_eq!(*of(&share, "m1"), Partitions::from([(A, BTreeSet::from([0, 1])), (B, BTreeSet::from([0]))]));
-        assert_eq!(*of(&share, "m2"), Partitions::from([(A, BTreeSet::from([2])), (B, BTreeSet::from([1]))]));
+        let share = shares(
+            ServerAssignor::Range,
+            &[("m1", &[A, B]), ("m2", &[A, B])],
+            &Assignment::new(),
+            &[(A, 3), (B, 2)],
+        );
+        assert_eq!(
+            *of(&share, "m1"),
+            Partitions::from([(A, BTreeSet::from([0, 1])), (B, BTreeSet::from([0]))])
+        );
+        assert_eq!(
+            *of(&share, "m2"),
+            Partitions::from([(A, BTreeSet::from([2])), (B, BTreeSet::from([1]))])
+        );
     }
 
     #[test]
     fn range_counts_only_the_subscribers_of_a_topic() {
-        let share =
-            shares(ServerAssignor::Range, &[("m1", &[A]), ("m2", &[A, B])], &Assignment::new(), &[(A, 2), (B, 2)]);
+        let share = shares(
+            ServerAssignor::Range,
+            &[("m1", &[A]), ("m2", &[A, B])],
+            &Assignment::new(),
+            &[(A, 2), (B, 2)],
+        );
         assert_eq!(*of(&share, "m1"), Partitions::from([(A, BTreeSet::from([0]))]));
-        assert_eq!(*of(&share, "m2"), Partitions::from([(A, BTreeSet::from([1])), (B, BTreeSet::from([0, 1]))]));
+        assert_eq!(
+            *of(&share, "m2"),
+            Partitions::from([(A, BTreeSet::from([1])), (B, BTreeSet::from([0, 1]))])
+        );
     }
 
     #[test]
     fn uniform_is_even_and_moves_no_more_than_it_must() {
         let counts = [(A, 4), (B, 3)];
         let among = |ids: &[&'static str], had: &Assignment| {
-            let members: Vec<(&'static str, &[Uuid])> = ids.iter().map(|id| (*id, &[A, B][..])).collect();
+            let members: Vec<(&'static str, &[Uuid])> =
+                ids.iter().map(|id| (*id, &[A, B][..])).collect();
             shares(ServerAssignor::Uniform, &members, had, &counts)
         };
         let two = among(&["m1", "m2"], &Assignment::new());
@@ -332,8 +381,10 @@ mod tests {
 
     #[test]
     fn uniform_takes_back_what_is_not_subscribed_to_any_more() {
-        let had =
-            Assignment::from([(StrBytes::from_static_str("m1"), Partitions::from([(B, BTreeSet::from([0, 1]))]))]);
+        let had = Assignment::from([(
+            StrBytes::from_static_str("m1"),
+            Partitions::from([(B, BTreeSet::from([0, 1]))]),
+        )]);
         let share = shares(ServerAssignor::Uniform, &[("m1", &[A])], &had, &[(A, 1), (B, 2)]);
         assert_eq!(*of(&share, "m1"), Partitions::from([(A, BTreeSet::from([0]))]));
     }
@@ -341,10 +392,14 @@ mod tests {
     #[test]
     fn different_subscriptions_are_evened_out_as_far_as_they_allow() {
         let members: [(&'static str, &[Uuid]); 3] = [("m1", &[A]), ("m2", &[A, B]), ("m3", &[B])];
-        let share = shares(ServerAssignor::Uniform, &members, &Assignment::new(), &[(A, 4), (B, 5)]);
+        let share =
+            shares(ServerAssignor::Uniform, &members, &Assignment::new(), &[(A, 4), (B, 5)]);
         // The subscribers of each topic differ by one. Kafka also lets m1 and m3 differ by more.
         assert_eq!(sizes(&share), [4, 3, 2]);
-        assert!(of(&share, "m1").keys().all(|topic| *topic == A) && of(&share, "m3").keys().all(|topic| *topic == B));
+        assert!(
+            of(&share, "m1").keys().all(|topic| *topic == A)
+                && of(&share, "m3").keys().all(|topic| *topic == B)
+        );
         // No move improves the balance, so nothing moves.
         assert_eq!(shares(ServerAssignor::Uniform, &members, &share, &[(A, 4), (B, 5)]), share);
         // A member that had everything releases what others may take.

@@ -1,4 +1,5 @@
-//! Describes a group for ConsumerGroupDescribe (`asDescribedGroup`, `asConsumerGroupDescribeMember`).
+//! Describes a group for ConsumerGroupDescribe (`asDescribedGroup`,
+//! `asConsumerGroupDescribeMember`).
 
 use faultline_config::ServerAssignor;
 use kafka_protocol::messages::consumer_group_describe_response::{
@@ -18,7 +19,10 @@ impl ConsumerGroup {
     pub fn describe(&self, default: ServerAssignor, topics: &Topics) -> DescribedGroup {
         let assignor = preferred_assignor(self.members.values()).unwrap_or(default);
         let member = |member: &Member| {
-            let target = self.target.get(&member.id).map_or_else(Default::default, |target| described(target, topics));
+            let target = self
+                .target
+                .get(&member.id)
+                .map_or_else(Default::default, |target| described(target, topics));
             member.describe(target, topics)
         };
         DescribedGroup::default()
@@ -41,11 +45,19 @@ impl Member {
             .with_member_epoch(self.current.member_epoch)
             .with_client_id(metadata.client_id.clone())
             .with_client_host(metadata.client_host.clone())
-            .with_subscribed_topic_names(metadata.subscribed_topics.iter().cloned().map(TopicName).collect())
-            .with_subscribed_topic_regex(Some(metadata.subscribed_regex.clone().unwrap_or_default()))
+            .with_subscribed_topic_names(
+                metadata.subscribed_topics.iter().cloned().map(TopicName).collect(),
+            )
+            .with_subscribed_topic_regex(Some(
+                metadata.subscribed_regex.clone().unwrap_or_default(),
+            ))
             .with_assignment(described(&self.current.assigned, topics))
             .with_target_assignment(target)
-            .with_member_type(if self.uses_classic_protocol() { CLASSIC_MEMBER } else { CONSUMER_MEMBER })
+            .with_member_type(if self.uses_classic_protocol() {
+                CLASSIC_MEMBER
+            } else {
+                CONSUMER_MEMBER
+            })
     }
 }
 
@@ -58,5 +70,6 @@ fn described(partitions: &Partitions, topics: &Topics) -> DescribedAssignment {
             .with_partitions(partitions.iter().copied().collect());
         Some(of_topic)
     };
-    DescribedAssignment::default().with_topic_partitions(partitions.iter().filter_map(of_topic).collect())
+    DescribedAssignment::default()
+        .with_topic_partitions(partitions.iter().filter_map(of_topic).collect())
 }

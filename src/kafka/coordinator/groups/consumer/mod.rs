@@ -1,5 +1,6 @@
-//! A consumer group of KIP-848 (`ConsumerGroup`, `ModernGroup`): its members, their targets and their current
-//! assignments. The state comes only from replaying records, which [`heartbeat`](super::heartbeat) produces.
+//! A consumer group of KIP-848 (`ConsumerGroup`, `ModernGroup`): its members, their targets and
+//! their current assignments. The state comes only from replaying records, which
+//! [`heartbeat`](super::heartbeat) produces.
 
 mod assignor;
 mod describe;
@@ -19,8 +20,8 @@ pub(super) use self::assignor::{Assignment, LeftUnassigned, Subscriber, assign};
 pub(super) use self::reconcile::{Target, each, is_part_of, reconcile};
 use self::regexes::Regexes;
 use super::record::{
-    ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, GroupRecord, MemberState, Partitions, TargetEpoch,
-    TopicMetadata,
+    ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, GroupRecord, MemberState,
+    Partitions, TargetEpoch, TopicMetadata,
 };
 use super::shard::Moment;
 
@@ -29,8 +30,8 @@ pub(super) const LEAVE_EPOCH: i32 = -1;
 /// `LEAVE_GROUP_STATIC_MEMBER_EPOCH`: the member will be back under another member id.
 pub(super) const LEAVE_STATIC_EPOCH: i32 = -2;
 
-/// The time for which a group caches its topics (`consumerGroupMetadataRefreshIntervalMs`). A metadata change forces an
-/// earlier refresh.
+/// The time for which a group caches its topics (`consumerGroupMetadataRefreshIntervalMs`). A
+/// metadata change forces an earlier refresh.
 const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// `ConsumerGroupState`. A group in memory is never in Kafka's fifth state, Dead.
@@ -60,7 +61,11 @@ pub(super) struct Member {
 
 impl Member {
     pub fn new(id: StrBytes) -> Member {
-        Member { id, metadata: ConsumerMemberMetadata::default(), current: CurrentAssignment::default() }
+        Member {
+            id,
+            metadata: ConsumerMemberMetadata::default(),
+            current: CurrentAssignment::default(),
+        }
     }
 
     pub fn uses_classic_protocol(&self) -> bool {
@@ -91,8 +96,9 @@ pub(super) struct ConsumerGroup {
     pub regexes: Regexes,
     /// The time until which `topics` is valid, and its group epoch. Not persisted.
     metadata_deadline: Option<(Time, i32)>,
-    /// The partitions that each member last reported as owned to this coordinator. They affect no decision, and only
-    /// show whether an unreported partition was released or never taken up. Not persisted.
+    /// The partitions that each member last reported as owned to this coordinator. They affect no
+    /// decision, and only show whether an unreported partition was released or never taken up. Not
+    /// persisted.
     pub reported: BTreeMap<StrBytes, Partitions>,
     /// The target assignment that the clock is behind, if this was noted. Not persisted.
     pub awaits_clock_after: Option<i32>,
@@ -104,14 +110,17 @@ pub(super) struct ConsumerGroup {
 const INITIAL_EPOCH: i32 = 1;
 
 impl ConsumerGroup {
-    /// Returns the partitions, by topic name, in the target of a member selected by `of` that another member still has.
+    /// Returns the partitions, by topic name, in the target of a member selected by `of` that
+    /// another member still has.
     pub fn unreleased(&self, of: impl Fn(&StrBytes) -> bool) -> Vec<(StrBytes, i32)> {
         let mut unreleased = Vec::new();
         for (name, TopicMetadata { id, .. }) in &self.topics {
             for (member, target) in self.target.iter().filter(|(member, _)| of(member)) {
-                let others = || self.members.values().filter(|other| other.id != *member && of(&other.id));
+                let others =
+                    || self.members.values().filter(|other| other.id != *member && of(&other.id));
                 let indexes = target.get(id).into_iter().flatten();
-                let taken = indexes.filter(|index| others().any(|other| other.current.holds(id, **index)));
+                let taken =
+                    indexes.filter(|index| others().any(|other| other.current.holds(id, **index)));
                 unreleased.extend(taken.map(|index| (name.clone(), *index)));
             }
         }
@@ -146,15 +155,16 @@ impl ConsumerGroup {
             GroupState::Empty
         } else if self.epoch > self.assignment_epoch {
             GroupState::Assigning
-        } else if self.members.values().all(|member| member.is_reconciled_to(self.assignment_epoch)) {
+        } else if self.members.values().all(|member| member.is_reconciled_to(self.assignment_epoch))
+        {
             GroupState::Stable
         } else {
             GroupState::Reconciling
         }
     }
 
-    /// Applies a record. The caller handles a tombstone of the group itself. A tombstone of something unknown is
-    /// ignored, because compaction may have removed the earlier record.
+    /// Applies a record. The caller handles a tombstone of the group itself. A tombstone of
+    /// something unknown is ignored, because compaction may have removed the earlier record.
     pub fn replay(&mut self, record: ConsumerRecord) {
         match record {
             ConsumerRecord::Group(epoch) => self.epoch = epoch.unwrap_or(INITIAL_EPOCH),
@@ -175,21 +185,29 @@ impl ConsumerGroup {
                 }
             }
             ConsumerRecord::TargetAssignmentEpoch(target) => {
-                let TargetEpoch { epoch, timestamp_ms } = target.unwrap_or(TargetEpoch { epoch: -1, timestamp_ms: 0 });
+                let TargetEpoch { epoch, timestamp_ms } =
+                    target.unwrap_or(TargetEpoch { epoch: -1, timestamp_ms: 0 });
                 (self.assignment_epoch, self.assignment_timestamp_ms) = (epoch, timestamp_ms);
             }
-            ConsumerRecord::TargetAssignment { member, value } => put(&mut self.target, member, value),
+            ConsumerRecord::TargetAssignment { member, value } => {
+                put(&mut self.target, member, value)
+            }
             ConsumerRecord::CurrentAssignment { member, value: Some(value) } => {
                 self.member_entry(member).current = value;
             }
             ConsumerRecord::CurrentAssignment { member, value: None } => {
                 if let Some(member) = self.members.get_mut(&member) {
                     let gone = CurrentAssignment::default();
-                    member.current =
-                        CurrentAssignment { member_epoch: LEAVE_EPOCH, previous_member_epoch: LEAVE_EPOCH, ..gone };
+                    member.current = CurrentAssignment {
+                        member_epoch: LEAVE_EPOCH,
+                        previous_member_epoch: LEAVE_EPOCH,
+                        ..gone
+                    };
                 }
             }
-            ConsumerRecord::RegularExpression { regex, value } => put(&mut self.regexes, regex, value),
+            ConsumerRecord::RegularExpression { regex, value } => {
+                put(&mut self.regexes, regex, value)
+            }
         }
     }
 
@@ -208,14 +226,22 @@ impl ConsumerGroup {
         self.target.get(former.unwrap_or(&member.id))
     }
 
-    /// Returns the partitions that some member is assigned or has yet to release (`currentPartitionEpoch`).
+    /// Returns the partitions that some member is assigned or has yet to release
+    /// (`currentPartitionEpoch`).
     pub fn owned_partitions(&self) -> BTreeSet<(Uuid, i32)> {
         let assignments = self.members.values().map(|member| &member.current);
-        assignments.flat_map(|current| each(&current.assigned).chain(each(&current.pending_revocation))).collect()
+        assignments
+            .flat_map(|current| each(&current.assigned).chain(each(&current.pending_revocation)))
+            .collect()
     }
 
-    /// Returns the members with `updated` in place of the one it replaces, and without those in `without`.
-    pub fn members_with<'a>(&'a self, updated: Option<&'a Member>, without: &[&StrBytes]) -> Vec<&'a Member> {
+    /// Returns the members with `updated` in place of the one it replaces, and without those in
+    /// `without`.
+    pub fn members_with<'a>(
+        &'a self,
+        updated: Option<&'a Member>,
+        without: &[&StrBytes],
+    ) -> Vec<&'a Member> {
         let instance = updated.and_then(|updated| updated.metadata.instance_id.as_ref());
         let replaced = instance.and_then(|instance| self.static_members.get(instance));
         let is_other = |member: &&Member| {
@@ -235,7 +261,11 @@ impl ConsumerGroup {
     }
 
     /// Returns the existing topics that these members subscribe to.
-    pub fn subscription_metadata(&self, members: &[&Member], moment: Moment<'_>) -> BTreeMap<StrBytes, TopicMetadata> {
+    pub fn subscription_metadata(
+        &self,
+        members: &[&Member],
+        moment: Moment<'_>,
+    ) -> BTreeMap<StrBytes, TopicMetadata> {
         regexes::subscription_metadata(members.iter().copied(), &self.regexes, moment)
     }
 
@@ -243,8 +273,9 @@ impl ConsumerGroup {
         self.members.values().any(|member| self.topics_of(member).any(|of| of == topic))
     }
 
-    /// Validates an OffsetCommit. Versions below 9 cannot tell a member that its epoch is stale. An earlier member
-    /// epoch is accepted for partitions that the member has had since that epoch (KIP-1251).
+    /// Validates an OffsetCommit. Versions below 9 cannot tell a member that its epoch is stale. An
+    /// earlier member epoch is accepted for partitions that the member has had since that epoch
+    /// (KIP-1251).
     pub fn validate_offset_commit(
         &self,
         api_version: i16,
@@ -262,8 +293,13 @@ impl ConsumerGroup {
         if !member.uses_classic_protocol() && api_version < KNOWS_MEMBER_EPOCH {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        let has_had_since =
-            |partition| member.current.assigned_in.get(&partition).is_some_and(|assigned_in| *assigned_in <= epoch);
+        let has_had_since = |partition| {
+            member
+                .current
+                .assigned_in
+                .get(&partition)
+                .is_some_and(|assigned_in| *assigned_in <= epoch)
+        };
         if epoch < member.current.member_epoch && partitions.into_iter().all(has_had_since) {
             return Ok(());
         }
@@ -271,11 +307,16 @@ impl ConsumerGroup {
     }
 
     /// Validates an OffsetFetch. An administrator names no member.
-    pub fn validate_offset_fetch(&self, member: Option<&StrBytes>, epoch: i32) -> Result<(), ErrorCode> {
+    pub fn validate_offset_fetch(
+        &self,
+        member: Option<&StrBytes>,
+        epoch: i32,
+    ) -> Result<(), ErrorCode> {
         if member.is_none() && epoch < 0 {
             return Ok(());
         }
-        let member = member.and_then(|id| self.members.get(id)).ok_or(ErrorCode::UnknownMemberId)?;
+        let member =
+            member.and_then(|id| self.members.get(id)).ok_or(ErrorCode::UnknownMemberId)?;
         validate_member_epoch(member, epoch)
     }
 
@@ -297,11 +338,17 @@ impl ConsumerGroup {
     }
 
     pub fn member_record(&self, member: &Member) -> GroupRecord {
-        self.record(ConsumerRecord::Member { member: member.id.clone(), value: Some(member.metadata.clone()) })
+        self.record(ConsumerRecord::Member {
+            member: member.id.clone(),
+            value: Some(member.metadata.clone()),
+        })
     }
 
     pub fn target_record(&self, member: &StrBytes, target: &Partitions) -> GroupRecord {
-        self.record(ConsumerRecord::TargetAssignment { member: member.clone(), value: Some(target.clone()) })
+        self.record(ConsumerRecord::TargetAssignment {
+            member: member.clone(),
+            value: Some(target.clone()),
+        })
     }
 
     pub fn current_record(&self, member: &Member) -> GroupRecord {
@@ -322,28 +369,43 @@ impl ConsumerGroup {
 
     /// The tombstones of the group with all its members (`createGroupTombstoneRecords`).
     pub fn tombstones(&self) -> Vec<GroupRecord> {
-        let current = |member: &StrBytes| ConsumerRecord::CurrentAssignment { member: member.clone(), value: None };
-        let target = |member: &StrBytes| ConsumerRecord::TargetAssignment { member: member.clone(), value: None };
-        let member = |member: &StrBytes| ConsumerRecord::Member { member: member.clone(), value: None };
+        let current = |member: &StrBytes| ConsumerRecord::CurrentAssignment {
+            member: member.clone(),
+            value: None,
+        };
+        let target = |member: &StrBytes| ConsumerRecord::TargetAssignment {
+            member: member.clone(),
+            value: None,
+        };
+        let member =
+            |member: &StrBytes| ConsumerRecord::Member { member: member.clone(), value: None };
         let mut records: Vec<ConsumerRecord> = self.members.keys().map(current).collect();
         records.extend(self.members.keys().map(target));
         records.push(ConsumerRecord::TargetAssignmentEpoch(None));
         records.extend(self.members.keys().map(member));
-        let regex = |regex: &StrBytes| ConsumerRecord::RegularExpression { regex: regex.clone(), value: None };
+        let regex = |regex: &StrBytes| ConsumerRecord::RegularExpression {
+            regex: regex.clone(),
+            value: None,
+        };
         records.extend(self.regexes.keys().map(regex));
         records.push(ConsumerRecord::PartitionMetadata(None));
         records.push(ConsumerRecord::Group(None));
         records.into_iter().map(|record| self.record(record)).collect()
     }
 
-    /// Returns the records of a group that was converted from a classic one (`createConsumerGroupRecords`).
+    /// Returns the records of a group that was converted from a classic one
+    /// (`createConsumerGroupRecords`).
     pub fn records(&self) -> Vec<GroupRecord> {
         let target = |id: &StrBytes| self.target.get(id).cloned().unwrap_or_default();
-        let mut records: Vec<GroupRecord> = self.members.values().map(|member| self.member_record(member)).collect();
+        let mut records: Vec<GroupRecord> =
+            self.members.values().map(|member| self.member_record(member)).collect();
         records.push(self.record(ConsumerRecord::Group(Some(self.epoch))));
         records.extend(self.members.keys().map(|id| self.target_record(id, &target(id))));
         let (epoch, timestamp_ms) = (self.assignment_epoch, self.assignment_timestamp_ms);
-        records.push(self.record(ConsumerRecord::TargetAssignmentEpoch(Some(TargetEpoch { epoch, timestamp_ms }))));
+        records.push(self.record(ConsumerRecord::TargetAssignmentEpoch(Some(TargetEpoch {
+            epoch,
+            timestamp_ms,
+        }))));
         records.extend(self.members.values().map(|member| self.current_record(member)));
         records
     }
@@ -361,12 +423,18 @@ fn validate_member_epoch(member: &Member, epoch: i32) -> Result<(), ErrorCode> {
     if epoch == member.current.member_epoch {
         return Ok(());
     }
-    Err(if member.uses_classic_protocol() { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch })
+    Err(if member.uses_classic_protocol() {
+        ErrorCode::IllegalGeneration
+    } else {
+        ErrorCode::StaleMemberEpoch
+    })
 }
 
-/// Returns the assignor that most members ask for (`computePreferredServerAssignor`). The first name wins a tie, which
-/// Kafka leaves to a hash map.
-pub(super) fn preferred_assignor<'a>(members: impl Iterator<Item = &'a Member>) -> Option<ServerAssignor> {
+/// Returns the assignor that most members ask for (`computePreferredServerAssignor`). The first
+/// name wins a tie, which Kafka leaves to a hash map.
+pub(super) fn preferred_assignor<'a>(
+    members: impl Iterator<Item = &'a Member>,
+) -> Option<ServerAssignor> {
     let mut votes: BTreeMap<&StrBytes, usize> = BTreeMap::new();
     for assignor in members.filter_map(|member| member.metadata.server_assignor.as_ref()) {
         *votes.entry(assignor).or_default() += 1;

@@ -1,5 +1,5 @@
-//! Moves a member one step from its assignment towards its target (`CurrentAssignmentBuilder`). The member first
-//! releases its revoked partitions, and gets none that another member still holds.
+//! Moves a member one step from its assignment towards its target (`CurrentAssignmentBuilder`). The
+//! member first releases its revoked partitions, and gets none that another member still holds.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,9 @@ pub(crate) struct Target<'a> {
     pub partitions: &'a Partitions,
 }
 
-/// Returns the member's next state, or the same one if it cannot continue. `owned` has the partitions that it reports,
-/// if any. `is_taken` says whether any member, including this one, is assigned a partition or has yet to release it.
+/// Returns the member's next state, or the same one if it cannot continue. `owned` has the
+/// partitions that it reports, if any. `is_taken` says whether any member, including this one, is
+/// assigned a partition or has yet to release it.
 ///
 /// Errors: FENCED_MEMBER_EPOCH for a member in an unknown state, unless it owns nothing.
 pub(crate) fn reconcile(
@@ -28,11 +29,17 @@ pub(crate) fn reconcile(
     let epoch = current.member_epoch;
     let from = match current.state {
         // The member may have to release topics that it has unsubscribed from.
-        MemberState::Stable if epoch == target.epoch && is_part_of(&current.assigned, target.partitions) => {
+        MemberState::Stable
+            if epoch == target.epoch && is_part_of(&current.assigned, target.partitions) =>
+        {
             return Ok(current.clone());
         }
-        MemberState::UnrevokedPartitions if owns_any(owned, &current.pending_revocation) => return Ok(current.clone()),
-        MemberState::Stable | MemberState::UnreleasedPartitions | MemberState::UnrevokedPartitions => epoch,
+        MemberState::UnrevokedPartitions if owns_any(owned, &current.pending_revocation) => {
+            return Ok(current.clone());
+        }
+        MemberState::Stable
+        | MemberState::UnreleasedPartitions
+        | MemberState::UnrevokedPartitions => epoch,
         MemberState::Unknown if owned.is_none_or(|owned| !owned.is_empty()) => {
             return Err(ErrorCode::FencedMemberEpoch);
         }
@@ -44,7 +51,9 @@ pub(crate) fn reconcile(
 /// A member that does not report its partitions may own all of them (`ownsRevokedPartitions`).
 fn owns_any(owned: Option<&Partitions>, partitions: &Partitions) -> bool {
     let Some(owned) = owned else { return true };
-    owned.iter().any(|(topic, owned)| partitions.get(topic).is_some_and(|of_topic| !of_topic.is_disjoint(owned)))
+    owned.iter().any(|(topic, owned)| {
+        partitions.get(topic).is_some_and(|of_topic| !of_topic.is_disjoint(owned))
+    })
 }
 
 /// `computeNextAssignment`
@@ -55,7 +64,8 @@ fn next(
     owned: Option<&Partitions>,
     is_taken: impl Fn(Uuid, i32) -> bool,
 ) -> CurrentAssignment {
-    let (mut kept, mut revoked, mut free) = (Partitions::new(), Partitions::new(), Partitions::new());
+    let (mut kept, mut revoked, mut free) =
+        (Partitions::new(), Partitions::new(), Partitions::new());
     let mut waits = false;
     let nothing = BTreeSet::new();
     let topics: BTreeSet<&Uuid> = target.partitions.keys().chain(current.assigned.keys()).collect();
@@ -74,7 +84,9 @@ fn next(
     }
     let previous_member_epoch = current.member_epoch;
     let assigned_in = |partition| Some((partition, *current.assigned_in.get(&partition)?));
-    let known = |partitions: &Partitions| each(partitions).filter_map(assigned_in).collect::<Vec<_>>().into_iter();
+    let known = |partitions: &Partitions| {
+        each(partitions).filter_map(assigned_in).collect::<Vec<_>>().into_iter()
+    };
     if !revoked.is_empty() && owns_any(owned, &revoked) {
         // The member stays in its epoch until it has released its partitions.
         return CurrentAssignment {
@@ -86,7 +98,8 @@ fn next(
             pending_revocation: revoked,
         };
     }
-    let assigned_in = known(&kept).chain(each(&free).map(|partition| (partition, target.epoch))).collect();
+    let assigned_in =
+        known(&kept).chain(each(&free).map(|partition| (partition, target.epoch))).collect();
     for (topic, partitions) in free {
         kept.entry(topic).or_default().extend(partitions);
     }
@@ -101,11 +114,15 @@ fn next(
 }
 
 pub(crate) fn each(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)> {
-    partitions.iter().flat_map(|(topic, of_topic)| of_topic.iter().map(move |partition| (*topic, *partition)))
+    partitions
+        .iter()
+        .flat_map(|(topic, of_topic)| of_topic.iter().map(move |partition| (*topic, *partition)))
 }
 
 pub(crate) fn is_part_of(partitions: &Partitions, of: &Partitions) -> bool {
-    partitions.iter().all(|(topic, of_topic)| of.get(topic).is_some_and(|whole| of_topic.is_subset(whole)))
+    partitions
+        .iter()
+        .all(|(topic, of_topic)| of.get(topic).is_some_and(|whole| of_topic.is_subset(whole)))
 }
 
 fn put(partitions: &mut Partitions, topic: &Uuid, of_topic: BTreeSet<i32>) {
@@ -127,7 +144,11 @@ mod tests {
     }
 
     fn stable(epoch: i32, assigned: &[i32]) -> CurrentAssignment {
-        CurrentAssignment { member_epoch: epoch, assigned: of(assigned), ..CurrentAssignment::default() }
+        CurrentAssignment {
+            member_epoch: epoch,
+            assigned: of(assigned),
+            ..CurrentAssignment::default()
+        }
     }
 
     fn step(
@@ -139,7 +160,8 @@ mod tests {
     ) -> CurrentAssignment {
         let (target, owned) = (of(target), owned.map(of));
         let target = Target { epoch, partitions: &target };
-        reconcile(current, target, owned.as_ref(), |_, partition| taken.contains(&partition)).expect("a known state")
+        reconcile(current, target, owned.as_ref(), |_, partition| taken.contains(&partition))
+            .expect("a known state")
     }
 
     #[test]
@@ -185,9 +207,16 @@ mod tests {
         let unknown = CurrentAssignment { state: MemberState::Unknown, ..current };
         let (target, owned) = (of(&[0]), of(&[0]));
         let target = Target { epoch: 3, partitions: &target };
-        assert_eq!(reconcile(&unknown, target, Some(&owned), |_, _| false), Err(ErrorCode::FencedMemberEpoch));
-        assert_eq!(reconcile(&unknown, target, None, |_, _| false), Err(ErrorCode::FencedMemberEpoch));
-        let fresh = reconcile(&unknown, target, Some(&Partitions::new()), |_, _| false).expect("it owns nothing");
+        assert_eq!(
+            reconcile(&unknown, target, Some(&owned), |_, _| false),
+            Err(ErrorCode::FencedMemberEpoch)
+        );
+        assert_eq!(
+            reconcile(&unknown, target, None, |_, _| false),
+            Err(ErrorCode::FencedMemberEpoch)
+        );
+        let fresh = reconcile(&unknown, target, Some(&Partitions::new()), |_, _| false)
+            .expect("it owns nothing");
         assert_eq!((fresh.member_epoch, fresh.state), (3, MemberState::Stable));
     }
 }

@@ -1,6 +1,6 @@
-//! Subscriptions by regular expression (KIP-848, `SubscribedTopicRegex`). The coordinator resolves each expression once
-//! for all its members, and stores the matching topics. A new result increases the group epoch, like any other change
-//! of subscription.
+//! Subscriptions by regular expression (KIP-848, `SubscribedTopicRegex`). The coordinator resolves
+//! each expression once for all its members, and stores the matching topics. A new result increases
+//! the group epoch, like any other change of subscription.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +44,9 @@ fn validate(regex: &StrBytes) -> Result<(), Refusal> {
         Err(error) => {
             let reason = error.to_string();
             let reason = reason.lines().last().unwrap_or_default();
-            let message = format!("SubscribedTopicRegex `{regex}` is not a valid regular expression: {reason}.");
+            let message = format!(
+                "SubscribedTopicRegex `{regex}` is not a valid regular expression: {reason}."
+            );
             Err(Refusal::new(ErrorCode::InvalidRegularExpression, &message))
         }
     }
@@ -54,9 +56,16 @@ fn validate(regex: &StrBytes) -> Result<(), Refusal> {
 pub(crate) type Regexes = BTreeMap<StrBytes, ResolvedRegex>;
 
 /// The topics that a member subscribes to, as far as its expression is resolved.
-pub(super) fn topics_of<'a>(member: &'a Member, regexes: &'a Regexes) -> impl Iterator<Item = &'a StrBytes> {
+pub(super) fn topics_of<'a>(
+    member: &'a Member,
+    regexes: &'a Regexes,
+) -> impl Iterator<Item = &'a StrBytes> {
     let resolved = regex_of(member).and_then(|regex| regexes.get(regex));
-    member.metadata.subscribed_topics.iter().chain(resolved.into_iter().flat_map(|resolved| &resolved.topics))
+    member
+        .metadata
+        .subscribed_topics
+        .iter()
+        .chain(resolved.into_iter().flat_map(|resolved| &resolved.topics))
 }
 
 /// Returns the existing topics that these members subscribe to (`computeSubscriptionMetadata`).
@@ -65,12 +74,14 @@ pub(super) fn subscription_metadata<'a>(
     regexes: &'a Regexes,
     moment: Moment<'_>,
 ) -> BTreeMap<StrBytes, TopicMetadata> {
-    let names: BTreeSet<&StrBytes> = members.flat_map(|member| topics_of(member, regexes)).collect();
+    let names: BTreeSet<&StrBytes> =
+        members.flat_map(|member| topics_of(member, regexes)).collect();
     names.into_iter().filter_map(|name| Some((name.clone(), moment.topics.get(name)?))).collect()
 }
 
 impl ConsumerGroup {
-    /// `maybeUpdateRegularExpressions`: the member was `before` and is `member` now, one of `members`.
+    /// `maybeUpdateRegularExpressions`: the member was `before` and is `member` now, one of
+    /// `members`.
     ///
     /// Errors: INVALID_REGULAR_EXPRESSION.
     pub fn update_regex(
@@ -94,7 +105,8 @@ impl ConsumerGroup {
             }
         }
         let last_refresh_ms = self.regexes.values().map(|resolved| resolved.timestamp_ms).max();
-        let is_too_soon = last_refresh_ms.is_some_and(|last| moment.wall_ms <= last + REFRESH_MIN_INTERVAL_MS);
+        let is_too_soon =
+            last_refresh_ms.is_some_and(|last| moment.wall_ms <= last + REFRESH_MIN_INTERVAL_MS);
         let is_unresolved = regexes.iter().any(|regex| !self.regexes.contains_key(*regex));
         let version = self.regexes.values().map(|resolved| resolved.version).max().unwrap_or(0);
         let has_new_topics = !regexes.is_empty() && version < moment.topics.version();
@@ -102,8 +114,9 @@ impl ConsumerGroup {
         Ok(update)
     }
 
-    /// Resolves the members' expressions and returns their records, with a new group epoch if a result changed
-    /// (`refreshRegularExpressions`, `handleRegularExpressionsResult`). Internal topics match like any other.
+    /// Resolves the members' expressions and returns their records, with a new group epoch if a
+    /// result changed (`refreshRegularExpressions`, `handleRegularExpressionsResult`). Internal
+    /// topics match like any other.
     pub fn resolve_regexes(&self, moment: Moment<'_>) -> Vec<GroupRecord> {
         let (version, timestamp_ms) = (moment.topics.version(), moment.wall_ms);
         let mut regexes = Regexes::new();
@@ -113,13 +126,15 @@ impl ConsumerGroup {
             }
             // Members that were loaded may have been validated by another implementation.
             let Ok(compiled) = compile(regex) else { continue };
-            let topics = moment.topics.names().filter(|name| compiled.is_match(name)).cloned().collect();
+            let topics =
+                moment.topics.names().filter(|name| compiled.is_match(name)).cloned().collect();
             regexes.insert(regex.clone(), ResolvedRegex { topics, version, timestamp_ms });
         }
-        let has_other = |(regex, resolved): (&StrBytes, &ResolvedRegex)| match self.regexes.get(regex) {
-            Some(known) => known.topics != resolved.topics,
-            None => !resolved.topics.is_empty(),
-        };
+        let has_other =
+            |(regex, resolved): (&StrBytes, &ResolvedRegex)| match self.regexes.get(regex) {
+                Some(known) => known.topics != resolved.topics,
+                None => !resolved.topics.is_empty(),
+            };
         let mut has_changed = regexes.iter().any(has_other);
         let topics = subscription_metadata(self.members.values(), &regexes, moment);
         let of_regex = |(regex, resolved): (StrBytes, ResolvedRegex)| {
@@ -145,8 +160,8 @@ impl ConsumerGroup {
     }
 
     fn regex_tombstone(&self, regex: &StrBytes) -> Option<GroupRecord> {
-        self.regexes
-            .contains_key(regex)
-            .then(|| self.record(ConsumerRecord::RegularExpression { regex: regex.clone(), value: None }))
+        self.regexes.contains_key(regex).then(|| {
+            self.record(ConsumerRecord::RegularExpression { regex: regex.clone(), value: None })
+        })
     }
 }

@@ -1,5 +1,5 @@
-//! The records of consumer groups (KIP-848; the schemas `ConsumerGroup…Key` and `ConsumerGroup…Value`). Keys are of the
-//! versions before KIP-482, values are flexible.
+//! The records of consumer groups (KIP-848; the schemas `ConsumerGroup…Key` and
+//! `ConsumerGroup…Value`). Keys are of the versions before KIP-482, values are flexible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,7 +60,8 @@ pub struct TopicMetadata {
 }
 
 message! {
-    /// The topics that matched a regular expression when it was resolved (`ConsumerGroupRegularExpressionValue`).
+    /// The topics that matched a regular expression when it was resolved
+    /// (`ConsumerGroupRegularExpressionValue`).
     #[derive(Clone, PartialEq, Eq, Debug)]
     pub struct ResolvedRegex {
         topics: BTreeSet<StrBytes>,
@@ -88,15 +89,16 @@ message! {
         subscribed_regex: Option<StrBytes>,
         rebalance_timeout_ms: i32,
         server_assignor: Option<StrBytes>,
-        /// Present if the member uses the classic protocol. The tag is always written, because without it Kafka reads
-        /// an empty struct and treats the member as a classic one.
+        /// Present if the member uses the classic protocol. The tag is always written, because
+        /// without it Kafka reads an empty struct and treats the member as a classic one.
         classic: Option<ClassicMemberMetadata> as NullableStruct [tag 0, if true],
     }
 
     #[derive(Clone, PartialEq, Eq, Debug)]
     pub struct ClassicMemberMetadata {
         session_timeout_ms: i32,
-        /// The protocols (assignors), each with the member's subscription. The preferred one comes first.
+        /// The protocols (assignors), each with the member's subscription. The preferred one comes
+        /// first.
         protocols: Vec<(StrBytes, Bytes)>,
     }
 
@@ -180,7 +182,8 @@ impl MemberState {
 /// A member's progress towards its target (`ConsumerGroupCurrentMemberAssignmentValue`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CurrentAssignment {
-    /// The epoch that the next heartbeat must have. -1 means the member has left, and -2 that a static one will return.
+    /// The epoch that the next heartbeat must have. -1 means the member has left, and -2 that a
+    /// static one will return.
     pub member_epoch: i32,
     /// A member sends this epoch if it missed the response with the new one.
     pub previous_member_epoch: i32,
@@ -200,7 +203,8 @@ impl CurrentAssignment {
         contains(&self.assigned, topic, index)
     }
 
-    /// Returns whether the member may be consuming the partition, because it is assigned or not yet released.
+    /// Returns whether the member may be consuming the partition, because it is assigned or not yet
+    /// released.
     pub fn holds(&self, topic: &Uuid, index: i32) -> bool {
         self.is_assigned(topic, index) || contains(&self.pending_revocation, topic, index)
     }
@@ -257,24 +261,36 @@ impl ConsumerRecord {
         Some(match self {
             ConsumerRecord::Group(epoch) => encode(&GroupValue { epoch: (*epoch)? }),
             ConsumerRecord::TargetAssignmentEpoch(value) => encode(value.as_ref()?),
-            ConsumerRecord::PartitionMetadata(topics) => encode(&PartitionMetadataValue::store(topics.as_ref()?)),
+            ConsumerRecord::PartitionMetadata(topics) => {
+                encode(&PartitionMetadataValue::store(topics.as_ref()?))
+            }
             ConsumerRecord::Member { value, .. } => encode(value.as_ref()?),
             ConsumerRecord::TargetAssignment { value, .. } => {
                 encode(&TargetAssignmentValue { partitions: value.clone()? })
             }
-            ConsumerRecord::CurrentAssignment { value, .. } => encode(&CurrentAssignmentValue::store(value.as_ref()?)),
+            ConsumerRecord::CurrentAssignment { value, .. } => {
+                encode(&CurrentAssignmentValue::store(value.as_ref()?))
+            }
             ConsumerRecord::RegularExpression { value, .. } => encode(value.as_ref()?),
         })
     }
 
     /// Decodes a record whose key has the type `kind`. Returns `None` for an unknown type.
-    pub(super) fn decode(kind: i16, key: &Bytes, value: Option<Bytes>) -> Result<Option<ConsumerRecord>, DecodeError> {
+    pub(super) fn decode(
+        kind: i16,
+        key: &Bytes,
+        value: Option<Bytes>,
+    ) -> Result<Option<ConsumerRecord>, DecodeError> {
         // Some keys name a member or a regular expression after the group.
-        let name = || decode_versioned(key, NEVER_FLEXIBLE).map(|(_group, name): (StrBytes, StrBytes)| name);
+        let name = || {
+            decode_versioned(key, NEVER_FLEXIBLE).map(|(_group, name): (StrBytes, StrBytes)| name)
+        };
         Ok(Some(match kind {
             GROUP => ConsumerRecord::Group(decode(value)?.map(|GroupValue { epoch }| epoch)),
             TARGET_ASSIGNMENT_EPOCH => ConsumerRecord::TargetAssignmentEpoch(decode(value)?),
-            PARTITION_METADATA => ConsumerRecord::PartitionMetadata(decode(value)?.map(PartitionMetadataValue::load)),
+            PARTITION_METADATA => {
+                ConsumerRecord::PartitionMetadata(decode(value)?.map(PartitionMetadataValue::load))
+            }
             MEMBER => ConsumerRecord::Member { member: name()?, value: decode(value)? },
             TARGET_ASSIGNMENT => {
                 let value = decode(value)?.map(|TargetAssignmentValue { partitions }| partitions);
@@ -284,7 +300,9 @@ impl ConsumerRecord {
                 let value = decode(value)?.map(CurrentAssignmentValue::load);
                 ConsumerRecord::CurrentAssignment { member: name()?, value }
             }
-            REGULAR_EXPRESSION => ConsumerRecord::RegularExpression { regex: name()?, value: decode(value)? },
+            REGULAR_EXPRESSION => {
+                ConsumerRecord::RegularExpression { regex: name()?, value: decode(value)? }
+            }
             _ => return Ok(None),
         }))
     }
@@ -310,16 +328,24 @@ impl PartitionMetadataValue {
 
     fn load(self) -> BTreeMap<StrBytes, TopicMetadata> {
         let topics = self.topics.into_iter();
-        topics.map(|StoredTopic { id, name, partitions }| (name, TopicMetadata { id, partitions })).collect()
+        topics
+            .map(|StoredTopic { id, name, partitions }| (name, TopicMetadata { id, partitions }))
+            .collect()
     }
 }
 
 impl CurrentAssignmentValue {
     fn store(current: &CurrentAssignment) -> CurrentAssignmentValue {
         let topic = |(&id, partitions): (&Uuid, &BTreeSet<i32>)| {
-            let epochs: Option<_> =
-                partitions.iter().map(|index| current.assigned_in.get(&(id, *index)).copied()).collect();
-            AssignedTopic { id, partitions: partitions.iter().copied().collect(), epochs: epochs.unwrap_or_default() }
+            let epochs: Option<_> = partitions
+                .iter()
+                .map(|index| current.assigned_in.get(&(id, *index)).copied())
+                .collect();
+            AssignedTopic {
+                id,
+                partitions: partitions.iter().copied().collect(),
+                epochs: epochs.unwrap_or_default(),
+            }
         };
         CurrentAssignmentValue {
             member_epoch: current.member_epoch,
@@ -378,13 +404,18 @@ mod tests {
     }
 
     fn some_partitions() -> Partitions {
-        Partitions::from([(Uuid::from_u128(1), BTreeSet::from([0, 3])), (Uuid::from_u128(2), BTreeSet::from([7]))])
+        Partitions::from([
+            (Uuid::from_u128(1), BTreeSet::from([0, 3])),
+            (Uuid::from_u128(2), BTreeSet::from([7])),
+        ])
     }
 
     #[test]
     fn records_come_back_as_they_were_written() {
-        let classic =
-            ClassicMemberMetadata { session_timeout_ms: 9, protocols: vec![(text("range"), Bytes::from("s"))] };
+        let classic = ClassicMemberMetadata {
+            session_timeout_ms: 9,
+            protocols: vec![(text("range"), Bytes::from("s"))],
+        };
         let plain = ConsumerMemberMetadata {
             instance_id: Some(text("i")),
             rack_id: None,
@@ -418,7 +449,10 @@ mod tests {
             },
             ConsumerRecord::Member { member: member(), value: None },
             ConsumerRecord::TargetAssignmentEpoch(Some(TargetEpoch { epoch: 5, timestamp_ms: 0 })),
-            ConsumerRecord::TargetAssignmentEpoch(Some(TargetEpoch { epoch: 5, timestamp_ms: 1_700 })),
+            ConsumerRecord::TargetAssignmentEpoch(Some(TargetEpoch {
+                epoch: 5,
+                timestamp_ms: 1_700,
+            })),
             ConsumerRecord::TargetAssignmentEpoch(None),
             ConsumerRecord::TargetAssignment { member: member(), value: Some(some_partitions()) },
             ConsumerRecord::TargetAssignment { member: member(), value: None },
@@ -448,6 +482,9 @@ mod tests {
         assert_eq!(&key[..], b"\0\x07\0\x01g\0\x01m");
         let value = record.value().expect("no tombstone");
         assert_eq!(&value[..], b"\0\0\x02\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x02\0\0\0\x02\0\0");
-        assert_eq!(&ConsumerRecord::Group(Some(3)).value().expect("no tombstone")[..], b"\0\0\0\0\0\x03\0");
+        assert_eq!(
+            &ConsumerRecord::Group(Some(3)).value().expect("no tombstone")[..],
+            b"\0\0\0\0\0\x03\0"
+        );
     }
 }

@@ -1,9 +1,10 @@
-//! The records of `__consumer_offsets` in Kafka's layout (`GroupCoordinatorRecordSerde`; the schemas OffsetCommitKey,
-//! OffsetCommitValue, GroupMetadataKey and GroupMetadataValue).
+//! The records of `__consumer_offsets` in Kafka's layout (`GroupCoordinatorRecordSerde`; the
+//! schemas OffsetCommitKey, OffsetCommitValue, GroupMetadataKey and GroupMetadataValue).
 //!
-//! A key begins with its type (int16): 0 and 1 are offset commits, 2 is a classic group, and 3 to 8 and 16 belong to
-//! consumer groups ([`consumer`]). A value begins with its version. We write the versions that current Kafka writes,
-//! and read all of them. Unknown types are skipped, as in Kafka's loader.
+//! A key begins with its type (int16): 0 and 1 are offset commits, 2 is a classic group, and 3 to 8
+//! and 16 belong to consumer groups ([`consumer`]). A value begins with its version. We write the
+//! versions that current Kafka writes, and read all of them. Unknown types are skipped, as in
+//! Kafka's loader.
 
 mod consumer;
 
@@ -13,16 +14,19 @@ use faultline_protocol::message;
 use kafka_protocol::protocol::StrBytes;
 
 pub use self::consumer::{
-    ClassicMemberMetadata, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState, Partitions,
-    ResolvedRegex, TargetEpoch, TopicMetadata,
+    ClassicMemberMetadata, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
+    Partitions, ResolvedRegex, TargetEpoch, TopicMetadata,
 };
-use crate::records::{NEVER_FLEXIBLE, decode_value, decode_versioned, encode_versioned, version_of};
+use crate::records::{
+    NEVER_FLEXIBLE, decode_value, decode_versioned, encode_versioned, version_of,
+};
 
 const OFFSET_COMMIT_KEYS: [i16; 2] = [0, 1];
 const OFFSET_COMMIT_KEY: i16 = 1;
 const GROUP_METADATA_KEY: i16 = 2;
 
-/// The versions that we write: `OffsetCommitValue` without and with an expiry, and `GroupMetadataValue`.
+/// The versions that we write: `OffsetCommitValue` without and with an expiry, and
+/// `GroupMetadataValue`.
 const OFFSET_COMMIT_VALUE: i16 = 3;
 const OFFSET_COMMIT_VALUE_WITH_EXPIRY: i16 = 1;
 const GROUP_METADATA_VALUE: i16 = 3;
@@ -32,9 +36,20 @@ const FLEXIBLE: i16 = 4;
 /// One record of `__consumer_offsets`; a value of `None` is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupRecord {
-    OffsetCommit { group: StrBytes, topic: StrBytes, partition: i32, value: Option<OffsetAndMetadata> },
-    GroupMetadata { group: StrBytes, value: Option<GroupMetadataValue> },
-    Consumer { group: StrBytes, record: ConsumerRecord },
+    OffsetCommit {
+        group: StrBytes,
+        topic: StrBytes,
+        partition: i32,
+        value: Option<OffsetAndMetadata>,
+    },
+    GroupMetadata {
+        group: StrBytes,
+        value: Option<GroupMetadataValue>,
+    },
+    Consumer {
+        group: StrBytes,
+        record: ConsumerRecord,
+    },
 }
 
 message! {
@@ -98,20 +113,28 @@ impl GroupRecord {
     pub(super) fn key(&self) -> Bytes {
         match self {
             GroupRecord::OffsetCommit { group, topic, partition, value: _ } => {
-                let key = OffsetCommitKey { group: group.clone(), topic: topic.clone(), partition: *partition };
+                let key = OffsetCommitKey {
+                    group: group.clone(),
+                    topic: topic.clone(),
+                    partition: *partition,
+                };
                 encode_versioned(OFFSET_COMMIT_KEY, NEVER_FLEXIBLE, &key)
             }
-            GroupRecord::GroupMetadata { group, .. } => encode_versioned(GROUP_METADATA_KEY, NEVER_FLEXIBLE, group),
+            GroupRecord::GroupMetadata { group, .. } => {
+                encode_versioned(GROUP_METADATA_KEY, NEVER_FLEXIBLE, group)
+            }
             GroupRecord::Consumer { group, record } => record.key(group),
         }
     }
 
     pub(super) fn value(&self) -> Option<Bytes> {
         match self {
-            GroupRecord::OffsetCommit { value, .. } => value.as_ref().map(|value| match value.expire_timestamp_ms {
-                Some(_) => encode_versioned(OFFSET_COMMIT_VALUE_WITH_EXPIRY, FLEXIBLE, value),
-                None => encode_versioned(OFFSET_COMMIT_VALUE, FLEXIBLE, value),
-            }),
+            GroupRecord::OffsetCommit { value, .. } => {
+                value.as_ref().map(|value| match value.expire_timestamp_ms {
+                    Some(_) => encode_versioned(OFFSET_COMMIT_VALUE_WITH_EXPIRY, FLEXIBLE, value),
+                    None => encode_versioned(OFFSET_COMMIT_VALUE, FLEXIBLE, value),
+                })
+            }
             GroupRecord::GroupMetadata { value, .. } => {
                 value.as_ref().map(|value| encode_versioned(GROUP_METADATA_VALUE, FLEXIBLE, value))
             }
@@ -120,11 +143,20 @@ impl GroupRecord {
     }
 
     /// Returns `None` for a record of an unknown type.
-    pub(super) fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<GroupRecord>, DecodeError> {
+    pub(super) fn decode(
+        key: Bytes,
+        value: Option<Bytes>,
+    ) -> Result<Option<GroupRecord>, DecodeError> {
         match version_of(&key)? {
             kind if OFFSET_COMMIT_KEYS.contains(&kind) => {
-                let OffsetCommitKey { group, topic, partition } = decode_versioned(&key, NEVER_FLEXIBLE)?;
-                Ok(Some(GroupRecord::OffsetCommit { group, topic, partition, value: decode_value(value, FLEXIBLE)? }))
+                let OffsetCommitKey { group, topic, partition } =
+                    decode_versioned(&key, NEVER_FLEXIBLE)?;
+                Ok(Some(GroupRecord::OffsetCommit {
+                    group,
+                    topic,
+                    partition,
+                    value: decode_value(value, FLEXIBLE)?,
+                }))
             }
             GROUP_METADATA_KEY => {
                 let group = decode_versioned(&key, NEVER_FLEXIBLE)?;
@@ -137,8 +169,13 @@ impl GroupRecord {
                 Ok(Some(GroupRecord::GroupMetadata { group, value }))
             }
             kind => {
-                let Some(record) = ConsumerRecord::decode(kind, &key, value)? else { return Ok(None) };
-                Ok(Some(GroupRecord::Consumer { group: decode_versioned(&key, NEVER_FLEXIBLE)?, record }))
+                let Some(record) = ConsumerRecord::decode(kind, &key, value)? else {
+                    return Ok(None);
+                };
+                Ok(Some(GroupRecord::Consumer {
+                    group: decode_versioned(&key, NEVER_FLEXIBLE)?,
+                    record,
+                }))
             }
         }
     }
@@ -161,7 +198,12 @@ mod tests {
             commit_timestamp_ms: 1_000,
             expire_timestamp_ms,
         };
-        GroupRecord::OffsetCommit { group: text("g"), topic: text("orders"), partition: 3, value: Some(value) }
+        GroupRecord::OffsetCommit {
+            group: text("g"),
+            topic: text("orders"),
+            partition: 3,
+            value: Some(value),
+        }
     }
 
     fn group() -> GroupRecord {
@@ -189,13 +231,20 @@ mod tests {
     #[test]
     fn records_come_back_as_they_were_written() {
         let tombstones = [
-            GroupRecord::OffsetCommit { group: text("g"), topic: text("t"), partition: 0, value: None },
+            GroupRecord::OffsetCommit {
+                group: text("g"),
+                topic: text("t"),
+                partition: 0,
+                value: None,
+            },
             GroupRecord::GroupMetadata { group: text("g"), value: None },
         ];
         let mut records = vec![offset_commit(None), offset_commit(Some(5)), group()];
         records.extend(tombstones);
-        let decoded: Vec<GroupRecord> =
-            records.iter().filter_map(|record| GroupRecord::decode(record.key(), record.value()).unwrap()).collect();
+        let decoded: Vec<GroupRecord> = records
+            .iter()
+            .filter_map(|record| GroupRecord::decode(record.key(), record.value()).unwrap())
+            .collect();
         assert_eq!(decoded, records);
     }
 
@@ -206,14 +255,20 @@ mod tests {
         let value = record.value().expect("no tombstone");
         assert_eq!(&value[..], b"\0\x03\0\0\0\0\0\0\0\x2a\0\0\0\x04\0\x01m\0\0\0\0\0\0\x03\xe8");
         let expiring = offset_commit(Some(5)).value().expect("no tombstone");
-        assert_eq!(&expiring[..], b"\0\x01\0\0\0\0\0\0\0\x2a\0\x01m\0\0\0\0\0\0\x03\xe8\0\0\0\0\0\0\0\x05");
+        assert_eq!(
+            &expiring[..],
+            b"\0\x01\0\0\0\0\0\0\0\x2a\0\x01m\0\0\0\0\0\0\x03\xe8\0\0\0\0\0\0\0\x05"
+        );
     }
 
     #[test]
     fn the_flexible_version_is_read_too() {
         let flexible = b"\0\x04\0\0\0\0\0\0\0\x2a\0\0\0\x04\x02m\0\0\0\0\0\0\x03\xe8\0";
-        let value: OffsetAndMetadata = decode_versioned(&Bytes::from_static(flexible), FLEXIBLE).expect("version 4");
-        let GroupRecord::OffsetCommit { value: Some(plain), .. } = offset_commit(None) else { unreachable!() };
+        let value: OffsetAndMetadata =
+            decode_versioned(&Bytes::from_static(flexible), FLEXIBLE).expect("version 4");
+        let GroupRecord::OffsetCommit { value: Some(plain), .. } = offset_commit(None) else {
+            unreachable!()
+        };
         assert_eq!(value, plain);
     }
 

@@ -4,10 +4,12 @@ use bytes::{Bytes, BytesMut};
 
 use crate::BytesList;
 
-/// A file's bytes, optimised for appends: an append copies its data once, and a read copies nothing.
+/// A file's bytes, optimised for appends: an append copies its data once, and a read copies
+/// nothing.
 ///
-/// Pieces are immutable, so readers may keep them. Overwriting replaces a piece, and truncating drops or shortens it.
-/// Reads split the current block into pieces. When the block is full, one copy joins them to keep later reads cheap.
+/// Pieces are immutable, so readers may keep them. Overwriting replaces a piece, and truncating
+/// drops or shortens it. Reads split the current block into pieces. When the block is full, one
+/// copy joins them to keep later reads cheap.
 #[derive(Default)]
 pub(super) struct Content {
     /// The pieces are adjacent and never empty.
@@ -36,7 +38,8 @@ impl Piece {
     }
 }
 
-/// The smallest and the largest block that appends share. Blocks grow with the file, because most files are small.
+/// The smallest and the largest block that appends share. Blocks grow with the file, because most
+/// files are small.
 const BLOCK_BYTES_MIN: u64 = 256;
 const BLOCK_BYTES_MAX: u64 = 64 * 1024;
 
@@ -74,7 +77,11 @@ impl Content {
 
     /// Joins the pieces of the full block and starts the next block.
     fn join_block(&mut self) {
-        let first = self.pieces.iter().rposition(|piece| piece.start < self.block_start).map_or(0, |before| before + 1);
+        let first = self
+            .pieces
+            .iter()
+            .rposition(|piece| piece.start < self.block_start)
+            .map_or(0, |before| before + 1);
         if let [one, _, ..] = &self.pieces[first..] {
             let start = one.start;
             let mut joined = Vec::with_capacity((self.tail_start - start) as usize);
@@ -135,7 +142,8 @@ impl Content {
             self.cut_tail();
             let from = self.split_at(position);
             let to = self.split_at(end);
-            let piece = Piece { start: position, bytes: Bytes::copy_from_slice(&data[..overwritten]) };
+            let piece =
+                Piece { start: position, bytes: Bytes::copy_from_slice(&data[..overwritten]) };
             self.pieces.splice(from..to, [piece]);
         }
         self.append(&data[overwritten..]);

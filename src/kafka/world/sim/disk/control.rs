@@ -45,22 +45,27 @@ impl Simulation {
         }
     }
 
-    /// Lets the running process make `calls` more changes (writes, syncs, creations, renames, removals) and fails all
-    /// later ones. This leaves the disk as a crash between two calls would. The caller must then kill the process or
-    /// cut its power. The next process has no limit.
+    /// Lets the running process make `calls` more changes (writes, syncs, creations, renames,
+    /// removals) and fails all later ones. This leaves the disk as a crash between two calls would.
+    /// The caller must then kill the process or cut its power. The next process has no limit.
     pub fn crash_after_disk_calls(&self, machine: &str, calls: u64) {
         self.disk(machine).disk.fence_after(calls);
     }
 
-    /// Makes all files of a machine durable, as if they were old. Their writeback timers are then at points that the
-    /// seed decides, like those of files that have been written to for long.
+    /// Makes all files of a machine durable, as if they were old. Their writeback timers are then
+    /// at points that the seed decides, like those of files that have been written to for long.
     pub fn age_disk(&self, machine: &str) {
         self.disk(machine).disk.age(&mut self.rng(&format!("age-{machine}")));
     }
 
-    /// The writes that a disk has confirmed and not kept, as far as a power loss or else the loss of the page cache
-    /// would show them now. Each is a path with a range of bytes, or with `None` for its entry in its directory.
-    pub fn unkept_writes(&self, machine: &str, at_power_loss: bool) -> Vec<(String, Option<Range<u64>>)> {
+    /// The writes that a disk has confirmed and not kept, as far as a power loss or else the loss
+    /// of the page cache would show them now. Each is a path with a range of bytes, or with `None`
+    /// for its entry in its directory.
+    pub fn unkept_writes(
+        &self,
+        machine: &str,
+        at_power_loss: bool,
+    ) -> Vec<(String, Option<Range<u64>>)> {
         let disk = self.disk(machine).disk;
         let (mut root, mut unkept) = (disk.root.borrow_mut(), Vec::new());
         root.for_each_file("", &mut |path, inode| {
@@ -68,25 +73,31 @@ impl Simulation {
             unkept.extend(inode.unkept(at_power_loss).map(|bytes| (path.to_owned(), Some(bytes))));
         });
         if at_power_loss {
-            unkept.extend(root.unkept_entries("", disk.written_back_to()).into_iter().map(|path| (path, None)));
+            unkept.extend(
+                root.unkept_entries("", disk.written_back_to())
+                    .into_iter()
+                    .map(|path| (path, None)),
+            );
         }
         unkept
     }
 
-    /// Evicts clean pages, as memory pressure does. This exposes failed fsyncs and lost or misdirected writes without a
-    /// reboot. It does not expose a lying fsync, whose data stays in the device's cache until a power loss.
+    /// Evicts clean pages, as memory pressure does. This exposes failed fsyncs and lost or
+    /// misdirected writes without a reboot. It does not expose a lying fsync, whose data stays in
+    /// the device's cache until a power loss.
     pub fn drop_page_cache(&self, machine: &str) {
         self.disk(machine).disk.drop_clean_pages();
     }
 
-    /// Replaces the machine's disk, or one log directory, with an empty one, and returns the faults that this ends.
-    /// Stop the process first, because its open files would still point to the old disk.
+    /// Replaces the machine's disk, or one log directory, with an empty one, and returns the faults
+    /// that this ends. Stop the process first, because its open files would still point to the old
+    /// disk.
     pub fn replace_disk(&self, machine: &str, log_dir: Option<&str>) -> Vec<FaultId> {
         self.disk(machine).disk.replace(log_dir).into_iter().map(FaultId).collect()
     }
 
-    /// Bit rot: flips the bits of `mask` in one byte of a file, on the medium and in the page cache. `NotFound` if
-    /// there is no such file, `InvalidInput` beyond its end.
+    /// Bit rot: flips the bits of `mask` in one byte of a file, on the medium and in the page
+    /// cache. `NotFound` if there is no such file, `InvalidInput` beyond its end.
     pub fn rot(&self, machine: &str, file: &str, position: u64, mask: u8) -> io::Result<()> {
         self.disk(machine).disk.rot(file, position, mask)
     }

@@ -1,8 +1,8 @@
 //! The time that a healthy disk takes, and its writeback.
 //!
-//! A write only reaches the page cache, so it takes no time until too much is dirty. An fsync takes the disk's latency
-//! and the transfer of the dirty bytes. Transfers share the bandwidth. The latencies of different files overlap,
-//! because the journal commits them together.
+//! A write only reaches the page cache, so it takes no time until too much is dirty. An fsync takes
+//! the disk's latency and the transfer of the dirty bytes. Transfers share the bandwidth. The
+//! latencies of different files overlap, because the journal commits them together.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -19,7 +19,8 @@ pub(in crate::sim) struct Device {
     flusher: Option<Flusher>,
     /// The time at which the queued transfers are done.
     busy_until: Cell<Time>,
-    /// The bytes that can certainly be written before the dirty ones reach `vm.dirty_background_bytes`.
+    /// The bytes that can certainly be written before the dirty ones reach
+    /// `vm.dirty_background_bytes`.
     room: Cell<u64>,
     /// The start of a fault that blocks writeback.
     blocked_since: Cell<Option<Time>>,
@@ -41,7 +42,8 @@ impl Device {
 
 // Time.
 impl MachineDisk {
-    /// Lets the process wait for an fsync of `bytes` dirty bytes, which cannot begin before `after`. Returns its end.
+    /// Lets the process wait for an fsync of `bytes` dirty bytes, which cannot begin before
+    /// `after`. Returns its end.
     pub(super) fn wait_for_sync(&self, bytes: u64, after: Time) -> Time {
         self.wait(self.device.transfer(self.clock.now(), bytes).max(after), self.device.speed.fsync)
     }
@@ -104,11 +106,15 @@ impl MachineDisk {
         }
     }
 
-    /// Writes everything back if too much is dirty. If the disk is still busy with the last such writeback, twice the
-    /// amount is dirty. That is `vm.dirty_ratio`, at which the writer has to wait.
+    /// Writes everything back if too much is dirty. If the disk is still busy with the last such
+    /// writeback, twice the amount is dirty. That is `vm.dirty_ratio`, at which the writer has to
+    /// wait.
     #[cold]
     fn limit_dirty(&self, growth: u64) {
-        let Some(limit) = self.device.flusher.map(|flusher| flusher.settings.background_bytes) else { return };
+        let Some(limit) = self.device.flusher.map(|flusher| flusher.settings.background_bytes)
+        else {
+            return;
+        };
         let (now, root, mut dirty) = (self.clock.now(), self.root.borrow(), 0);
         root.for_each_file("", &mut |_, inode| {
             self.write_back(inode);
@@ -125,7 +131,8 @@ impl MachineDisk {
         self.device.room.set(limit.saturating_sub(dirty + growth));
     }
 
-    /// Makes everything durable. Each file that was dirty then has its timer at a point that is drawn from `rng`.
+    /// Makes everything durable. Each file that was dirty then has its timer at a point that is
+    /// drawn from `rng`.
     pub(super) fn age(&self, rng: &mut Rng) {
         let mut root = self.root.borrow_mut();
         root.sync_all();

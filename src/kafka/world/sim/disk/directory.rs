@@ -1,4 +1,5 @@
-//! Simulated directories: their current entries, their durable entries, and the pending changes between the two.
+//! Simulated directories: their current entries, their durable entries, and the pending changes
+//! between the two.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -29,7 +30,8 @@ pub(super) enum Entry {
 pub(super) struct Directory {
     current: BTreeMap<Arc<str>, Node>,
     durable: BTreeMap<Arc<str>, Node>,
-    /// Applying these in order to `durable` yields `current`. Each has the time at which the journal commits it.
+    /// Applying these in order to `durable` yields `current`. Each has the time at which the
+    /// journal commits it.
     pending: Vec<(Entry, Option<Time>)>,
     /// A lying fsync has confirmed so many of the first pending changes.
     falsely_synced: usize,
@@ -48,7 +50,8 @@ impl Directory {
         self.current.is_empty()
     }
 
-    /// Changes an entry. `commit` is the time at which the journal makes that durable, if it ever does.
+    /// Changes an entry. `commit` is the time at which the journal makes that durable, if it ever
+    /// does.
     pub(super) fn change(&mut self, entry: Entry, commit: Option<Time>) {
         entry.clone().apply(&mut self.current);
         self.pending.push((entry, commit));
@@ -71,7 +74,8 @@ impl Directory {
         self.falsely_synced = self.pending.len();
     }
 
-    /// The paths whose entries were confirmed and are not durable by `now`, with all files below them.
+    /// The paths whose entries were confirmed and are not durable by `now`, with all files below
+    /// them.
     pub(super) fn unkept_entries(&mut self, path: &str, now: Time) -> Vec<String> {
         self.commit(now);
         let mut paths = Vec::new();
@@ -83,7 +87,9 @@ impl Directory {
             for name in names {
                 paths.push(join(path, name));
                 if let Some(Node::Dir(dir)) = self.current.get(name) {
-                    dir.borrow().for_each_file(&join(path, name), &mut |file, _| paths.push(file.to_owned()));
+                    dir.borrow().for_each_file(&join(path, name), &mut |file, _| {
+                        paths.push(file.to_owned())
+                    });
                 }
             }
         }
@@ -107,7 +113,8 @@ impl Directory {
 
     /// Makes the changes durable that the journal has committed by `now`.
     fn commit(&mut self, now: Time) {
-        let committed = self.pending.partition_point(|(_, commit)| commit.is_some_and(|at| at <= now));
+        let committed =
+            self.pending.partition_point(|(_, commit)| commit.is_some_and(|at| at <= now));
         self.falsely_synced = self.falsely_synced.saturating_sub(committed);
         for (entry, _) in self.pending.drain(..committed) {
             entry.apply(&mut self.durable);
@@ -125,7 +132,8 @@ impl Directory {
         }
     }
 
-    /// Reverts to the durable entries plus the surviving changes, recursively. `path` is this directory's path.
+    /// Reverts to the durable entries plus the surviving changes, recursively. `path` is this
+    /// directory's path.
     pub(super) fn lose_power(&mut self, disk: &MachineDisk, path: &str, choose: &mut Chooser<'_>) {
         self.commit(disk.written_back_to());
         self.falsely_synced = 0;
@@ -164,8 +172,11 @@ fn lose_power_of_file(inode: &mut Inode, path: String, choose: &mut Chooser<'_>)
     assert_eq!(survives.len(), pending.changes.len(), "every pending change is chosen or not");
     // The truncation, if there is one, comes before the pages.
     let (of_cut, of_pages) = survives.split_at(usize::from(cut.is_some()));
-    let pages: Vec<u64> =
-        pages.into_iter().zip(of_pages).filter_map(|(page, survives)| survives.then_some(page)).collect();
+    let pages: Vec<u64> = pages
+        .into_iter()
+        .zip(of_pages)
+        .filter_map(|(page, survives)| survives.then_some(page))
+        .collect();
     inode.lose_power(&pages, of_cut == [true]);
 }
 
@@ -184,7 +195,9 @@ impl Entry {
     fn describe(&self) -> Change {
         match self {
             Entry::Created { name, node: _ } => Change::Create(name.to_string()),
-            Entry::Renamed { from, to, node: _ } => Change::Rename { from: from.to_string(), to: to.to_string() },
+            Entry::Renamed { from, to, node: _ } => {
+                Change::Rename { from: from.to_string(), to: to.to_string() }
+            }
             Entry::Removed { name } => Change::Remove(name.to_string()),
         }
     }

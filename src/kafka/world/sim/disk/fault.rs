@@ -1,8 +1,8 @@
 //! Disk faults: errors, silent data loss and slowness.
 //!
-//! A fault affects the operations whose path matches its [`DiskScope`], from [`Faults::begin`] to [`Faults::end`]. A
-//! slow call still takes effect at once. The process receives the delay as an [`IoWait`], and holds back the responses
-//! that depend on the call.
+//! A fault affects the operations whose path matches its [`DiskScope`], from [`Faults::begin`] to
+//! [`Faults::end`]. A slow call still takes effect at once. The process receives the delay as an
+//! [`IoWait`], and holds back the responses that depend on the call.
 
 use std::io;
 use std::time::Duration;
@@ -19,13 +19,14 @@ use crate::{IoWait, Time};
 pub enum DiskFault {
     /// Each fsync takes this much longer.
     SyncSlow(Duration),
-    /// fsync fails with EIO. Linux then marks the unwritten data pages clean, so the next fsync succeeds without them
-    /// ("fsyncgate"). Directory entries stay pending until an fsync of the directory succeeds, because ext4 and XFS
-    /// keep metadata in their journal. (If the journal itself cannot be written, they reject every change: that is
-    /// [`DiskFault::WriteFail`].)
+    /// fsync fails with EIO. Linux then marks the unwritten data pages clean, so the next fsync
+    /// succeeds without them ("fsyncgate"). Directory entries stay pending until an fsync of the
+    /// directory succeeds, because ext4 and XFS keep metadata in their journal. (If the journal
+    /// itself cannot be written, they reject every change: that is [`DiskFault::WriteFail`].)
     SyncFail,
-    /// fsync succeeds, but the data stays in the device's volatile cache. Reads still see it, so only a power loss
-    /// exposes the lie. The next honest fsync of the file or directory makes that data durable too.
+    /// fsync succeeds, but the data stays in the device's volatile cache. Reads still see it, so
+    /// only a power loss exposes the lie. The next honest fsync of the file or directory makes that
+    /// data durable too.
     SyncLie,
     ReadSlow(Duration),
     ReadFail,
@@ -55,8 +56,8 @@ pub enum DiskFault {
 pub struct DiskScope {
     /// One log directory; `None`: all of them.
     pub log_dir: Option<String>,
-    /// A glob over paths, with or without the log directory (`orders-0/*.log`). `*` does not match a `/`. `None`
-    /// selects all files and directories.
+    /// A glob over paths, with or without the log directory (`orders-0/*.log`). `*` does not match
+    /// a `/`. `None` selects all files and directories.
     pub files: Option<Pattern>,
 }
 
@@ -65,8 +66,11 @@ impl DiskScope {
     pub fn matches(&self, path: &str) -> bool {
         let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
         let (log_dir, below) = path.split_once('/').unwrap_or((path, ""));
-        let selects = |files: &Pattern| files.matches_with(below, options) || files.matches_with(path, options);
-        self.log_dir.as_deref().is_none_or(|only| only == log_dir) && self.files.as_ref().is_none_or(selects)
+        let selects = |files: &Pattern| {
+            files.matches_with(below, options) || files.matches_with(path, options)
+        };
+        self.log_dir.as_deref().is_none_or(|only| only == log_dir)
+            && self.files.as_ref().is_none_or(selects)
     }
 }
 
@@ -140,7 +144,15 @@ impl Faults {
             _ => u64::MAX,
         };
         let (busy_until, replaced, has_struck) = (Time::ZERO, Vec::new(), false);
-        self.active.push(Active { id: self.begun, fault, scope, busy_until, capacity, replaced, has_struck });
+        self.active.push(Active {
+            id: self.begun,
+            fault,
+            scope,
+            busy_until,
+            capacity,
+            replaced,
+            has_struck,
+        });
         self.begun
     }
 
@@ -149,9 +161,13 @@ impl Faults {
         self.active.iter().any(|active| active.id == id && active.has_struck)
     }
 
-    /// Ends and returns the faults of a disk or log directory that is about to be replaced. `used` sums the sizes of
-    /// the selected files.
-    pub(crate) fn replace(&mut self, log_dir: Option<&str>, used: impl Fn(&Counts<'_>) -> u64) -> Vec<u64> {
+    /// Ends and returns the faults of a disk or log directory that is about to be replaced. `used`
+    /// sums the sizes of the selected files.
+    pub(crate) fn replace(
+        &mut self,
+        log_dir: Option<&str>,
+        used: impl Fn(&Counts<'_>) -> u64,
+    ) -> Vec<u64> {
         let mut over = Vec::new();
         for active in &mut self.active {
             match (log_dir, active.scope.log_dir.as_deref()) {
@@ -226,10 +242,14 @@ impl Faults {
         self.wait = wait;
     }
 
-    /// Adds work of a healthy disk to the wait. It begins after the earlier work of the wait, and not before
-    /// `earliest`. Returns the time at which it is done.
+    /// Adds work of a healthy disk to the wait. It begins after the earlier work of the wait, and
+    /// not before `earliest`. Returns the time at which it is done.
     pub(crate) fn add_work(&mut self, earliest: Time, took: Duration) -> Time {
-        let wait = self.wait.get_or_insert(IoWait { until: earliest, healthy_until: earliest, is_stalled: false });
+        let wait = self.wait.get_or_insert(IoWait {
+            until: earliest,
+            healthy_until: earliest,
+            is_stalled: false,
+        });
         wait.healthy_until = wait.healthy_until.max(earliest) + took;
         wait.until = wait.until.max(earliest) + took;
         wait.healthy_until
@@ -243,10 +263,12 @@ impl Faults {
         }
     }
 
-    /// Whether a fault keeps the kernel's writeback from the medium. A disk that lies about fsync also lies to the
-    /// journal.
+    /// Whether a fault keeps the kernel's writeback from the medium. A disk that lies about fsync
+    /// also lies to the journal.
     pub(crate) fn blocks_writeback(&self) -> bool {
-        let blocks = |fault: &DiskFault| matches!(fault, DiskFault::Stall | DiskFault::WriteFail | DiskFault::SyncLie);
+        let blocks = |fault: &DiskFault| {
+            matches!(fault, DiskFault::Stall | DiskFault::WriteFail | DiskFault::SyncLie)
+        };
         self.active.iter().any(|active| blocks(&active.fault))
     }
 
@@ -254,8 +276,14 @@ impl Faults {
         self.wait.is_some()
     }
 
-    /// Whether `path` can grow by `growth` bytes, or be created. `used` sums the sizes of the selected files.
-    pub(crate) fn has_space(&mut self, path: &str, growth: u64, used: impl Fn(&Counts<'_>) -> u64) -> bool {
+    /// Whether `path` can grow by `growth` bytes, or be created. `used` sums the sizes of the
+    /// selected files.
+    pub(crate) fn has_space(
+        &mut self,
+        path: &str,
+        growth: u64,
+        used: impl Fn(&Counts<'_>) -> u64,
+    ) -> bool {
         let mut has_space = true;
         for active in self.active.iter_mut().filter(|a| a.capacity < u64::MAX && a.matches(path)) {
             if used(&|path| active.matches(path)) + growth.max(1) > active.capacity {
@@ -267,7 +295,12 @@ impl Faults {
     }
 
     /// Applies the active faults to an operation. Fails with EIO.
-    pub(crate) fn apply_faults(&mut self, now: Time, operation: Operation, path: &str) -> io::Result<FaultEffects> {
+    pub(crate) fn apply_faults(
+        &mut self,
+        now: Time,
+        operation: Operation,
+        path: &str,
+    ) -> io::Result<FaultEffects> {
         let mut effects = FaultEffects::default();
         let mut until = self.wait.map_or(now, |wait| wait.until.max(now));
         let mut is_stalled = self.wait.is_some_and(|wait| wait.is_stalled);
@@ -281,26 +314,39 @@ impl Faults {
                 | (DiskFault::WriteSlow(by), Operation::Write { .. }) => until += *by,
                 (DiskFault::SyncFail, Operation::Sync) => effects.sync_failed = true,
                 (DiskFault::SyncLie, Operation::Sync) => effects.lied = true,
-                (DiskFault::ReadFail, Operation::Read { .. }) | (DiskFault::WriteFail, Operation::Write { .. }) => {
+                (DiskFault::ReadFail, Operation::Read { .. })
+                | (DiskFault::WriteFail, Operation::Write { .. }) => {
                     fails = true;
                 }
                 (DiskFault::ReadShort, Operation::Read { .. }) => effects.short = true,
                 (DiskFault::WriteLost, Operation::Write { .. }) => effects.lost = true,
-                (DiskFault::WriteMisdirected, Operation::Write { .. }) => effects.misdirected = true,
+                (DiskFault::WriteMisdirected, Operation::Write { .. }) => {
+                    effects.misdirected = true
+                }
                 (DiskFault::Stall, _) => is_stalled = true,
-                (DiskFault::Throttle { bytes_per_second }, Operation::Read { bytes } | Operation::Write { bytes }) => {
-                    active.busy_until = active.busy_until.max(now) + transmission(bytes, *bytes_per_second);
+                (
+                    DiskFault::Throttle { bytes_per_second },
+                    Operation::Read { bytes } | Operation::Write { bytes },
+                ) => {
+                    active.busy_until =
+                        active.busy_until.max(now) + transmission(bytes, *bytes_per_second);
                     until = until.max(active.busy_until);
                 }
                 // A sync waits for the device's queued work.
-                (DiskFault::Throttle { .. }, Operation::Sync) => until = until.max(active.busy_until),
+                (DiskFault::Throttle { .. }, Operation::Sync) => {
+                    until = until.max(active.busy_until)
+                }
                 (DiskFault::SyncSlow(_) | DiskFault::SyncFail | DiskFault::SyncLie, _)
                 | (DiskFault::ReadSlow(_) | DiskFault::ReadFail | DiskFault::ReadShort, _)
                 | (DiskFault::WriteSlow(_) | DiskFault::WriteFail, _)
-                | (DiskFault::WriteLost | DiskFault::WriteMisdirected | DiskFault::Full { .. }, _) => applies = false,
+                | (
+                    DiskFault::WriteLost | DiskFault::WriteMisdirected | DiskFault::Full { .. },
+                    _,
+                ) => applies = false,
             }
             active.has_struck |= applies;
-            let held_until = if active.fault == DiskFault::Stall { Time::from_nanos(u64::MAX) } else { until };
+            let held_until =
+                if active.fault == DiskFault::Stall { Time::from_nanos(u64::MAX) } else { until };
             self.holds.add(Brake::Disk(FaultId(active.id)), None, earlier, held_until);
         }
         if (until, is_stalled) != before {
@@ -327,13 +373,18 @@ mod tests {
 
     #[test]
     fn a_scope_is_a_log_directory_or_a_pattern_below_it() {
-        let files = |pattern: &str| DiskScope { log_dir: None, files: Some(Pattern::new(pattern).unwrap()) };
+        let files = |pattern: &str| DiskScope {
+            log_dir: None,
+            files: Some(Pattern::new(pattern).unwrap()),
+        };
         let log = "data/orders-0/00000000000000000000.log";
         assert!(DiskScope::default().matches(log));
         assert!(files("orders-0/*.log").matches(log) && files("data/orders-0/*").matches(log));
         assert!(!files("*.log").matches(log) && files("**/*.log").matches(log));
         assert!(!files("orders-1/*.log").matches(log));
         let second = DiskScope { log_dir: Some("data-2".to_owned()), files: None };
-        assert!(second.matches("data-2/orders-0/x") && second.matches("data-2") && !second.matches(log));
+        assert!(
+            second.matches("data-2/orders-0/x") && second.matches("data-2") && !second.matches(log)
+        );
     }
 }

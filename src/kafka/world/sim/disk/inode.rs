@@ -15,9 +15,10 @@ pub const PAGE_BYTES: u64 = 4096;
 
 /// A file's content and the part of it that would survive a power loss.
 ///
-/// The durable state is stored as a difference from the content: a length, and the old bytes of the ranges that were
-/// overwritten or truncated since the last sync. So the common case, append and sync, copies nothing. A page is pending
-/// (dirty) if it overlaps `shadow` or reaches beyond `durable_len`.
+/// The durable state is stored as a difference from the content: a length, and the old bytes of the
+/// ranges that were overwritten or truncated since the last sync. So the common case, append and
+/// sync, copies nothing. A page is pending (dirty) if it overlaps `shadow` or reaches beyond
+/// `durable_len`.
 #[derive(Default)]
 pub(super) struct Inode {
     /// The file's number, unique within its disk.
@@ -26,14 +27,16 @@ pub(super) struct Inode {
     pub(super) path: Arc<str>,
     content: Content,
     durable_len: u64,
-    /// Old durable bytes by position, disjoint and below `durable_len`. All other durable bytes are in `content`.
+    /// Old durable bytes by position, disjoint and below `durable_len`. All other durable bytes are
+    /// in `content`.
     shadow: BTreeMap<u64, Bytes>,
     /// The file's shortest length since the last sync, if that is less than `durable_len`.
     cut: Option<u64>,
     /// Pages that stay dirty although a truncation removed the bytes written to them.
     touched: BTreeSet<u64>,
-    /// Pages that count as clean although the medium does not have them: a failed sync marks them so ("fsyncgate"),
-    /// and so does a lost write. A sync leaves them out; writing to one makes it dirty again.
+    /// Pages that count as clean although the medium does not have them: a failed sync marks them
+    /// so ("fsyncgate"), and so does a lost write. A sync leaves them out; writing to one makes it
+    /// dirty again.
     abandoned: BTreeSet<u64>,
     /// The file's length at the last fsync, if that one lied.
     pub(super) falsely_synced: Option<u64>,
@@ -77,7 +80,8 @@ impl Inode {
         assert!(len <= self.len());
         self.commit_written();
         let last = len / PAGE_BYTES;
-        let stays_dirty = !len.is_multiple_of(PAGE_BYTES) && self.pending_pages().binary_search(&last).is_ok();
+        let stays_dirty =
+            !len.is_multiple_of(PAGE_BYTES) && self.pending_pages().binary_search(&last).is_ok();
         self.touched.split_off(&len.div_ceil(PAGE_BYTES));
         if stays_dirty {
             self.touched.insert(last);
@@ -122,8 +126,8 @@ impl Inode {
         }
     }
 
-    /// Commits the written length early. Every change except an append begins with this, so [`Inode::commit`] needs no
-    /// copy of the file as the flusher saw it.
+    /// Commits the written length early. Every change except an append begins with this, so
+    /// [`Inode::commit`] needs no copy of the file as the flusher saw it.
     fn commit_written(&mut self) {
         if let Some(len) = self.dirty.commit_now() {
             self.commit(len);
@@ -146,13 +150,16 @@ impl Inode {
         self.durable_len != self.len() || !self.shadow.is_empty()
     }
 
-    /// The range around all bytes that count as written although the medium lacks them. A lying fsync shows only at a
-    /// power loss.
+    /// The range around all bytes that count as written although the medium lacks them. A lying
+    /// fsync shows only at a power loss.
     pub(super) fn unkept(&self, at_power_loss: bool) -> Option<Range<u64>> {
         let changed_from = self.shadow.keys().next().map_or(self.durable_len, |start| *start);
         let pages = self.abandoned.first().zip(self.abandoned.last());
         let abandoned = pages.map(|(first, last)| first * PAGE_BYTES..(last + 1) * PAGE_BYTES);
-        let synced = self.falsely_synced.filter(|_| at_power_loss).map(|len| changed_from..len.max(self.durable_len));
+        let synced = self
+            .falsely_synced
+            .filter(|_| at_power_loss)
+            .map(|len| changed_from..len.max(self.durable_len));
         let parts = abandoned.into_iter().chain(synced).filter(|bytes| !bytes.is_empty());
         parts.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))
     }
@@ -175,7 +182,8 @@ impl Inode {
         self.abandoned.extend(pages_of(position, position + bytes as u64));
     }
 
-    /// Overwrites existing bytes on the medium, bypassing the page cache. Writing back a dirty page repairs the damage.
+    /// Overwrites existing bytes on the medium, bypassing the page cache. Writing back a dirty page
+    /// repairs the damage.
     pub(super) fn overwrite_medium(&mut self, position: u64, data: &[u8]) {
         self.commit_written();
         let dirty = self.pending_pages();
@@ -190,12 +198,14 @@ impl Inode {
                 *bytes = patched.into();
             }
         }
-        self.abandoned.extend(pages_of(position, end).filter(|page| dirty.binary_search(page).is_err()));
+        self.abandoned
+            .extend(pages_of(position, end).filter(|page| dirty.binary_search(page).is_err()));
     }
 
     /// The dirty pages, in order.
     pub(super) fn pending_pages(&self) -> Vec<u64> {
-        let overwritten = self.shadow.iter().map(|(&start, bytes)| (start, start + bytes.len() as u64));
+        let overwritten =
+            self.shadow.iter().map(|(&start, bytes)| (start, start + bytes.len() as u64));
         let grown = (self.durable_len, self.len());
         let mut pages = BTreeSet::new();
         for (start, end) in overwritten.chain([grown]) {
@@ -210,7 +220,8 @@ impl Inode {
         self.cut
     }
 
-    /// Reverts to the durable content, plus the surviving pages and truncation. Gaps left by lost pages read as zeros.
+    /// Reverts to the durable content, plus the surviving pages and truncation. Gaps left by lost
+    /// pages read as zeros.
     pub(super) fn lose_power(&mut self, surviving_pages: &[u64], cut_survives: bool) {
         let survivors = self.read_pages(surviving_pages);
         self.revert();
@@ -220,8 +231,12 @@ impl Inode {
         for (position, bytes) in survivors {
             self.put(position, &bytes);
         }
-        (self.durable_len, self.dirty, self.falsely_synced) = (self.content.len(), DirtyFile::default(), None);
-        assert!(self.pending_pages().is_empty() && self.cut.is_none(), "what is left is on the medium");
+        (self.durable_len, self.dirty, self.falsely_synced) =
+            (self.content.len(), DirtyFile::default(), None);
+        assert!(
+            self.pending_pages().is_empty() && self.cut.is_none(),
+            "what is left is on the medium"
+        );
     }
 
     /// Evicts the clean pages, so that later reads see the medium's version of them.
@@ -241,14 +256,17 @@ impl Inode {
             self.keep_durable(position, position + bytes.len() as u64);
             self.put(position, &bytes);
         }
-        // The length is metadata: the file keeps it, and a page that the medium never had reads as zeros.
+        // The length is metadata: the file keeps it, and a page that the medium never had reads as
+        // zeros.
         let missing = len.saturating_sub(self.len());
         self.content.append(&vec![0; missing as usize]);
         let held = self.durable_len.min(cut.unwrap_or(u64::MAX));
-        self.abandoned = pages_of(held, len).filter(|page| pages.binary_search(page).is_err()).collect();
+        self.abandoned =
+            pages_of(held, len).filter(|page| pages.binary_search(page).is_err()).collect();
     }
 
-    /// Flips bits of one byte, on the medium and in the page cache. Returns false if `position` is beyond the end.
+    /// Flips bits of one byte, on the medium and in the page cache. Returns false if `position` is
+    /// beyond the end.
     pub(super) fn rot(&mut self, position: u64, mask: u8) -> bool {
         if position >= self.len() {
             return false;
@@ -269,7 +287,11 @@ impl Inode {
     /// The position and the cached bytes of each page.
     fn read_pages(&mut self, pages: &[u64]) -> Vec<(u64, Bytes)> {
         let positions = pages.iter().map(|page| page * PAGE_BYTES);
-        positions.map(|position| (position, self.content.read(position, PAGE_BYTES as usize).into_bytes())).collect()
+        positions
+            .map(|position| {
+                (position, self.content.read(position, PAGE_BYTES as usize).into_bytes())
+            })
+            .collect()
     }
 
     /// Reverts to the durable content.
@@ -296,7 +318,8 @@ impl Inode {
         }
     }
 
-    /// Syncs up to the last page that is not abandoned. Abandoned pages below it keep their old bytes, or zeros.
+    /// Syncs up to the last page that is not abandoned. Abandoned pages below it keep their old
+    /// bytes, or zeros.
     fn sync_around_abandoned(&mut self) {
         let len = self.content.len();
         let mut reach = len;
@@ -332,19 +355,28 @@ impl Inode {
         }
     }
 
-    /// Copies the durable bytes of a range, which is about to change, to the shadow unless they are there already.
+    /// Copies the durable bytes of a range, which is about to change, to the shadow unless they are
+    /// there already.
     fn keep_durable(&mut self, start: u64, end: u64) {
         let end = end.min(self.durable_len);
         let mut at = start;
         while at < end {
-            let before = self.shadow.range(..=at).next_back().map(|(start, bytes)| start + bytes.len() as u64);
+            let before = self
+                .shadow
+                .range(..=at)
+                .next_back()
+                .map(|(start, bytes)| start + bytes.len() as u64);
             if let Some(shadow_end) = before.filter(|&shadow_end| shadow_end > at) {
                 at = shadow_end;
                 continue;
             }
             let next = self.shadow.range(at..).next().map_or(end, |(&start, _)| start.min(end));
             let bytes = self.content.read(at, (next - at) as usize).into_bytes();
-            assert_eq!(bytes.len() as u64, next - at, "durable bytes are in the content or in the shadow");
+            assert_eq!(
+                bytes.len() as u64,
+                next - at,
+                "durable bytes are in the content or in the shadow"
+            );
             self.shadow.insert(at, bytes);
             at = next;
         }
@@ -390,10 +422,13 @@ mod tests {
             2 => (any::<usize>(), 0..6000usize).prop_map(|(at, max)| FileOperation::Read(at, max)),
             2 => Just(FileOperation::Sync),
             1 => Just(FileOperation::Abandon),
-            1 => (any::<usize>(), 1..6000usize).prop_map(|(at, bytes)| FileOperation::Lose(at, bytes)),
-            1 => (any::<usize>(), data()).prop_map(|(at, data)| FileOperation::OverwriteMedium(at, data)),
+            1 => (any::<usize>(), 1..6000usize)
+                .prop_map(|(at, bytes)| FileOperation::Lose(at, bytes)),
+            1 => (any::<usize>(), data())
+                .prop_map(|(at, data)| FileOperation::OverwriteMedium(at, data)),
             1 => Just(FileOperation::DropCleanPages),
-            1 => (any::<u64>(), any::<bool>()).prop_map(|(pages, cut)| FileOperation::LosePower(pages, cut)),
+            1 => (any::<u64>(), any::<bool>())
+                .prop_map(|(pages, cut)| FileOperation::LosePower(pages, cut)),
             1 => any::<usize>().prop_map(FileOperation::Rot),
         ]
     }
@@ -414,7 +449,8 @@ mod tests {
             let end = (at + data.len()).max(self.cached.len());
             self.cached.resize(end, 0);
             self.cached[at..at + data.len()].copy_from_slice(data);
-            self.dirty.extend(pages_of(at as u64, (at + data.len()) as u64).map(|page| page as usize));
+            self.dirty
+                .extend(pages_of(at as u64, (at + data.len()) as u64).map(|page| page as usize));
         }
 
         fn truncate(&mut self, len: usize) {
@@ -501,7 +537,10 @@ mod tests {
                     FileOperation::Read(at, max) => {
                         let at = at % (len + 2);
                         let end = (at + max).min(len);
-                        prop_assert_eq!(&inode.read(at as u64, max).into_bytes()[..], &model.cached[at.min(end)..end]);
+                        prop_assert_eq!(
+                            &inode.read(at as u64, max).into_bytes()[..],
+                            &model.cached[at.min(end)..end]
+                        );
                     }
                     FileOperation::Sync => {
                         inode.sync();
@@ -533,7 +572,8 @@ mod tests {
                     }
                     FileOperation::LosePower(chosen, cut) => {
                         let pages = inode.pending_pages();
-                        let pages: Vec<u64> = pages.into_iter().filter(|page| chosen >> (page % 64) & 1 == 1).collect();
+                        let pages: Vec<u64> = pages.into_iter()
+                            .filter(|page| chosen >> (page % 64) & 1 == 1).collect();
                         inode.lose_power(&pages, cut);
                         model.lose_power(&pages, cut);
                     }

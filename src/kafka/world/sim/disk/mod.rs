@@ -1,11 +1,12 @@
 //! The simulated disk: page cache and durable state kept apart.
 //!
-//! [`File::sync`](super::super::File::sync) makes a file's content durable, [`Disk::sync_dir`](super::super::Disk)
-//! a directory's entries, and neither implies the other: a synced file whose entry is not durable is gone after a power
-//! loss. The kernel also writes back by itself, unless the machine is set not to ([`device`]). A power loss returns
-//! every directory to its durable entries and every file to its durable content, plus what [`power`] lets survive of
-//! the pending changes; a process kill loses nothing. A handle belongs to one process incarnation: once that is dead,
-//! it changes nothing any more.
+//! [`File::sync`](super::super::File::sync) makes a file's content durable,
+//! [`Disk::sync_dir`](super::super::Disk) a directory's entries, and neither implies the other: a
+//! synced file whose entry is not durable is gone after a power loss. The kernel also writes back
+//! by itself, unless the machine is set not to ([`device`]). A power loss returns every directory
+//! to its durable entries and every file to its durable content, plus what [`power`] lets survive
+//! of the pending changes; a process kill loses nothing. A handle belongs to one process
+//! incarnation: once that is dead, it changes nothing any more.
 
 mod content;
 mod control;
@@ -55,7 +56,12 @@ pub(super) struct MachineDisk {
 }
 
 impl MachineDisk {
-    pub(super) fn new(machine: MachineId, digest: Rc<Digest>, clock: Clock, device: Device) -> Rc<MachineDisk> {
+    pub(super) fn new(
+        machine: MachineId,
+        digest: Rc<Digest>,
+        clock: Clock,
+        device: Device,
+    ) -> Rc<MachineDisk> {
         Rc::new(MachineDisk {
             machine,
             digest,
@@ -88,7 +94,8 @@ impl MachineDisk {
     pub(super) fn lose_power(&self, choose: &mut Chooser<'_>) {
         self.root.borrow_mut().lose_power(self, "", &mut |pending| {
             let survives = choose(pending);
-            let chosen = survives.iter().fold(1, |bits: u64, &bit| bits.rotate_left(1) ^ u64::from(bit));
+            let chosen =
+                survives.iter().fold(1, |bits: u64, &bit| bits.rotate_left(1) ^ u64::from(bit));
             if survives.contains(&true) {
                 self.record(Kind::Survived, [fingerprint(pending.path.as_bytes()), chosen]);
             }
@@ -96,14 +103,17 @@ impl MachineDisk {
         });
     }
 
-    /// Flips the bits of `mask` in one byte, on the medium and in the page cache. `NotFound` if there is no such file,
-    /// `InvalidInput` beyond its end.
+    /// Flips the bits of `mask` in one byte, on the medium and in the page cache. `NotFound` if
+    /// there is no such file, `InvalidInput` beyond its end.
     pub(super) fn rot(self: &Rc<Self>, file: &str, position: u64, mask: u8) -> io::Result<()> {
         let observer = SimDisk { disk: self.clone(), incarnation: None };
         let file = observer.open(file)?;
         let inode = &mut *file.inode.borrow_mut();
         if !inode.rot(position, mask) {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "the position is beyond the end of the file"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the position is beyond the end of the file",
+            ));
         }
         self.record(Kind::Rotted, [inode.number, position, u64::from(mask)]);
         Ok(())
@@ -156,7 +166,8 @@ impl MachineDisk {
         RefMut::map(self.faults.borrow_mut(), |faults| &mut faults.holds)
     }
 
-    /// Replaces this disk, or one log directory, with an empty one. Returns the faults that this ends.
+    /// Replaces this disk, or one log directory, with an empty one. Returns the faults that this
+    /// ends.
     pub(super) fn replace(&self, log_dir: Option<&str>) -> Vec<u64> {
         let over = self.faults.borrow_mut().replace(log_dir, |counts| self.used_bytes(counts));
         self.on_faults_changed();
@@ -185,7 +196,12 @@ impl MachineDisk {
 
     /// Applies the faults to an operation that would grow `path` by `growth` bytes.
     #[cold]
-    fn apply_faults(&self, operation: Operation, path: &str, growth: Option<u64>) -> io::Result<FaultEffects> {
+    fn apply_faults(
+        &self,
+        operation: Operation,
+        path: &str,
+        growth: Option<u64>,
+    ) -> io::Result<FaultEffects> {
         let mut faults = self.faults.borrow_mut();
         let is_change = !matches!(operation, Operation::Read { .. });
         if is_change && !faults.allow_change() {
@@ -218,7 +234,9 @@ pub struct SimDisk {
 /// Refuses the observer (`ReadOnlyFilesystem`) and a dead incarnation (`BrokenPipe`).
 fn check_writer(disk: &MachineDisk, incarnation: Option<Incarnation>) -> io::Result<()> {
     match incarnation {
-        None => Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "the observer does not write")),
+        None => {
+            Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "the observer does not write"))
+        }
         Some(Incarnation(incarnation)) if incarnation == disk.writer.get() => Ok(()),
         Some(_) => Err(dead()),
     }
@@ -258,12 +276,19 @@ impl SimDisk {
         let names = path::components(path)?;
         match names.split_last() {
             None => Ok(Node::Dir(self.disk.root.clone())),
-            Some((last, parents)) => self.dir(parents)?.borrow_mut().get(last).cloned().ok_or_else(|| not_found(path)),
+            Some((last, parents)) => {
+                self.dir(parents)?.borrow_mut().get(last).cloned().ok_or_else(|| not_found(path))
+            }
         }
     }
 
     /// Applies the faults, if there are any, to an operation on a directory's entries.
-    fn check_faults(&self, operation: Operation, path: &str, growth: Option<u64>) -> io::Result<FaultEffects> {
+    fn check_faults(
+        &self,
+        operation: Operation,
+        path: &str,
+        growth: Option<u64>,
+    ) -> io::Result<FaultEffects> {
         if self.incarnation.is_some() && self.disk.is_faulty.get() {
             return self.disk.apply_faults(operation, path, growth);
         }
@@ -339,7 +364,10 @@ impl SimDisk {
                 self.record(Kind::FileCreated, path);
                 let number = self.disk.inodes.replace(self.disk.inodes.get() + 1);
                 let inode = Rc::new(RefCell::new(Inode::new(number, path)));
-                self.change(&parent, Entry::Created { name: last.into(), node: Node::File(inode.clone()) });
+                self.change(
+                    &parent,
+                    Entry::Created { name: last.into(), node: Node::File(inode.clone()) },
+                );
                 Ok(self.file(inode))
             }
         }
@@ -350,8 +378,8 @@ impl SimDisk {
         self.node(path).is_ok()
     }
 
-    /// See [`Disk::create_dir_all`](super::super::Disk::create_dir_all). Each new directory is an entry of its parent,
-    /// durable once that is synced.
+    /// See [`Disk::create_dir_all`](super::super::Disk::create_dir_all). Each new directory is an
+    /// entry of its parent, durable once that is synced.
     pub fn create_dir_all(&self, path: &str) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
         let mut dir = self.disk.root.clone();
@@ -364,7 +392,10 @@ impl SimDisk {
                     self.check_faults(Operation::Write { bytes: 0 }, path, Some(0))?;
                     self.record(Kind::DirCreated, path);
                     let new = Rc::<RefCell<Directory>>::default();
-                    self.change(&dir, Entry::Created { name: name.into(), node: Node::Dir(new.clone()) });
+                    self.change(
+                        &dir,
+                        Entry::Created { name: name.into(), node: Node::Dir(new.clone()) },
+                    );
                     new
                 }
             };
@@ -387,8 +418,8 @@ impl SimDisk {
         }
     }
 
-    /// See [`Disk::remove_dir_all`](super::super::Disk::remove_dir_all). Durable once the parent is synced; until then
-    /// a power loss brings back the whole directory, as far as it was durable.
+    /// See [`Disk::remove_dir_all`](super::super::Disk::remove_dir_all). Durable once the parent is
+    /// synced; until then a power loss brings back the whole directory, as far as it was durable.
     pub fn remove_dir_all(&self, path: &str) -> io::Result<()> {
         match self.node(path)? {
             Node::Dir(_) => self.remove(path),
@@ -405,22 +436,28 @@ impl SimDisk {
         Ok(())
     }
 
-    /// See [`Disk::rename`](super::super::Disk::rename). Between two directories a file's new entry becomes durable
-    /// with the new parent and its removal with the old one; a directory stays within its parent (`Unsupported`
-    /// otherwise).
+    /// See [`Disk::rename`](super::super::Disk::rename). Between two directories a file's new entry
+    /// becomes durable with the new parent and its removal with the old one; a directory stays
+    /// within its parent (`Unsupported` otherwise).
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
         let node = self.node(from)?;
-        let ((from_parents, from_last), (to_parents, to_last)) = (path::split_last(from)?, path::split_last(to)?);
+        let ((from_parents, from_last), (to_parents, to_last)) =
+            (path::split_last(from)?, path::split_last(to)?);
         let target = self.dir(&to_parents)?.borrow_mut().get(to_last).cloned();
         match (&node, &target) {
             (Node::File(_), Some(Node::Dir(_))) => return Err(is_a_directory(to)),
             (Node::Dir(_), Some(Node::File(_))) => return Err(not_a_directory(to)),
-            (Node::Dir(from), Some(Node::Dir(to))) if !Rc::ptr_eq(from, to) && !to.borrow_mut().is_empty() => {
+            (Node::Dir(from), Some(Node::Dir(to)))
+                if !Rc::ptr_eq(from, to) && !to.borrow_mut().is_empty() =>
+            {
                 return Err(io::Error::from(io::ErrorKind::DirectoryNotEmpty));
             }
             (Node::Dir(_), _) if from_parents != to_parents => {
-                return Err(io::Error::new(io::ErrorKind::Unsupported, "a directory stays within its parent"));
+                return Err(io::Error::new(
+                    io::ErrorKind::Unsupported,
+                    "a directory stays within its parent",
+                ));
             }
             (Node::File(_) | Node::Dir(_), _) => {}
         }
@@ -430,7 +467,10 @@ impl SimDisk {
         }
         let (from_dir, to_dir) = (self.dir(&from_parents)?, self.dir(&to_parents)?);
         if from_parents == to_parents {
-            self.change(&from_dir, Entry::Renamed { from: from_last.into(), to: to_last.into(), node });
+            self.change(
+                &from_dir,
+                Entry::Renamed { from: from_last.into(), to: to_last.into(), node },
+            );
         } else {
             self.change(&from_dir, Entry::Removed { name: from_last.into() });
             self.change(&to_dir, Entry::Created { name: to_last.into(), node });
@@ -481,7 +521,8 @@ impl SimFile {
     pub fn read_pieces(&self, position: u64, bytes_max: usize) -> io::Result<BytesList> {
         let syncing_until = self.inode.borrow().syncing_until;
         if syncing_until > self.disk.clock.now() && self.incarnation.is_some() {
-            // Kafka's request handler wakes the waiting fetches only after its append and its flush have returned.
+            // Kafka's request handler wakes the waiting fetches only after its append and its flush
+            // have returned.
             self.disk.wait(syncing_until, Duration::ZERO);
         }
         if self.is_faulty() {
@@ -495,7 +536,8 @@ impl SimFile {
     fn read_through_faults(&self, position: u64, bytes_max: usize) -> io::Result<BytesList> {
         let (mut read, mut bytes) = (BytesList::new(), 0);
         loop {
-            let wanted = self.len().saturating_sub(position + bytes as u64).min((bytes_max - bytes) as u64);
+            let wanted =
+                self.len().saturating_sub(position + bytes as u64).min((bytes_max - bytes) as u64);
             let effects = self.check_faults(Operation::Read { bytes: wanted }, 0)?;
             let some = if effects.short { wanted.div_ceil(2) } else { wanted };
             read.append(self.inode.borrow_mut().read(position + bytes as u64, some as usize));
@@ -536,12 +578,18 @@ impl SimFile {
         let effects = self.check_faults(Operation::Write { bytes: data.len() as u64 }, growth)?;
         let inode = &mut *self.inode.borrow_mut();
         if position > inode.len() {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "the position is beyond the end of the file"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the position is beyond the end of the file",
+            ));
         }
         self.disk.before_write(inode);
         inode.write(position, data);
         misplace(inode, effects, position, data);
-        self.disk.record(Kind::FileWritten, [inode.number, position, data.len() as u64, fingerprint(data)]);
+        self.disk.record(
+            Kind::FileWritten,
+            [inode.number, position, data.len() as u64, fingerprint(data)],
+        );
         Ok(())
     }
 
@@ -573,7 +621,8 @@ impl SimFile {
             inode.falsely_synced = Some(inode.len());
         } else {
             if inode.has_changes() {
-                inode.syncing_until = self.disk.wait_for_sync(inode.dirty_bytes(), inode.syncing_until);
+                inode.syncing_until =
+                    self.disk.wait_for_sync(inode.dirty_bytes(), inode.syncing_until);
             }
             inode.sync();
         }
@@ -596,7 +645,8 @@ impl SimFile {
     }
 }
 
-/// Applies a lost or misdirected write to the medium. A write that would land before the file's start is only lost.
+/// Applies a lost or misdirected write to the medium. A write that would land before the file's
+/// start is only lost.
 fn misplace(inode: &mut Inode, effects: FaultEffects, position: u64, data: &[u8]) {
     if effects.lost || effects.misdirected {
         inode.abandon(position, data.len());

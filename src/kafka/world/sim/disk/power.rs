@@ -1,7 +1,8 @@
 //! Chooses which unsynced changes survive a power loss.
 //!
-//! The operating system writes back dirty pages and directory changes at any time and in any order, so any subset may
-//! have reached the medium. A page can survive although an earlier one is lost, and a rename without the file's data.
+//! The operating system writes back dirty pages and directory changes at any time and in any order,
+//! so any subset may have reached the medium. A page can survive although an earlier one is lost,
+//! and a rename without the file's data.
 
 use rand::RngExt;
 
@@ -18,11 +19,13 @@ pub struct Pending {
 /// One pending change. Each survives whole or not at all.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
-    /// The file's page of this number (from byte number * [`PAGE_BYTES`](super::PAGE_BYTES)) was written to.
+    /// The file's page of this number (from byte number * [`PAGE_BYTES`](super::PAGE_BYTES)) was
+    /// written to.
     Page(u64),
     /// The file was truncated to this length. It may have grown again since.
     Cut(u64),
-    /// Directory entries: a file or directory was created, renamed (replacing what was there), removed.
+    /// Directory entries: a file or directory was created, renamed (replacing what was there),
+    /// removed.
     Create(String),
     Rename {
         from: String,
@@ -31,8 +34,8 @@ pub enum Change {
     Remove(String),
 }
 
-/// Decides for each pending change of a file or directory whether it survives. It is called for a directory before its
-/// contents, and never for entries that the directory lost.
+/// Decides for each pending change of a file or directory whether it survives. It is called for a
+/// directory before its contents, and never for entries that the directory lost.
 pub type Chooser<'a> = dyn FnMut(&Pending) -> Vec<bool> + 'a;
 
 /// A policy for which pending changes of a file or directory survive a power loss.
@@ -42,7 +45,8 @@ pub enum Survival {
     Nothing,
     /// As if synced in the last moment.
     Everything,
-    /// A prefix of random length, as an ordered journal leaves it: pages in file order, entries in order of change.
+    /// A prefix of random length, as an ordered journal leaves it: pages in file order, entries in
+    /// order of change.
     Prefix,
     /// A random subset, which models torn and reordered writes.
     Subset,
@@ -77,8 +81,8 @@ impl FromIterator<u32> for Numbers {
     }
 }
 
-/// Survival policies for file pages and for directory entries. Keeping entries but not pages is the classic trap: a
-/// rename becomes durable before the data of the renamed file.
+/// Survival policies for file pages and for directory entries. Keeping entries but not pages is the
+/// classic trap: a rename becomes durable before the data of the renamed file.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Survivors {
     pub pages: Survival,
@@ -86,7 +90,8 @@ pub struct Survivors {
 }
 
 impl Survivors {
-    pub const NOTHING: Survivors = Survivors { pages: Survival::Nothing, entries: Survival::Nothing };
+    pub const NOTHING: Survivors =
+        Survivors { pages: Survival::Nothing, entries: Survival::Nothing };
 
     /// One choice, drawn from `rng`.
     pub(in crate::sim) fn choose(self, pending: &Pending, rng: &mut Rng) -> Vec<bool> {
@@ -104,9 +109,16 @@ impl Survivors {
                 let mut next = 0..;
                 let mut number = |change: &Change| match change {
                     Change::Cut(_) => None,
-                    Change::Page(_) | Change::Create(_) | Change::Rename { .. } | Change::Remove(_) => next.next(),
+                    Change::Page(_)
+                    | Change::Create(_)
+                    | Change::Rename { .. }
+                    | Change::Remove(_) => next.next(),
                 };
-                pending.changes.iter().map(|change| number(change).is_some_and(|n| numbers.contains(n))).collect()
+                pending
+                    .changes
+                    .iter()
+                    .map(|change| number(change).is_some_and(|n| numbers.contains(n)))
+                    .collect()
             }
         }
     }

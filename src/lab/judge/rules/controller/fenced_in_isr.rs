@@ -9,5 +9,6 @@ pub const RULE: Definition = Definition::new(
 
 pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {
     let broker = *partition.isr.iter().find(|member| !state.brokers.get(**member).is_unfenced)?;
-    (partition.leader != BrokerId::NONE).then(|| Breach::FencedInIsr { broker, isr: partition.isr.clone() })
+    (partition.leader != BrokerId::NONE)
+        .then(|| Breach::FencedInIsr { broker, isr: partition.isr.clone() })
 }

@@ -4,7 +4,8 @@ use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
     "fenced-leader",
-    "the controller replaces a leader as it fences it (ReplicationControlManager.handleBrokerFenced)",
+    "the controller replaces a leader as it fences it \
+     (ReplicationControlManager.handleBrokerFenced)",
 );
 
 pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {

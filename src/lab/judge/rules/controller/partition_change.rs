@@ -1,6 +1,8 @@
-//! Each change of a partition is the one that Kafka's rules give for its request (KIP-455, KIP-497, KIP-903, KIP-966).
+//! Each change of a partition is the one that Kafka's rules give for its request (KIP-455, KIP-497,
+//! KIP-903, KIP-966).
 //!
-//! The rule works out replicas, ISR, ELR and leader by itself, and compares them with the controller's decision.
+//! The rule works out replicas, ISR, ELR and leader by itself, and compares them with the
+//! controller's decision.
 
 use faultline_protocol::BrokerEpoch;
 use faultline_protocol::detail::{Assignment, Decision, PartitionRequest, Transition, Trigger};
@@ -11,7 +13,8 @@ use crate::state::decisions::registrations;
 
 pub const RULE: Definition = Definition::new(
     "partition-change",
-    "the controller chooses the replicas, the leader, the ISR and the ELR that Kafka's rules give (KIP-455, KIP-966)",
+    "the controller chooses the replicas, the leader, the ISR and the ELR that Kafka's rules give \
+     (KIP-455, KIP-966)",
 );
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -19,11 +22,18 @@ pub const RULE: Definition = Definition::new(
 pub enum Wrong {
     #[error("the controller chose {chosen:?} as {part}, where Kafka's rules give {due:?}")]
     Differs { part: &'static str, chosen: Vec<i32>, due: Vec<i32> },
-    #[error("the controller accepted an ISR that the leader had not proposed for the current state")]
+    #[error(
+        "the controller accepted an ISR that the leader had not proposed for the current state"
+    )]
     StaleProposal,
-    #[error("the controller accepted broker {0} in the ISR, which is not active or has restarted since it caught up")]
+    #[error(
+        "the controller accepted broker {0} in the ISR, which is not active or has restarted since \
+         it caught up"
+    )]
     IneligibleMember(BrokerId),
-    #[error("the controller cancelled a reassignment although none of the original replicas is in sync")]
+    #[error(
+        "the controller cancelled a reassignment although none of the original replicas is in sync"
+    )]
     UnsafeCancellation,
     #[error("the controller changed the leader or removed a replica without a new leader epoch")]
     SameEpoch,
@@ -33,29 +43,48 @@ pub enum Wrong {
     Uncommitted(BrokerId, LeaderEpoch),
 }
 
-pub(crate) fn check_role(partition: &Partition, broker: BrokerId, epoch: LeaderEpoch) -> Option<Breach> {
-    (partition.leader_epoch < epoch).then_some(Breach::PartitionChange { wrong: Wrong::Uncommitted(broker, epoch) })
+pub(crate) fn check_role(
+    partition: &Partition,
+    broker: BrokerId,
+    epoch: LeaderEpoch,
+) -> Option<Breach> {
+    (partition.leader_epoch < epoch)
+        .then_some(Breach::PartitionChange { wrong: Wrong::Uncommitted(broker, epoch) })
 }
 
 /// `min_isr_before` is `min.insync.replicas` at the partition's previous change.
-pub(crate) fn check(decision: &Decision, transition: &Transition, min_isr_before: Option<usize>) -> Option<Wrong> {
+pub(crate) fn check(
+    decision: &Decision,
+    transition: &Transition,
+    min_isr_before: Option<usize>,
+) -> Option<Wrong> {
     let (change, after) = (Change { decision, transition }, &transition.after);
     let Some(before) = &transition.before else {
         let mut replicas = after.replicas.clone();
-        replicas.retain(|replica| after.replicas.iter().filter(|other| *other == replica).count() == 1);
-        let isr: Vec<BrokerId> = replicas.iter().copied().filter(|replica| change.is_active(*replica)).collect();
-        return compare(after, &Assignment { replicas, leader: isr.first().copied(), isr, ..after.clone() });
+        replicas
+            .retain(|replica| after.replicas.iter().filter(|other| *other == replica).count() == 1);
+        let isr: Vec<BrokerId> =
+            replicas.iter().copied().filter(|replica| change.is_active(*replica)).collect();
+        return compare(
+            after,
+            &Assignment { replicas, leader: isr.first().copied(), isr, ..after.clone() },
+        );
     };
-    if !before.elr.is_empty() && min_isr_before.zip(transition.min_isr).is_some_and(|(then, now)| then != now) {
+    if !before.elr.is_empty()
+        && min_isr_before.zip(transition.min_isr).is_some_and(|(then, now)| then != now)
+    {
         return Some(Wrong::StaleElr);
     }
     if before == after && !change.concerns(before) {
         return None;
     }
-    let needs_epoch = before.leader != after.leader || !without(&before.replicas, &after.replicas).is_empty();
+    let needs_epoch =
+        before.leader != after.leader || !without(&before.replicas, &after.replicas).is_empty();
     match change.requested(before) {
         Ok(_) if needs_epoch && after.leader_epoch <= before.leader_epoch => Some(Wrong::SameEpoch),
-        Ok(requested) => compare(after, &change.elect(before, change.with_elr(before, completed(requested)))),
+        Ok(requested) => {
+            compare(after, &change.elect(before, change.with_elr(before, completed(requested))))
+        }
         Err(wrong) => Some(wrong),
     }
 }
@@ -73,19 +102,23 @@ fn compare(chosen: &Assignment, due: &Assignment) -> Option<Wrong> {
             ("the last known leader", Vec::from_iter(of.last_known_leader)),
         ]
     };
-    let ((part, chosen), (_, due)) = parts(chosen).into_iter().zip(parts(due)).find(|(chosen, due)| chosen != due)?;
-    let [chosen, due] = [chosen, due].map(|brokers| brokers.iter().map(|broker| broker.0).collect());
+    let ((part, chosen), (_, due)) =
+        parts(chosen).into_iter().zip(parts(due)).find(|(chosen, due)| chosen != due)?;
+    let [chosen, due] =
+        [chosen, due].map(|brokers| brokers.iter().map(|broker| broker.0).collect());
     Some(Wrong::Differs { part, chosen, due })
 }
 
 /// The brokers of `all` that are not in `others`, in ascending order.
 fn without(all: &[BrokerId], others: &[BrokerId]) -> Vec<BrokerId> {
-    let mut left: Vec<BrokerId> = all.iter().copied().filter(|broker| !others.contains(broker)).collect();
+    let mut left: Vec<BrokerId> =
+        all.iter().copied().filter(|broker| !others.contains(broker)).collect();
     left.sort();
     left
 }
 
-/// A reassignment ends when its new replicas are in sync. If it leaves fewer replicas, all of them must be.
+/// A reassignment ends when its new replicas are in sync. If it leaves fewer replicas, all of them
+/// must be.
 fn completed(mut next: Assignment) -> Assignment {
     let isr = without(&next.isr, &next.removing);
     let shrinks = next.adding.len() < next.removing.len();
@@ -105,7 +138,8 @@ struct Change<'a> {
 impl Change<'_> {
     fn is_active(&self, broker: BrokerId) -> bool {
         let known = self.decision.brokers_after.iter().find(|known| known.id == broker);
-        known.is_some_and(|known| !known.is_fenced && !known.is_shutting_down) || self.unfenced() == Some(broker)
+        known.is_some_and(|known| !known.is_fenced && !known.is_shutting_down)
+            || self.unfenced() == Some(broker)
     }
 
     fn may_lead(&self, broker: BrokerId) -> bool {
@@ -118,10 +152,12 @@ impl Change<'_> {
     }
 
     fn leaving(&self) -> Option<BrokerId> {
-        // A fenced broker that only reports where its replicas are leaves no ISR (`handleAssignReplicasToDirs`).
+        // A fenced broker that only reports where its replicas are leaves no ISR
+        // (`handleAssignReplicasToDirs`).
         let is_report = self.decision.trigger == Trigger::Other;
-        let leaves =
-            |broker: &BrokerId| self.transition.offline.contains(broker) || !(is_report || self.is_active(*broker));
+        let leaves = |broker: &BrokerId| {
+            self.transition.offline.contains(broker) || !(is_report || self.is_active(*broker))
+        };
         self.decision.broker.filter(leaves)
     }
 
@@ -139,34 +175,48 @@ impl Change<'_> {
         self.decision.broker.filter(|_| is_unclean)
     }
 
-    /// Whether the change of a broker's registration obliges the controller to look at the partition.
+    /// Whether the change of a broker's registration obliges the controller to look at the
+    /// partition.
     fn concerns(&self, before: &Assignment) -> bool {
         self.leaving().is_some_and(|broker| before.isr.contains(&broker))
-            || self.unclean().is_some_and(|broker| self.transition.min_isr.is_some() && before.elr.contains(&broker))
-            || self.unfenced().is_some_and(|broker| before.leader.is_none() && self.may_lead(broker))
+            || self.unclean().is_some_and(|broker| {
+                self.transition.min_isr.is_some() && before.elr.contains(&broker)
+            })
+            || self
+                .unfenced()
+                .is_some_and(|broker| before.leader.is_none() && self.may_lead(broker))
     }
 
-    /// The replicas and the ISR that the request leads to. Only the leader's proposal can make the ISR grow.
+    /// The replicas and the ISR that the request leads to. Only the leader's proposal can make the
+    /// ISR grow.
     fn requested(&self, before: &Assignment) -> Result<Assignment, Wrong> {
         let mut next = before.clone();
         match &self.transition.request {
             Some(PartitionRequest::Isr { leader_epoch, partition_epoch, members }) => {
                 next.isr = members.iter().map(|(member, _)| *member).collect();
-                let is_current = (*leader_epoch, *partition_epoch) == (before.leader_epoch, before.partition_epoch);
-                let is_by_leader = self.decision.broker == before.leader.filter(|leader| next.isr.contains(leader));
-                if !is_current || !is_by_leader || !without(&next.isr, &before.replicas).is_empty() {
+                let is_current = (*leader_epoch, *partition_epoch)
+                    == (before.leader_epoch, before.partition_epoch);
+                let is_by_leader = self.decision.broker
+                    == before.leader.filter(|leader| next.isr.contains(leader));
+                if !is_current || !is_by_leader || !without(&next.isr, &before.replicas).is_empty()
+                {
                     return Err(Wrong::StaleProposal);
                 }
-                let is_registered =
-                    |id, epoch| self.decision.brokers_after.iter().any(|of| (of.id, of.epoch) == (id, epoch));
-                let is_eligible =
-                    |id, epoch| self.is_active(id) && (epoch == BrokerEpoch::NONE || is_registered(id, epoch));
-                if let Some((member, _)) = members.iter().find(|(id, epoch)| !is_eligible(*id, *epoch)) {
+                let is_registered = |id, epoch| {
+                    self.decision.brokers_after.iter().any(|of| (of.id, of.epoch) == (id, epoch))
+                };
+                let is_eligible = |id, epoch| {
+                    self.is_active(id) && (epoch == BrokerEpoch::NONE || is_registered(id, epoch))
+                };
+                if let Some((member, _)) =
+                    members.iter().find(|(id, epoch)| !is_eligible(*id, *epoch))
+                {
                     return Err(Wrong::IneligibleMember(*member));
                 }
             }
             Some(PartitionRequest::Reassign(target)) => {
-                let (adding, removing) = (without(target, &before.replicas), without(&before.replicas, target));
+                let (adding, removing) =
+                    (without(target, &before.replicas), without(&before.replicas, target));
                 next.replicas = [target.as_slice(), &removing].concat();
                 // Kafka keeps a list of an earlier reassignment if the new one is empty.
                 next.adding = if adding.is_empty() { next.adding } else { adding };
@@ -174,43 +224,61 @@ impl Change<'_> {
             }
             Some(PartitionRequest::Cancel) => {
                 next.replicas.retain(|replica| !before.adding.contains(replica));
-                (next.isr, next.adding, next.removing) = (without(&before.isr, &before.adding), Vec::new(), Vec::new());
+                (next.isr, next.adding, next.removing) =
+                    (without(&before.isr, &before.adding), Vec::new(), Vec::new());
                 if next.isr.is_empty() {
                     next.isr.extend(next.replicas.first());
-                    return if self.transition.allows_unclean { Ok(next) } else { Err(Wrong::UnsafeCancellation) };
+                    return if self.transition.allows_unclean {
+                        Ok(next)
+                    } else {
+                        Err(Wrong::UnsafeCancellation)
+                    };
                 }
             }
-            Some(PartitionRequest::PreferredElection | PartitionRequest::UncleanElection) | None => {
+            Some(PartitionRequest::PreferredElection | PartitionRequest::UncleanElection)
+            | None => {
                 next.isr.retain(|member| Some(*member) != self.leaving());
             }
         }
         Ok(next)
     }
 
-    /// Nothing is committed while the ISR is too small, so a replica that leaves it then has every committed record.
+    /// Nothing is committed while the ISR is too small, so a replica that leaves it then has every
+    /// committed record.
     fn with_elr(&self, before: &Assignment, mut next: Assignment) -> Assignment {
         let Transition { min_isr, replication_factor, .. } = *self.transition;
         let excluded: Vec<BrokerId> = next.isr.iter().copied().chain(self.unclean()).collect();
-        let is_small = min_isr.is_some_and(|min_isr| next.isr.len() < min_isr.min(replication_factor));
-        next.elr =
-            if is_small { without(&[before.elr.as_slice(), &before.isr].concat(), &excluded) } else { Vec::new() };
+        let is_small =
+            min_isr.is_some_and(|min_isr| next.isr.len() < min_isr.min(replication_factor));
+        next.elr = if is_small {
+            without(&[before.elr.as_slice(), &before.isr].concat(), &excluded)
+        } else {
+            Vec::new()
+        };
         next
     }
 
-    /// The leader comes from the ISR, or else from the ELR. After them come the last leader and an unclean election.
+    /// The leader comes from the ISR, or else from the ELR. After them come the last leader and an
+    /// unclean election.
     fn elect(&self, before: &Assignment, mut next: Assignment) -> Assignment {
         let Transition { request, min_isr, allows_unclean, after, .. } = self.transition;
-        let preferred = next.replicas.first().filter(|_| *request == Some(PartitionRequest::PreferredElection));
+        let preferred =
+            next.replicas.first().filter(|_| *request == Some(PartitionRequest::PreferredElection));
         let complete = if next.isr.is_empty() { &next.elr } else { &next.isr };
         let mut order = preferred.into_iter().chain(&before.leader).chain(&next.replicas).copied();
         let clean = order.find(|replica| complete.contains(replica) && self.may_lead(*replica));
         let last = before.last_known_leader.filter(|last| next.replicas.contains(last));
-        let last = last.filter(|last| min_isr.is_some() && complete.is_empty() && self.may_lead(*last));
-        // The setting obliges the controller only when a broker comes or goes. Otherwise a timer elects later.
-        let is_due =
-            after.leader.is_some() || self.unfenced().is_some() || (before.leader.is_some() && request.is_none());
-        let may_be_unclean = *request == Some(PartitionRequest::UncleanElection) || (*allows_unclean && is_due);
-        let any = next.replicas.iter().copied().find(|replica| may_be_unclean && self.may_lead(*replica));
+        let last =
+            last.filter(|last| min_isr.is_some() && complete.is_empty() && self.may_lead(*last));
+        // The setting obliges the controller only when a broker comes or goes. Otherwise a timer
+        // elects later.
+        let is_due = after.leader.is_some()
+            || self.unfenced().is_some()
+            || (before.leader.is_some() && request.is_none());
+        let may_be_unclean =
+            *request == Some(PartitionRequest::UncleanElection) || (*allows_unclean && is_due);
+        let any =
+            next.replicas.iter().copied().find(|replica| may_be_unclean && self.may_lead(*replica));
         next.leader = clean.or(last).or(any);
         match next.leader {
             Some(leader) if !next.isr.contains(&leader) => {
@@ -222,7 +290,8 @@ impl Change<'_> {
             Some(_) | None => {}
         }
         if min_isr.is_some() && next.leader != before.leader {
-            next.last_known_leader = before.last_known_leader.or(before.leader).filter(|_| next.leader.is_none());
+            next.last_known_leader =
+                before.last_known_leader.or(before.leader).filter(|_| next.leader.is_none());
         }
         next
     }

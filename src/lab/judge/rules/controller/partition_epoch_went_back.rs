@@ -3,8 +3,10 @@
 use crate::rules::prelude::*;
 use faultline_protocol::PartitionEpoch;
 
-pub const RULE: Definition =
-    Definition::new("partition-epoch-went-back", "every change of a partition gets a new partition epoch");
+pub const RULE: Definition = Definition::new(
+    "partition-epoch-went-back",
+    "every change of a partition gets a new partition epoch",
+);
 
 pub fn check(partition: &Partition, epoch: PartitionEpoch) -> Option<Breach> {
     let before = partition.partition_epoch;

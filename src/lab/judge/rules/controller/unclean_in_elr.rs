@@ -4,10 +4,12 @@ use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
     "unclean-in-elr",
-    "a broker that did not shut down cleanly is not eligible to lead, because it may have lost records (KIP-966)",
+    "a broker that did not shut down cleanly is not eligible to lead, because it may have lost \
+     records (KIP-966)",
 );
 
 pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {
-    let broker = *partition.elr.iter().find(|member| state.brokers.returned_uncleanly.contains(member))?;
+    let broker =
+        *partition.elr.iter().find(|member| state.brokers.returned_uncleanly.contains(member))?;
     Some(Breach::UncleanInElr { broker })
 }

@@ -1,5 +1,6 @@
-//! A consumer validates its position with each new leader, and moves it back to where the logs diverge (KIP-320). It
-//! gives a position up only if the leader says that it is out of range (KIP-392).
+//! A consumer validates its position with each new leader, and moves it back to where the logs
+//! diverge (KIP-320). It gives a position up only if the leader says that it is out of range
+//! (KIP-392).
 
 use faultline_protocol::detail::PositionStep;
 use serde::Serialize;
@@ -8,7 +9,8 @@ use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
     "consumer-position",
-    "a consumer validates its position with each new leader, and moves it only for a reason (KIP-320)",
+    "a consumer validates its position with each new leader, and moves it only for a reason \
+     (KIP-320)",
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -18,7 +20,10 @@ pub enum Wrong {
     NotValidated(LeaderEpoch),
     #[error("validated epoch {0}, although the record before its position has epoch {1}")]
     ValidatedOtherEpoch(LeaderEpoch, LeaderEpoch),
-    #[error("was at offset {0} and learned that the logs agree up to {1}, but did not continue at the lower one")]
+    #[error(
+        "was at offset {0} and learned that the logs agree up to {1}, but did not continue at the \
+         lower one"
+    )]
     NotMovedBack(Offset, Offset),
     #[error("gave its position up, although only a follower had called it out of range")]
     BelievedFollower,
@@ -26,13 +31,15 @@ pub enum Wrong {
     MovedWithoutReason(Offset, Offset),
 }
 
-/// The leader epoch of the record before a position, and that of the leader whose log is known to have this record.
+/// The leader epoch of the record before a position, and that of the leader whose log is known to
+/// have this record.
 #[derive(Clone, Copy)]
 pub(crate) struct Position {
     epoch: LeaderEpoch,
     confirmed_in: LeaderEpoch,
-    /// The epoch of the leader that last called a position out of range, if that position had no epoch to validate.
-    /// A seek and a reset give it none (`SubscriptionState.seekUnvalidated`), and neither does a commit after them.
+    /// The epoch of the leader that last called a position out of range, if that position had no
+    /// epoch to validate. A seek and a reset give it none (`SubscriptionState.seekUnvalidated`),
+    /// and neither does a commit after them.
     pub believed: Option<LeaderEpoch>,
 }
 
@@ -44,23 +51,34 @@ impl Position {
     pub fn check(&mut self, step: PositionStep) -> Option<Wrong> {
         let before = *self;
         match step {
-            PositionStep::Placed { epoch, .. } => *self = Position { epoch, confirmed_in: LeaderEpoch::NONE, ..before },
+            PositionStep::Placed { epoch, .. } => {
+                *self = Position { epoch, confirmed_in: LeaderEpoch::NONE, ..before }
+            }
             PositionStep::Read { epoch, leader_epoch } => {
                 *self = Position { epoch, confirmed_in: leader_epoch, ..before }
             }
             PositionStep::Fetches { leader_epoch } => {
                 self.confirmed_in = leader_epoch;
-                let can_validate = before.epoch != LeaderEpoch::NONE && leader_epoch != LeaderEpoch::NONE;
+                let can_validate =
+                    before.epoch != LeaderEpoch::NONE && leader_epoch != LeaderEpoch::NONE;
                 return (can_validate && before.confirmed_in != leader_epoch)
                     .then_some(Wrong::NotValidated(leader_epoch));
             }
-            PositionStep::Validated { epoch, leader_epoch, end: (end_epoch, end), position, next } => {
-                (self.epoch, self.confirmed_in) = (if end < position { end_epoch } else { epoch }, leader_epoch);
+            PositionStep::Validated {
+                epoch,
+                leader_epoch,
+                end: (end_epoch, end),
+                position,
+                next,
+            } => {
+                (self.epoch, self.confirmed_in) =
+                    (if end < position { end_epoch } else { epoch }, leader_epoch);
                 // The leader responds with the highest epoch up to the requested one.
                 if epoch != before.epoch || epoch < end_epoch {
                     return Some(Wrong::ValidatedOtherEpoch(epoch.max(end_epoch), before.epoch));
                 }
-                // After a truncation the consumer may also stop, or reset if the leader does not know the epoch.
+                // After a truncation the consumer may also stop, or reset if the leader does not
+                // know the epoch.
                 let is_right = next.map_or(end < position, |next| next == end.min(position));
                 return (!is_right).then_some(Wrong::NotMovedBack(position, end));
             }

@@ -5,22 +5,35 @@ use crate::progress::RECOVERY;
 use crate::rules::prelude::*;
 use crate::state::groups::Rewind;
 
-pub const RULE: Definition =
-    Definition::new("offset-rewind", "a member continues at the offset that its group has committed")
-        .allowed_by(allowance)
-        .seen_by_clients();
+pub const RULE: Definition = Definition::new(
+    "offset-rewind",
+    "a member continues at the offset that its group has committed",
+)
+.allowed_by(allowance)
+.seen_by_clients();
 
-/// A group without members may lose its offsets after `offsets.retention.minutes` (KIP-211), which is no breach.
-pub fn check(state: &ClusterState, (group, member): (&str, &str), offset: Offset, rewind: &Rewind) -> Option<Breach> {
-    let retention = Duration::from_mins(state.settings.brokers.groups.offsets_retention_minutes.into());
-    let age = |committed_at| state.now.at.since(committed_at) + state.clocks.spread(committed_at, state.now.at);
-    let has_expired = rewind.expired_commit.is_some_and(|committed_at| age(committed_at) >= retention);
+/// A group without members may lose its offsets after `offsets.retention.minutes` (KIP-211), which
+/// is no breach.
+pub fn check(
+    state: &ClusterState,
+    (group, member): (&str, &str),
+    offset: Offset,
+    rewind: &Rewind,
+) -> Option<Breach> {
+    let retention =
+        Duration::from_mins(state.settings.brokers.groups.offsets_retention_minutes.into());
+    let age = |committed_at| {
+        state.now.at.since(committed_at) + state.clocks.spread(committed_at, state.now.at)
+    };
+    let has_expired =
+        rewind.expired_commit.is_some_and(|committed_at| age(committed_at) >= retention);
     let (group, member) = (group.to_owned(), member.to_owned());
     (!has_expired).then_some(Breach::Rewound { group, member, offset, committed: rewind.committed })
 }
 
-/// Whether the group may have been without a subscriber when its coordinator let a commit expire. A member that owns
-/// the partition, and that no fault has kept from its heartbeats for a while, proves the opposite.
+/// Whether the group may have been without a subscriber when its coordinator let a commit expire. A
+/// member that owns the partition, and that no fault has kept from its heartbeats for a while,
+/// proves the opposite.
 pub fn may_expire(state: &ClusterState, group: &str, partition: TopicPartition) -> bool {
     let is_calm = !state.faults.has_touched(state.now.at, RECOVERY + SLACK, |_| true);
     let keeps_up = state.groups.guarantee(group).is_some_and(|guarantee| guarantee.keeps_up);
@@ -28,24 +41,36 @@ pub fn may_expire(state: &ClusterState, group: &str, partition: TopicPartition) 
 }
 
 fn allowance(case: &Case) -> Option<Allowance> {
-    let Breach::Rewound { ref group, ref member, offset, committed } = *case.breach else { return None };
+    let Breach::Rewound { ref group, ref member, offset, committed } = *case.breach else {
+        return None;
+    };
     let id = case.subject.partition()?;
-    let members: Vec<Name> = case.state.settings.members(Name::of(group)).map(|(name, _)| name).collect();
+    let members: Vec<Name> =
+        case.state.settings.members(Name::of(group)).map(|(name, _)| name).collect();
     let reused = case
         .suspension(Order, Subject::Offsets(id))
         .since(case.state.groups.started(&members))
         .covering(Offset(committed - 1));
     case.deletion()
         .or_else(|| reused.find())
-        .or_else(|| case.suspension(Order, Subject::Position(id, Name::of(member))).covering(offset).find())
+        .or_else(|| {
+            case.suspension(Order, Subject::Position(id, Name::of(member))).covering(offset).find()
+        })
         // A recorded move to this offset is better evidence than a second owner at some time.
         .or_else(|| why_overlapping(case, id, group))
         .or_else(|| committed_for_namesake(case, id, group, offset))
 }
 
-/// A commit names its topic. So a member that retries one for a deleted topic overwrites the offset of the next.
-fn committed_for_namesake(case: &Case, id: TopicPartition, group: &str, offset: Offset) -> Option<Allowance> {
-    let was_there = (1..id.nth).any(|nth| case.state.groups.ended_at(group, &id.of_nth(nth), offset));
+/// A commit names its topic. So a member that retries one for a deleted topic overwrites the offset
+/// of the next.
+fn committed_for_namesake(
+    case: &Case,
+    id: TopicPartition,
+    group: &str,
+    offset: Offset,
+) -> Option<Allowance> {
+    let was_there =
+        (1..id.nth).any(|nth| case.state.groups.ended_at(group, &id.of_nth(nth), offset));
     case.suspension(Order, Subject::Offsets(id))
         .by(Cause::TopicRecreated)
         .since(EventId::FIRST)

@@ -2,23 +2,35 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition = Definition::new("owned-twice", "a partition has one owner in a group at a time")
-    .allowed_by(allowance)
-    .seen_by_clients();
+pub const RULE: Definition =
+    Definition::new("owned-twice", "a partition has one owner in a group at a time")
+        .allowed_by(allowance)
+        .seen_by_clients();
 
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::OwnedTwice { group, .. } = case.breach else { return None };
     let id = case.subject.partition()?;
-    // The consumer protocol assigns by topic id, so one member may still have the deleted topic of this name.
-    let assigns_by_id = case.state.settings.members(Name::of(group)).any(|(_, member)| member.uses_consumer_protocol);
-    let deletion = case.suspension(NoDuplicates, Subject::Partition(id.plain())).find().filter(|_| assigns_by_id);
+    // The consumer protocol assigns by topic id, so one member may still have the deleted topic of
+    // this name.
+    let assigns_by_id = case
+        .state
+        .settings
+        .members(Name::of(group))
+        .any(|(_, member)| member.uses_consumer_protocol);
+    let deletion = case
+        .suspension(NoDuplicates, Subject::Partition(id.plain()))
+        .find()
+        .filter(|_| assigns_by_id);
     why_overlapping(case, id, group).or_else(|| Some(deletion?.causing(Cause::TopicRecreated)))
 }
 
-/// Why the work of two members on one partition may overlap. The coordinator has lost records of the group, or has
-/// reassigned the partition too early.
+/// Why the work of two members on one partition may overlap. The coordinator has lost records of
+/// the group, or has reassigned the partition too early.
 pub fn why_overlapping(case: &Case, partition: TopicPartition, group: &str) -> Option<Allowance> {
     let log = case.state.coordinator_log(OFFSETS_TOPIC, group);
     let lost = log.and_then(|log| case.suspension(Order, Subject::Offsets(log.id)).find());
-    lost.or_else(|| case.suspension(NoDuplicates, Subject::Assignment(partition.plain(), Name::of(group))).find())
+    lost.or_else(|| {
+        case.suspension(NoDuplicates, Subject::Assignment(partition.plain(), Name::of(group)))
+            .find()
+    })
 }

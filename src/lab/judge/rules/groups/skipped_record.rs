@@ -1,5 +1,5 @@
-//! A group that commits after processing, and begins at the earliest offset, must process every acknowledged record
-//! below its commit. Each record is judged as of the commit that passed it.
+//! A group that commits after processing, and begins at the earliest offset, must process every
+//! acknowledged record below its commit. Each record is judged as of the commit that passed it.
 
 use std::cell::LazyCell;
 
@@ -11,29 +11,39 @@ use crate::rules::prelude::*;
 use crate::state::groups::Skipped;
 
 pub const RULE: Definition =
-    Definition::new("skipped-record", "a group that commits after processing skips no record").seen_by_clients();
+    Definition::new("skipped-record", "a group that commits after processing skips no record")
+        .seen_by_clients();
 
-/// Returns at most one breach for each group and partition. Its first record is the first with the gravest ruling.
+/// Returns at most one breach for each group and partition. Its first record is the first with the
+/// gravest ruling.
 pub fn check(state: &ClusterState, history: &History) -> Vec<(TopicPartition, Breach, Ruling)> {
     let skipped = state.groups.skipped(history);
     let judge = LazyCell::new(|| Judge::new(state, history));
     // Nobody sees the cleaner of a real broker at work.
     let superseded = LazyCell::new(|| Superseded::of(state, history));
     let of_partition = |Skipped { group, partition, committed, offsets }| {
-        let members: Vec<Name> = state.settings.members(Name::of(&group)).map(|(name, _)| name).collect();
+        let members: Vec<Name> =
+            state.settings.members(Name::of(&group)).map(|(name, _)| name).collect();
         let log = judge.log(&partition.name)?;
         let rule_on = |offset: Offset| {
             let skip = Skip::by(&judge, log, &members, log.first_commit_beyond(offset, &members));
-            (offset, log.acknowledged_at(offset).and_then(|value| skip.allowance(&judge, value, offset)))
+            (
+                offset,
+                log.acknowledged_at(offset).and_then(|value| skip.allowance(&judge, value, offset)),
+            )
         };
-        let is_removed = |allowance: &Option<Allowance>| allowance.is_some_and(|of| REMOVED.contains(&of.cause()));
+        let is_removed = |allowance: &Option<Allowance>| {
+            allowance.is_some_and(|of| REMOVED.contains(&of.cause()))
+        };
         let may_be_compacted = |offset: &Offset| {
             let value = log.acknowledged_at(*offset).filter(|_| state.is_outside);
             value.is_some_and(|value| superseded.ruling(&partition.name, &value.into()).is_some())
         };
         let offsets = offsets.into_iter().filter(|offset| !may_be_compacted(offset));
-        let records: Vec<_> = offsets.map(rule_on).filter(|(_, allowance)| !is_removed(allowance)).collect();
-        let (offset, allowance) = *records.iter().find(|(_, allowance)| allowance.is_none()).or(records.first())?;
+        let records: Vec<_> =
+            offsets.map(rule_on).filter(|(_, allowance)| !is_removed(allowance)).collect();
+        let (offset, allowance) =
+            *records.iter().find(|(_, allowance)| allowance.is_none()).or(records.first())?;
         let breach = Breach::Skipped { group, committed, records: records.len(), offset };
         Some((partition, breach, Ruling::of(allowance, String::new)))
     };

@@ -14,10 +14,11 @@ fn allowance(case: &Case) -> Option<Allowance> {
         Breach::ConsumerBehind { consumer, .. } => state.why_client_waits(consumer),
         _ => stuck_group::allowance(case),
     };
-    // A consumer keeps the leader epoch of a deleted topic, and treats metadata with a lower one as stale
-    // (`Metadata.updateLastSeenEpochIfNewer`).
-    let recreated =
-        state.namesake_with_higher_epoch(partition).and_then(|namesake| state.deletion(namesake.id, state.now.event));
+    // A consumer keeps the leader epoch of a deleted topic, and treats metadata with a lower one as
+    // stale (`Metadata.updateLastSeenEpochIfNewer`).
+    let recreated = state
+        .namesake_with_higher_epoch(partition)
+        .and_then(|namesake| state.deletion(namesake.id, state.now.event));
     case.deletion()
         .or(recreated.map(|of| of.causing(Cause::TopicRecreated)))
         .or(state.why_not_readable(partition))

@@ -1,11 +1,14 @@
-//! The runner waits for every group to become stable, and reports the partitions that keep it from that.
+//! The runner waits for every group to become stable, and reports the partitions that keep it from
+//! that.
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("stuck-group", "after all faults have ended, every partition of a group gets exactly one owner")
-        .allowed_by(allowance)
-        .seen_by_clients();
+pub const RULE: Definition = Definition::new(
+    "stuck-group",
+    "after all faults have ended, every partition of a group gets exactly one owner",
+)
+.allowed_by(allowance)
+.seen_by_clients();
 
 pub fn allowance(case: &Case) -> Option<Allowance> {
     case.state.why_group_waits(Name::of(case.breach.group()?), case.subject.partition()?)

@@ -1,15 +1,20 @@
-//! A group with sane settings that no fault has touched must not stall. Under faults, a wait is only a figure.
+//! A group with sane settings that no fault has touched must not stall. Under faults, a wait is
+//! only a figure.
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("unowned-too-long", "without faults, a partition gets its next owner within one rebalance")
-        .seen_by_clients();
+pub const RULE: Definition = Definition::new(
+    "unowned-too-long",
+    "without faults, a partition gets its next owner within one rebalance",
+)
+.seen_by_clients();
 
 /// A partition has got an owner, after it had none since `from`.
 pub fn check(state: &ClusterState, group: &str, from: Time) -> Option<Breach> {
     let waited = state.now.at.since(from);
     state.groups.guarantee(group).filter(|of| of.keeps_up && waited > of.rebalance_max)?;
-    let is_undisturbed = state.settings.members(Name::of(group)).all(|(member, _)| state.is_undisturbed(member));
-    is_undisturbed.then(|| Breach::UnownedTooLong { group: group.to_owned(), seconds: waited.as_secs() })
+    let is_undisturbed =
+        state.settings.members(Name::of(group)).all(|(member, _)| state.is_undisturbed(member));
+    is_undisturbed
+        .then(|| Breach::UnownedTooLong { group: group.to_owned(), seconds: waited.as_secs() })
 }

@@ -1,5 +1,5 @@
-//! A consumer must not get a record whose send failed, or whose transaction is not committed (`aborted-read`,
-//! `precommitted-read`, and the cycles `G1c`). The damage is done by the poll.
+//! A consumer must not get a record whose send failed, or whose transaction is not committed
+//! (`aborted-read`, `precommitted-read`, and the cycles `G1c`). The damage is done by the poll.
 
 use faultline_trace::history::Function;
 use serde_json::Value as Json;
@@ -7,7 +7,10 @@ use serde_json::Value as Json;
 use crate::check::{AbortedRead, Because, Cycle};
 use crate::rules::prelude::*;
 
-pub fn allowance(judge: &Judge, AbortedRead { key, value, writer, reader, .. }: &AbortedRead) -> Option<Allowance> {
+pub fn allowance(
+    judge: &Judge,
+    AbortedRead { key, value, writer, reader, .. }: &AbortedRead,
+) -> Option<Allowance> {
     // Any other send that has failed must be in no log.
     judge.history.get(*writer as usize).filter(|writer| writer.f == Function::Txn)?;
     uncommitted(judge, key, value, *reader)
@@ -22,11 +25,15 @@ pub fn in_cycle(judge: &Judge, cycle: &Cycle) -> Option<Allowance> {
 
 /// Why the operation `reader` may have got a record that its application had not committed.
 fn uncommitted(judge: &Judge, key: &str, value: &Json, reader: u64) -> Option<Allowance> {
-    let (settings, client) = (&judge.state.settings, judge.clients.get(&judge.history.get(reader as usize)?.process)?);
-    let does_not_wait = settings.is(*client, |of| of.reads_uncommitted) && settings.writers().next().is_some();
-    let keeps_aborted = settings.is(*client, |of| of.returns_aborted) && settings.writers().next().is_some();
-    let of_client =
-        does_not_wait.then_some(Setting::ReadUncommitted).or(keeps_aborted.then_some(Setting::AbortedNotDropped));
+    let (settings, client) =
+        (&judge.state.settings, judge.clients.get(&judge.history.get(reader as usize)?.process)?);
+    let does_not_wait =
+        settings.is(*client, |of| of.reads_uncommitted) && settings.writers().next().is_some();
+    let keeps_aborted =
+        settings.is(*client, |of| of.returns_aborted) && settings.writers().next().is_some();
+    let of_client = does_not_wait
+        .then_some(Setting::ReadUncommitted)
+        .or(keeps_aborted.then_some(Setting::AbortedNotDropped));
     of_client.map(Allowance::from).or_else(|| before_commit(judge, key, value, reader))
 }
 

@@ -1,7 +1,8 @@
 //! An acknowledged record must stay readable (`lost-write`, `unseen`, `lost-latest`).
 //!
-//! A record is lost at the takeover since which the leaders have lacked it. Only a loss of its offset at that
-//! takeover allows this, or a deletion before it. Whatever happens to the offset later concerns another record.
+//! A record is lost at the takeover since which the leaders have lacked it. Only a loss of its
+//! offset at that takeover allows this, or a deletion before it. Whatever happens to the offset
+//! later concerns another record.
 
 use faultline_config::Acks;
 use faultline_trace::machine_of;
@@ -15,19 +16,28 @@ use crate::rules::prelude::*;
 use crate::state::partition::{Takeover, holds};
 
 impl Judge<'_> {
-    /// Rules on an acknowledged record that nobody finds any more, or that somebody read at `offset` before.
+    /// Rules on an acknowledged record that nobody finds any more, or that somebody read at
+    /// `offset` before.
     pub fn lost(&self, key: &str, offset: Option<i64>, value: &Json) -> Ruling {
         let Some(((log, value), offset)) = self.find(key, value).zip(offset.map(Offset)) else {
             return Ruling::Bug("no offset".to_owned());
         };
-        let (copy, leader) =
-            (log.copies(value, offset).first().copied(), log.partition.and_then(|of| of.replica(of.leader)));
-        let is_held = copy.zip(leader).is_some_and(|(copy, leader)| holds(&leader.log.batches, &copy.batch));
-        let is_committed = copy.zip(log.partition).is_some_and(|(copy, partition)| partition.is_committed(&copy.batch));
-        let ruling = Ruling::of(invisible(self, log, value, offset, EventId::END), || site(log, copy, leader));
-        // The reason why its partition is stuck is a finding of its own. It hides no loss that was a fact before.
-        let is_stuck =
-            self.is_broken(log, Rule::Unreadable) || (is_held && !is_committed && self.is_broken(log, Rule::Liveness));
+        let (copy, leader) = (
+            log.copies(value, offset).first().copied(),
+            log.partition.and_then(|of| of.replica(of.leader)),
+        );
+        let is_held =
+            copy.zip(leader).is_some_and(|(copy, leader)| holds(&leader.log.batches, &copy.batch));
+        let is_committed = copy
+            .zip(log.partition)
+            .is_some_and(|(copy, partition)| partition.is_committed(&copy.batch));
+        let ruling = Ruling::of(invisible(self, log, value, offset, EventId::END), || {
+            site(log, copy, leader)
+        });
+        // The reason why its partition is stuck is a finding of its own. It hides no loss that was
+        // a fact before.
+        let is_stuck = self.is_broken(log, Rule::Unreadable)
+            || (is_held && !is_committed && self.is_broken(log, Rule::Liveness));
         let is_gone = copy.zip(log.partition).is_some_and(|(copy, partition)| match is_committed {
             true => offset < partition.led_from,
             false => partition.left_behind(&copy.batch, |_| true).is_some(),
@@ -60,21 +70,32 @@ fn site(log: &Log, copy: Option<&Append>, leader: Option<&Replica>) -> String {
 }
 
 /// Why consumers may not get a value at an offset any more by `date`.
-pub fn invisible(judge: &Judge, log: &Log, value: u64, offset: Offset, date: EventId) -> Option<Allowance> {
+pub fn invisible(
+    judge: &Judge,
+    log: &Log,
+    value: u64,
+    offset: Offset,
+    date: EventId,
+) -> Option<Allowance> {
     let deletion = |date| judge.state.deletion(log.id, date);
-    let (Some(copy), Some(partition)) = (log.copies(value, offset).first().copied(), log.partition) else {
-        // After a failed batch, the next one takes its sequences, and may be acknowledged as its duplicate
-        // (`TransactionManager.handleFailedBatch`). That transaction can only abort.
+    let (Some(copy), Some(partition)) = (log.copies(value, offset).first().copied(), log.partition)
+    else {
+        // After a failed batch, the next one takes its sequences, and may be acknowledged as its
+        // duplicate (`TransactionManager.handleFailedBatch`). That transaction can only abort.
         let is_promised = log.records.get(&value).is_none_or(|record| record.promised.is_some());
         let aborted = || abort_at(judge, log, offset, date).filter(|_| !is_promised);
-        return deletion(date).or_else(|| never_appended(judge, log, value, offset)).or_else(aborted);
+        return deletion(date)
+            .or_else(|| never_appended(judge, log, value, offset))
+            .or_else(aborted);
     };
     let takeover = partition.left_behind(&copy.batch, |takeover| takeover.event <= date);
     let takeover = takeover.filter(|_| date < EventId::END || !partition.is_committed(&copy.batch));
     let until = takeover.map_or(date, |takeover| takeover.event.max(copy.event));
-    // The first leader whose log began behind the record had to have a reason. Later deletions come too late.
+    // The first leader whose log began behind the record had to have a reason. Later deletions come
+    // too late.
     let starts = partition.leader_starts.iter();
-    let mut behind = starts.filter(|start| offset < start.offset && (copy.event..=until).contains(&start.event));
+    let mut behind =
+        starts.filter(|start| offset < start.offset && (copy.event..=until).contains(&start.event));
     let is_gone = takeover.is_some() || behind.clone().next().is_some();
     let until = behind.find(|start| !start.is_deposed).map_or(until, |start| start.event);
     let removed = expiry(judge, log, value, offset, copy, until)
@@ -93,44 +114,75 @@ pub fn invisible(judge: &Judge, log: &Log, value: u64, offset: Offset, date: Eve
 }
 
 /// Why two places that clients have seen were never in one log. Each is a value with its offset.
-pub fn in_different_logs(judge: &Judge, log: &Log, one: (u64, Offset), other: (u64, Offset)) -> Option<Allowance> {
+pub fn in_different_logs(
+    judge: &Judge,
+    log: &Log,
+    one: (u64, Offset),
+    other: (u64, Offset),
+) -> Option<Allowance> {
     let (ones, others) = (log.copies(one.0, one.1), log.copies(other.0, other.1));
     let lacked_by = |(value, offset), copy: &Append, other: &Append| {
         let partition = log.partition?;
         // A batch that was never committed lay only in the logs of leaders that were replaced.
-        let epoch =
-            if partition.was_ever_committed(&copy.batch) { other.batch.leader_epoch } else { partition.leader_epoch };
+        let epoch = if partition.was_ever_committed(&copy.batch) {
+            other.batch.leader_epoch
+        } else {
+            partition.leader_epoch
+        };
         let takeover = partition.left_behind(&copy.batch, |takeover| takeover.epoch <= epoch)?;
         let until = takeover.event.max(copy.event);
         loss(judge, log, value, offset, copy, takeover)
             .or_else(|| expiry(judge, log, value, offset, copy, until))
             .or_else(|| compaction(judge, log, value, offset, copy, until))
     };
-    let mut pairs = ones.iter().flat_map(|first| others.iter().map(move |second| (*first, *second)));
+    let mut pairs =
+        ones.iter().flat_map(|first| others.iter().map(move |second| (*first, *second)));
     let deletion = || judge.state.deletion(log.id, ones.first()?.event.max(others.first()?.event));
     pairs
-        .find_map(|(first, second)| lacked_by(one, first, second).or_else(|| lacked_by(other, second, first)))
+        .find_map(|(first, second)| {
+            lacked_by(one, first, second).or_else(|| lacked_by(other, second, first))
+        })
         .or_else(deletion)
 }
 
-/// Why a new leader may lack a copy. Without acks=all, a record that was never committed may go when another broker
-/// leads.
-fn loss(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, takeover: &Takeover) -> Option<Allowance> {
+/// Why a new leader may lack a copy. Without acks=all, a record that was never committed may go
+/// when another broker leads.
+fn loss(
+    judge: &Judge,
+    log: &Log,
+    value: u64,
+    offset: Offset,
+    copy: &Append,
+    takeover: &Takeover,
+) -> Option<Allowance> {
     let (partition, record) = (log.partition?, log.records.get(&value)?);
-    let search = || judge.state.ledger.search(takeover.event, Durability, Subject::Records(log.id)).covering(offset);
+    let search = || {
+        judge
+            .state
+            .ledger
+            .search(takeover.event, Durability, Subject::Records(log.id))
+            .covering(offset)
+    };
     if holds(&takeover.dropped, &copy.batch) {
         return search().find();
     }
     let deposed = partition.superseded_at(copy.batch.leader_epoch)?;
-    let waits_for_all =
-        record.sends.iter().any(|send| judge.state.settings.is(send.client, |of| of.acks == Some(Acks::All)));
+    let waits_for_all = record
+        .sends
+        .iter()
+        .any(|send| judge.state.settings.is(send.client, |of| of.acks == Some(Acks::All)));
     let is_promised = waits_for_all && record.acknowledged.is_some_and(|(at, _)| at == offset);
-    let mut earlier = partition.takeovers.iter().take_while(|earlier| earlier.event < takeover.event);
+    let mut earlier =
+        partition.takeovers.iter().take_while(|earlier| earlier.event < takeover.event);
     let was_committed = earlier.any(|earlier| holds(&earlier.dropped, &copy.batch));
     let moved = || {
         let replaced = Subject::Replica(log.id, copy.broker);
-        let search =
-            judge.state.ledger.search(takeover.event, Durability, replaced).by(Cause::LeadershipMoved).since(deposed);
+        let search = judge
+            .state
+            .ledger
+            .search(takeover.event, Durability, replaced)
+            .by(Cause::LeadershipMoved)
+            .since(deposed);
         search.find().filter(|_| !is_promised && !was_committed)
     };
     // A leader from outside the ISR has confirmed no offset to its predecessor.
@@ -144,22 +196,33 @@ fn loss(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, tak
 }
 
 /// The deletion of a record that was old enough, or that somebody asked for.
-fn expiry(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, until: EventId) -> Option<Allowance> {
-    let (state, expiries, send) = (judge.state, &log.partition?.expiries, judge.first_send(log, value)?);
+fn expiry(
+    judge: &Judge,
+    log: &Log,
+    value: u64,
+    offset: Offset,
+    copy: &Append,
+    until: EventId,
+) -> Option<Allowance> {
+    let (state, expiries, send) =
+        (judge.state, &log.partition?.expiries, judge.first_send(log, value)?);
     // The timestamp comes from the producer's clock, or with LogAppendTime from the leader's.
     let client = state.settings.clients.get(&send.client)?;
-    let of_producer =
-        state.clocks.behind(&send.client, send.at..=copy.at) + *client.ages.get(&value).unwrap_or(&client.backdated);
+    let of_producer = state.clocks.behind(&send.client, send.at..=copy.at)
+        + *client.ages.get(&value).unwrap_or(&client.backdated);
     let is_stamped = state.settings.topic(log.id).is_some_and(|topic| topic.has_log_append_time);
     let of_leader = state.clocks.behind(&machine_of(copy.broker), copy.at..=copy.at);
     let behind = if is_stamped { of_leader.max(of_producer) } else { of_producer };
     let search = judge.state.removal(log.id, Cause::Expired, until).since(copy.event);
     search.covering(offset).find_by(|expiry: &Suspension| {
-        expiries.get(&expiry.began.event).is_some_and(|age| expiry.began.at.since(send.at) + behind >= *age)
+        expiries
+            .get(&expiry.began.event)
+            .is_some_and(|age| expiry.began.at.since(send.at) + behind >= *age)
     })
 }
 
-/// The compaction of a tombstone, or of a record after a committed successor with its key had been appended.
+/// The compaction of a tombstone, or of a record after a committed successor with its key had been
+/// appended.
 fn compaction(
     judge: &Judge,
     log: &Log,
@@ -168,12 +231,12 @@ fn compaction(
     copy: &Append,
     until: EventId,
 ) -> Option<Allowance> {
-    let record = log
-        .records
-        .get(&value)
-        .filter(|_| log.partition.is_some_and(|of| of.compacted.contains_key(&copy.batch.base_offset)))?;
+    let record = log.records.get(&value).filter(|_| {
+        log.partition.is_some_and(|of| of.compacted.contains_key(&copy.batch.base_offset))
+    })?;
     let superseded = || {
-        let of_key = log.successors.get_or_init(|| successors(judge, log)).get(&Name::of(record.key?))?;
+        let of_key =
+            log.successors.get_or_init(|| successors(judge, log)).get(&Name::of(record.key?))?;
         of_key.get(of_key.partition_point(|(at, _)| *at <= offset)).map(|(_, appended)| *appended)
     };
     let since = if record.is_tombstone { copy.event } else { superseded()?.max(copy.event) };
@@ -181,21 +244,29 @@ fn compaction(
     search.covering(offset).find_by(|compaction| since <= compaction.began.event)
 }
 
-/// For each key, the offsets of its records that were committed and not aborted. Each offset comes with the earliest
-/// append at or beyond it.
+/// For each key, the offsets of its records that were committed and not aborted. Each offset comes
+/// with the earliest append at or beyond it.
 fn successors(judge: &Judge, log: &Log) -> FxHashMap<Name, Vec<(Offset, EventId)>> {
-    // A transaction is aborted after all if its commit marker is lost, and the cleaner may have relied on that marker.
+    // A transaction is aborted after all if its commit marker is lost, and the cleaner may have
+    // relied on that marker.
     let was_marked = |append: &Append| {
-        let later = log.markers.get(&append.producer_id?)?.iter().filter(|marker| append.event < marker.event);
+        let later = log
+            .markers
+            .get(&append.producer_id?)?
+            .iter()
+            .filter(|marker| append.event < marker.event);
         let first = later.min_by_key(|marker| marker.event)?;
         Some(first.is_commit && log.partition?.was_ever_committed(&first.batch))
     };
     let counts = |append: &&Append| {
         log.partition.is_some_and(|of| of.was_ever_committed(&append.batch))
-            && (abort(judge, log, append, EventId::END).is_none() || was_marked(append) == Some(true))
+            && (abort(judge, log, append, EventId::END).is_none()
+                || was_marked(append) == Some(true))
     };
     let mut by_key: FxHashMap<Name, Vec<(Offset, EventId)>> = FxHashMap::default();
-    for (value, offset, append) in log.all_copies().into_iter().filter(|(.., append)| counts(append)) {
+    for (value, offset, append) in
+        log.all_copies().into_iter().filter(|(.., append)| counts(append))
+    {
         if let Some(key) = log.records[&value].key {
             by_key.entry(Name::of(key)).or_default().push((offset, append.event));
         }
@@ -210,28 +281,38 @@ fn successors(judge: &Judge, log: &Log) -> FxHashMap<Name, Vec<(Offset, EventId)
     by_key
 }
 
-/// Why the transaction of a record may have been aborted. Its application was not told that it was committed, or
-/// something allows that it was told wrongly.
-pub fn aborted(judge: &Judge, log: &Log, value: u64, copy: &Append, date: EventId) -> Option<Allowance> {
+/// Why the transaction of a record may have been aborted. Its application was not told that it was
+/// committed, or something allows that it was told wrongly.
+pub fn aborted(
+    judge: &Judge,
+    log: &Log,
+    value: u64,
+    copy: &Append,
+    date: EventId,
+) -> Option<Allowance> {
     let marker = abort(judge, log, copy, date)?;
     let record = log.records.get(&value)?;
-    let is_promised =
-        record.promised.is_some_and(|offset| (copy.batch.base_offset..=copy.batch.last_offset).contains(&offset));
+    let is_promised = record
+        .promised
+        .is_some_and(|offset| (copy.batch.base_offset..=copy.batch.last_offset).contains(&offset));
     if is_promised { judge.suspension(Atomicity, log, value, date) } else { Some(marker) }
 }
 
 /// The marker that has aborted the committed record at an offset by `date`.
 fn abort_at(judge: &Judge, log: &Log, offset: Offset, date: EventId) -> Option<Allowance> {
     let partition = log.partition?;
-    let mut committed = log.appends_at(offset).into_iter().filter(|append| partition.is_committed(&append.batch));
+    let mut committed =
+        log.appends_at(offset).into_iter().filter(|append| partition.is_committed(&append.batch));
     committed.find_map(|append| abort(judge, log, append, date))
 }
 
-/// The committed marker that has aborted a batch by `date`. A marker that was lost later counts too.
+/// The committed marker that has aborted a batch by `date`. A marker that was lost later counts
+/// too.
 fn abort(judge: &Judge, log: &Log, append: &Append, date: EventId) -> Option<Allowance> {
     let (partition, producer) = (log.partition?, append.producer_id?);
     let markers = log.markers.get(&producer)?;
-    let later = &markers[markers.partition_point(|marker| marker.batch.base_offset <= append.batch.last_offset)..];
+    let later = &markers
+        [markers.partition_point(|marker| marker.batch.base_offset <= append.batch.last_offset)..];
     // After a loss, the markers of later transactions may get offsets in between.
     let is_in_log = |Marker { batch, event, .. }: &Marker| {
         let is_not_lost_yet = || {
@@ -241,19 +322,31 @@ fn abort(judge: &Judge, log: &Log, append: &Append, date: EventId) -> Option<All
         *event <= date && (partition.is_committed(batch) || is_not_lost_yet())
     };
     let lasting = later.iter().position(is_in_log).map_or(later.len(), |at| at + 1);
-    let mut aborts =
-        later[..lasting].iter().filter(|marker| !marker.is_commit && partition.was_ever_committed(&marker.batch));
-    let search = || judge.ledger.search(date, Atomicity, Subject::Transactions(log.id, producer)).since(append.event);
+    let mut aborts = later[..lasting]
+        .iter()
+        .filter(|marker| !marker.is_commit && partition.was_ever_committed(&marker.batch));
+    let search = || {
+        judge
+            .ledger
+            .search(date, Atomicity, Subject::Transactions(log.id, producer))
+            .since(append.event)
+    };
     aborts.find_map(|marker| search().covering(marker.batch.base_offset).find())
 }
 
-/// Why a leader may have acknowledged a new batch as the duplicate of another. Its producer used the sequences of an
-/// aborted batch again, or its coordinator had lost records and gave it an old epoch again.
+/// Why a leader may have acknowledged a new batch as the duplicate of another. Its producer used
+/// the sequences of an aborted batch again, or its coordinator had lost records and gave it an old
+/// epoch again.
 pub fn never_appended(judge: &Judge, log: &Log, value: u64, offset: Offset) -> Option<Allowance> {
-    let (state, record) = (judge.state, log.records.get(&value).filter(|_| log.copies(value, offset).is_empty())?);
+    let (state, record) =
+        (judge.state, log.records.get(&value).filter(|_| log.copies(value, offset).is_empty())?);
     let (_, date) = record.acknowledged?;
     record.sends.iter().find_map(|send| {
-        let reused = state.ledger.search(date, Order, Subject::Client(send.client)).by(Cause::SequenceNotReset).find();
+        let reused = state
+            .ledger
+            .search(date, Order, Subject::Client(send.client))
+            .by(Cause::SequenceNotReset)
+            .find();
         let id = state.settings.clients.get(&send.client)?.transactional_id.as_deref()?;
         let coordinator = Subject::Offsets(state.coordinator_log(TRANSACTION_TOPIC, id)?.id);
         let lost = || state.ledger.search(date, Order, coordinator).since(EventId::FIRST).find();

@@ -1,4 +1,5 @@
-//! The rules on the anomalies of a history. Each file dates one kind of damage, and says what may allow it.
+//! The rules on the anomalies of a history. Each file dates one kind of damage, and says what may
+//! allow it.
 
 mod aborted_read;
 mod duplicate;
@@ -9,7 +10,9 @@ mod send_order;
 use itertools::Itertools as _;
 use serde_json::Value as Json;
 
-use crate::check::{Anomaly, Duplicate, Evidence, InconsistentOffsets, LostLatest, LostWrite, Unseen};
+use crate::check::{
+    Anomaly, Duplicate, Evidence, InconsistentOffsets, LostLatest, LostWrite, Unseen,
+};
 use crate::records::Log;
 use crate::rules::prelude::*;
 
@@ -18,18 +21,25 @@ impl Judge<'_> {
     pub fn anomaly(&self, anomaly: Anomaly, case: &Evidence) -> Ruling {
         let allowance = match case {
             Evidence::LostWrite(LostWrite { key, offset, value, .. })
-            | Evidence::Unseen(Unseen { key, offset, value, .. }) => return self.lost(key, *offset, value),
-            Evidence::LostLatest(LostLatest { key, offset, value, .. }) => return self.lost(key, Some(*offset), value),
+            | Evidence::Unseen(Unseen { key, offset, value, .. }) => {
+                return self.lost(key, *offset, value);
+            }
+            Evidence::LostLatest(LostLatest { key, offset, value, .. }) => {
+                return self.lost(key, Some(*offset), value);
+            }
             Evidence::InconsistentOffsets(case) => return self.overwritten(case),
             Evidence::Duplicate(case) => duplicate::allowance(self, case),
             Evidence::Jump(jump) => match anomaly {
                 Anomaly::IntSendSkip => Some(Setting::NotIsolated.into()),
-                Anomaly::NonmonotonicSend | Anomaly::IntNonmonotonicSend => send_order::allowance(self, jump),
+                Anomaly::NonmonotonicSend | Anomaly::IntNonmonotonicSend => {
+                    send_order::allowance(self, jump)
+                }
                 _ => poll_order::allowance(self, jump),
             },
             Evidence::TombstoneMissed(case) => poll_order::missed_tombstone(self, case),
             Evidence::CommittedTooFar(case) => poll_order::committed_too_far(self, case),
-            // Sends alone are never isolated. A cycle that needs a read shows a record that was read too early.
+            // Sends alone are never isolated. A cycle that needs a read shows a record that was
+            // read too early.
             Evidence::Cycle(_) if anomaly.is_interleaving() => Some(Setting::NotIsolated.into()),
             Evidence::Cycle(cycle) => aborted_read::in_cycle(self, cycle),
             Evidence::AbortedRead(read) => aborted_read::allowance(self, read),
@@ -38,15 +48,20 @@ impl Judge<'_> {
             }
             Evidence::Phantom(_) => None,
         };
-        Ruling::of(allowance.or_else(|| self.is_of_command(case).then(|| Setting::OwnCode.into())), String::new)
+        Ruling::of(
+            allowance.or_else(|| self.is_of_command(case).then(|| Setting::OwnCode.into())),
+            String::new,
+        )
     }
 
-    /// Whether a command has sent, read or committed what the case is about. Its client promises no order, and may send
-    /// a record again. Losses and phantoms are always the brokers' matter.
+    /// Whether a command has sent, read or committed what the case is about. Its client promises no
+    /// order, and may send a record again. Losses and phantoms are always the brokers' matter.
     fn is_of_command(&self, case: &Evidence) -> bool {
         let of = |operation: u64| self.history.get(operation as usize).map(|event| event.process);
         let process = match case {
-            Evidence::Duplicate(case) => case.writer.and_then(of).filter(|_| self.was_sent_again(case)),
+            Evidence::Duplicate(case) => {
+                case.writer.and_then(of).filter(|_| self.was_sent_again(case))
+            }
             Evidence::Jump(case) => Some(case.process),
             Evidence::TombstoneMissed(case) => Some(case.process),
             Evidence::CommittedTooFar(case) => of(case.operation),
@@ -63,24 +78,39 @@ impl Judge<'_> {
         client.is_some_and(|client| self.state.settings.is(*client, |of| of.is_command))
     }
 
-    /// Whether a record was in two different batches. A leader cannot recognize the second one as a retry.
+    /// Whether a record was in two different batches. A leader cannot recognize the second one as a
+    /// retry.
     fn was_sent_again(&self, Duplicate { key, value, .. }: &Duplicate) -> bool {
         let record = self.find(key, value).and_then(|(log, value)| log.records.get(&value));
-        record.is_some_and(|record| record.attempts.iter().any(|attempt| attempt.crc != record.attempts[0].crc))
+        record.is_some_and(|record| {
+            record.attempts.iter().any(|attempt| attempt.crc != record.attempts[0].crc)
+        })
     }
 
-    /// Rules on several values at one offset. Kafka must have been allowed to leave all of them behind but one.
-    fn overwritten(&self, InconsistentOffsets { key, offset, values, .. }: &InconsistentOffsets) -> Ruling {
+    /// Rules on several values at one offset. Kafka must have been allowed to leave all of them
+    /// behind but one.
+    fn overwritten(
+        &self,
+        InconsistentOffsets { key, offset, values, .. }: &InconsistentOffsets,
+    ) -> Ruling {
         let rule_on = |[one, other]: [&Json; 2]| {
-            let (log, place) = (self.log(key), |value: &Json| Some((value.as_u64()?, Offset(*offset))));
-            let allowance = log.zip(place(one).zip(place(other))).and_then(|(log, (one, other))| {
-                let was_never_there = |(value, offset)| lost_write::never_appended(self, log, value, offset);
-                lost_write::in_different_logs(self, log, one, other)
-                    .or_else(|| was_never_there(one).or(was_never_there(other)))
-            });
+            let (log, place) =
+                (self.log(key), |value: &Json| Some((value.as_u64()?, Offset(*offset))));
+            let allowance =
+                log.zip(place(one).zip(place(other))).and_then(|(log, (one, other))| {
+                    let was_never_there =
+                        |(value, offset)| lost_write::never_appended(self, log, value, offset);
+                    lost_write::in_different_logs(self, log, one, other)
+                        .or_else(|| was_never_there(one).or(was_never_there(other)))
+                });
             Ruling::of(allowance, String::new)
         };
-        values.iter().array_combinations().map(rule_on).max_by_key(Ruling::class).unwrap_or(Ruling::Unknown)
+        values
+            .iter()
+            .array_combinations()
+            .map(rule_on)
+            .max_by_key(Ruling::class)
+            .unwrap_or(Ruling::Unknown)
     }
 
     /// The partition of a key of the history, and the number of a value.

@@ -1,4 +1,5 @@
-//! The rules of MirrorMaker 2. `state/mirror.rs` asks them, as long as no cluster has given an offset to two records.
+//! The rules of MirrorMaker 2. `state/mirror.rs` asks them, as long as no cluster has given an
+//! offset to two records.
 
 pub mod exactly_once;
 pub mod offset_ahead;

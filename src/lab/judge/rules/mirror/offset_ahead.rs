@@ -1,6 +1,7 @@
-//! A group that continues at a translated offset must not skip records. After a restart of the mirror, the offset may
-//! pass the first copy of a record, because a second copy follows. So the rule looks at the latest pass before
-//! the offset. Copies within a pass are in order (`mirror-order`), so the last of them decides.
+//! A group that continues at a translated offset must not skip records. After a restart of the
+//! mirror, the offset may pass the first copy of a record, because a second copy follows. So the
+//! rule looks at the latest pass before the offset. Copies within a pass are in order
+//! (`mirror-order`), so the last of them decides.
 
 use crate::rules::prelude::*;
 use crate::state::mirror::Flow;
@@ -13,7 +14,12 @@ pub const RULE: Definition = Definition::new(
 pub fn check(flow: &Flow, group: Name, offset: i64, to: i64) -> Option<Breach> {
     let (_, &passed) = flow.origins.range(..to).next_back()?;
     let starts_again = flow.origins.get(&to).is_some_and(|next| *next <= offset);
-    (passed >= offset && !starts_again).then_some(Breach::TranslatedAhead { group, offset, to, passed })
+    (passed >= offset && !starts_again).then_some(Breach::TranslatedAhead {
+        group,
+        offset,
+        to,
+        passed,
+    })
 }
 
 /// The mirror commits only offsets that have passed [`check`].

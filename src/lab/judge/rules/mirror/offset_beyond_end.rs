@@ -1,4 +1,5 @@
-//! A group whose offset is beyond the end of the target resets its position, or skips the records that come later.
+//! A group whose offset is beyond the end of the target resets its position, or skips the records
+//! that come later.
 
 use crate::rules::prelude::*;
 use crate::state::mirror::Flow;

@@ -1,4 +1,5 @@
-//! A group without a checkpoint has no position on the target. The store never drops its oldest sync for being old.
+//! A group without a checkpoint has no position on the target. The store never drops its oldest
+//! sync for being old.
 
 use crate::rules::prelude::*;
 use crate::state::mirror::Flow;

@@ -1,51 +1,78 @@
-//! A client with sane settings that no fault has touched gets a fatal error only from a rival or a timeout.
+//! A client with sane settings that no fault has touched gets a fatal error only from a rival or a
+//! timeout.
 //!
-//! Under faults the inner rules judge the coordinator's decision. An error is then reported only to name its origin:
-//! an injected error, or a known defect of Kafka.
+//! Under faults the inner rules judge the coordinator's decision. An error is then reported only to
+//! name its origin: an injected error, or a known defect of Kafka.
 
 use faultline_protocol::ErrorCode;
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("fatal-error", "a client gets a fatal error only for a reason, such as a successor or a timeout")
-        .allowed_by(allowance)
-        .seen_by_clients();
+pub const RULE: Definition = Definition::new(
+    "fatal-error",
+    "a client gets a fatal error only for a reason, such as a successor or a timeout",
+)
+.allowed_by(allowance)
+.seen_by_clients();
 
-pub fn check_producer(state: &ClusterState, client: Name, id: Name, own: (i64, i16), error: i16) -> Option<Breach> {
-    // A coordinator has ended the producer's epoch, or has given its transactional id another producer id.
+pub fn check_producer(
+    state: &ClusterState,
+    client: Name,
+    id: Name,
+    own: (i64, i16),
+    error: i16,
+) -> Option<Breach> {
+    // A coordinator has ended the producer's epoch, or has given its transactional id another
+    // producer id.
     let fencings = state.decisions.fencings.get(&id).map_or(&[][..], Vec::as_slice);
-    let is_fenced = fencings.iter().any(|(producer_id, epoch)| *producer_id == own.0 && *epoch >= own.1)
-        || fencings.last().is_some_and(|(producer_id, _)| own.0 >= 0 && *producer_id != own.0);
+    let is_fenced =
+        fencings.iter().any(|(producer_id, epoch)| *producer_id == own.0 && *epoch >= own.1)
+            || fencings.last().is_some_and(|(producer_id, _)| own.0 >= 0 && *producer_id != own.0);
     let of_fencing = [
         ErrorCode::ProducerFenced,
         ErrorCode::InvalidProducerEpoch,
         ErrorCode::InvalidTxnState,
         ErrorCode::InvalidProducerIdMapping,
     ];
-    breach(state, client, error).filter(|_| !is_fenced || of_fencing.iter().all(|of| of.code() != error))
+    breach(state, client, error)
+        .filter(|_| !is_fenced || of_fencing.iter().all(|of| of.code() != error))
 }
 
 pub fn check_member(state: &ClusterState, client: Name, error: i16) -> Option<Breach> {
     let own = state.decisions.members.get(&client)?;
-    let others = || state.decisions.members.iter().filter(|(name, of)| **name != client && of.group == own.group);
-    let has_twin = own.instance.is_some() && others().any(|(_, other)| other.instance == own.instance);
+    let others = || {
+        state
+            .decisions
+            .members
+            .iter()
+            .filter(|(name, of)| **name != client && of.group == own.group)
+    };
+    let has_twin =
+        own.instance.is_some() && others().any(|(_, other)| other.instance == own.instance);
     let is_classic = |member: Name| !state.settings.is(member, |of| of.uses_consumer_protocol);
     let is_justified = match ErrorCode::try_from_code(error)? {
-        // A delayed JoinGroup of the member or of its predecessor may have taken its place. A coordinator that cannot
-        // store a new id returns to the old one (`updateStaticMemberThenRebalanceOrCompleteJoin`).
-        ErrorCode::FencedInstanceId => has_twin || own.replacements > u32::from(own.has_predecessor),
-        // Its first join can meet a predecessor, or its own attempt that has timed out (pull request 23542).
+        // A delayed JoinGroup of the member or of its predecessor may have taken its place. A
+        // coordinator that cannot store a new id returns to the old one
+        // (`updateStaticMemberThenRebalanceOrCompleteJoin`).
+        ErrorCode::FencedInstanceId => {
+            has_twin || own.replacements > u32::from(own.has_predecessor)
+        }
+        // Its first join can meet a predecessor, or its own attempt that has timed out (pull
+        // request 23542).
         ErrorCode::UnreleasedInstanceId => {
             let timeout = state.settings.clients[&client]
                 .request_timeout
                 .min(state.settings.brokers.groups.offsets_commit_timeout);
-            let has_tried_before = own.has_predecessor || state.now.at.since(own.started.at) >= timeout;
-            own.instance.is_some() && !is_classic(client) && (has_twin || (has_tried_before && !own.has_joined))
+            let has_tried_before =
+                own.has_predecessor || state.now.at.since(own.started.at) >= timeout;
+            own.instance.is_some()
+                && !is_classic(client)
+                && (has_twin || (has_tried_before && !own.has_joined))
         }
         // The group of a member with the consumer protocol is gone, or is a classic group.
         ErrorCode::GroupIdNotFound => {
-            !is_classic(client) && (own.is_group_deleted || others().any(|(other, _)| is_classic(*other)))
+            !is_classic(client)
+                && (own.is_group_deleted || others().any(|(other, _)| is_classic(*other)))
         }
         ErrorCode::InconsistentGroupProtocol => others().next().is_some(),
         _ => false,
@@ -55,8 +82,17 @@ pub fn check_member(state: &ClusterState, client: Name, error: i16) -> Option<Br
 
 fn breach(state: &ClusterState, client: Name, error: i16) -> Option<Breach> {
     // These errors tell a client to try again or to rejoin, so no fault makes them fatal.
-    use ErrorCode::{ConcurrentTransactions, FencedMemberEpoch, IllegalGeneration, NotCoordinator, UnknownMemberId};
-    let harmless = [ConcurrentTransactions, FencedMemberEpoch, IllegalGeneration, NotCoordinator, UnknownMemberId];
+    use ErrorCode::{
+        ConcurrentTransactions, FencedMemberEpoch, IllegalGeneration, NotCoordinator,
+        UnknownMemberId,
+    };
+    let harmless = [
+        ConcurrentTransactions,
+        FencedMemberEpoch,
+        IllegalGeneration,
+        NotCoordinator,
+        UnknownMemberId,
+    ];
     (harmless.iter().any(|of| of.code() == error)
         || state.is_undisturbed(client)
         || origin(state, client, error).is_some())
@@ -71,18 +107,23 @@ fn allowance(case: &Case) -> Option<Allowance> {
 fn origin(state: &ClusterState, client: Name, error: i16) -> Option<Allowance> {
     let error = ErrorCode::try_from_code(error)?;
     // A producer reports INVALID_PRODUCER_EPOCH of a coordinator as PRODUCER_FENCED.
-    let codes = [Some(error), (error == ErrorCode::ProducerFenced).then_some(ErrorCode::InvalidProducerEpoch)];
+    let codes = [
+        Some(error),
+        (error == ErrorCode::ProducerFenced).then_some(ErrorCode::InvalidProducerEpoch),
+    ];
     codes.into_iter().find_map(|code| state.rejection(client, code?)).or_else(|| match error {
         ErrorCode::FencedInstanceId => id_forgotten(state, client),
         _ => {
-            let id = Subject::TransactionalId(Name::of(state.settings.clients[&client].transactional_id.as_ref()?));
+            let id = Subject::TransactionalId(Name::of(
+                state.settings.clients[&client].transactional_id.as_ref()?,
+            ));
             state.suspension(Progress, id).since(*state.transactions.calls.get(&client)?).find()
         }
     })
 }
 
-/// A static member got a new id, and another coordinator took over before that id was stored with an assignment. Or a
-/// deposed coordinator still serves, and knows only the old id.
+/// A static member got a new id, and another coordinator took over before that id was stored with
+/// an assignment. Or a deposed coordinator still serves, and knows only the old id.
 fn id_forgotten(state: &ClusterState, client: Name) -> Option<Allowance> {
     let member = state.decisions.members.get(&client)?;
     let given_in = state.groups.unstored_id(&member.group, &client, member.has_predecessor)?;

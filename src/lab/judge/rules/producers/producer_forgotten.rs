@@ -4,19 +4,25 @@ use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
     "producer-forgotten",
-    "a leader remembers a producer for producer.id.expiration.ms after its last batch or marker (KAFKA-9144)",
+    "a leader remembers a producer for producer.id.expiration.ms after its last batch or marker \
+     (KAFKA-9144)",
 )
 .allowed_by(allowance);
 
-pub fn check(state: &ClusterState, partition: &Partition, broker: BrokerId, expired: &[i64]) -> Option<Breach> {
+pub fn check(
+    state: &ClusterState,
+    partition: &Partition,
+    broker: BrokerId,
+    expired: &[i64],
+) -> Option<Breach> {
     expired.iter().filter(|_| partition.is_led_by(broker)).find_map(|&producer_id| {
         let ended_at = *state.transactions.ended.get(&(partition.id, producer_id))?;
         let age = state.now.at.since(ended_at);
-        // A later batch has the timestamp of its producer's clock. A marker's is rounded down to a millisecond.
-        let of_writers = state
-            .settings
-            .writers()
-            .map(|(name, writer)| state.clocks.behind(&name, ended_at..=state.now.at) + writer.backdated);
+        // A later batch has the timestamp of its producer's clock. A marker's is rounded down to a
+        // millisecond.
+        let of_writers = state.settings.writers().map(|(name, writer)| {
+            state.clocks.behind(&name, ended_at..=state.now.at) + writer.backdated
+        });
         let slack = state.clocks.spread(ended_at, state.now.at)
             + of_writers.max().unwrap_or_default()
             + Duration::from_millis(1);
@@ -30,5 +36,7 @@ fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::ProducerForgotten { producer_id, .. } = *case.breach else { return None };
     let id = case.partition()?.id;
     let ended_at = case.state.transactions.ended[&(id, producer_id)];
-    case.suspension(Order, Subject::Offsets(id)).since(EventId::FIRST).find_by(|loss| ended_at <= loss.began.at)
+    case.suspension(Order, Subject::Offsets(id))
+        .since(EventId::FIRST)
+        .find_by(|loss| ended_at <= loss.began.at)
 }

@@ -1,5 +1,5 @@
-//! In the committed log, the sequences of an idempotent producer must have no gap and no repeat. A leader must also
-//! recognise the producer's latest batches when they come again.
+//! In the committed log, the sequences of an idempotent producer must have no gap and no repeat. A
+//! leader must also recognise the producer's latest batches when they come again.
 
 use faultline_trace::covering;
 
@@ -10,30 +10,42 @@ use crate::state::producers::Committed;
 
 pub const RULE: Definition = Definition::new(
     "producer-sequence",
-    "the committed batches of an idempotent producer follow on one another: no gap and no repeat in its \
-     sequences, in an epoch records in the order of their sends, and a leader knows its latest ones again",
+    "the committed batches of an idempotent producer follow on one another: no gap and no repeat \
+     in its sequences, in an epoch records in the order of their sends, and a leader knows its \
+     latest ones again",
 )
 .allowed_by(allowance);
 
-/// How many of a producer's batches its leader recognises (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
+/// How many of a producer's batches its leader recognises
+/// (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const KNOWN_BATCHES: usize = 5;
 
 #[inline]
 pub fn check(last: &Committed, next: &Committed) -> Option<Breach> {
     let (before, batch) = (last.sequences, next.sequences);
-    let expected =
-        if batch.producer_epoch == before.producer_epoch { before.last.checked_add(1).unwrap_or(0) } else { 0 };
+    let expected = if batch.producer_epoch == before.producer_epoch {
+        before.last.checked_add(1).unwrap_or(0)
+    } else {
+        0
+    };
     let is_broken = batch.producer_epoch < before.producer_epoch || batch.first != expected;
     is_broken.then_some(Breach::SequenceGap { batch, offset: next.offset, before })
 }
 
-/// A leader has rejected a batch as out of sequence. Returns the breach with the append of that batch.
-pub fn check_refusal(partition: &Partition, leader: &Replica, crc: u32) -> Option<(EventId, Breach)> {
+/// A leader has rejected a batch as out of sequence. Returns the breach with the append of that
+/// batch.
+pub fn check_refusal(
+    partition: &Partition,
+    leader: &Replica,
+    crc: u32,
+) -> Option<(EventId, Breach)> {
     let known = leader.log.batches.iter().rfind(|batch| batch.crc == crc)?;
     let (sequences, appended) = partition.producers.append_of(known)?;
-    let later = partition.producers.batches_since(appended, sequences.producer_id).filter(|&(offset, epoch)| {
-        covering(&leader.log.batches, offset).is_some_and(|batch| batch.leader_epoch == epoch)
-    });
+    let later = partition.producers.batches_since(appended, sequences.producer_id).filter(
+        |&(offset, epoch)| {
+            covering(&leader.log.batches, offset).is_some_and(|batch| batch.leader_epoch == epoch)
+        },
+    );
     // A replica that has built its state again knows only the last batch from before that.
     let room = if known.base_offset >= leader.known_from { KNOWN_BATCHES } else { 1 };
     if later.take(room).count() == room {
@@ -46,12 +58,12 @@ pub fn check_refusal(partition: &Partition, leader: &Replica, crc: u32) -> Optio
 pub fn allowance(case: &Case) -> Option<Allowance> {
     let (state, partition) = (case.state, case.partition()?);
     let (producer, offset) = match *case.breach {
-        Breach::SequenceGap { batch, offset, .. } | Breach::SequencesReordered { batch, offset } => {
-            (batch.producer_id, offset)
-        }
+        Breach::SequenceGap { batch, offset, .. }
+        | Breach::SequencesReordered { batch, offset } => (batch.producer_id, offset),
         Breach::RefusedKnownBatch { broker, offset } => {
-            let (sequences, _) =
-                partition.producers.append_of(&covering(&partition.replica(broker)?.log.batches, offset)?)?;
+            let (sequences, _) = partition
+                .producers
+                .append_of(&covering(&partition.replica(broker)?.log.batches, offset)?)?;
             return forgetting(
                 state,
                 Subject::ProducerState(partition.id, broker, sequences.producer_id),
@@ -61,15 +73,26 @@ pub fn allowance(case: &Case) -> Option<Allowance> {
         }
         _ => return None,
     };
-    let mut own = partition.producers.committed.iter().rev().filter(|batch| batch.sequences.producer_id == producer);
+    let mut own = partition
+        .producers
+        .committed
+        .iter()
+        .rev()
+        .filter(|batch| batch.sequences.producer_id == producer);
     let (next, last) = (own.find(|batch| batch.offset == offset)?, own.next()?);
     let leader = *partition.leaders.get(&covering(&partition.committed, offset)?.leader_epoch)?;
-    forgetting(state, Subject::ProducerState(partition.id, leader, producer), last.offset, last.appended..next.appended)
-        .or_else(|| hole_in_committed_log(state, partition, last.offset + 1..offset))
-        .or_else(|| compacted_between(state, partition, last, next))
+    forgetting(
+        state,
+        Subject::ProducerState(partition.id, leader, producer),
+        last.offset,
+        last.appended..next.appended,
+    )
+    .or_else(|| hole_in_committed_log(state, partition, last.offset + 1..offset))
+    .or_else(|| compacted_between(state, partition, last, next))
 }
 
-/// The compaction that has removed the batch before `next`. That shows when a leader commits a log again that was lost.
+/// The compaction that has removed the batch before `next`. That shows when a leader commits a log
+/// again that was lost.
 fn compacted_between(
     state: &ClusterState,
     partition: &Partition,
@@ -77,14 +100,18 @@ fn compacted_between(
     next: &Committed,
 ) -> Option<Allowance> {
     let is_removed = |offset: &Offset| partition.compacted.get(offset) == Some(&Compacted::Removed);
-    let mut between =
-        partition.producers.predecessors(next.sequences).filter(|at| last.offset < *at && *at < next.offset);
-    let search = state.removal(partition.id, Cause::Compacted, state.now.event).since(last.appended);
+    let mut between = partition
+        .producers
+        .predecessors(next.sequences)
+        .filter(|at| last.offset < *at && *at < next.offset);
+    let search =
+        state.removal(partition.id, Cause::Compacted, state.now.event).since(last.appended);
     search.covering(between.find(is_removed)?).find()
 }
 
-/// The event `between` two others at which a replica may have forgotten a producer, whose last batch is at `offset`.
-/// Either the producer expired, or the replica built its state again after that batch had been deleted.
+/// The event `between` two others at which a replica may have forgotten a producer, whose last
+/// batch is at `offset`. Either the producer expired, or the replica built its state again after
+/// that batch had been deleted.
 pub fn forgetting(
     state: &ClusterState,
     producer: Subject,
@@ -93,7 +120,13 @@ pub fn forgetting(
 ) -> Option<Allowance> {
     let Subject::ProducerState(partition, broker, _) = producer else { return None };
     let search = |subject| {
-        state.ledger.search(between.end, NoDuplicates, subject).by(Cause::ProducerForgotten).since(between.start)
+        state
+            .ledger
+            .search(between.end, NoDuplicates, subject)
+            .by(Cause::ProducerForgotten)
+            .since(between.start)
     };
-    search(producer).find().or_else(|| search(Subject::Replica(partition, broker)).covering(offset).find())
+    search(producer)
+        .find()
+        .or_else(|| search(Subject::Replica(partition, broker)).covering(offset).find())
 }

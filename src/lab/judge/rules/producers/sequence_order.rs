@@ -6,7 +6,8 @@ use crate::state::producers::Committed;
 
 pub const RULE: Definition = Definition::new(
     "sequence-order",
-    "within an epoch, the records of an idempotent producer stand in the order of their sends (KIP-98)",
+    "within an epoch, the records of an idempotent producer stand in the order of their sends \
+     (KIP-98)",
 )
 .allowed_by(allowance);
 
@@ -14,5 +15,6 @@ pub const RULE: Definition = Definition::new(
 pub fn check(last: &Committed, next: &Committed) -> Option<Breach> {
     let is_earlier = next.attempt?.first_value? < last.attempt?.first_value?;
     let is_same_epoch = next.sequences.producer_epoch == last.sequences.producer_epoch;
-    (is_earlier && is_same_epoch).then_some(Breach::SequencesReordered { batch: next.sequences, offset: next.offset })
+    (is_earlier && is_same_epoch)
+        .then_some(Breach::SequencesReordered { batch: next.sequences, offset: next.offset })
 }

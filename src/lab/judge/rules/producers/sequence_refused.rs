@@ -1,4 +1,5 @@
-//! An idempotent producer must not fail records because of their sequences. The runner sees such a failure.
+//! An idempotent producer must not fail records because of their sequences. The runner sees such a
+//! failure.
 
 use faultline_protocol::ErrorCode;
 use faultline_trace::covering;
@@ -21,12 +22,18 @@ fn allowance(case: &Case) -> Option<Allowance> {
     let errors = [ErrorCode::OutOfOrderSequenceNumber, ErrorCode::UnknownProducerId];
     let injected = errors.into_iter().find_map(|error| case.state.rejection(producer, error));
     injected
-        .or(missed_sequences(case.state, case.partition()?, producer, settled(case.partition()?, producer)))
+        .or(missed_sequences(
+            case.state,
+            case.partition()?,
+            producer,
+            settled(case.partition()?, producer),
+        ))
         .or_else(|| why_out_of_sequence(case, producer))
 }
 
-/// Why a producer may renumber the batch that begins with `first_value`, whether it is in the log or not. The producer
-/// has abandoned a batch, or a leader has accepted a later batch first, or expects other sequences.
+/// Why a producer may renumber the batch that begins with `first_value`, whether it is in the log
+/// or not. The producer has abandoned a batch, or a leader has accepted a later batch first, or
+/// expects other sequences.
 pub fn why_new_epoch(
     state: &ClusterState,
     partition: &Partition,
@@ -34,38 +41,63 @@ pub fn why_new_epoch(
     first_value: Option<u64>,
 ) -> Option<Allowance> {
     // The pieces of split batches can keep an older batch waiting for many requests.
-    let own =
-        first_value.and_then(|_| partition.producers.attempts_of(producer).find(|of| of.first_value == first_value));
+    let own = first_value.and_then(|_| {
+        partition.producers.attempts_of(producer).find(|of| of.first_value == first_value)
+    });
     let since = settled(partition, producer).min(own.map_or(EventId::END, |first| first.event));
-    let of_client =
-        state.suspension(NoDuplicates, Subject::Client(producer)).by(Cause::NewProducerEpoch).since(since).find();
+    let of_client = state
+        .suspension(NoDuplicates, Subject::Client(producer))
+        .by(Cause::NewProducerEpoch)
+        .since(since)
+        .find();
     of_client.or_else(|| missed_sequences(state, partition, producer, since))
 }
 
-/// Why a leader may expect other sequences than the producer's unfinished batches have. It has lost earlier batches,
-/// has forgotten the producer, or has built its state again and recognises only the last batch.
-fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name, since: EventId) -> Option<Allowance> {
+/// Why a leader may expect other sequences than the producer's unfinished batches have. It has lost
+/// earlier batches, has forgotten the producer, or has built its state again and recognises only
+/// the last batch.
+fn missed_sequences(
+    state: &ClusterState,
+    partition: &Partition,
+    producer: Name,
+    since: EventId,
+) -> Option<Allowance> {
     let id = partition.id;
     // The sequences that went with a bug are part of that bug.
     if state.losses(id).any(|loss| loss.ruling.is_bug() && since <= loss.event) {
         return None;
     }
-    let recreated = state.suspension(Order, Subject::Offsets(id)).by(Cause::TopicRecreated).since(since).find();
-    // No leader can lose or forget anything of a producer before its first batch, which a deleted namesake may have
-    // got.
-    let since = partition.producers.attempts_of(producer).next().map_or(since, |first| first.event.max(since));
-    let search = |subject, cause| state.suspension(NoDuplicates, subject).by(cause).since(since).find();
+    let recreated =
+        state.suspension(Order, Subject::Offsets(id)).by(Cause::TopicRecreated).since(since).find();
+    // No leader can lose or forget anything of a producer before its first batch, which a deleted
+    // namesake may have got.
+    let since = partition
+        .producers
+        .attempts_of(producer)
+        .next()
+        .map_or(since, |first| first.event.max(since));
+    let search =
+        |subject, cause| state.suspension(NoDuplicates, subject).by(cause).since(since).find();
     let of_leader = |leader| {
-        let mut own = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer));
+        let mut own =
+            partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer));
         let expired = own.next().and_then(|last| {
-            search(Subject::ProducerState(id, leader, last.sequences.producer_id), Cause::ProducerForgotten)
+            search(
+                Subject::ProducerState(id, leader, last.sequences.producer_id),
+                Cause::ProducerForgotten,
+            )
         });
         expired.or_else(|| search(Subject::Replica(id, leader), Cause::NewProducerEpoch))
     };
-    let lost = recreated.or_else(|| state.suspension(Order, Subject::Offsets(id)).since(since).find());
+    let lost =
+        recreated.or_else(|| state.suspension(Order, Subject::Offsets(id)).since(since).find());
     let reason = lost.or_else(|| partition.leaders_since(since).find_map(of_leader));
     let reason = reason.or_else(|| search(Subject::Client(producer), Cause::EpochForgotten))?;
-    Some(if reason.cause().class() == Class::KnownDefect { reason } else { reason.causing(Cause::NewProducerEpoch) })
+    Some(if reason.cause().class() == Class::KnownDefect {
+        reason
+    } else {
+        reason.causing(Cause::NewProducerEpoch)
+    })
 }
 
 /// The sender of a rejected batch, if a successor of this leader has committed its previous batch.
@@ -75,10 +107,19 @@ pub fn returned_to_deposed(partition: &Partition, leader: &Replica, crc: u32) ->
     (leader.leads? < covering(&partition.committed, last.offset)?.leader_epoch).then_some(producer)
 }
 
-/// The send of the producer's last committed batch that cannot be in flight any more. Nothing before it matters.
+/// The send of the producer's last committed batch that cannot be in flight any more. Nothing
+/// before it matters.
 fn settled(partition: &Partition, producer: Name) -> EventId {
-    let batch = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer)).nth(KNOWN_BATCHES);
-    batch.map_or(EventId::FIRST, |batch| batch.attempt.map_or(batch.appended, |sent| sent.event.min(batch.appended)))
+    let batch = partition
+        .producers
+        .committed
+        .iter()
+        .rev()
+        .filter(|batch| is_of(batch, producer))
+        .nth(KNOWN_BATCHES);
+    batch.map_or(EventId::FIRST, |batch| {
+        batch.attempt.map_or(batch.appended, |sent| sent.event.min(batch.appended))
+    })
 }
 
 /// A batch that a broker has changed may be anybody's.

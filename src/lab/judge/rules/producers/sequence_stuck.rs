@@ -16,11 +16,13 @@ const REFUSALS_MAX: u32 = 20;
 pub fn check(producers: &mut Producers, crc: u32) -> Option<Breach> {
     let times = *producers.refusals.entry(crc).and_modify(|times| *times += 1).or_insert(1);
     let producer = producers.sender_of(crc);
-    let began_late = producers.late_beginners.iter().any(|late| late.is_none() || *late == producer);
+    let began_late =
+        producers.late_beginners.iter().any(|late| late.is_none() || *late == producer);
     (times == REFUSALS_MAX && !began_late).then_some(Breach::SequenceStuck { producer, times })
 }
 
-/// The sender of a rejected batch that an earlier leader has appended, and that this leader has but no longer knows.
+/// The sender of a rejected batch that an earlier leader has appended, and that this leader has but
+/// no longer knows.
 pub fn retried_too_late(partition: &Partition, leader: &Replica, crc: u32) -> Option<Name> {
     let known = leader.log.batches.iter().rfind(|batch| batch.crc == crc)?;
     let (sequences, appended) = partition.producers.append_of(known)?;
@@ -38,8 +40,12 @@ fn allowance(case: &Case) -> Option<Allowance> {
 pub fn why_out_of_sequence(case: &Case, producer: Name) -> Option<Allowance> {
     let partition = case.partition()?;
     // A batch that was sent after the expiry, and is committed, shows that it left no gap.
-    let mut own =
-        partition.producers.committed.iter().rev().filter_map(|of| of.attempt.filter(|of| of.client == producer));
+    let mut own = partition
+        .producers
+        .committed
+        .iter()
+        .rev()
+        .filter_map(|of| of.attempt.filter(|of| of.client == producer));
     let expired = case.suspension(Order, Subject::Position(partition.id, producer));
     let known = case.suspension(Order, Subject::Client(producer));
     known.find().or(expired.since(own.next().map_or(EventId::FIRST, |last| last.event)).find())

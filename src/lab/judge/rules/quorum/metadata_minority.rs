@@ -2,5 +2,7 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("metadata-minority", "metadata is committed once most controllers have it on disk (KIP-595)");
+pub const RULE: Definition = Definition::new(
+    "metadata-minority",
+    "metadata is committed once most controllers have it on disk (KIP-595)",
+);

@@ -1,4 +1,5 @@
-//! A leader resigns 1.5 fetch timeouts after a majority last fetched from it. `state/quorum.rs` checks this.
+//! A leader resigns 1.5 fetch timeouts after a majority last fetched from it. `state/quorum.rs`
+//! checks this.
 
 use crate::rules::prelude::*;
 

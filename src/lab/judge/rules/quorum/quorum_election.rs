@@ -1,4 +1,5 @@
-//! Controllers vote, stand for election and resign by the rules of KRaft (KIP-595, KIP-996, KAFKA-15489).
+//! Controllers vote, stand for election and resign by the rules of KRaft (KIP-595, KIP-996,
+//! KAFKA-15489).
 
 use faultline_protocol::detail::{RaftStep, Role, Standing};
 use serde::Serialize;
@@ -8,8 +9,8 @@ use crate::state::raft::{Ballot, Node, Raft};
 
 pub const RULE: Definition = Definition::new(
     "quorum-election",
-    "a controller votes once in an epoch and only for a log as up to date as its own, and a majority elects the leader \
-     (KIP-595, KIP-996)",
+    "a controller votes once in an epoch and only for a log as up to date as its own, and a \
+     majority elects the leader (KIP-595, KIP-996)",
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -39,35 +40,55 @@ pub enum Wrong {
     ResignedEarly(LeaderEpoch),
 }
 
-pub(crate) fn check(raft: &Raft, node: &Node, step: &RaftStep, now: Time, fetch_timeout: Duration) -> Option<Wrong> {
+pub(crate) fn check(
+    raft: &Raft,
+    node: &Node,
+    step: &RaftStep,
+    now: Time,
+    fetch_timeout: Duration,
+) -> Option<Wrong> {
     let before = node.standing?;
     let is_in_touch = now.since(node.since) < fetch_timeout;
     match *step {
         RaftStep::Stands(next) => {
-            let left = || check_leaving(raft, node, before, next, now, fetch_timeout).filter(|_| !node.is_starting);
-            check_memory(before, next).or_else(|| check_role(raft, node, before, next)).or_else(left)
+            let left = || {
+                check_leaving(raft, node, before, next, now, fetch_timeout)
+                    .filter(|_| !node.is_starting)
+            };
+            check_memory(before, next)
+                .or_else(|| check_role(raft, node, before, next))
+                .or_else(left)
         }
         RaftStep::Granted { candidate, epoch, log, is_pre_vote } => {
             let earlier = raft.grants.get(&(epoch, candidate.id, false)).filter(|_| !is_pre_vote);
-            // An observer stays a follower when its leader resigns, but no longer waits for the fetch timeout.
-            let has_resigned = raft.epochs.get(&before.epoch).is_some_and(|epoch| epoch.has_resigned);
-            let has_leader = before.role == Role::Leader || (node.has_fetched && is_in_touch && !has_resigned);
+            // An observer stays a follower when its leader resigns, but no longer waits for the
+            // fetch timeout.
+            let has_resigned =
+                raft.epochs.get(&before.epoch).is_some_and(|epoch| epoch.has_resigned);
+            let has_leader =
+                before.role == Role::Leader || (node.has_fetched && is_in_touch && !has_resigned);
             if !is_pre_vote && (before.epoch, before.voted) != (epoch, Some(candidate.id)) {
                 Some(Wrong::SecondVote(candidate.id, epoch))
-            } else if log < node.log && earlier.is_none_or(|voters| !voters.contains_key(&node.key)) {
+            } else if log < node.log && earlier.is_none_or(|voters| !voters.contains_key(&node.key))
+            {
                 Some(Wrong::VotedForOlderLog(candidate.id))
             } else {
                 (is_pre_vote && has_leader).then_some(Wrong::PreVoteBesideLeader(candidate.id))
             }
         }
-        RaftStep::Opened { .. } | RaftStep::FetchedBy(_) | RaftStep::Fetched | RaftStep::AppendedVoters { .. } => None,
+        RaftStep::Opened { .. }
+        | RaftStep::FetchedBy(_)
+        | RaftStep::Fetched
+        | RaftStep::AppendedVoters { .. } => None,
     }
 }
 
-/// The epoch, the vote and the leader are on disk, so they also survive a restart. Only a leader drops its own vote.
+/// The epoch, the vote and the leader are on disk, so they also survive a restart. Only a leader
+/// drops its own vote.
 fn check_memory(before: Standing, next: Standing) -> Option<Wrong> {
     let keeps = |before: Option<BrokerId>, next| before.is_none() || before == next;
-    let remembers = keeps(before.leader, next.leader) && (keeps(before.voted, next.voted) || next.role == Role::Leader);
+    let remembers = keeps(before.leader, next.leader)
+        && (keeps(before.voted, next.voted) || next.role == Role::Leader);
     if next.epoch < before.epoch {
         return Some(Wrong::EpochWentBack(before.epoch, next.epoch));
     }
@@ -78,25 +99,36 @@ fn check_role(raft: &Raft, node: &Node, before: Standing, next: Standing) -> Opt
     let Standing { epoch, role, leader, .. } = next;
     // A grant counts only if the candidate's real log is as up to date as the voter's was.
     let has_won = |ballot: Ballot| {
-        let voters = raft.grants.get(&ballot).into_iter().flatten().filter(|(_, log)| **log <= node.log);
-        raft.is_voter(node) && raft.is_majority(node, voters.map(|(voter, _)| *voter).chain([node.key]))
+        let voters =
+            raft.grants.get(&ballot).into_iter().flatten().filter(|(_, log)| **log <= node.log);
+        raft.is_voter(node)
+            && raft.is_majority(node, voters.map(|(voter, _)| *voter).chain([node.key]))
     };
     let elected = raft.epochs.get(&epoch).and_then(|epoch| epoch.leader);
     match role {
         Role::Leader if !node.is_starting && (before.role, before.epoch) == (role, epoch) => None,
         Role::Leader if elected == leader => Some(Wrong::LeadsAgain(epoch)),
-        Role::Leader => (!has_won((epoch, node.key.id, false))).then_some(Wrong::LeaderWithoutMajority(epoch)),
-        Role::Candidate if before.epoch < epoch && !has_won((LeaderEpoch(epoch.0 - 1), node.key.id, true)) => {
+        Role::Leader => {
+            (!has_won((epoch, node.key.id, false))).then_some(Wrong::LeaderWithoutMajority(epoch))
+        }
+        Role::Candidate
+            if before.epoch < epoch && !has_won((LeaderEpoch(epoch.0 - 1), node.key.id, true)) =>
+        {
             Some(Wrong::CandidateWithoutMajority(epoch))
         }
         Role::Follower if (before.epoch, before.leader) != (epoch, leader) && elected != leader => {
             Some(Wrong::FollowsNonLeader(leader?, epoch))
         }
-        Role::Unattached | Role::Prospective | Role::Candidate | Role::Follower | Role::Resigned => None,
+        Role::Unattached
+        | Role::Prospective
+        | Role::Candidate
+        | Role::Follower
+        | Role::Resigned => None,
     }
 }
 
-/// A needless election stops all decisions for a while. A leader waits 1.5 fetch timeouts for a majority.
+/// A needless election stops all decisions for a while. A leader waits 1.5 fetch timeouts for a
+/// majority.
 fn check_leaving(
     raft: &Raft,
     node: &Node,
@@ -107,12 +139,14 @@ fn check_leaving(
 ) -> Option<Wrong> {
     let epoch = raft.epochs.get(&next.epoch).filter(|_| before.epoch == next.epoch)?;
     match (before.role, next.role) {
-        (Role::Follower, Role::Prospective) => {
-            (now.since(node.since) < fetch_timeout && !epoch.has_resigned).then_some(Wrong::LeftEarly(next.epoch))
-        }
+        (Role::Follower, Role::Prospective) => (now.since(node.since) < fetch_timeout
+            && !epoch.has_resigned)
+            .then_some(Wrong::LeftEarly(next.epoch)),
         (Role::Leader, Role::Resigned) if !next.is_shutting_down && raft.is_voter(node) => {
-            let recent = epoch.fetched.iter().filter(|(_, at)| now.since(**at) < fetch_timeout * 3 / 2);
-            let has_majority = raft.is_majority(node, recent.map(|(replica, _)| *replica).chain([node.key]));
+            let recent =
+                epoch.fetched.iter().filter(|(_, at)| now.since(**at) < fetch_timeout * 3 / 2);
+            let has_majority =
+                raft.is_majority(node, recent.map(|(replica, _)| *replica).chain([node.key]));
             has_majority.then_some(Wrong::ResignedEarly(next.epoch))
         }
         _ => None,

@@ -9,8 +9,8 @@ use crate::state::raft::{Node, OPEN_END, Raft};
 
 pub const RULE: Definition = Definition::new(
     "quorum-log",
-    "a controller commits only records that a majority has in its own epoch, keeps them, and changes one voter at a \
-     time (KIP-595, KIP-853)",
+    "a controller commits only records that a majority has in its own epoch, keeps them, and \
+     changes one voter at a time (KIP-595, KIP-853)",
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -40,41 +40,53 @@ pub(crate) fn check(raft: &Raft, node: &Node, step: &RaftStep) -> Option<Wrong> 
     match step {
         RaftStep::Stands(next) => check_high_watermark(raft, node, *next),
         RaftStep::AppendedVoters { voters, .. } => check_voters(raft, node, voters),
-        RaftStep::Opened { .. } | RaftStep::Granted { .. } | RaftStep::FetchedBy(_) | RaftStep::Fetched => None,
+        RaftStep::Opened { .. }
+        | RaftStep::Granted { .. }
+        | RaftStep::FetchedBy(_)
+        | RaftStep::Fetched => None,
     }
 }
 
 fn check_high_watermark(raft: &Raft, node: &Node, next: Standing) -> Option<Wrong> {
-    let before = node.standing.filter(|_| !node.is_starting).and_then(|before| before.high_watermark);
+    let before =
+        node.standing.filter(|_| !node.is_starting).and_then(|before| before.high_watermark);
     let end = next.high_watermark.filter(|end| Some(*end) != before)?;
     if let Some(before) = before.filter(|before| end < *before) {
         return Some(Wrong::HighWatermarkWentBack(before, end));
     }
     if next.role != Role::Leader {
-        let committed = raft.committed.unwrap_or(Offset::ZERO).min(raft.common(node.log, (next.epoch, OPEN_END)));
+        let committed = raft
+            .committed
+            .unwrap_or(Offset::ZERO)
+            .min(raft.common(node.log, (next.epoch, OPEN_END)));
         return (committed < end).then_some(Wrong::BelievesUncommitted(end, committed));
     }
-    // A record of an older epoch can still be replaced, even if a majority has it (figure 8 of the Raft paper).
+    // A record of an older epoch can still be replaced, even if a majority has it (figure 8 of the
+    // Raft paper).
     let epoch = raft.epochs.get(&next.epoch)?;
     if end <= epoch.follows?.1 {
         return Some(Wrong::CommittedOlderEpoch(end));
     }
-    let holders = epoch.reached.iter().filter(|(_, reached)| end <= **reached).map(|(holder, _)| *holder);
+    let holders =
+        epoch.reached.iter().filter(|(_, reached)| end <= **reached).map(|(holder, _)| *holder);
     (!raft.is_majority(node, holders)).then_some(Wrong::CommittedWithoutMajority(end))
 }
 
 /// Every old majority must overlap every new one, also across a failover.
 fn check_voters(raft: &Raft, node: &Node, next: &[ReplicaKey]) -> Option<Wrong> {
-    let (Standing { epoch, high_watermark, .. }, (offset, voters)) = (node.standing?, raft.voters(node));
+    let (Standing { epoch, high_watermark, .. }, (offset, voters)) =
+        (node.standing?, raft.voters(node));
     // The first leader copies the voters of its disk into the log.
     if offset.is_none() && voters == next {
         return None;
     }
-    let is_in = |voter: &ReplicaKey, set: &[ReplicaKey]| set.iter().any(|other| other.id == voter.id);
+    let is_in =
+        |voter: &ReplicaKey, set: &[ReplicaKey]| set.iter().any(|other| other.id == voter.id);
     let mut added = next.iter().filter(|voter| !is_in(voter, voters));
     if high_watermark <= offset {
         Some(Wrong::ChangedVotersEarly)
-    } else if added.clone().count() + voters.iter().filter(|voter| !is_in(voter, next)).count() > 1 {
+    } else if added.clone().count() + voters.iter().filter(|voter| !is_in(voter, next)).count() > 1
+    {
         Some(Wrong::ChangedSeveralVoters)
     } else {
         let reached = &raft.epochs.get(&epoch)?.reached;
@@ -82,7 +94,8 @@ fn check_voters(raft: &Raft, node: &Node, next: &[ReplicaKey]) -> Option<Wrong> 
     }
 }
 
-/// A leader's log has all committed records, so a follower that keeps what they share never truncates one.
+/// A leader's log has all committed records, so a follower that keeps what they share never
+/// truncates one.
 pub(crate) fn check_stored(raft: &Raft, node: &Node, log: LogEnd) -> Option<Wrong> {
     if node.is_starting {
         return (log < node.log).then_some(Wrong::LostStored(log.1, node.log.1));

@@ -10,7 +10,12 @@ pub const RULE: Definition = Definition::new(
 .allowed_by(allowance);
 
 #[inline]
-pub fn check(partition: &Partition, leader: &Replica, first: Offset, last: Offset) -> Option<Breach> {
+pub fn check(
+    partition: &Partition,
+    leader: &Replica,
+    first: Offset,
+    last: Offset,
+) -> Option<Breach> {
     // Below the high watermark of the present leader, `candidate-completeness` has checked this.
     if last < partition.high_watermark && partition.is_led_by(leader.broker) {
         return None;
@@ -18,7 +23,10 @@ pub fn check(partition: &Partition, leader: &Replica, first: Offset, last: Offse
     let lacks = |member: &&BrokerId| {
         let member = partition.replica(**member);
         // Records that have expired there were committed before a deposed leader heard of it.
-        let from = member.map_or(Offset::ZERO, |member| member.log.log_start()).min(partition.expired_to).max(first);
+        let from = member
+            .map_or(Offset::ZERO, |member| member.log.log_start())
+            .min(partition.expired_to)
+            .max(first);
         let held = member.map_or(&[][..], |member| member.range(from, last + 1));
         partition.first_difference(held, leader.range(from, last + 1)).is_some()
     };
@@ -27,6 +35,8 @@ pub fn check(partition: &Partition, leader: &Replica, first: Offset, last: Offse
 }
 
 fn allowance(case: &Case) -> Option<Allowance> {
-    let Breach::AcknowledgedWithout { broker, last, member, .. } = *case.breach else { return None };
+    let Breach::AcknowledgedWithout { broker, last, member, .. } = *case.breach else {
+        return None;
+    };
     why_lacking(case.state, case.partition()?, broker, member, last)
 }

@@ -1,5 +1,6 @@
-//! Every member of the ISR or the ELR can be elected, so each must hold all committed records. This is checked when
-//! records become committed, and when a replica joins. A member that holds other records instead breaks `strong-isr`.
+//! Every member of the ISR or the ELR can be elected, so each must hold all committed records. This
+//! is checked when records become committed, and when a replica joins. A member that holds other
+//! records instead breaks `strong-isr`.
 
 use faultline_trace::{covering, range};
 
@@ -9,8 +10,8 @@ use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
     "candidate-completeness",
-    "candidate completeness (every member of the ISR, who may be elected, holds everything below the high \
-     watermark)",
+    "candidate completeness (every member of the ISR, who may be elected, holds everything below \
+     the high watermark)",
 )
 .allowed_by(allowance);
 
@@ -24,8 +25,11 @@ pub fn check_commit(
 ) -> Vec<Breach> {
     // Kafka can keep a removed replica in the ELR, but does not elect it.
     let eligible = partition.elr.iter().filter(|member| partition.replicas.contains(member));
-    let weak =
-        partition.isr.iter().chain(eligible).filter_map(|member| weakness(partition, *member, news, offsets.clone()));
+    let weak = partition
+        .isr
+        .iter()
+        .chain(eligible)
+        .filter_map(|member| weakness(partition, *member, news, offsets.clone()));
     let high_watermark = offsets.end;
     let breach = |member @ (Weakness::Short { broker, .. } | Weakness::Diverged { broker, .. })| {
         if partition.isr.contains(&broker) {
@@ -38,8 +42,10 @@ pub fn check_commit(
 }
 
 pub fn check_new_member(partition: &Partition, broker: BrokerId) -> Option<Breach> {
-    let (from, end) =
-        (partition.replica(broker).map_or(Offset::ZERO, |member| member.compared), partition.high_watermark);
+    let (from, end) = (
+        partition.replica(broker).map_or(Offset::ZERO, |member| member.compared),
+        partition.high_watermark,
+    );
     let member = weakness(partition, broker, &partition.committed, from.min(end)..end)?;
     Some(Breach::JoinedWithout { high_watermark: end, member })
 }
@@ -55,7 +61,8 @@ fn weakness(
     if log_end < offsets.end {
         return Some(Weakness::Short { broker, log_end });
     }
-    let offset = partition.divergence(partition.replica(broker)?, expected, offsets.start, offsets.end)?;
+    let offset =
+        partition.divergence(partition.replica(broker)?, expected, offsets.start, offsets.end)?;
     Some(Weakness::Diverged { broker, offset })
 }
 
@@ -63,20 +70,28 @@ pub fn allowance(case: &Case) -> Option<Allowance> {
     let (state, partition) = (case.state, case.partition()?);
     let (leader, end, member) = match *case.breach {
         Breach::CommittedWithout { leader, high_watermark, member }
-        | Breach::EligibleWithout { leader, high_watermark, member } => (leader, high_watermark, member),
-        Breach::JoinedWithout { high_watermark, member } => (partition.leader, high_watermark, member),
+        | Breach::EligibleWithout { leader, high_watermark, member } => {
+            (leader, high_watermark, member)
+        }
+        Breach::JoinedWithout { high_watermark, member } => {
+            (partition.leader, high_watermark, member)
+        }
         _ => return None,
     };
     match member {
         Weakness::Short { broker, log_end } => {
-            // A follower is caught up if its leader has no record beyond the follower's log end (`LocalLog.read`).
+            // A follower is caught up if its leader has no record beyond the follower's log end
+            // (`LocalLog.read`).
             let lacks_no_record = range(&partition.committed, log_end, end).is_empty();
-            let hole = || hole_in_committed_log(state, partition, log_end..end).filter(|_| lacks_no_record);
+            let hole = || {
+                hole_in_committed_log(state, partition, log_end..end).filter(|_| lacks_no_record)
+            };
             why_lacking(state, partition, leader, broker, end + -1).or_else(hole)
         }
         Weakness::Diverged { broker, offset } => {
             // The first records of a lost batch may have expired before.
-            let last = covering(&partition.committed, offset).map_or(offset, |batch| batch.last_offset);
+            let last =
+                covering(&partition.committed, offset).map_or(offset, |batch| batch.last_offset);
             why_lacking(state, partition, leader, broker, last)
                 .or_else(|| hole_in_committed_log(state, partition, offset..last + 1))
         }
@@ -93,8 +108,13 @@ pub fn why_lacking(
 ) -> Option<Allowance> {
     lost_copy(state, partition, member, offset)
         .or_else(|| {
-            state.suspension(Durability, Subject::Replica(partition.id, member)).by(Cause::EligibleButMoved).find()
+            state
+                .suspension(Durability, Subject::Replica(partition.id, member))
+                .by(Cause::EligibleButMoved)
+                .find()
         })
-        .or_else(|| state.suspension(Durability, Subject::Partition(partition.id)).covering(offset).find())
+        .or_else(|| {
+            state.suspension(Durability, Subject::Partition(partition.id)).covering(offset).find()
+        })
         .or_else(|| unheard_loss(state, partition, leader, offset..offset + 1))
 }

@@ -1,4 +1,5 @@
-//! A record becomes visible only with `min.insync.replicas` copies, or with as many as there are replicas.
+//! A record becomes visible only with `min.insync.replicas` copies, or with as many as there are
+//! replicas.
 
 use crate::rules::prelude::*;
 
@@ -12,8 +13,14 @@ pub fn check(state: &ClusterState, partition: &Partition, leader: &Replica) -> O
     let replicas = partition.replicas_min.min(leader.leadership.replicas_min);
     let in_sync = Some(leader.leadership.isr_size).filter(|in_sync| *in_sync < replicas)?;
     let lowest = state.settings.topic(partition.id)?.min_insync_replicas;
-    let election = partition.elections.iter().rfind(|election| Some(election.epoch) == leader.leads);
-    let known = election.and_then(|election| state.settings.min_isr_before(partition.id, election.event));
+    let election =
+        partition.elections.iter().rfind(|election| Some(election.epoch) == leader.leads);
+    let known =
+        election.and_then(|election| state.settings.min_isr_before(partition.id, election.event));
     let required = known.unwrap_or(lowest).min(partition.replicas.len()).min(replicas);
-    (in_sync < required).then_some(Breach::CommittedUnderMinIsr { broker: leader.broker, in_sync, required })
+    (in_sync < required).then_some(Breach::CommittedUnderMinIsr {
+        broker: leader.broker,
+        in_sync,
+        required,
+    })
 }

@@ -1,10 +1,13 @@
-//! Each truncation removes at least one of the follower's leader epochs, so a follower needs only a few.
+//! Each truncation removes at least one of the follower's leader epochs, so a follower needs only a
+//! few.
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("endless-truncation", "a follower finds where its log diverged after a few truncations (KIP-279)")
-        .allowed_by(allowance);
+pub const RULE: Definition = Definition::new(
+    "endless-truncation",
+    "a follower finds where its log diverged after a few truncations (KIP-279)",
+)
+.allowed_by(allowance);
 
 /// Few runs have so many leader epochs.
 const TRUNCATIONS_MAX: u32 = 200;
@@ -18,6 +21,11 @@ fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::EndlessTruncation { broker, .. } = *case.breach else { return None };
     let partition = case.partition()?;
     [broker, partition.leader].into_iter().find_map(|broker| {
-        case.state.corruption(partition.id, broker, &[FileKind::Log, FileKind::LeaderEpochs], ALL_OFFSETS)
+        case.state.corruption(
+            partition.id,
+            broker,
+            &[FileKind::Log, FileKind::LeaderEpochs],
+            ALL_OFFSETS,
+        )
     })
 }

@@ -1,4 +1,5 @@
-//! A replica's high watermark may go back when it restarts or begins to lead, but not while it leads.
+//! A replica's high watermark may go back when it restarts or begins to lead, but not while it
+//! leads.
 
 use crate::rules::prelude::*;
 

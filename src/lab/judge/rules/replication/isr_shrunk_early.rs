@@ -1,4 +1,5 @@
-//! A follower was caught up when it had fetched all that the leader had (`ReplicaState.isCaughtUp`).
+//! A follower was caught up when it had fetched all that the leader had
+//! (`ReplicaState.isCaughtUp`).
 
 use crate::rules::prelude::*;
 

@@ -1,5 +1,6 @@
-//! The leader checks its followers every half of `replica.lag.time.max.ms` (`Partition.maybeShrinkIsr`). So a follower
-//! that has lacked a record for one and a half times that long must be on its way out of the ISR.
+//! The leader checks its followers every half of `replica.lag.time.max.ms`
+//! (`Partition.maybeShrinkIsr`). So a follower that has lacked a record for one and a half times
+//! that long must be on its way out of the ISR.
 
 use crate::rules::prelude::*;
 
@@ -24,10 +25,17 @@ impl Lags {
 
 /// A leader has appended records.
 #[inline]
-pub fn check(partition: &mut Partition, leader: BrokerId, now: Time, lag_time_max: Duration) -> Option<Breach> {
-    let has_asked = partition.replica(leader).filter(|_| partition.is_led_by(leader))?.leadership.asks_for_isr;
+pub fn check(
+    partition: &mut Partition,
+    leader: BrokerId,
+    now: Time,
+    lag_time_max: Duration,
+) -> Option<Breach> {
+    let has_asked =
+        partition.replica(leader).filter(|_| partition.is_led_by(leader))?.leadership.asks_for_isr;
     // A leader that did nothing for a while could not check either.
-    let was_idle = partition.lags.appended_at.replace(now).is_none_or(|last| now.since(last) > SLACK / 5);
+    let was_idle =
+        partition.lags.appended_at.replace(now).is_none_or(|last| now.since(last) > SLACK / 5);
     let (end, mut laggard) = (partition.log_end(leader), None);
     for follower in partition.isr.iter().copied().filter(|member| *member != leader) {
         let log_end = partition.log_end(follower);
@@ -35,7 +43,11 @@ pub fn check(partition: &mut Partition, leader: BrokerId, now: Time, lag_time_ma
             None => partition.lags.followers.push((follower, end, now)),
             Some(lag) if was_idle || has_asked || log_end >= lag.1 => *lag = (follower, end, now),
             Some(lag) if now.since(lag.2) > lag_time_max * 3 / 2 + SLACK => {
-                laggard = Some(Breach::Laggard { follower, seconds: now.since(lag.2).as_secs(), log_end });
+                laggard = Some(Breach::Laggard {
+                    follower,
+                    seconds: now.since(lag.2).as_secs(),
+                    log_end,
+                });
                 *lag = (follower, end, now);
             }
             Some(_) => {}

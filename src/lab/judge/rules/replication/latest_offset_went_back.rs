@@ -2,10 +2,16 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("latest-offset-went-back", "the end offset that clients see never goes back (KIP-207)");
+pub const RULE: Definition = Definition::new(
+    "latest-offset-went-back",
+    "the end offset that clients see never goes back (KIP-207)",
+);
 
 pub fn check(partition: &Partition, broker: BrokerId, end: Offset) -> Option<Breach> {
     let before = partition.high_watermark;
-    (end < before && partition.is_led_by(broker)).then_some(Breach::EndWentBack { broker, end, before })
+    (end < before && partition.is_led_by(broker)).then_some(Breach::EndWentBack {
+        broker,
+        end,
+        before,
+    })
 }

@@ -2,10 +2,12 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition = Definition::new("leader-epoch-went-back", "leader epochs never go back");
+pub const RULE: Definition =
+    Definition::new("leader-epoch-went-back", "leader epochs never go back");
 
 pub fn check_controller(partition: &Partition, epoch: LeaderEpoch) -> Option<Breach> {
-    (epoch < partition.leader_epoch).then_some(Breach::LeaderEpochWentBack { before: partition.leader_epoch, epoch })
+    (epoch < partition.leader_epoch)
+        .then_some(Breach::LeaderEpochWentBack { before: partition.leader_epoch, epoch })
 }
 
 pub fn check_replica(replica: &Replica, epoch: LeaderEpoch) -> Option<Breach> {

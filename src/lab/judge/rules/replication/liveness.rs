@@ -1,14 +1,17 @@
-//! After all faults have ended, every partition must get a leader and a full ISR, and every controller must follow.
-//! Then a probe with default settings must write, read, join a group, commit, and finish a transaction.
+//! After all faults have ended, every partition must get a leader and a full ISR, and every
+//! controller must follow. Then a probe with default settings must write, read, join a group,
+//! commit, and finish a transaction.
 
 use faultline_protocol::observe::ReplicaEvent;
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("liveness", "a cluster in which every fault has ended gets all replicas back in sync")
-        .allowed_by(allowance)
-        .seen_by_clients();
+pub const RULE: Definition = Definition::new(
+    "liveness",
+    "a cluster in which every fault has ended gets all replicas back in sync",
+)
+.allowed_by(allowance)
+.seen_by_clients();
 
 fn allowance(case: &Case) -> Option<Allowance> {
     match case.breach {
@@ -19,8 +22,13 @@ fn allowance(case: &Case) -> Option<Allowance> {
     }
 }
 
-/// Why a follower may stop fetching. Its word counts only after the compaction or deletion that it blames.
-pub fn why_follower_stops(state: &ClusterState, partition: TopicPartition, event: &ReplicaEvent) -> Option<Allowance> {
+/// Why a follower may stop fetching. Its word counts only after the compaction or deletion that it
+/// blames.
+pub fn why_follower_stops(
+    state: &ClusterState,
+    partition: TopicPartition,
+    event: &ReplicaEvent,
+) -> Option<Allowance> {
     let (earlier, cause) = match event {
         ReplicaEvent::BeyondSegment => (Cause::Compacted, Cause::GrownByCleaning),
         _ => (Cause::Expired, Cause::BeginsWithinBatch),

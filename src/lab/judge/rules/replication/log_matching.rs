@@ -3,23 +3,35 @@
 use super::leader_completeness::{hidden_by_compaction, hole_in_committed_log, unheard_loss};
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("log-matching", "log matching (replicas agree, record and epoch, below their high watermarks)")
-        .allowed_by(allowance);
+pub const RULE: Definition = Definition::new(
+    "log-matching",
+    "log matching (replicas agree, record and epoch, below their high watermarks)",
+)
+.allowed_by(allowance);
 
 /// Compares the part of a replica's log from `from` on that its high watermark has just passed.
 #[inline]
 pub fn check(partition: &Partition, replica: &Replica, from: Offset) -> Option<Breach> {
-    let end = Some(replica.high_watermark.min(partition.high_watermark)).filter(|end| from < *end)?;
+    let end =
+        Some(replica.high_watermark.min(partition.high_watermark)).filter(|end| from < *end)?;
     let offset = partition.divergence(replica, &partition.committed, from, end)?;
-    Some(Breach::Diverged { broker: replica.broker, offset, high_watermark: replica.high_watermark })
+    Some(Breach::Diverged {
+        broker: replica.broker,
+        offset,
+        high_watermark: replica.high_watermark,
+    })
 }
 
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::Diverged { broker, offset, .. } = *case.breach else { return None };
     let (state, partition) = (case.state, case.partition()?);
     state
-        .corruption(partition.id, broker, &[FileKind::Log, FileKind::LeaderEpochs], Offset::ZERO..offset + 1)
+        .corruption(
+            partition.id,
+            broker,
+            &[FileKind::Log, FileKind::LeaderEpochs],
+            Offset::ZERO..offset + 1,
+        )
         .or_else(|| hidden_by_compaction(state, partition, partition.replica(broker)?, offset))
         .or_else(|| unheard_loss(state, partition, broker, offset..offset + 1))
         .or_else(|| hole_in_committed_log(state, partition, offset..offset + 1))

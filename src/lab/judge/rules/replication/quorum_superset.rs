@@ -3,14 +3,18 @@
 use crate::rules::prelude::*;
 use std::collections::BTreeSet;
 
-pub const RULE: Definition =
-    Definition::new("quorum-superset", "a leader waits for every replica that the controller has in the ISR (KIP-497)")
-        .allowed_by(allowance);
+pub const RULE: Definition = Definition::new(
+    "quorum-superset",
+    "a leader waits for every replica that the controller has in the ISR (KIP-497)",
+)
+.allowed_by(allowance);
 
 pub fn check(partition: &Partition) -> Option<Breach> {
-    let counted = &partition.replica(partition.leader).filter(|_| partition.is_led())?.leadership.maximal_isr;
+    let counted =
+        &partition.replica(partition.leader).filter(|_| partition.is_led())?.leadership.maximal_isr;
     // A new leader reports its view right after it reports that it leads.
-    let member = *partition.isr.iter().find(|member| !counted.is_empty() && !counted.contains(member))?;
+    let member =
+        *partition.isr.iter().find(|member| !counted.is_empty() && !counted.contains(member))?;
     Some(Breach::NotCounted { member, isr: partition.isr.clone(), leader: partition.leader })
 }
 
@@ -27,10 +31,20 @@ pub struct Proposals {
 }
 
 impl Proposals {
-    pub fn viewed(&mut self, isr: &[BrokerId], maximal_isr: &[BrokerId], is_pending: bool, was_refused: bool) {
-        let proposed = std::mem::replace(&mut self.pending, is_pending.then(|| maximal_isr.iter().copied().collect()));
+    pub fn viewed(
+        &mut self,
+        isr: &[BrokerId],
+        maximal_isr: &[BrokerId],
+        is_pending: bool,
+        was_refused: bool,
+    ) {
+        let proposed = std::mem::replace(
+            &mut self.pending,
+            is_pending.then(|| maximal_isr.iter().copied().collect()),
+        );
         let isr: BTreeSet<BrokerId> = isr.iter().copied().collect();
-        self.withdrawn.extend(proposed.filter(|proposed| !is_pending && was_refused && *proposed != isr));
+        self.withdrawn
+            .extend(proposed.filter(|proposed| !is_pending && was_refused && *proposed != isr));
     }
 
     /// Whether the controller's new ISR is one that the leader has given up.

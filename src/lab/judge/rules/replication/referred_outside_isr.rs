@@ -2,10 +2,13 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("referred-outside-isr", "a leader sends consumers to in-sync replicas only (KIP-392)");
+pub const RULE: Definition = Definition::new(
+    "referred-outside-isr",
+    "a leader sends consumers to in-sync replicas only (KIP-392)",
+);
 
 pub fn check(leader: &Replica, replica: BrokerId) -> Option<Breach> {
-    let isr = Some(&leader.leadership.maximal_isr).filter(|isr| !isr.is_empty() && !isr.contains(&replica))?;
+    let isr = Some(&leader.leadership.maximal_isr)
+        .filter(|isr| !isr.is_empty() && !isr.contains(&replica))?;
     Some(Breach::ReferredOutsideIsr { broker: leader.broker, replica, isr: isr.clone() })
 }

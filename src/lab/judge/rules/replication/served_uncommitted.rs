@@ -3,7 +3,8 @@
 use crate::rules::prelude::*;
 
 pub const RULE: Definition =
-    Definition::new("served-uncommitted", "consumers get only records below the high watermark").allowed_by(allowance);
+    Definition::new("served-uncommitted", "consumers get only records below the high watermark")
+        .allowed_by(allowance);
 
 #[inline]
 pub fn check(&Replica { broker, high_watermark, .. }: &Replica, to: Offset) -> Option<Breach> {

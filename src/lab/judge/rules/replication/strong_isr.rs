@@ -1,8 +1,11 @@
-//! This is `candidate-completeness` for a member whose log is long enough, but diverges. That rule checks both.
+//! This is `candidate-completeness` for a member whose log is long enough, but diverges. That rule
+//! checks both.
 
 use super::candidate_completeness::allowance;
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("strong-isr", "no member of the ISR has another record in the place of a committed one")
-        .allowed_by(allowance);
+pub const RULE: Definition = Definition::new(
+    "strong-isr",
+    "no member of the ISR has another record in the place of a committed one",
+)
+.allowed_by(allowance);

@@ -2,7 +2,9 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("unreadable", "a cluster in which every fault has ended can be read to the end")
-        .allowed_by(|case| case.state.why_not_readable(case.partition()?))
-        .seen_by_clients();
+pub const RULE: Definition = Definition::new(
+    "unreadable",
+    "a cluster in which every fault has ended can be read to the end",
+)
+.allowed_by(|case| case.state.why_not_readable(case.partition()?))
+.seen_by_clients();

@@ -4,17 +4,24 @@ use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
     "corrupt-copy",
-    "recovery cuts off what a power loss has torn, and followers check the CRC of what they copy, so a sound disk \
-     holds no corrupt batch",
+    "recovery cuts off what a power loss has torn, and followers check the CRC of what they copy, \
+     so a sound disk holds no corrupt batch",
 )
 .allowed_by(allowance);
 
-/// A bad disk has damaged the batch, and no recovery has read it since. Or it has made a recovery skip the log.
+/// A bad disk has damaged the batch, and no recovery has read it since. Or it has made a recovery
+/// skip the log.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::CorruptCopy { broker, offset } = *case.breach else { return None };
     let (state, partition) = (case.state, case.state.existing(&case.subject.partition()?)?);
-    let checked_at = partition.replica(broker)?.recovered.filter(|(_, from)| *from <= offset).map(|(event, _)| event);
+    let checked_at = partition
+        .replica(broker)?
+        .recovered
+        .filter(|(_, from)| *from <= offset)
+        .map(|(event, _)| event);
     let file = Subject::File(broker, Some(partition.id), FileKind::Log);
     let changed = state.suspension(Durability, file).covering(offset);
-    changed.find_by(|change| checked_at < Some(change.began.event)).or(partition.replica(broker)?.misled)
+    changed
+        .find_by(|change| checked_at < Some(change.began.event))
+        .or(partition.replica(broker)?.misled)
 }

@@ -2,17 +2,25 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("false-clean-start", "only an orderly shutdown spares a log its recovery (.kafka_cleanshutdown)")
-        .allowed_by(allowance);
+pub const RULE: Definition = Definition::new(
+    "false-clean-start",
+    "only an orderly shutdown spares a log its recovery (.kafka_cleanshutdown)",
+)
+.allowed_by(allowance);
 
 /// The replica was loaded without recovery.
 pub fn check(state: &ClusterState, &Replica { broker, is_closed, .. }: &Replica) -> Option<Breach> {
-    (!is_closed && !state.brokers.get(broker).has_shut_down).then_some(Breach::SkippedRecovery { broker })
+    (!is_closed && !state.brokers.get(broker).has_shut_down)
+        .then_some(Breach::SkippedRecovery { broker })
 }
 
 /// A disk that lies may bring back the deleted marker of an earlier shutdown.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::SkippedRecovery { broker } = *case.breach else { return None };
-    case.state.corruption(case.partition()?.id, broker, &[FileKind::CleanShutdownMarker], ALL_OFFSETS)
+    case.state.corruption(
+        case.partition()?.id,
+        broker,
+        &[FileKind::CleanShutdownMarker],
+        ALL_OFFSETS,
+    )
 }

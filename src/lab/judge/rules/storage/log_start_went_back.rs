@@ -3,15 +3,25 @@
 use crate::rules::prelude::*;
 
 pub const RULE: Definition =
-    Definition::new("log-start-went-back", "a log begins where it did when its broker shut down").allowed_by(allowance);
+    Definition::new("log-start-went-back", "a log begins where it did when its broker shut down")
+        .allowed_by(allowance);
 
 /// The replica is being loaded after an orderly shutdown.
 pub fn check(replica: &Replica, log_start: Offset) -> Option<Breach> {
     let before = replica.log.log_start();
-    (log_start < before).then_some(Breach::LogStartWentBack { broker: replica.broker, before, log_start })
+    (log_start < before).then_some(Breach::LogStartWentBack {
+        broker: replica.broker,
+        before,
+        log_start,
+    })
 }
 
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::LogStartWentBack { broker, .. } = *case.breach else { return None };
-    case.state.corruption(case.partition()?.id, broker, &[FileKind::Log, FileKind::LogStarts], ALL_OFFSETS)
+    case.state.corruption(
+        case.partition()?.id,
+        broker,
+        &[FileKind::Log, FileKind::LogStarts],
+        ALL_OFFSETS,
+    )
 }

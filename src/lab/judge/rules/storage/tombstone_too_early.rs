@@ -1,18 +1,30 @@
-//! The batch that says until when a tombstone stays is replicated, so a compaction on any replica starts that time.
+//! The batch that says until when a tombstone stays is replicated, so a compaction on any replica
+//! starts that time.
 
 use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
     "tombstone-too-early",
-    "a tombstone stays for delete.retention.ms from the first compaction on that has kept it (KIP-534)",
+    "a tombstone stays for delete.retention.ms from the first compaction on that has kept it \
+     (KIP-534)",
 );
 
 /// Compaction has removed `tombstones`.
-pub fn check(state: &ClusterState, partition: &Partition, broker: BrokerId, tombstones: &[Offset]) -> Option<Breach> {
+pub fn check(
+    state: &ClusterState,
+    partition: &Partition,
+    broker: BrokerId,
+    tombstones: &[Offset],
+) -> Option<Breach> {
     // Timestamps are whole milliseconds.
-    let apparent = state.now.at + state.clocks.ahead(broker, state.now.at) + Duration::from_millis(1);
-    let is_over =
-        |offset: &Offset| partition.compactions.iter().any(|(seen, until)| seen.contains(offset) && *until <= apparent);
+    let apparent =
+        state.now.at + state.clocks.ahead(broker, state.now.at) + Duration::from_millis(1);
+    let is_over = |offset: &Offset| {
+        partition
+            .compactions
+            .iter()
+            .any(|(seen, until)| seen.contains(offset) && *until <= apparent)
+    };
     tombstones
         .iter()
         .find(|offset| !is_over(offset))

@@ -2,12 +2,18 @@
 
 use crate::rules::prelude::*;
 
-pub const RULE: Definition =
-    Definition::new("unflushed", "a log is flushed once flush.messages records wait for it (UnifiedLog.append)");
+pub const RULE: Definition = Definition::new(
+    "unflushed",
+    "a log is flushed once flush.messages records wait for it (UnifiedLog.append)",
+);
 
 #[inline]
 pub fn check(state: &ClusterState, partition: &Partition, leader: &Replica) -> Option<Breach> {
     let flush_messages = state.settings.topic(partition.id)?.flush_messages;
     let records = u64::try_from(leader.log.log_end() - leader.unflushed_from).unwrap_or(0);
-    (records >= flush_messages).then_some(Breach::Unflushed { broker: leader.broker, records, flush_messages })
+    (records >= flush_messages).then_some(Breach::Unflushed {
+        broker: leader.broker,
+        records,
+        flush_messages,
+    })
 }

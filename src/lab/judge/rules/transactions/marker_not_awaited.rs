@@ -9,12 +9,19 @@ pub const RULE: Definition = Definition::new(
 )
 .allowed_by(allowance);
 
-pub fn check(state: &ClusterState, id: &str, event: &TransactionEvent) -> Option<(TopicPartition, Breach)> {
+pub fn check(
+    state: &ClusterState,
+    id: &str,
+    event: &TransactionEvent,
+) -> Option<(TopicPartition, Breach)> {
     let transaction = state.transactions.all.get(id).filter(|known| !known.is_uncertain)?;
     let is_uncommitted = |partition: &&TopicPartition| {
-        let marker =
-            transaction.producer_id.and_then(|producer| state.transactions.markers.get(&(**partition, producer)));
-        marker.zip(state.partitions.get(*partition)).is_some_and(|(offset, known)| *offset >= known.high_watermark)
+        let marker = transaction
+            .producer_id
+            .and_then(|producer| state.transactions.markers.get(&(**partition, producer)));
+        marker
+            .zip(state.partitions.get(*partition))
+            .is_some_and(|(offset, known)| *offset >= known.high_watermark)
     };
     let partition = match event {
         TransactionEvent::Marked { partitions } => partitions.iter().find(is_uncommitted),
@@ -24,7 +31,8 @@ pub fn check(state: &ClusterState, id: &str, event: &TransactionEvent) -> Option
     Some((*partition?, Breach::MarkerNotAwaited { transactional_id: id.to_owned() }))
 }
 
-/// The partition may have lost a marker that it had committed, or the coordinator its record of the partition.
+/// The partition may have lost a marker that it had committed, or the coordinator its record of the
+/// partition.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::MarkerNotAwaited { transactional_id: id } = case.breach else { return None };
     case.state.lost_transactions(id, case.partition())

@@ -1,5 +1,5 @@
-//! A coordinator that aborts a transaction by itself must end the producer's epoch. Otherwise the producer does not
-//! notice the abort, and commits only the rest of its transaction.
+//! A coordinator that aborts a transaction by itself must end the producer's epoch. Otherwise the
+//! producer does not notice the abort, and commits only the rest of its transaction.
 
 use faultline_protocol::observe::TransactionEvent;
 
@@ -12,8 +12,11 @@ pub const RULE: Definition = Definition::new(
 .allowed_by(allowance);
 
 pub fn check(state: &ClusterState, id: &str, event: &TransactionEvent) -> Option<Breach> {
-    let TransactionEvent::Added { producer_id, producer_epoch: epoch, .. } = *event else { return None };
-    let (fenced_id, fenced_epoch) = state.transactions.all.get(id).filter(|known| !known.is_uncertain)?.fenced?;
+    let TransactionEvent::Added { producer_id, producer_epoch: epoch, .. } = *event else {
+        return None;
+    };
+    let (fenced_id, fenced_epoch) =
+        state.transactions.all.get(id).filter(|known| !known.is_uncertain)?.fenced?;
     (producer_id == fenced_id && epoch <= fenced_epoch)
         .then(|| Breach::NotBumped { transactional_id: id.to_owned(), epoch })
 }

@@ -1,5 +1,6 @@
-//! Until a marker is written, the last stable offset stands still, and the producer cannot begin another transaction.
-//! The runner also reports producers that still wait after all faults have ended.
+//! Until a marker is written, the last stable offset stands still, and the producer cannot begin
+//! another transaction. The runner also reports producers that still wait after all faults have
+//! ended.
 
 use crate::progress::RECOVERY;
 use crate::rules::prelude::*;
@@ -18,11 +19,17 @@ pub fn check<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> Vec<(TopicPartition, Breach)> {
     let (now, transaction) = (state.now.at, &state.transactions.all[id]);
-    let is_late = |at: Time| state.faults.healed_at.is_some_and(|healed| now.since(at.max(healed)) > RECOVERY + SLACK);
+    let is_late = |at: Time| {
+        state.faults.healed_at.is_some_and(|healed| now.since(at.max(healed)) > RECOVERY + SLACK)
+    };
     let unreported = transaction.decided.filter(|decided| transaction.reported != Some(*decided));
     let Some(decided) = unreported.filter(|decided| is_late(decided.at)) else { return Vec::new() };
-    let breach = Breach::MarkerLate { transactional_id: id.to_owned(), seconds: now.since(decided.at).as_secs() };
-    let waiting = partitions.into_iter().filter(|partition| transaction.unmarked.contains(partition));
+    let breach = Breach::MarkerLate {
+        transactional_id: id.to_owned(),
+        seconds: now.since(decided.at).as_secs(),
+    };
+    let waiting =
+        partitions.into_iter().filter(|partition| transaction.unmarked.contains(partition));
     waiting.map(|partition| (*partition, breach.clone())).collect()
 }
 
@@ -31,11 +38,16 @@ fn allowance(case: &Case) -> Option<Allowance> {
     match case.breach {
         Breach::ProducerBlocked { producer } => state.why_client_waits(*producer),
         Breach::MarkerLate { transactional_id: id, .. } => {
-            // The markers for one broker share a request and its timeout (`TransactionMarkerChannelManager`).
+            // The markers for one broker share a request and its timeout
+            // (`TransactionMarkerChannelManager`).
             let leader = case.partition().map(|partition| partition.leader);
-            let unmarked = state.transactions.all[id].unmarked.iter().filter_map(|partition| state.known(*partition));
+            let unmarked = state.transactions.all[id]
+                .unmarked
+                .iter()
+                .filter_map(|partition| state.known(*partition));
             let together = unmarked.filter(|other| Some(other.leader) == leader);
-            let mut needed = state.coordinator_log(TRANSACTION_TOPIC, id).into_iter().chain(together);
+            let mut needed =
+                state.coordinator_log(TRANSACTION_TOPIC, id).into_iter().chain(together);
             needed
                 .find_map(|partition| state.why_not_in_sync(partition))
                 .or(state.lost_transactions(id, case.partition()))

@@ -1,4 +1,5 @@
-//! A transaction begins after its predecessor was decided, so its timeout cannot end earlier than that allows.
+//! A transaction begins after its predecessor was decided, so its timeout cannot end earlier than
+//! that allows.
 
 use crate::rules::prelude::*;
 use faultline_protocol::observe::{EndedBy, TransactionEvent};
@@ -11,8 +12,10 @@ pub const RULE: Definition = Definition::new(
 
 pub fn check(state: &ClusterState, id: &str, event: &TransactionEvent) -> Option<Breach> {
     let TransactionEvent::Decided { by: EndedBy::Timeout, .. } = event else { return None };
-    let transaction = state.transactions.all.get(id).filter(|known| known.is_open && !known.is_uncertain)?;
-    let timeout = state.settings.writers_with(id).filter_map(|writer| writer.transaction_timeout).min()?;
+    let transaction =
+        state.transactions.all.get(id).filter(|known| known.is_open && !known.is_uncertain)?;
+    let timeout =
+        state.settings.writers_with(id).filter_map(|writer| writer.transaction_timeout).min()?;
     // Timestamps are whole milliseconds.
     let age = state.now.at.since(transaction.not_before?)
         + state.clocks.spread(transaction.not_before?, state.now.at)

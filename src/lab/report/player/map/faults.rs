@@ -14,16 +14,22 @@ impl Builder<'_> {
     pub(super) fn begin_fault(&mut self, index: usize) {
         use NetworkAction::*;
         let Some(fault) = self.scene.cast.faults.get(&index) else { return };
-        let fixed = |target: &Target| if let Target::Fixed(machines) = target { machines.clone() } else { Vec::new() };
+        let fixed = |target: &Target| {
+            if let Target::Fixed(machines) = target { machines.clone() } else { Vec::new() }
+        };
         let machines = Vec::from_iter(fault.target.iter().flat_map(fixed));
         let (links, _) = fault.links(&machines, &fixed);
         let effect = match fault.action {
             Action::Network(Isolate) => Effect::Machines(Health::Isolated, machines),
             Action::Network(Partition { .. }) => Effect::Links(Link::Cut, links),
-            Action::Network(Delay { .. } | DelayLoop { .. } | Throttle { .. }) => Effect::Links(Link::Slow, links),
+            Action::Network(Delay { .. } | DelayLoop { .. } | Throttle { .. }) => {
+                Effect::Links(Link::Slow, links)
+            }
             Action::Network(PacketLoss { .. } | Flap { .. }) => Effect::Links(Link::Flaky, links),
             Action::Network(Heal) => {
-                return self.faults.retain(|_, it| matches!(it, Effect::Machines(Health::Paused, _)));
+                return self
+                    .faults
+                    .retain(|_, it| matches!(it, Effect::Machines(Health::Paused, _)));
             }
             Action::Process(ProcessAction::Pause) => Effect::Machines(Health::Paused, machines),
             Action::Process(ProcessAction::Resume) => return self.resume(&machines),
@@ -48,18 +54,21 @@ impl Builder<'_> {
         self.halted.get(name).copied().or(hit).unwrap_or(Health::Running)
     }
 
-    /// A wire that no record takes is shown only for a fault that aims at it alone. More would hide the picture.
+    /// A wire that no record takes is shown only for a fault that aims at it alone. More would hide
+    /// the picture.
     pub(super) fn link(&self, ends: [usize; 2], is_used: bool) -> Link {
         let [one, other] = ends.map(|node| &self.map.nodes[node].name);
-        let is_this = |(from, to): &(String, String)| (from, to) == (one, other) || (to, from) == (one, other);
+        let is_this = |(from, to): &(String, String)| {
+            (from, to) == (one, other) || (to, from) == (one, other)
+        };
         let harms = self.faults.values().filter_map(|effect| match effect {
             Effect::Machines(Health::Isolated, inside) => {
                 (is_used && inside.contains(one) != inside.contains(other)).then_some(Link::Cut)
             }
             Effect::Machines(..) => None,
-            Effect::Links(harm, links) => {
-                (links.iter().any(is_this) && (is_used || links.iter().all(is_this))).then_some(*harm)
-            }
+            Effect::Links(harm, links) => (links.iter().any(is_this)
+                && (is_used || links.iter().all(is_this)))
+            .then_some(*harm),
         });
         harms.max().unwrap_or(if is_used { Link::Open } else { Link::Unused })
     }

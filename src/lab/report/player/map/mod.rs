@@ -1,7 +1,8 @@
 //! The map of a scene: its machines, the records that each one has, and the messages between them.
 //!
-//! This module decides what the map shows at each time. `js/map.js` lays it out on a page, and [`super::animation`]
-//! in an SVG file. Neither of them knows a rule of Kafka. All times are microseconds since the workloads began.
+//! This module decides what the map shows at each time. `js/map.js` lays it out on a page, and
+//! [`super::animation`] in an SVG file. Neither of them knows a rule of Kafka. All times are
+//! microseconds since the workloads began.
 
 mod faults;
 mod records;
@@ -36,7 +37,8 @@ pub struct Node {
     pub note: Option<String>,
     pub health: Track<Health>,
     pub role: Track<Role>,
-    /// A broker has a slot for each offset. Other nodes fill theirs in the order of arrival. An unknown value is -1.
+    /// A broker has a slot for each offset. Other nodes fill theirs in the order of arrival. An
+    /// unknown value is -1.
     pub slots: Vec<Track<(i64, Look)>>,
 }
 
@@ -227,7 +229,13 @@ impl<'a> Builder<'a> {
     fn fly(&mut self, since: u64, cargo: Cargo, route: &[Option<usize>], slot: Option<usize>) {
         let route: Option<Vec<usize>> = route.iter().copied().collect();
         let at = self.now;
-        self.map.flights.extend(route.filter(|_| at > 0).map(|route| Flight { since, at, cargo, route, slot }));
+        self.map.flights.extend(route.filter(|_| at > 0).map(|route| Flight {
+            since,
+            at,
+            cargo,
+            route,
+            slot,
+        }));
     }
 
     /// Returns whether the change concerns machines or their connections.
@@ -244,7 +252,12 @@ impl<'a> Builder<'a> {
                 if let [controller] = self.all(Kind::Controller)[..]
                     && !self.believes_it_leads(*id)
                 {
-                    self.fly(self.leader.1, Cargo::Lead, &[Some(controller), self.broker(*id)], None);
+                    self.fly(
+                        self.leader.1,
+                        Cargo::Lead,
+                        &[Some(controller), self.broker(*id)],
+                        None,
+                    );
                 }
                 self.views.insert(*id, (*id, self.now));
             }
@@ -304,11 +317,18 @@ impl<'a> Builder<'a> {
         let leaders = scene.brokers.iter().filter(|id| self.believes_it_leads(**id));
         let leaders = Vec::from_iter(leaders.filter_map(|id| self.broker(*id)));
         // A client that never touches these records may belong to another partition.
-        let producers = Vec::from_iter(scene.cast.senders.values().dedup().filter_map(|name| self.node(name)));
-        let readers = Vec::from_iter(scene.readers.iter().filter_map(|reader| self.node(&reader.name)));
+        let producers =
+            Vec::from_iter(scene.cast.senders.values().dedup().filter_map(|name| self.node(name)));
+        let readers =
+            Vec::from_iter(scene.readers.iter().filter_map(|reader| self.node(&reader.name)));
         let targets = self.all(Kind::Target);
-        let followers = self.views.iter().filter(|(id, (leader, _))| *id != leader && self.believes_it_leads(*leader));
-        let mut pairs = Vec::from_iter(followers.filter_map(|(id, view)| self.broker(*id).zip(self.broker(view.0))));
+        let followers = self
+            .views
+            .iter()
+            .filter(|(id, (leader, _))| *id != leader && self.believes_it_leads(*leader));
+        let mut pairs = Vec::from_iter(
+            followers.filter_map(|(id, view)| self.broker(*id).zip(self.broker(view.0))),
+        );
         let mut connect = |some: &[usize], others: &[usize]| {
             pairs.extend(some.iter().copied().cartesian_product(others.iter().copied()));
         };
@@ -322,7 +342,12 @@ impl<'a> Builder<'a> {
             if scene.partitions.is_empty() {
                 connect(&readers, &leaders);
             }
-            pairs.extend(scene.readers.iter().filter_map(|of| self.node(&of.name).zip(self.broker(of.broker?))));
+            pairs.extend(
+                scene
+                    .readers
+                    .iter()
+                    .filter_map(|of| self.node(&of.name).zip(self.broker(of.broker?))),
+            );
         }
         pairs.into_iter().map(|(one, other)| [one.min(other), one.max(other)]).collect()
     }
@@ -334,20 +359,30 @@ fn machine(BrokerId(id): BrokerId) -> String {
 
 fn nodes(scene: &Scene) -> Vec<Node> {
     let cast = &scene.cast;
-    let producers = BTreeSet::from_iter(cast.producers.iter().chain(cast.senders.values())).into_iter();
+    let producers =
+        BTreeSet::from_iter(cast.producers.iter().chain(cast.senders.values())).into_iter();
     let mut all = Vec::from_iter(producers.map(|name| (Kind::Producer, name.clone(), None)));
     let brokers = scene.brokers.iter().enumerate();
-    all.extend(brokers.map(|(at, id)| (Kind::Broker, machine(*id), scene.partitions.get(at).cloned())));
+    all.extend(
+        brokers.map(|(at, id)| (Kind::Broker, machine(*id), scene.partitions.get(at).cloned())),
+    );
     all.extend(cast.controllers.iter().map(|name| (Kind::Controller, name.clone(), None)));
     if cast.has_mirror {
         all.push((Kind::Mirror, MIRROR.to_owned(), None));
-        let is_written = scene.changes.iter().any(|(_, change)| matches!(change, Change::Redirected(_)));
+        let is_written =
+            scene.changes.iter().any(|(_, change)| matches!(change, Change::Redirected(_)));
         let logs = [cast.copy.clone().unwrap_or_default()].into_iter();
         let logs = logs.chain(is_written.then(|| scene.partition.clone())).dedup();
         all.extend(logs.map(|name| (Kind::Target, name, None)));
     }
-    let consumers = cast.consumers.iter().chain(&scene.readers).map(|reader| (&reader.name, &reader.group));
-    all.extend(consumers.sorted().dedup().map(|(name, group)| (Kind::Consumer, name.clone(), group.clone())));
+    let consumers =
+        cast.consumers.iter().chain(&scene.readers).map(|reader| (&reader.name, &reader.group));
+    all.extend(
+        consumers
+            .sorted()
+            .dedup()
+            .map(|(name, group)| (Kind::Consumer, name.clone(), group.clone())),
+    );
     let node = |(kind, name, note)| {
         let offsets = if kind == Kind::Broker { (scene.to.0 - scene.from.0) as usize } else { 0 };
         let slots = vec![Track::default(); offsets];

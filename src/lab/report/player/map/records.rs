@@ -1,4 +1,5 @@
-//! Where the records are, and how they got there. Each flight ends at the change that is its arrival.
+//! Where the records are, and how they got there. Each flight ends at the change that is its
+//! arrival.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,9 @@ pub(super) struct Fate {
 
 pub(super) fn fates(scene: &Scene) -> BTreeMap<i64, Fate> {
     let mirrored = scene.changes.iter().filter_map(|(_, change)| match change {
-        Change::Mirrored(value, _) => Some((*value as i64, Fate { is_mirrored: true, ..Fate::default() })),
+        Change::Mirrored(value, _) => {
+            Some((*value as i64, Fate { is_mirrored: true, ..Fate::default() }))
+        }
         _ => None,
     });
     mirrored.collect()
@@ -35,7 +38,9 @@ impl<'a> Builder<'a> {
             Change::Sent(value) => self.send(value),
             Change::Acked(value) => self.acknowledge(value, self.acknowledgement(value as i64)),
             Change::NoAck(value) => self.decide(value, |fate| fate.is_promised = true),
-            Change::Failed(value, _) => self.decide(value, |fate| fate.outcome = Some(Look::Failed)),
+            Change::Failed(value, _) => {
+                self.decide(value, |fate| fate.outcome = Some(Look::Failed))
+            }
             Change::Lost(_, Removal::Expired | Removal::Compacted | Removal::TopicDeleted) => {}
             Change::Lost(value, _) => self.decide(value, |fate| fate.has_no_copy = true),
             Change::Back(value) => self.decide(value, |fate| fate.has_no_copy = false),
@@ -64,7 +69,9 @@ impl<'a> Builder<'a> {
     }
 
     fn send(&mut self, value: u64) {
-        if let Some(node) = self.sender(value).filter(|node| self.find(*node, value as i64).is_none()) {
+        if let Some(node) =
+            self.sender(value).filter(|node| self.find(*node, value as i64).is_none())
+        {
             self.push(node, value as i64, Look::Sent);
         }
         self.decide(value, |fate| fate.outcome = Some(Look::Sent));
@@ -91,13 +98,20 @@ impl<'a> Builder<'a> {
         let (leader, since) = *self.views.get(&broker)?;
         let number = u64::try_from(value).ok()?;
         let from = if leader == broker { self.sender(number) } else { self.broker(leader) }?;
-        let has_it = |of: &&Departure| matches!(&of.message, Message::Produce(values) if values.contains(&number));
+        let has_it = |of: &&Departure| {
+            matches!(
+                &of.message,
+                Message::Produce(values) if values.contains(&number)
+            )
+        };
         let request = self.departures().filter(has_it).find(|of| of.broker == broker);
         Some((since.max(self.arrival(from, value)?).max(request.map_or(0, |of| of.at)), from))
     }
 
     fn remove(&mut self, broker: BrokerId, from: Offset, to: Offset) {
-        let (Some(node), slots) = (self.broker(broker), self.slot(from)..self.slot(to)) else { return };
+        let (Some(node), slots) = (self.broker(broker), self.slot(from)..self.slot(to)) else {
+            return;
+        };
         for slot in &mut self.map.nodes[node].slots[slots] {
             if let Some((value, _)) = slot.last() {
                 slot.set(self.now, (value, Look::Gone));
@@ -121,11 +135,17 @@ impl<'a> Builder<'a> {
         let Some(&target) = self.all(Kind::Target).first() else { return };
         let slot = self.push(target, value, Look::Held);
         if let Some((since, from)) = offset.and_then(|offset| self.fetch(offset, value)) {
-            self.fly(since, Cargo::Record, &[Some(from), self.node(MIRROR), Some(target)], Some(slot));
+            self.fly(
+                since,
+                Cargo::Record,
+                &[Some(from), self.node(MIRROR), Some(target)],
+                Some(slot),
+            );
         }
     }
 
-    /// The run has only the end of a send to the target, so the record arrives together with its acknowledgement.
+    /// The run has only the end of a send to the target, so the record arrives together with its
+    /// acknowledgement.
     fn redirect(&mut self, value: u64) {
         let Some(target) = self.node(&self.scene.partition) else { return };
         self.send(value);
@@ -134,15 +154,19 @@ impl<'a> Builder<'a> {
         self.acknowledge(value, None);
     }
 
-    /// Changes the fate of a record, and its look at its producer and in the logs that no longer have it.
+    /// Changes the fate of a record, and its look at its producer and in the logs that no longer
+    /// have it.
     fn decide(&mut self, value: u64, change: impl FnOnce(&mut Fate)) {
         let value = value as i64;
         let fate = self.fates.entry(value).or_default();
         change(fate);
-        let is_lost = fate.is_promised && (fate.is_missing || (fate.has_no_copy && !fate.is_mirrored));
+        let is_lost =
+            fate.is_promised && (fate.is_missing || (fate.has_no_copy && !fate.is_mirrored));
         for node in &mut self.map.nodes {
             for slot in &mut node.slots {
-                let Some((_, look)) = slot.last().filter(|(other, _)| *other == value) else { continue };
+                let Some((_, look)) = slot.last().filter(|(other, _)| *other == value) else {
+                    continue;
+                };
                 let otherwise = match (node.kind, look) {
                     (Kind::Producer, _) => fate.outcome.unwrap_or(look),
                     (_, Look::Gone | Look::Lost) => Look::Gone,
@@ -158,13 +182,19 @@ impl<'a> Builder<'a> {
     fn acknowledgement(&self, value: i64) -> Option<(u64, usize)> {
         self.departures().find_map(|departure| {
             let Message::Acknowledgement(offsets) = &departure.message else { return None };
-            (offsets.start.0..offsets.end.0).find_map(|offset| self.source(departure, Offset(offset), value))
+            (offsets.start.0..offsets.end.0)
+                .find_map(|offset| self.source(departure, Offset(offset), value))
         })
     }
 
     /// The latest response that handed a record to a consumer.
     fn fetch(&self, offset: Offset, value: i64) -> Option<(u64, usize)> {
-        let has_it = |of: &&Departure| matches!(&of.message, Message::Fetched(offsets) if offsets.contains(&offset));
+        let has_it = |of: &&Departure| {
+            matches!(
+                &of.message,
+                Message::Fetched(offsets) if offsets.contains(&offset)
+            )
+        };
         self.departures().filter(has_it).find_map(|departure| self.source(departure, offset, value))
     }
 
@@ -190,13 +220,18 @@ impl<'a> Builder<'a> {
     }
 
     fn find(&self, node: usize, value: i64) -> Option<usize> {
-        self.map.nodes[node].slots.iter().position(|slot| slot.last().is_some_and(|(other, _)| other == value))
+        self.map.nodes[node]
+            .slots
+            .iter()
+            .position(|slot| slot.last().is_some_and(|(other, _)| other == value))
     }
 
     /// The last time at which a node got a record.
     fn arrival(&self, node: usize, value: i64) -> Option<u64> {
         let all = self.map.nodes[node].slots.iter().flat_map(|slot| &slot.0);
-        all.filter(|(_, it)| [(value, Look::Held), (value, Look::Sent)].contains(it)).map(|(at, _)| *at).max()
+        all.filter(|(_, it)| [(value, Look::Held), (value, Look::Sent)].contains(it))
+            .map(|(at, _)| *at)
+            .max()
     }
 
     fn push(&mut self, node: usize, value: i64, look: Look) -> usize {

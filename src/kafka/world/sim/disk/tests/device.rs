@@ -11,7 +11,11 @@ const MS: Duration = Duration::from_millis(1);
 const SPEED: DiskSpeed = DiskSpeed { fsync: Duration::from_millis(2), bandwidth: Some(1_000_000) };
 
 /// Runs a test on machine "a", whose disk has [`SPEED`].
-fn on_device<T>(seed: u64, writeback: Option<Writeback>, test: impl AsyncFnOnce(&Simulation, &Disk) -> T) -> T {
+fn on_device<T>(
+    seed: u64,
+    writeback: Option<Writeback>,
+    test: impl AsyncFnOnce(&Simulation, &Disk) -> T,
+) -> T {
     let model = MachineModel { disk: SPEED, writeback, ..MachineModel::default() };
     let config = SimConfig { machines: [("a".to_owned(), model)].into(), ..SimConfig::default() };
     Simulation::block_on(seed, config, |sim| async move {
@@ -75,16 +79,23 @@ fn a_stalled_disk_writes_nothing_back_until_the_stall_has_ended() {
 
 #[test]
 fn too_many_dirty_bytes_are_written_back_early_and_at_last_slow_the_writer() {
-    on_device(1, Some(Writeback { background_bytes: 100_000, ..Writeback::LINUX }), async |sim, disk| {
-        let mut file = disk.create("log").unwrap();
-        let mut append = || {
-            file.append(&[1; 100_000]).unwrap();
-            waited(sim, disk)
-        };
-        assert_eq!([append(), append(), append(), append()], [0, 0, 100, 200].map(|ms| MS * ms));
-        sleep(sim, SECOND * 5).await;
-        assert_eq!(after_power_loss(sim).unwrap().len(), 300_000);
-    });
+    on_device(
+        1,
+        Some(Writeback { background_bytes: 100_000, ..Writeback::LINUX }),
+        async |sim, disk| {
+            let mut file = disk.create("log").unwrap();
+            let mut append = || {
+                file.append(&[1; 100_000]).unwrap();
+                waited(sim, disk)
+            };
+            assert_eq!(
+                [append(), append(), append(), append()],
+                [0, 0, 100, 200].map(|ms| MS * ms)
+            );
+            sleep(sim, SECOND * 5).await;
+            assert_eq!(after_power_loss(sim).unwrap().len(), 300_000);
+        },
+    );
 }
 
 #[test]
@@ -137,8 +148,8 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Applies the steps to a file, and cuts the power. Returns what is left, and the contents that the file has had since
-/// its last sync and in the last 40 s.
+/// Applies the steps to a file, and cuts the power. Returns what is left, and the contents that the
+/// file has had since its last sync and in the last 40 s.
 fn left_and_recent(seed: u64, steps: &[Step]) -> (Vec<u8>, Vec<Vec<u8>>) {
     on_device(seed, Some(Writeback::LINUX), async |sim, disk| {
         let mut file = disk.create("log").unwrap();
@@ -163,15 +174,16 @@ fn left_and_recent(seed: u64, steps: &[Step]) -> (Vec<u8>, Vec<Vec<u8>>) {
 }
 
 proptest! {
-    /// The journal commits a truncation before the flusher has written what follows it. So an old content can be left
-    /// with the length of a later one.
+    /// The journal commits a truncation before the flusher has written what follows it. So an old
+    /// content can be left with the length of a later one.
     #[test]
     fn a_power_loss_leaves_the_file_as_it_was_within_the_last_40_s(
         seed: u64, steps in prop::collection::vec(step(), 1..60)
     ) {
         let (left, recent) = left_and_recent(seed, &steps);
         let is_left =
-            |at: usize| recent[at].starts_with(&left) && recent[at..].iter().any(|later| later.len() == left.len());
+            |at: usize| recent[at].starts_with(&left) && recent[at..].iter()
+                .any(|later| later.len() == left.len());
         prop_assert!((0..recent.len()).any(is_left));
     }
 }

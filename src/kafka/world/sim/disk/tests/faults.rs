@@ -59,7 +59,11 @@ fn entries_whose_fsync_failed_stay_in_the_journal_until_one_succeeds() {
             disk.rename("moves", "moved").unwrap();
             assert_eq!(errno(disk.sync_dir("")), EIO);
             sim.end_disk_fault("a", fault);
-            assert_eq!(observer.read_dir("").unwrap(), ["moved", "new"], "processes see them all the same");
+            assert_eq!(
+                observer.read_dir("").unwrap(),
+                ["moved", "new"],
+                "processes see them all the same"
+            );
             if syncs_again {
                 disk.sync_dir("").unwrap();
             }
@@ -80,7 +84,11 @@ fn what_a_lying_fsync_was_given_is_read_from_the_device_until_the_power_goes() {
         file.sync().unwrap();
         sim.drop_page_cache("a");
         let bytes = content(observer, "log");
-        assert_eq!((bytes[0], bytes[2 * PAGE]), (2, 3), "the page cache has forgotten them, the device has not");
+        assert_eq!(
+            (bytes[0], bytes[2 * PAGE]),
+            (2, 3),
+            "the page cache has forgotten them, the device has not"
+        );
         sim.power_off("a");
         let bytes = content(observer, "log");
         assert_eq!((bytes[0], bytes.len()), (1, 2 * PAGE));
@@ -117,7 +125,9 @@ fn a_lying_fsync_keeps_nothing_until_an_honest_one() {
 fn slow_operations_are_waited_for_and_only_those() {
     on_disk(1, |sim, disk, _| {
         let mut file = file_of(disk, "log", 10);
-        for fault in [DiskFault::SyncSlow(MS), DiskFault::ReadSlow(10 * MS), DiskFault::WriteSlow(100 * MS)] {
+        for fault in
+            [DiskFault::SyncSlow(MS), DiskFault::ReadSlow(10 * MS), DiskFault::WriteSlow(100 * MS)]
+        {
             sim.begin_disk_fault("a", fault, everywhere());
         }
         let waited = |disk: &Disk| disk.take_wait().map(|wait| wait.until - sim.now());
@@ -201,7 +211,10 @@ fn a_misdirected_write_lands_a_page_too_early() {
         assert_eq!(content(observer, "log")[100], 1);
         sim.power_off("a");
         let bytes = content(observer, "log");
-        assert_eq!((bytes[99], bytes[100], bytes[299], bytes[300], bytes[PAGE + 100]), (1, 2, 2, 1, 1));
+        assert_eq!(
+            (bytes[99], bytes[100], bytes[299], bytes[300], bytes[PAGE + 100]),
+            (1, 2, 2, 1, 1)
+        );
     });
 }
 
@@ -223,7 +236,8 @@ fn a_stall_lasts_until_it_ends() {
 fn what_was_slow_is_over_once_nothing_makes_it_slow() {
     on_disk(1, |sim, disk, _| {
         let mut file = file_of(disk, "log", 10);
-        let slow = sim.begin_disk_fault("a", DiskFault::SyncSlow(Duration::from_secs(60)), everywhere());
+        let slow =
+            sim.begin_disk_fault("a", DiskFault::SyncSlow(Duration::from_secs(60)), everywhere());
         let other = sim.begin_disk_fault("a", DiskFault::ReadSlow(MS), everywhere());
         file.sync().unwrap();
         let wait = disk.take_wait().unwrap();
@@ -258,9 +272,17 @@ fn what_is_throttled_queues() {
         file.append(&[1; 500]).unwrap();
         assert_eq!(disk.take_wait().unwrap().until - sim.now(), Duration::from_millis(500));
         file.append(&[1; 250]).unwrap();
-        assert_eq!(disk.take_wait().unwrap().until - sim.now(), Duration::from_millis(750), "behind the first");
+        assert_eq!(
+            disk.take_wait().unwrap().until - sim.now(),
+            Duration::from_millis(750),
+            "behind the first"
+        );
         file.sync().unwrap();
-        assert_eq!(disk.take_wait().unwrap().until - sim.now(), Duration::from_millis(750), "with all before it");
+        assert_eq!(
+            disk.take_wait().unwrap().until - sim.now(),
+            Duration::from_millis(750),
+            "with all before it"
+        );
     });
 }
 
@@ -329,7 +351,10 @@ fn the_faults_of_a_disk_go_with_it() {
         let full = sim.begin_disk_fault("a", DiskFault::Full { free_bytes: 5 }, everywhere());
         assert_eq!(errno(disk.create("new")), EIO);
         assert_eq!(sim.replace_disk("a", None), [failing, full]);
-        disk.create("new").unwrap().append(&[1; 2000]).expect("the new disk is sound and has space");
+        disk.create("new")
+            .unwrap()
+            .append(&[1; 2000])
+            .expect("the new disk is sound and has space");
     });
 }
 
@@ -351,7 +376,9 @@ fn the_faults_of_a_log_directory_go_with_it_and_those_of_others_stay() {
         assert_eq!(errno(disk.sync_dir("data-1")), None);
         assert_eq!(errno(disk.sync_dir("data-2")), EIO);
         let mut file = disk.create("data-2/new").unwrap();
-        file.append(&[1; 50]).expect("so much space is left, what was in the other directory or is in its successor");
+        file.append(&[1; 50]).expect(
+            "so much space is left, what was in the other directory or is in its successor",
+        );
         assert_eq!(errno(file.append(&[1; 1])), ENOSPC);
     });
 }
@@ -370,7 +397,11 @@ fn a_fault_has_struck_once_it_had_an_effect() {
         let effects = || faults.map(|fault| sim.disk_fault_has_struck("a", fault));
         observer.open("log").unwrap().read_at(0, 1).unwrap();
         file.append(b"x").unwrap();
-        assert_eq!(effects(), [false; 4], "the observer meets no faults, and there is space for one byte");
+        assert_eq!(
+            effects(),
+            [false; 4],
+            "the observer meets no faults, and there is space for one byte"
+        );
         file.sync().unwrap();
         assert_eq!(effects(), [false, true, false, false]);
         assert_eq!(errno(file.append(b"x")), ENOSPC);
@@ -390,7 +421,10 @@ fn a_disk_knows_the_writes_that_it_has_confirmed_and_not_kept() {
         disk.create("other").unwrap();
         disk.sync_dir("").unwrap();
         sim.end_disk_fault("a", fault);
-        assert_eq!(sim.unkept_writes("a", true), [("log".to_owned(), Some(1..3)), ("other".to_owned(), None)]);
+        assert_eq!(
+            sim.unkept_writes("a", true),
+            [("log".to_owned(), Some(1..3)), ("other".to_owned(), None)]
+        );
         assert_eq!(sim.unkept_writes("a", false), []);
         file.sync().unwrap();
         disk.sync_dir("").unwrap();

@@ -1,4 +1,5 @@
-//! Tests of power loss and bit rot. `faults` tests the faults of a running disk, `device` its time and writeback.
+//! Tests of power loss and bit rot. `faults` tests the faults of a running disk, `device` its time
+//! and writeback.
 
 mod device;
 mod faults;
@@ -13,7 +14,10 @@ use crate::{Disk, File, IoWait, World};
 const PAGE: usize = PAGE_BYTES as usize;
 
 /// Runs a test with machine "a"'s disk, as its process has it, and as an observer sees it.
-fn on_disk<T: Send + 'static>(seed: u64, test: impl FnOnce(&Simulation, &Disk, &Disk) -> T + Send + 'static) -> T {
+fn on_disk<T: Send + 'static>(
+    seed: u64,
+    test: impl FnOnce(&Simulation, &Disk, &Disk) -> T + Send + 'static,
+) -> T {
     let run = move || {
         Simulation::block_on(seed, SimConfig::default(), |sim| async move {
             let world: Rc<RefCell<Option<World>>> = Rc::default();
@@ -47,7 +51,11 @@ fn half_synced(disk: &Disk) -> File {
 
 fn keep_pages(sim: &Simulation, pages: &'static [u64]) {
     sim.power_off_choosing("a", &mut |pending| {
-        pending.changes.iter().map(|change| matches!(change, Change::Page(page) if pages.contains(page))).collect()
+        pending
+            .changes
+            .iter()
+            .map(|change| matches!(change, Change::Page(page) if pages.contains(page)))
+            .collect()
     });
 }
 
@@ -126,7 +134,10 @@ fn a_rename_can_be_durable_before_the_data() {
         disk.sync_dir("").unwrap();
         disk.create("checkpoint.tmp").unwrap().append(b"new").unwrap();
         disk.rename("checkpoint.tmp", "checkpoint").unwrap();
-        sim.power_off_leaving("a", Survivors { pages: Survival::Nothing, entries: Survival::Everything });
+        sim.power_off_leaving(
+            "a",
+            Survivors { pages: Survival::Nothing, entries: Survival::Everything },
+        );
         assert_eq!(observer.read_dir("").unwrap(), ["checkpoint"]);
         assert_eq!(content(observer, "checkpoint"), b"", "neither the old nor the new");
     });
@@ -144,7 +155,10 @@ fn entries_survive_one_by_one() {
         disk.create("new").unwrap();
         sim.power_off_choosing("a", &mut |pending| {
             let rename = Change::Rename { from: "moves".into(), to: "moved".into() };
-            assert_eq!(pending.changes, [Change::Remove("goes".into()), rename, Change::Create("new".into())]);
+            assert_eq!(
+                pending.changes,
+                [Change::Remove("goes".into()), rename, Change::Create("new".into())]
+            );
             vec![false, true, true]
         });
         assert_eq!(observer.read_dir("").unwrap(), ["goes", "moved", "new", "stays"]);
@@ -171,7 +185,11 @@ fn a_prefix_ends_somewhere_and_a_subset_has_gaps() {
         prefix_lengths.insert(prefix.len());
         gaps += survivors(seed, Survival::Subset).iter().filter(|&&is_kept| !is_kept).count();
         assert_eq!(survivors(seed, Survival::Everything).len(), 20);
-        assert_eq!(survivors(seed, Survival::Subset), survivors(seed, Survival::Subset), "a function of the seed");
+        assert_eq!(
+            survivors(seed, Survival::Subset),
+            survivors(seed, Survival::Subset),
+            "a function of the seed"
+        );
     }
     assert!(prefix_lengths.len() > 3 && gaps > 50, "{prefix_lengths:?}, {gaps} gaps");
 }
@@ -223,7 +241,11 @@ fn rot_changes_what_is_read_and_what_survives() {
         sim.rot("a", "log", 2, 0x01).unwrap();
         assert_eq!(content(observer, "log"), b"`byd");
         sim.power_off("a");
-        assert_eq!(content(observer, "log"), b"`bbd", "the durable byte below the pending one rots too");
+        assert_eq!(
+            content(observer, "log"),
+            b"`bbd",
+            "the durable byte below the pending one rots too"
+        );
         assert_eq!(sim.rot("a", "log", 4, 1).unwrap_err().kind(), ErrorKind::InvalidInput);
         assert_eq!(sim.rot("a", "gone", 0, 1).unwrap_err().kind(), ErrorKind::NotFound);
     });
