@@ -32,6 +32,7 @@ impl Time {
 
     /// The earliest of the given times. Processes call this after every event, and the fold takes a
     /// few instructions where `flatten().min()` takes a few dozen.
+    #[inline(always)]
     pub fn earliest<const N: usize>(times: [Option<Time>; N]) -> Option<Time> {
         const NEVER: Time = Time(u64::MAX);
         let earliest =
