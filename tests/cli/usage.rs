@@ -899,11 +899,7 @@ fn the_log_gives_the_reasons_of_decisions() {
             "coordinator=info",
             &["because consumer-1 left", "because consumer-1 joined"],
         ),
-        (
-            "controllers-without-majority",
-            "quorum=info",
-            &["resigns, because no majority has fetched"],
-        ),
+        ("no-controller-majority", "quorum=info", &["resigns, because no majority has fetched"]),
     ];
     for (scenario, filter, lines) in reasons {
         let log = text(&faultline(&["run", scenario, "--log", filter], dir.path()).stderr);

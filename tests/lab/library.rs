@@ -114,7 +114,8 @@ fn the_library_brings_nothing_of_the_command_line() {
         "--prefix",
         "none",
     ];
-    let output = Command::new(env!("CARGO")).args(tree).output().unwrap();
+    // A user builds without the flag of madsim.
+    let output = Command::new(env!("CARGO")).env("RUSTFLAGS", "").args(tree).output().unwrap();
     let crates = String::from_utf8(output.stdout).unwrap();
     let has = |name: &str| crates.lines().any(|line| line.starts_with(&format!("{name} ")));
     assert!(has("proptest"), "{}", String::from_utf8_lossy(&output.stderr));

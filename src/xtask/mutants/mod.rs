@@ -175,7 +175,10 @@ fn build(copy: &Path, mutants: &[Mutant]) -> Result<()> {
         let path = copy.join(file);
         if fs::read(&path).ok().as_ref() != Some(&content) {
             fs::create_dir_all(path.parent().expect("it is inside the copy"))?;
-            fs::write(path, content)?;
+            fs::write(&path, content)?;
+            if let Ok(original) = root().join(file).metadata() {
+                fs::set_permissions(path, original.permissions())?;
+            }
         }
     }
     let build = ["build", "--release", "--quiet", "--target-dir", "target", "--bin", "mutated"];

@@ -328,7 +328,9 @@ pub const SUITES: &[Suite] = &[
         schedule: Rotation(&[PROGRAM, "src/support/testkit src/xtask/defects"]),
         needs: &[],
         steps: &[
-            "FAULTLINE_SWEEP=1 cargo test --release --quiet --lib --bin xtask -- --include-ignored",
+            // Without the wrapper, the crate under test is optimised too.
+            "RUSTC_WORKSPACE_WRAPPER= FAULTLINE_SWEEP=1 \
+             cargo test --release --quiet --lib --bin xtask -- --include-ignored",
         ],
     },
     Suite {

@@ -31,7 +31,7 @@ def cut_off(cluster, broker, *others):
 
 @claim
 def leaders_power():
-    """acks_1_loses_with_its_leaders_power_acks_all_does_not"""
+    """leader-power-loss"""
     c = Cluster("leaders_power", config=QUICK, features=features)
     for acks in ("1", "all"):
         c.topic(f"acks-{acks}", min_insync_replicas=2)
@@ -48,7 +48,7 @@ def leaders_power():
 
 @claim
 def last_replica_standing():
-    """one_power_loss_of_the_last_replica_standing_loses_acks_all: not with eligible leader replicas, which are on since 4.1"""
+    """last-replica-power-loss: not with eligible leader replicas, which are on since 4.1"""
     c = Cluster("last_replica_standing", config=QUICK, features=features)
     c.topic("orders", min_insync_replicas=2)
     clients = [c.produce("orders", 1200, 25, acks="all", request_timeout_ms=3000)]
@@ -69,7 +69,7 @@ def last_replica_standing():
 
 @claim
 def last_of_the_isr_dies():
-    """a_slow_disk_makes_the_leader_evict_healthy_followers, with min.insync.replicas 1 and 2; clean elections only"""
+    """slow-disk-shrinks-isr, with min.insync.replicas 1 and 2; clean elections only"""
     c = Cluster("last_of_the_isr_dies", config=QUICK, features=features)
     topics = {f"acks-{acks}-min-{least}": (acks, least) for acks in ("1", "all") for least in (1, 2)}
     for topic, (_, least) in topics.items():
@@ -88,7 +88,7 @@ def last_of_the_isr_dies():
 
 @claim
 def late_registration():
-    """a_registration_that_comes_late_locks_out_a_broker_that_is_still_fenced: only if it was not heard of since it registered"""
+    """late-registration-fenced: only if it was not heard of since it registered"""
     c = Cluster("late_registration", features=features)
     c.topic("orders")
     for is_heard in (True, False):
@@ -116,7 +116,7 @@ def late_registration():
 
 @claim
 def log_begins_behind_the_end():
-    """a_follower_whose_log_begins_behind_its_leaders_end_never_gets_what_is_below"""
+    """follower-log-starts-too-late"""
     c = Cluster("log_begins_behind_the_end", config=QUICK, features=features)
     c.topic("orders", "1:2")
     client, begun = c.produce("orders", 2500, 25, acks="all", request_timeout_ms=3000), time.time()
@@ -152,7 +152,7 @@ def log_begins_behind_the_end():
 
 @claim
 def first_batches():
-    """a_producers_first_batches_may_be_shut_out_by_those_behind_them"""
+    """first-batches-rejected"""
     c = Cluster("first_batches", config=QUICK, features=features, client_proxy=True)
     for flight in (5, 1):
         topic = f"in-flight-{flight}"
@@ -174,7 +174,7 @@ def first_batches():
 
 @claim
 def downgrade():
-    """a_group_that_goes_back_to_the_classic_protocol_forgets_to_rebalance_when_its_coordinator_moves"""
+    """downgrade-forgets-rebalance"""
     c = Cluster("downgrade", features=features)
     c.topic("orders", "1:2:3,2:3:1")
     classic = c.member("orders", "billing", "classic", heartbeat_interval_ms=10000)
@@ -192,7 +192,7 @@ def downgrade():
 
 @claim
 def static_member():
-    """a_static_member_that_dies_between_two_cooperative_rebalances_leaves_a_partition_to_nobody"""
+    """static-crash-in-handover"""
     c = Cluster("static_member", features=features)
     c.topic("orders", "1:2:3,2:3:1")
     c.produce("orders", 6000, 3000, acks="all", partitions=2).wait()
@@ -215,7 +215,7 @@ def static_member():
 
 @claim
 def leave_unstored():
-    """a_member_that_leaves_while_nothing_can_be_committed_stays_for_ever: only until its leave is committed"""
+    """leave-while-offsets-read-only: only until its leave is committed"""
     times = {"session.timeout.ms": 5000, "heartbeat.interval.ms": 1000}
     groups = {f"group.consumer.{least}{key}": value for key, value in times.items() for least in ("min.", "")}
     c = Cluster("leave_unstored", config=QUICK | groups | {"min.insync.replicas": 2}, features=features)
