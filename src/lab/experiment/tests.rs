@@ -51,7 +51,6 @@ fn changes(report: &RunReport, harm: Harm) -> Vec<&str> {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn two_faults_that_each_suffice_are_both_named_and_a_harmless_one_is_not() {
     let faults = [
         fault("1s", "crash", "leader(orders-0)", "40s"),
@@ -96,7 +95,6 @@ fn an_fsync_is_the_last_resort_and_has_its_price() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_defect_is_named_first_and_its_removal_is_the_remedy() {
     let text = include_str!("../../../scenarios/replication/truncate-to-high-watermark.toml");
     let scenario = faultline_scenario::parse("test", "test.toml", text).expect("it is shipped");

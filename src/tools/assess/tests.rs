@@ -68,7 +68,6 @@ fn mixed() -> Inventory {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_partition_of_each_class_gives_the_same_answers_as_the_whole_cluster() {
     let cluster = mixed();
     assert_eq!(
@@ -122,7 +121,6 @@ fn an_unclean_election_loses_where_a_clean_one_waits() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_producer_that_is_stuck_on_two_dead_machines_is_no_stop_of_the_topic() {
     let cluster = three_zones(vec![topic("lenient", "1", &[&[1, 2, 3]])]);
     let incidents = Vec::from_iter(
@@ -133,7 +131,6 @@ fn a_producer_that_is_stuck_on_two_dead_machines_is_no_stop_of_the_topic() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_zone_with_most_controllers_stops_a_good_topic() {
     let mut cluster = three_zones(vec![topic("good", "2", &[&[2, 3, 1]])]);
     cluster.controllers[1].rack = Some(Known::read("a".to_owned()));
@@ -154,7 +151,6 @@ fn a_short_isr_and_the_producers_acks_count() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_restart_on_ephemeral_storage_empties_the_disk() {
     let mut cluster =
         three_zones(vec![topic("one", "1", &[&[1]]), topic("good", "2", &[&[1, 2, 3]])]);
@@ -166,7 +162,7 @@ fn a_restart_on_ephemeral_storage_empties_the_disk() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "a sweep, which `cargo xtask test tools` runs"]
 fn the_fixes_were_tried_and_come_in_a_safe_order() {
     let mut cluster = mixed();
     cluster.topics.push(topic("strict", "3", &[&[1, 2, 3]]));
@@ -242,7 +238,7 @@ fn two_sites_get_two_replicas_each() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "a sweep, which `cargo xtask test tools` runs"]
 fn a_plan_that_crowds_a_zone_is_not_safe() {
     let mut cluster = three_zones(vec![topic("good", "2", &[&[1, 2, 3]])]);
     let mut assess = |replicas: [i32; 3]| {
@@ -274,7 +270,6 @@ fn check(rule: &str, assessment: &Assessment) -> Check {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn nothing_is_called_safe_on_zones_that_are_unknown_or_assumed() {
     let mut cluster = small(vec![topic("good", "2", &[&[1, 2, 3]])]);
     let mut assessment = assessed(&cluster);
@@ -316,7 +311,6 @@ fn a_partition_without_a_leader_stops_everywhere_and_still_has_records_to_lose()
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_topic_that_takes_no_writes_is_in_the_headline_and_passes_no_rule() {
     let mut cluster = small(vec![topic("short", "2", &[&[1]]), topic("offline", "1", &[&[1]])]);
     cluster.topics[1].partitions[0].leader = None;
@@ -371,7 +365,6 @@ fn a_group_is_named_by_where_it_stands_in_the_log() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_team_decides_only_for_its_topics_and_the_report_names_its_file_and_the_zone() {
     let mut cluster =
         small(["clicks", "orders"].map(|name| topic(name, "2", &[&[1, 2, 3]])).to_vec());
@@ -398,7 +391,6 @@ fn a_team_decides_only_for_its_topics_and_the_report_names_its_file_and_the_zone
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn the_headline_leads_with_the_most_losses_and_counts_a_topic_that_also_stops() {
     let placed = [
         ("fast", &[1, 2, 3][..]),
@@ -427,7 +419,6 @@ fn the_headline_leads_with_the_most_losses_and_counts_a_topic_that_also_stops() 
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_label_of_the_chart_wraps_and_the_headline_names_a_zone_with_most_controllers() {
     let mut cluster = small(vec![topic("good", "2", &[&[1, 2, 3]])]);
     cluster.controllers[1].rack = Some(Known::read("a".to_owned()));
@@ -445,7 +436,6 @@ fn a_label_of_the_chart_wraps_and_the_headline_names_a_zone_with_most_controller
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn brokers_without_racks_get_advice_and_no_pass_on_an_assumed_placement() {
     let cluster =
         Inventory { lacks_racks: true, ..three_zones(vec![topic("good", "2", &[&[1, 2, 3]])]) };
@@ -478,7 +468,6 @@ fn the_script_leaves_a_managed_topic_to_its_resource() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_scenario_to_watch_has_the_real_replicas_and_hits_them() {
     let cluster = three_zones(vec![topic("odd", "1", &[&[5, 3]])]);
     for kind in [Kind::Restart, Kind::TwoBrokers, Kind::LastReplica] {
@@ -500,7 +489,6 @@ fn a_scenario_to_watch_has_the_real_replicas_and_hits_them() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_rule_cannot_be_checked_on_a_drifted_topic_or_with_the_acks_of_an_old_producer() {
     let cluster =
         three_zones(["good", "other"].map(|name| topic(name, "2", &[&[1, 2, 3]])).to_vec());

@@ -6,8 +6,8 @@
 //! program did ([`Report`]).
 //!
 //! The work happens in a child process, the tracer, because namespaces and `wait` do not go with
-//! several runs on the threads of one process. The tracer is the program `faultline` under another
-//! name ([`enter`]).
+//! several runs on the threads of one process. The tracer is the program `faultline-tools` in
+//! another role ([`enter`]).
 //!
 //! This crate knows nothing of Kafka. It is no security sandbox.
 
@@ -249,7 +249,10 @@ impl Worker {
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let mut child = command
             .spawn()
-            .map_err(|error| format!("cannot start {}: {error}", program.display()))?;
+            .map_err(|error| {
+            let program = program.display();
+            format!("cannot start {program}: {error}. Install it, and put its folder into PATH")
+        })?;
         let reports = BufReader::new(child.stdout.take().expect("it is piped"));
         let mut worker = Worker { child, reports };
         worker.ask(job)?;

@@ -283,6 +283,19 @@ pub const SUITES: &[Suite] = &[
         ],
     },
     Suite {
+        name: "assertions",
+        about: "runs with checks for overflow and all assertions, and without madsim",
+        schedule: Rotation(&[PROGRAM, "scenarios"]),
+        needs: &[],
+        steps: &[
+            // RUSTFLAGS replaces `--cfg madsim`, so this is also how users of the library build it.
+            "RUSTFLAGS='-C debug-assertions=on' cargo build --release --quiet --bin faultline \
+             --lib --target-dir target/assertions",
+            "target/assertions/release/faultline run scenarios --out target/assertions/reports",
+            "target/assertions/release/faultline fuzz --seeds 1000 --explain-all --no-shrink",
+        ],
+    },
+    Suite {
         name: "web",
         about: "the same digests in a WebAssembly module",
         schedule: Rotation(&[PROGRAM, "scenarios tests/suites/web"]),
