@@ -14,7 +14,7 @@ fn shop() -> Scenario {
 proptest! {
     #![proptest_config(fixed_seed())]
     fn no_order_is_lost(scenario in schedules(&shop(), Profile::Replication)) {
-        prop_assert_eq!(scenario.run().gone(), 0);
+        prop_assert_eq!(scenario.run().lost(), 0);
     }
 }
 

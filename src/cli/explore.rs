@@ -29,7 +29,7 @@ const BLOCKS: u64 = 256;
 ///
 /// Each fault is put between every two events of a run, and each further fault between the events
 /// of that run. Slow messages are tried too, and do not count as failures. The file's own faults
-/// stay and are not counted, and its claims are ignored. Keep the scenario small: with three
+/// stay and are not counted, and its expectations are ignored. Keep the scenario small: with three
 /// records, one failure takes seconds and two take minutes. If there are too many schedules, a
 /// sample is drawn, and the result says so. `faultline help fuzzing.md` has more.
 #[derive(Args, Debug)]
@@ -42,10 +42,10 @@ Examples:
   faultline explore mine.toml --faults 2 --shard 1/8 --out search; faultline merge search
 
 Exit codes:
-  0  no schedule that was tried lost a record or broke a rule
+  0  no schedule that was tried lost a record or violated an invariant
   1  one did
   2  wrong usage, or a bad file
-  3  a run could not finish, or the search was stopped before its first failure")]
+  3  a run could not finish, or the search was stopped before it had reached --faults")]
 pub struct ExploreArgs {
     /// A scenario: a file, or the name of a shipped one.
     #[arg(value_name = "SCENARIO")]
@@ -280,12 +280,25 @@ pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     fs::create_dir_all(&out).with_context(|| format!("cannot write to {}", out.display()))?;
     match args.shard {
         Some(shard) => run_shard(search, &parts, shard, args.jobs, &out),
-        None => conclude(&search, &parts, &run_whole(&parts, args), &out, args.format),
+        None => {
+            let (tallies, is_cut_short) = run_whole(&parts, args);
+            let exit = conclude(&search, &parts, &tallies, &out, args.format)?;
+            if exit != Exit::AsExpected || !is_cut_short {
+                return Ok(exit);
+            }
+            inform(&format!(
+                "not checked: the search was stopped before it had finished --faults {}. Allow \
+                 more --time, or ask for fewer faults.",
+                args.faults
+            ));
+            Ok(Exit::Broken)
+        }
     }
 }
 
 /// The variants take turns, so that a search that is stopped has got about equally far with each.
-fn run_whole(parts: &[Part], args: &ExploreArgs) -> Vec<Tally> {
+/// Also returns whether it was stopped.
+fn run_whole(parts: &[Part], args: &ExploreArgs) -> (Vec<Tally>, bool) {
     let (pool, stop) = (pool::of(args.jobs), stop_on_signal());
     if let Some(time) = args.time {
         std::thread::spawn(move || {
@@ -296,16 +309,19 @@ fn run_whole(parts: &[Part], args: &ExploreArgs) -> Vec<Tally> {
     }
     let mut searches =
         parts.iter().map(|part| (part.space.rounds(&pool, stop), Tally::default())).collect_vec();
+    let mut is_cut_short = false;
     for _ in 0..=args.faults {
         for (part, (rounds, tally)) in parts.iter().zip(&mut searches) {
             let round = rounds.next().expect("each number of failures has a round");
             if !stop.load(Ordering::Relaxed) {
                 part.announce(&round);
             }
-            tally.add(&part.space.run(&round, Shard::WHOLE, &pool, stop));
+            let tried = part.space.run(&round, Shard::WHOLE, &pool, stop);
+            is_cut_short |= stop.load(Ordering::Relaxed) && tried.schedules() < round.size;
+            tally.add(&tried);
         }
     }
-    searches.into_iter().map(|(_, tally)| tally).collect()
+    (searches.into_iter().map(|(_, tally)| tally).collect(), is_cut_short)
 }
 
 fn run_shard(

@@ -207,9 +207,9 @@ mod tests {
     #[test]
     fn settings_metrics_and_chinese_terms_are_explained() {
         for (word, said) in [
-            ("gone", "Counts: records that are not in the log"),
+            ("lost", "no longer exist"),
             ("reprocessed", "more than once"),
-            ("repeated", "Repeated record"),
+            ("duplicated", "Duplicated record"),
             ("segment.bytes", "Default: 1073741824"),
             ("auto.offset.reset", "(Consumer: config"),
             ("session.timeout.ms", "Default: 45000"),

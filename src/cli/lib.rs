@@ -50,8 +50,9 @@ use self::tools::Tool;
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0  no claim is refuted, and nothing is a bug
-  1  a claim is refuted, a fault did not happen, or a bug or known defect of Kafka showed up
+  0  every expectation is met, and nothing is a bug
+  1  an expectation failed or was not checked, a fault did not happen, or a bug or known defect
+     of Kafka showed up
      unexpectedly
   2  wrong usage, or a bad file
   3  a run panicked or could not finish";

@@ -20,7 +20,7 @@ const CELL_CHARS_MAX: usize = 1000;
 
 /// Mark students' answers to a homework, and print CSV.
 ///
-/// The teacher's file fixes the faults and the claims, and lists the values that students may
+/// The teacher's file fixes the faults and the expectations, and lists the values that students may
 /// choose. An answer is a changed copy of it. Each answer gets a row: pass, fail, or rejected if it
 /// changes anything else or cannot be read. `faultline help teaching.md` shows how to set a
 /// homework.

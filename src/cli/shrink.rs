@@ -9,7 +9,7 @@ use clap::Args;
 use faultline_fuzz::found::{self, Origin};
 use faultline_fuzz::shrink::{self, Budget, Shrunk};
 use faultline_fuzz::single;
-use faultline_report::{Claim, RunReport, SCHEMA, Verdict};
+use faultline_report::{Expectations, RunReport, SCHEMA, Verdict};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, parse_duration};
 use serde::Serialize;
@@ -18,7 +18,7 @@ use super::{Exit, HumanOrJson, inform, print, to_json};
 
 /// Reduce a failing scenario to a minimal one.
 ///
-/// The first variant that refutes your claim is shrunk, or else the first that fails. Faults,
+/// The first variant that fails an expectation is shrunk, or else the first that fails. Faults,
 /// clients, settings and times are removed as long as the run fails for the same cause. The result
 /// keeps your release of Kafka and your expectations, so it fails until the problem is fixed.
 #[derive(Args, Debug)]
@@ -66,10 +66,10 @@ pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let singles = (0..scenario.variants.len()).filter_map(|index| single(&scenario, index));
     let fails = |single: Scenario| {
         let report = RunReport::figures(&single, 0, &run_one(&single, 0, single.seed));
-        Some((report.claim(), shrink::failure_of(&report)?, single))
+        Some((report.result_of_expectations(), shrink::failure_of(&report)?, single))
     };
     let Some((_, failure, single)) =
-        singles.filter_map(fails).min_by_key(|(claim, ..)| *claim != Claim::Refuted)
+        singles.filter_map(fails).min_by_key(|(claim, ..)| *claim != Expectations::Failed)
     else {
         inform(&format!("nothing fails under seed {}: there is nothing to shrink", scenario.seed));
         return Ok(Exit::AsExpected);

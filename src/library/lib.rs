@@ -20,8 +20,8 @@
 //!     .fault("1s", Fault::PowerLoss, Target::Leader("orders", 0), "10s")
 //!     .build()?;
 //!
-//! assert!(scenario.variant("acks=1")?.run().gone() > 0);
-//! assert_eq!(scenario.variant("acks=all")?.run().gone(), 0);
+//! assert!(scenario.variant("acks=1")?.run().lost() > 0);
+//! assert_eq!(scenario.variant("acks=all")?.run().lost(), 0);
 //! # Ok::<(), faultline_sim::Error>(())
 //! ```
 //!

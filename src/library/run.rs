@@ -31,29 +31,36 @@ impl Run {
     /// Tells whether the run went as its scenario expects.
     ///
     /// A loss that Kafka allows with these settings passes, unless `[expect]` forbids it. Use
-    /// [`Run::gone`] to see it.
+    /// [`Run::lost`] to see it.
     ///
     /// # Errors
-    /// Says why the run fails: a line of `[expect]` does not hold, a bug showed, or the run did not
+    /// Says why the run fails: a line of `[expect]` is not met, a bug showed, or the run did not
     /// finish. A fault that never took effect also fails the run, unless a strategy drew it.
     pub fn check(&self) -> Result<(), String> {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// The number of lost records, as in the column `gone` of a report. They were acknowledged or
+    /// The number of lost records, as in the column `lost` of a report. They were acknowledged or
     /// sent with `acks=0`, and are not in the log at the end, although nobody deleted them. After a
-    /// failover, that is the log of the target.
+    /// failover, that is the log of the target. Unreadable records count too, because nothing
+    /// shows that they still exist.
     ///
     /// # Panics
     /// If the run did not reach its final read, so that nobody knows.
-    pub fn gone(&self) -> u64 {
+    pub fn lost(&self) -> u64 {
         assert!(self.report.verdict < Verdict::Unfinished, "the run did not finish:\n{self}");
         let failover = self.report.failover.as_ref().filter(|it| it.at_ms.is_some());
         failover.map_or(self.report.counts.gone, |it| it.missing)
     }
 
-    /// A count or a time in simulated milliseconds, such as [`Figure::Gone`] or
-    /// [`Figure::Unavailable`]. It is `None` if the run could not measure it, such as the latency
+    #[doc(hidden)]
+    #[deprecated = "it is now called `lost`"]
+    pub fn gone(&self) -> u64 {
+        self.lost()
+    }
+
+    /// A count or a time in simulated milliseconds, such as [`Figure::Lost`] or
+    /// [`Figure::WriteOutage`]. It is `None` if the run could not measure it, such as the latency
     /// with acks=0.
     pub fn figure(&self, figure: Figure) -> Option<u64> {
         self.report.figure(figure).filter(|_| self.variant.wrong_metric(figure.name()).is_none())

@@ -70,7 +70,7 @@ fn the_exit_code_is_the_verdict() {
     assert_eq!(code(&good), 0, "{}{}", text(&good.stdout), text(&good.stderr));
     let bad = faultline(&["run", "bad.toml"], dir);
     assert_eq!(code(&bad), 1);
-    assert!(text(&bad.stdout).contains("the claim is lost-write == 0"), "{}", text(&bad.stdout));
+    assert!(text(&bad.stdout).contains("expected lost-write == 0"), "{}", text(&bad.stdout));
     assert!(
         text(&bad.stdout).contains("faultline run bad.toml --seed 1"),
         "the command that reproduces it"
@@ -338,7 +338,7 @@ fn explain_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     assert!(lost["ruling"]["expected"].is_string(), "{lost}");
     assert_eq!(
         (&first["remedies"][0]["damage"], &first["remedies"][0]["after"]),
-        (&"gone".into(), &0.into())
+        (&"lost".into(), &0.into())
     );
     let decides = |it: &Value| it["kind"] == "copy-lost" && it["event"] == lost["decisive"];
     assert!(lost["statements"].as_array().expect("statements").iter().any(decides), "{lost}");
@@ -377,7 +377,7 @@ fn a_new_scenario_runs_and_replaces_no_file() {
     assert!(text(&faultline(&["new"], dir).stdout).ends_with("faultline run my-scenario.toml\n"));
     let run = faultline(&["run", "my-scenario.toml"], dir);
     assert!(
-        code(&run) == 0 && text(&run.stdout).contains("the claim holds"),
+        code(&run) == 0 && text(&run.stdout).contains("all expectations are met"),
         "{}",
         text(&run.stdout)
     );
@@ -707,7 +707,7 @@ fn scenarios_that_machines_shared_make_the_same_report() {
     assert_eq!(code(&merged), 1, "{}", said(&merged));
     assert!(
         text(&merged.stdout)
-            .starts_with("2 of 3 scenarios behaved as claimed; 1 failed.\nb: Refuted"),
+            .starts_with("2 of 3 scenarios behaved as expected; 1 failed.\nb: Expectation failed"),
         "{}",
         said(&merged)
     );
@@ -738,7 +738,7 @@ fn two_topics(expect: &str) -> String {
 fn each_topic_has_its_own_result_and_its_own_claim() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
-    write(dir, "gate.toml", &two_topics("'topic=payments' = { gone = 0 }"));
+    write(dir, "gate.toml", &two_topics("'topic=payments' = { lost = 0 }"));
     let gate = faultline(&["run", "gate.toml", "--format", "json"], dir);
     assert_eq!(code(&gate), 0, "{}", text(&gate.stdout));
     let json: Value = serde_json::from_slice(&gate.stdout).expect("JSON and nothing else");
@@ -756,16 +756,16 @@ fn each_topic_has_its_own_result_and_its_own_claim() {
     write(
         dir,
         "both.toml",
-        &two_topics("'topic=payments' = { gone = 0 }\n'topic=clicks' = { gone = 0 }"),
+        &two_topics("'topic=payments' = { lost = 0 }\n'topic=clicks' = { lost = 0 }"),
     );
     let both = faultline(&["run", "both.toml"], dir);
     let (said, title) =
-        (text(&both.stdout), format!("Refuted: {gone} records gone in topic clicks"));
+        (text(&both.stdout), format!("Expectation failed: {gone} records lost in topic clicks"));
     assert!(code(&both) == 1 && said.starts_with(&title), "{said}");
     let row = |topic: &str| {
         said.lines().find(|line| line.starts_with(&format!("  {topic} "))).unwrap_or_default()
     };
-    assert!(row("clicks").ends_with("refuted") && row("payments").ends_with("holds"), "{said}");
+    assert!(row("clicks").ends_with("failed") && row("payments").ends_with("met"), "{said}");
     let page = fs::read_to_string(dir.join("reports/both/report.html")).expect("it was written");
     assert!(page.contains(&format!("<title>{title}")));
     let xml = text(&faultline(&["run", "both.toml", "--format", "junit"], dir).stdout);
@@ -783,11 +783,11 @@ fn each_topic_has_its_own_result_and_its_own_claim() {
 fn several_scenarios_end_with_a_tally_and_the_table_for_acks() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
-    write(dir, "refuted.toml", &scenario("gone = 0"));
+    write(dir, "refuted.toml", &scenario("lost = 0"));
     write(dir, "silent.toml", &two_topics(""));
     let said =
         text(&faultline(&["run", "refuted.toml", "silent.toml", "leader-power-loss"], dir).stdout);
-    let tally = "1 of 3 scenarios behaved as claimed; 1 failed; 1 without a fully checked claim";
+    let tally = "1 of 3 scenarios behaved as expected; 1 failed; 1 without a checked expectation";
     let (_, end) = said.split_once(tally).unwrap_or_else(|| panic!("{said}"));
     assert!(
         ["Start with leader-power-loss", "\nacks=0 ", "\nacks=1 ", "\nacks=all "]
@@ -808,7 +808,7 @@ fn acks_0_does_not_count_as_gone_what_retention_deleted() {
         [[topic]]\nname = 'orders'\nreplication-factor = 1\n\
         config = { 'retention.ms' = 1000, 'segment.ms' = 1000 }\n\
         [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 100\nrate = 10\nacks = '0'\n\
-        [expect]\n'*' = { sent-and-missing = '> 0', gone = 0 }\n";
+        [expect]\n'*' = { sent-and-missing = '> 0', lost = 0 }\n";
     write(dir.path(), "a.toml", scenario);
     let run = faultline(&["run", "a.toml"], dir.path());
     assert_eq!(code(&run), 0, "{}{}", text(&run.stdout), text(&run.stderr));
@@ -954,7 +954,7 @@ fn charts_are_the_same_bytes_for_the_same_runs_and_png_comes_on_request() {
     }
     assert!(
         text(&read("one/report.html").expect("a page"))
-            .contains("<title>Records are gone in 3 of 3 runs.")
+            .contains("<title>Records are lost in 3 of 3 runs.")
     );
     run("fuzz --seeds 1 --out fuzzed");
     assert!(read("fuzzed/campaign.svg").is_some());

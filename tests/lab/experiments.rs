@@ -72,12 +72,12 @@ fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
                 let before =
                     RunReport::figures(&scenario, variant, &run_one(&scenario, variant, seed));
                 for remedy in
-                    remedies.iter().filter(|remedy| remedy.effect.damage.amount(&before) > 0)
+                    remedies.iter().filter(|remedy| before.amount(remedy.effect.damage) > 0)
                 {
                     let (changed, harm) = (read(&file, &remedy.scenario), remedy.effect.damage);
                     let after = RunReport::figures(&changed, 0, &run_one(&changed, 0, seed));
                     *lock(&cases) += 1;
-                    if harm.amount(&after) >= harm.amount(&before) {
+                    if after.amount(harm) >= before.amount(harm) {
                         lock(&in_vain).push(format!(
                             "{file} {}, seed {seed}: {}",
                             before.label,
@@ -220,7 +220,7 @@ fn situations_from_public_reports_get_their_cause_and_their_remedy() {
     let cases = vec![
         (
             "one-replica-crash",
-            Harm::Paused,
+            Harm::WriteOutage,
             "without a leader (replicas [1])",
             "replication.factor=3",
         ),
@@ -234,7 +234,7 @@ fn situations_from_public_reports_get_their_cause_and_their_remedy() {
         ),
         ("hot-partition", Harm::Late, "sends had the key \"big-", "keys=1000"),
         ("no-key-no-order", Harm::Reordered, "without a key", "keys=1"),
-        ("slow-log-recovery", Harm::Paused, "began log recovery", "replication.factor=3"),
+        ("slow-log-recovery", Harm::WriteOutage, "began log recovery", "replication.factor=3"),
     ];
     in_parallel(cases, |(name, harm, cause, remedy)| {
         let (file, text) = shipped()
@@ -243,7 +243,7 @@ fn situations_from_public_reports_get_their_cause_and_their_remedy() {
             .expect("it is shipped");
         let report = investigated(&read(&file, &text), 0, &text);
         let account =
-            report.accounts.iter().find(|account| Harm::of(account.told.kind) == Some(harm));
+            report.accounts.iter().find(|account| account.told.counted_as() == Some(harm));
         let told = account.map(|account| account.lines.join("\n")).unwrap_or_default();
         assert!(told.contains(cause), "{name}: {told}");
         let changes = Vec::from_iter(

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use faultline_config::MetadataVersion;
-use faultline_explain::{Explanation, Kind, Wanted, explain};
+use faultline_explain::{Explanation, Harm, Wanted, explain};
 use faultline_fuzz::shrink::unexcused;
 use faultline_fuzz::{Profile, campaign};
 use faultline_judge::check::Anomaly;
@@ -84,7 +84,7 @@ fn assert_counts_agree(report: &RunReport, place: &str) {
     // The counts may be higher, because they include records that a consumer read before they were
     // gone.
     assert!(compacted <= report.counts.compacted && deleted <= report.counts.deleted, "{place}");
-    assert!(destroyed <= report.destroyed(), "{place}");
+    assert!(destroyed <= report.counts.acked_and_gone, "{place}");
     let losses = report.findings.iter().filter(|finding| finding.rule.is_loss());
     let worst = losses.filter_map(|finding| finding.ruling.severity()).max();
     assert!(worst <= report.loss.as_ref().and_then(Ruling::severity), "{place}");
@@ -100,7 +100,7 @@ fn assert_verified(story: &Explanation, place: &str) {
     assert!(story.rejected.is_empty(), "{place} wrongly has {}", serde_json::json!(story.rejected));
     let has_cause = story.with_role(Role::Cause).next().is_some();
     assert!(
-        has_cause || story.kind == Kind::Kept,
+        has_cause || story.kind == "kept",
         "{place} names no cause, and does not say that none is known"
     );
     assert!(
@@ -131,7 +131,7 @@ fn assert_one_ruling(
     assert_eq!(by_run, by_fuzz, "{place}: run and fuzz");
     let bugs = explanations.iter().filter(|explanation| explanation.is_bug());
     let by_explain: BTreeSet<&str> = bugs
-        .flat_map(|bug| std::iter::once(&bug.kind).chain(&bug.also).map(|kind| kind.name()))
+        .flat_map(|bug| std::iter::once(bug.kind).chain(bug.also.iter().map(|it| it.name())))
         .collect();
     // It tells one story under one of its names; `lost` is the report's count and no rule.
     let is_named = |rule: &str| rule == "lost" || by_run.contains(rule);
@@ -241,11 +241,13 @@ fn check(scenario: &Scenario, seed: u64) {
             format!("{}, {}, seed {seed}", scenario.name, scenario.variants[variant].label());
         let explanations = explained(scenario, variant, outcome, &Wanted::All);
         let losses: Vec<&Explanation> =
-            explanations.iter().filter(|explanation| explanation.kind.is_loss()).collect();
+            explanations.iter().filter(|explanation| explanation.is_loss()).collect();
         let report = RunReport::of(scenario, variant, outcome);
         assert_one_ruling(&report, (scenario, variant), outcome, &explanations, &place);
         let told: u64 = losses.iter().map(|loss| loss.same_fate.records).sum();
-        let gone = report.counts.lost + report.counts.compacted;
+        let gone = report.counts.acked_and_gone
+            + report.counts.acked_and_deleted
+            + report.counts.compacted;
         assert_eq!(told, gone, "{place}: every acknowledged record that is gone is explained");
         for loss in losses {
             let place = format!("{place}: {} at {}@{:?}", loss.kind, loss.partition, loss.offset);
@@ -261,7 +263,7 @@ fn check(scenario: &Scenario, seed: u64) {
             let may_be_unknown = ["deleted-records-return", "response-before-fsync"]
                 .contains(&scenario.name.as_str());
             // The trace does not say which cleaning removed which record of a batch.
-            let is_decided = loss.decisive.is_some() || loss.kind == Kind::Compacted;
+            let is_decided = loss.decisive.is_some() || loss.is(Harm::Compacted);
             assert!(
                 is_decided || (may_be_unknown && !loss.is_known),
                 "{place}: no event decides it"
@@ -341,7 +343,7 @@ fn a_cause_names_what_happened() {
         let of_variant =
             |at| explained(scenario, at, &run_one(scenario, at, scenario.seed), &Wanted::All);
         let mut all = (0..scenario.variants.len()).flat_map(of_variant);
-        assert!(all.any(|told| told.kind.name() == kind && has(&told, is_cause)), "{name}");
+        assert!(all.any(|told| told.kind == kind && has(&told, is_cause)), "{name}");
     };
     check("corrupt-time-index", "lost-write", |it| {
         matches!(it, Fact::LogStartMoved { reason: LogStartReason::RetentionTime, .. })
@@ -352,7 +354,7 @@ fn a_cause_names_what_happened() {
     check("cleaned-segment-grows", "compacted", |it| {
         matches!(it, Fact::CopyLost { how: Loss::Compacted, .. })
     });
-    check("full-producer-buffer", "unavailable", |it| {
+    check("full-producer-buffer", "write-outage", |it| {
         matches!(it, Fact::Waited { awaited: Awaited::Response, .. })
     });
 }
@@ -371,7 +373,7 @@ fn told_of(name: &str, variant: usize) -> (RunReport, Vec<Explanation>) {
 #[test]
 fn the_stories_of_transactions_that_end_badly() {
     let stories = [
-        ("removed-member-commits", 1, "100 records repeated (a bug)"),
+        ("removed-member-commits", 1, "50 records duplicated (a bug), 50 reprocessed"),
         ("late-commit-request", 0, "aborted-read failed (no bug)"),
         ("unverified-batch", 1, "unreadable failed (no bug)"),
         ("late-verification", 1, "stuck-consumer failed (a bug)"),
@@ -384,7 +386,7 @@ fn the_stories_of_transactions_that_end_badly() {
         let (report, mut explanations) = told_of(name, variant);
         assert!(report.headline().contains(headline), "{name}: {}", report.headline());
         let mut kinds = BTreeSet::new();
-        explanations.retain(|told| told.kind.name() != "poll-skip" && kinds.insert(told.kind));
+        explanations.retain(|told| told.kind != "poll-skip" && kinds.insert(told.kind));
         let account = &report.accounts[0];
         let explained = faultline_report::stories(&explanations, Look::plain(110));
         insta::assert_snapshot!(
@@ -397,9 +399,8 @@ fn the_stories_of_transactions_that_end_badly() {
 #[test]
 fn the_story_of_a_removed_member_blames_no_setting() {
     let (_, explanations) = told_of("removed-member-commits", 0);
-    let of_kind = |kind: &str| {
-        explanations.iter().find(|told| told.kind.name() == kind).expect("it is explained")
-    };
+    let of_kind =
+        |kind: &str| explanations.iter().find(|told| told.kind == kind).expect("it is explained");
     let (failed, again) = (of_kind("failed"), of_kind("reprocessed"));
     assert!(has(failed, |it| *it == Fact::Rule { law: Law::OutdatedMember }), "{failed:?}");
     assert!(has(again, |it| *it == Fact::Rule { law: Law::SkipsAborted }), "{again:?}");
@@ -414,10 +415,8 @@ fn the_story_of_a_long_backoff_blames_no_broker() {
     let scenario = faultline_scenario::parse("backoff", "", &text).expect("it is valid");
     let explanations =
         explained(&scenario, 0, &run_one(&scenario, 0, scenario.seed), &Wanted::First);
-    let pause = explanations
-        .iter()
-        .find(|told| told.kind.name() == "unavailable")
-        .expect("the producer paused");
+    let pause =
+        explanations.iter().find(|told| told.kind == "write-outage").expect("the producer paused");
     assert!(
         has(
             pause,

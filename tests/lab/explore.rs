@@ -49,7 +49,7 @@ fn search_for(outcome: &Outcome, scenario: &Scenario, options: Options) -> Explo
 
 /// The failures of the smallest loss, whose scenario must lose records too.
 fn fewest(scenario: &Scenario, options: Options) -> Option<usize> {
-    let explored = search_for(&Outcome::Gone, scenario, options);
+    let explored = search_for(&Outcome::Lost, scenario, options);
     assert!(explored.losses.iter().all(|loss| loss.run().unwrap().0.counts.gone > 0));
     explored.fewest_faults
 }
@@ -214,7 +214,7 @@ fn each_reduction_finds_the_outcomes_of_the_plain_search() {
             &format!("records = 1\nacks = '{acks}'\nconfig.'request.timeout.ms' = 3000"),
         );
         let (all, plain) = outcomes(&scenario, Options { reductions: none, ..options.clone() });
-        assert!(plain.contains_key(&Outcome::Gone), "{cluster}");
+        assert!(plain.contains_key(&Outcome::Lost), "{cluster}");
         for reductions in reductions {
             let (fewer, found) = outcomes(&scenario, Options { reductions, ..options.clone() });
             println!("{fewer} of {all} schedules with {reductions:?}");

@@ -47,10 +47,10 @@ const TRANSACTIONS: &str = "transaction = 2\nconfig = { 'transactional.id' = 'jo
 #[test]
 fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
     let cases = [
-        ("producers/only-broker-stopped", Figure::Unavailable, 49..53, Harm::Paused),
-        ("applications/outbox-resends", Figure::Unavailable, 29..43, Harm::Reordered),
-        ("disks/disk-filled-by-others", Figure::Unavailable, 578..882, Harm::Failed),
-        ("groups/offsets-on-dead-broker", Figure::Unread, 110..190, Harm::Stalled),
+        ("producers/only-broker-stopped", Figure::WriteOutage, 49..53, Harm::WriteOutage),
+        ("applications/outbox-resends", Figure::WriteOutage, 29..43, Harm::Reordered),
+        ("disks/disk-filled-by-others", Figure::WriteOutage, 578..882, Harm::Failed),
+        ("groups/offsets-on-dead-broker", Figure::Stall, 110..190, Harm::Stall),
     ];
     for (path, figure, seconds, first) in cases {
         let scenario = shipped(path);
@@ -63,7 +63,7 @@ fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
                 (Verdict::AsExpected, first),
                 "{place}"
             );
-            assert!(first.is_told_by(report.accounts[0].told.kind), "{place}");
+            assert!(report.accounts[0].told.tells(first), "{place}");
         }
     }
 }
@@ -152,8 +152,8 @@ fn a_queued_record_fails_in_the_words_of_its_library() {
 #[test]
 fn a_figure_without_a_sample_is_not_measured() {
     let report = checked(&own("records = 3\nacks = '0'", ""), 1);
-    let figures = [Figure::Unavailable, Figure::Unread, Figure::P99, Figure::Lost, Figure::Gone];
-    assert_eq!(figures.map(|figure| report.figure(figure)), [None, None, None, None, Some(0)]);
+    let figures = [Figure::WriteOutage, Figure::Stall, Figure::Latency, Figure::Lost];
+    assert_eq!(figures.map(|figure| report.figure(figure)), [None, None, None, Some(0)]);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn the_second_opinion_notices_planted_mistakes() {
     assert_noticed(
         shipped("producers/only-broker-stopped"),
         &[
-            ("unavailable", overlook_wishes),
+            ("write-outage", overlook_wishes),
             ("lost", |run| {
                 run.history = run
                     .history
@@ -230,7 +230,7 @@ fn the_second_opinion_notices_planted_mistakes() {
         &[
             ("failed", |run| confuse(run, EventType::Fail, EventType::Info)),
             ("acked", |run| confuse(run, EventType::Fail, EventType::Ok)),
-            ("unavailable", |run| {
+            ("write-outage", |run| {
                 overlook(run, |event| {
                     matches!(event.what, Failed { .. } | Send(SendEvent::GotNoPartition { .. }))
                 })
@@ -243,7 +243,7 @@ fn the_second_opinion_notices_planted_mistakes() {
             ("latency", |run| {
                 overlook(run, |event| matches!(event.what, Send(SendEvent::Overdue { .. })))
             }),
-            ("unavailable", |run| {
+            ("write-outage", |run| {
                 overlook(run, |event| {
                     matches!(event.what, Transaction { call: TransactionCall::Commit, .. })
                 })
@@ -253,13 +253,13 @@ fn the_second_opinion_notices_planted_mistakes() {
     assert_noticed(
         shipped("groups/offsets-on-dead-broker"),
         &[
-            ("unread", |run| overlook(run, |event| matches!(event.what, Processed { .. }))),
-            ("unread", |run| overlook(run, |event| matches!(event.what, TraceKind::Member(_)))),
+            ("stall", |run| overlook(run, |event| matches!(event.what, Processed { .. }))),
+            ("stall", |run| overlook(run, |event| matches!(event.what, TraceKind::Member(_)))),
         ],
     );
     assert_noticed(
         fixture("lag-after-reset"),
-        &[("unread", |run| {
+        &[("stall", |run| {
             overlook(run, |event| matches!(event.what, TraceKind::OffsetReset { .. }))
         })],
     );
@@ -281,8 +281,12 @@ fn the_second_opinion_notices_each_count_that_is_one_too_high() {
     let scenario = shipped("groups/offsets-on-dead-broker");
     let outcome = run_one(&scenario, 0, scenario.seed);
     type Count = fn(&mut RunReport) -> &mut u64;
-    let counts: [(&str, Count); 8] = [
-        ("gone", |report| &mut report.counts.gone),
+    let counts: [(&str, Count); 12] = [
+        ("lost or unreadable", |report| &mut report.counts.gone),
+        ("committed-lag", |report| report.groups.as_mut().unwrap().committed_lag.get_or_insert(0)),
+        ("final-lag", |report| report.groups.as_mut().unwrap().final_lag.get_or_insert(0)),
+        ("failed-commits", |report| &mut report.groups.as_mut().unwrap().failed_commits),
+        ("lost or unreadable", |report| &mut report.counts.unreadable),
         ("unconfirmed", |report| &mut report.counts.unconfirmed),
         ("lag", |report| &mut report.consumers.partitions[0].lag),
         ("processed", |report| &mut report.groups.as_mut().unwrap().processed),
@@ -303,10 +307,14 @@ fn the_second_opinion_notices_each_count_that_is_one_too_high() {
 }
 
 #[test]
-fn a_claim_can_name_every_harm() {
+fn an_expectation_can_name_every_harm() {
     let report = checked(&shipped("groups/offsets-on-dead-broker"), 1);
     for harm in Harm::ALL.into_iter().chain([Harm::Deleted]) {
-        assert_eq!(report.measured(harm.name()), Some(harm.amount(&report)), "{harm}");
+        assert_eq!(
+            report.measured(harm.figure().unwrap().name()),
+            Some(report.amount(harm)),
+            "{harm}"
+        );
     }
 }
 
@@ -394,7 +402,7 @@ fn waits_and_repeats_count_records_and_not_offsets_or_acknowledgements() {
     ] {
         let report = checked(&fixture(name), 1);
         assert_eq!(report.verdict, Verdict::AsExpected, "{name}: {:?}", report.problems);
-        assert!(report.expectations.iter().all(|of| of.checked), "{name}");
+        assert!(report.expectations.iter().all(|of| of.is_checked()), "{name}");
     }
 }
 
@@ -427,7 +435,7 @@ fn the_pause_of_its_own_process_is_no_latency_of_a_producer() {
             "{keys}[[fault]]\nat = '5800ms'\ndo = 'pause'\ntarget = 'client(producer-1)'\n\
              for = '20s'"
         );
-        assert!(checked(&own(STEADY, &pause), 1).shown(Figure::P99) < 3_000, "{keys}");
+        assert!(checked(&own(STEADY, &pause), 1).shown(Figure::Latency) < 3_000, "{keys}");
     }
 }
 
@@ -451,7 +459,7 @@ fn a_longer_run_changes_no_count() {
                 &parse("own", "", &format!("# A claim.\n{duration}\n{rest}")).unwrap(),
                 seed,
             );
-            [Figure::Gone, Figure::Skipped, Figure::Unprocessed, Figure::Repeated]
+            [Figure::Lost, Figure::Skipped, Figure::Unprocessed, Figure::Repeated]
                 .map(|figure| report.figure(figure))
         });
         assert_eq!(short, long, "seed {seed}:\n{rest}");
@@ -465,7 +473,7 @@ fn a_source_that_is_down_has_records_to_write() {
             "exit-after = '10200ms'\nback-after = '{seconds}s'\ncheckpoint-interval = '4s'"
         );
         let report = checked(&own(STEADY, &keys), 1);
-        for figure in [Figure::Unavailable, Figure::P99] {
+        for figure in [Figure::WriteOutage, Figure::Latency] {
             assert!(
                 report.figure(figure).unwrap().abs_diff(seconds * 1_000) < 700,
                 "{figure:?}: {:?}",
@@ -476,12 +484,12 @@ fn a_source_that_is_down_has_records_to_write() {
 }
 
 #[test]
-fn a_claim_on_failed_sends_counts_what_the_harm_counts() {
+fn an_expectation_of_failed_sends_counts_what_the_harm_counts() {
     let keys = "config = { 'delivery.timeout.ms' = 3000, 'request.timeout.ms' = 2000 }\n";
     let report =
         checked(&own(STEADY, &format!("{keys}{}", OUTAGE.replace("crash", "power-loss"))), 1);
     assert!(report.counts.unconfirmed > 0);
-    assert_eq!(report.figure(Figure::Failed), Some(Harm::Failed.amount(&report)));
+    assert_eq!(report.figure(Figure::Failed), Some(report.amount(Harm::Failed)));
 }
 
 #[test]

@@ -28,7 +28,7 @@ const ANSWERS: [(&str, &str, (&str, &str)); 9] = [
     (
         "min.insync.replicas=2 replica.lag.time.max.ms=2000",
         "min.insync.replicas=2",
-        ("rate = 2", "rate = 200"),
+        ("< 4s", "< 99s"),
     ),
     ("acks=all retries=10 enable.idempotence=true", "retries=10", ("\"response\"", "\"request\"")),
     ("commit=after max.poll.records=2", "commit=after", ("\"crash\"", "\"stop\"")),
@@ -155,14 +155,11 @@ fn another_spelling_is_the_same_answer() {
 }
 
 #[test]
-fn a_claim_that_was_not_measured_does_not_pass() {
-    for claim in ["lost = 0", "unavailable = \"< 1s\"", "p99 = \"< 1s\"", "skipped = 0"] {
+fn an_expectation_that_was_not_measured_does_not_pass() {
+    for claim in ["unseen = 0", "write-outage = \"< 1s\"", "latency = \"< 1s\"", "skipped = 0"] {
         let text = changed(FIRST, ("acked = 12, lost = 0", claim));
         let mark = homework(&text).mark(&text);
-        assert!(
-            mark.reason.iter().any(|it| it.contains("cannot be measured")),
-            "{claim}: {mark:?}"
-        );
+        assert!(mark.reason.iter().any(|it| it.contains("was not checked")), "{claim}: {mark:?}");
     }
 }
 
@@ -190,7 +187,7 @@ fn mistakes_of_the_teacher_are_named() {
     let second =
         "[[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 1\nacks = \"1\"\n[expect]";
     for (change, message) in [
-        (("\"*\" = { acked = 12, lost = 0 }", ""), "needs a claim"),
+        (("\"*\" = { acked = 12, lost = 0 }", ""), "needs an expectation"),
         (("may-change]", "may-change]\nlost = [0, 9]"), "`lost` needs a first value"),
         (
             ("may-change]", "may-change]\n\"fault.3.at\" = [\"1.4s\", \"9s\"]"),

@@ -70,7 +70,7 @@ fn the_readme_shows_the_example_of_proptest_and_its_shrunk_failure() {
             && failure.matches("[[fault]]").count() == shown.matches("[[fault]]").count()
     );
     let file = &failure[failure.find("\n# ").unwrap() + 1..failure.find("[expect]").unwrap()];
-    let gone = |file: &str| Scenario::parse(file).unwrap().run().gone();
+    let gone = |file: &str| Scenario::parse(file).unwrap().run().lost();
     assert!(gone(file) > 0 && gone(&file.replace(r#"acks = "1""#, r#"acks = "all""#)) == 0);
 }
 
@@ -87,7 +87,7 @@ fn a_printed_variant_gives_the_same_run_with_any_seed() {
     let chosen = scenario.variant("acks=1").unwrap().with_seed(u64::MAX);
     let (run, again) = (chosen.run(), Scenario::parse(&chosen.to_string()).unwrap().run());
     assert_eq!(run.digest(), again.digest());
-    assert_eq!(again.check(), Err("the claim is acked == 9, but the run has 10".to_owned()));
+    assert_eq!(again.check(), Err("expected acked == 9, but the run has 10".to_owned()));
     assert_ne!(run.digest(), chosen.with_seed(1).run().digest());
 }
 

@@ -9,6 +9,7 @@ mod figures;
 mod fuzz;
 mod harmless_faults;
 mod homework;
+mod known_answers;
 mod large_runs;
 mod layers;
 mod lessons;

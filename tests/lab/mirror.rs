@@ -6,7 +6,7 @@ use faultline_judge::breach::Breach;
 use faultline_judge::{ClusterState, EventId, Rule, Ruling, examine};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{LogEvent, Observation};
-use faultline_report::{Language, RunReport};
+use faultline_report::{Check, Language, RunReport};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Target, find_files, load, parse};
 use faultline_timeline::logs::holders;
@@ -39,7 +39,7 @@ fn what_the_fuzzer_has_found_stays_fixed() {
     for file in find_files(&["tests/fixtures/mirror".into()]).expect("fixtures exist") {
         let report = checked(&load(&file).expect("fixtures are valid"), 0);
         assert!(
-            report.expectations.iter().all(|it| it.passed),
+            report.expectations.iter().all(|it| it.check == Check::Met),
             "{}: {:?}",
             file.display(),
             report.problems
@@ -150,7 +150,7 @@ fn a_run_ends_whatever_the_mirror_is_doing_when_its_source_halts_for_good() {
             .replace("[mirror.config]", &format!("[mirror.config]\n{setting}"))
             .replace("records = 10", &format!("records = {records}"));
         let report = checked(&read(&text), 0);
-        assert!(report.expectations.iter().all(|it| it.passed), "{text}");
+        assert!(report.expectations.iter().all(|it| it.check == Check::Met), "{text}");
     }
 }
 
@@ -192,7 +192,7 @@ fn the_second_opinion_notices_each_figure_that_is_wrong() {
         ("failover-groups", |it| &mut it.groups[0].skipped),
         ("failover-groups", |it| &mut it.groups[0].repeated),
         ("failover-groups", |it| &mut it.groups[0].unprocessed),
-        ("failover-groups", |it| it.groups[0].rto_ms.get_or_insert(0)),
+        ("rto", |it| it.groups[0].rto_ms.get_or_insert(0)),
     ];
     let truth = RunReport::figures(&scenario, 1, &outcome);
     let wrong = |report| {
@@ -253,8 +253,8 @@ fn a_group_skips_its_backlog_unless_its_offsets_reach_back_far_enough() {
         assert_eq!((it.skipped > Some(0), it.repeated > Some(0)), (skips, !skips), "{keys}");
         // The producer sends 50 records in the second after the cut.
         assert!((50..60).contains(&it.missing) && (1_000..1_200).contains(&it.rpo_ms), "{it:?}");
-        // The group does not continue if it has skipped everything.
-        assert_eq!(it.rto_ms.is_none(), skips && keys.is_empty());
+        // The group can read again, even if it has skipped everything.
+        assert!((5_000..6_000).contains(&it.rto_ms.unwrap()), "{it:?}");
         assert!(
             Language::ALL.iter().all(|language| report
                 .answer(*language)
@@ -364,7 +364,7 @@ fn a_record_that_nobody_sent_to_the_target_is_a_bug_unless_it_is_a_copy() {
 #[test]
 fn what_is_not_simulated_is_rejected() {
     for (old, new, error) in [
-        ("failover-skipped = 0", "lost = 0", "counts only on the source"),
+        ("skipped = 0", "stall = 0", "counts only on the source"),
         ("[mirror]", "[mirror]\ncommand = ['true']", "Set `refresh.groups.interval.seconds`"),
         ("[mirror]", "[mirror]\ndirectory = '.'", "needs a `command`"),
         ("cluster(east)", "cluster(north)", "there is no cluster"),
@@ -549,5 +549,10 @@ fn the_library_counts_on_the_target_after_a_failover() {
         .unwrap();
     let scenario = faultline_sim::Scenario::load(file.path()).unwrap();
     let run = scenario.variant("mirror.sync.group.offsets.enabled=true").unwrap().run();
-    assert!(run.gone() >= 50 && run.metric("gone").is_err(), "{run}");
+    assert!(
+        run.lost() >= 50
+            && run.metric("lost").ok() == Some(run.lost())
+            && run.metric("stall").is_err(),
+        "{run}"
+    );
 }

@@ -91,7 +91,7 @@ fn shrunk(text: &str) -> Shrunk {
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_shrunk_file_keeps_its_release_and_the_refuting_damage_but_not_its_title() {
     let shrunk = shrunk(LAST_REPLICA);
-    assert_eq!(shrunk.failure.signature.rule.to_string(), "gone");
+    assert_eq!(shrunk.failure.signature.rule.to_string(), "lost");
     let text = found::file(&shrunk, Origin::File("own.toml")).text;
     assert!(
         text.contains("\nkafka = \"3.6\"")
@@ -134,11 +134,8 @@ fn a_campaign_shrinks_only_the_faults_of_a_users_scenario() {
 #[test]
 fn a_leader_waits_only_for_followers_that_are_in_the_isr_at_that_time() {
     let (.., report) = run(LAST_REPLICA);
-    let pause = report
-        .accounts
-        .iter()
-        .find(|it| Harm::Paused.is_told_by(it.told.kind))
-        .expect("writes pause");
+    let pause =
+        report.accounts.iter().find(|it| it.told.tells(Harm::WriteOutage)).expect("writes pause");
     let blamed = Vec::from_iter(
         pause.told.root.iter().map(|fault| report.faults[fault - 1].resolved.as_str()),
     );
@@ -151,11 +148,11 @@ fn the_refuting_damage_leads_and_a_defect_of_the_release_is_called_known() {
     let report = investigated(LAST_REPLICA);
     assert_eq!(
         (report.accounts[0].title.as_str(), report.experiments[0].damage),
-        ("the first lost record", Harm::Gone)
+        ("the first lost record", Harm::Lost)
     );
     assert_eq!(
         (report.remedies[0].change.as_str(), report.remedies[0].effect.damage),
-        ("kafka=4.4", Harm::Gone)
+        ("kafka=4.4", Harm::Lost)
     );
     assert!(
         report.headline().ends_with("(a bug, or known behaviour of Kafka 3.6)"),
@@ -402,11 +399,8 @@ fn a_paused_owner_is_not_told_as_busy() {
     let fault = "{ at = '8s', do = 'pause', target = 'client(consumer-1)', for = '60s' }";
     let report =
         with_group("partitions = 1", "acks = 'all'", "clients = 2, processing = '300ms'", fault);
-    let late = report
-        .accounts
-        .iter()
-        .find(|it| Harm::Late.is_told_by(it.told.kind))
-        .expect("a record is late");
+    let late =
+        report.accounts.iter().find(|it| it.told.tells(Harm::Late)).expect("a record is late");
     assert!(
         late.told.root == [1] && !late.lines.concat().contains("processing records"),
         "{:#?}",

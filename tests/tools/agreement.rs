@@ -93,7 +93,7 @@ fn a_planted_defect_differs() {
     let planted = compare("'ack-after-leader'");
     assert!(planted.agreement.to_string().starts_with("differs in"), "{planted:?}");
     assert!(
-        planted.figures.iter().any(|figure| figure.name == "gone" && figure.is_in_doubt()),
+        planted.figures.iter().any(|figure| figure.name == "lost" && figure.is_in_doubt()),
         "{planted:?}"
     );
     assert!(planted.files.unwrap().join("run-1/history.jsonl").exists());

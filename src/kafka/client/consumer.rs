@@ -341,6 +341,12 @@ impl Consumer {
         self.group.as_ref().map_or(0, |group| group.membership().joins())
     }
 
+    /// Returns whether the member waits for a rebalance to end. `None` means that the last answer
+    /// still holds.
+    pub fn awaits_assignment(&self) -> Option<bool> {
+        self.group.as_ref()?.membership().awaits_assignment()
+    }
+
     /// Returns the send time of the request whose response carried [`Consumer::joined_generation`].
     pub fn joined_asked_at(&self) -> Time {
         self.group

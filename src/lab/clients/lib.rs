@@ -22,9 +22,11 @@ pub const INCIDENTS: [(&str, &str); 4] = [
 ];
 
 /// The kinds of damage that a cell tells, the worst first. A record is missing after the first
-/// three.
-const HARMS: [Harm; 6] =
-    [Harm::Gone, Harm::Skipped, Harm::Unprocessed, Harm::Failed, Harm::Repeated, Harm::Reordered];
+/// four.
+const HARMS: [Harm; 8] = {
+    use Harm::*;
+    [Lost, UnreadableRecords, Skipped, Unprocessed, Failed, Duplicated, Reprocessed, Reordered]
+};
 
 /// The scenario of an incident with the text of its file, and the variant of one library.
 pub struct Case<'a> {
@@ -80,9 +82,9 @@ impl Cell {
             let worst = runs
                 .iter()
                 .rev()
-                .max_by_key(|run| kind.amount(run))
-                .filter(|run| kind.amount(run) > 0)?;
-            if tried.iter().all(|run| kind.amount(run) == 0) {
+                .max_by_key(|run| run.amount(kind))
+                .filter(|run| run.amount(kind) > 0)?;
+            if tried.iter().all(|run| run.amount(kind) == 0) {
                 investigate(
                     scenario,
                     variant,
@@ -99,8 +101,8 @@ impl Cell {
             let rank =
                 |remedy: &&Remedy| (remedy.effect.after > 0, remedy.change.starts_with("commit="));
             let remedy = remedies.filter(|remedy| is_of_client(remedy)).min_by_key(rank).cloned();
-            let hit = runs.iter().filter(|run| kind.amount(run) > 0).count() as u64;
-            Some(Damage { kind, runs: hit, most: kind.amount(worst), remedy })
+            let hit = runs.iter().filter(|run| run.amount(kind) > 0).count() as u64;
+            Some(Damage { kind, runs: hit, most: worst.amount(kind), remedy })
         });
         let damage = damage.collect();
         let is_broken = |run: &&RunReport| run.findings.iter().any(|it| it.ruling.is_bug());
@@ -122,7 +124,7 @@ impl Cell {
     fn level(&self) -> Level {
         match self.damage.first() {
             None => Level::Good,
-            Some(damage) if HARMS[..3].contains(&damage.kind) => Level::Bad,
+            Some(damage) if HARMS[..4].contains(&damage.kind) => Level::Bad,
             Some(_) => Level::Warning,
         }
     }
@@ -201,8 +203,8 @@ impl Table {
             rows: self.rows().map(row).collect(),
             levels: [
                 ("no damage seen", "no damage in any run"),
-                ("", "sends fail, or records are repeated or reordered"),
-                ("", "records are gone or never processed"),
+                ("", "sends fail, or records are duplicated, reprocessed or reordered"),
+                ("", "records are lost or never processed"),
             ],
         }
         .draw()

@@ -134,7 +134,7 @@ pub struct Cell {
     /// The runs that finished.
     pub runs: Vec<Run>,
     pub unfinished: u64,
-    /// The records that are gone in each run under other timings. Those are tried only where the
+    /// The records that are lost in each run under other timings. Those are tried only where the
     /// share can move.
     pub calm: Vec<u64>,
     pub busy: Vec<u64>,
@@ -144,7 +144,7 @@ pub struct Cell {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Run {
     pub seed: u64,
-    /// Acknowledged records that are gone although nobody deleted them. With acks=0, the records
+    /// Acknowledged records that are lost although nobody deleted them. With acks=0, the records
     /// that are missing. After a failover, those that the target lacks.
     pub lost: u64,
     /// Whether Kafka should have kept the lost records with these settings.
@@ -246,7 +246,7 @@ impl Plan {
         let options = Options { schedules, samples, ..Options::up_to(REPLICAS as usize) };
         let space = Space::of(&self.three_records(setting), 0, options);
         space.conclude(
-            &space.search_for(&Outcome::Gone, pool),
+            &space.search_for(&Outcome::Lost, pool),
             &format!("losses/{}-", SETTINGS[setting].name),
         )
     }

@@ -9,7 +9,7 @@ use faultline_config::{
 };
 use faultline_judge::Damage;
 use faultline_judge::check::Anomaly;
-use faultline_report::{Harm, MirrorHarm, RunReport};
+use faultline_report::{Harm, RunReport};
 use faultline_scenario::{
     CommitStyle, FailoverOffsets, Membership, OnError, OnSendError, ProduceLoad, Topic, Variant,
     Workload,
@@ -41,6 +41,8 @@ struct Row {
     value: fn(&Seen<'_>) -> Option<String>,
     /// The name of its price, among the `caveats` in the words of `faultline-statement`.
     caveat: Option<&'static str>,
+    /// It can also help a group that has failed over.
+    helps_across: bool,
 }
 
 const fn row(
@@ -49,12 +51,16 @@ const fn row(
     key: &'static str,
     value: fn(&Seen<'_>) -> Option<String>,
 ) -> Row {
-    Row { rank: Rank::Usual, harms, place, key, value, caveat: None }
+    Row { rank: Rank::Usual, harms, place, key, value, caveat: None, helps_across: false }
 }
 
 impl Row {
     const fn but(self, caveat: &'static str) -> Row {
         Row { caveat: Some(caveat), ..self }
+    }
+
+    const fn across(self) -> Row {
+        Row { helps_across: true, ..self }
     }
 
     const fn last(self) -> Row {
@@ -72,28 +78,28 @@ pub const ABORTED_READ: Harm = Harm::Rule(Damage::Anomaly(Anomaly::AbortedRead),
 const ROWS: &[Row] = {
     use Harm::*;
     use Place::*;
-    const STALLS: &[Harm] = &[Paused, Failed];
-    const GROUP_STALLS: &[Harm] = &[Repeated, Unprocessed, Late, Failed, Aborted];
+    const STALLS: &[Harm] = &[WriteOutage, Failed];
+    const GROUP_STALLS: &[Harm] = &[Reprocessed, Unprocessed, Late, Failed, Aborted];
     &[
-        row(&[Gone, Skipped, MISSING], Producer, "acks", |it| {
+        row(&[Lost, Skipped, MirrorMissing], Producer, "acks", |it| {
             when(it.producer()?.acks != Acks::All, "all")
         }),
         // More replicas would fill more disks, which the faults of the scenario do not say.
-        row(&[Gone, Paused, Failed, Unprocessed, Late], Topic, "replication-factor", |it| {
+        row(&[Lost, WriteOutage, Failed, Unprocessed, Late], Topic, "replication-factor", |it| {
             when(it.topic.replication_factor < 3 && !it.does("disk-full"), 3)
         })
         .but("replica-cost"),
-        row(&[Gone, EXTRA], Topic, "min.insync.replicas", |it| {
+        row(&[Lost, MirrorExtra], Topic, "min.insync.replicas", |it| {
             when(it.config.min_insync_replicas < 2 && it.topic.replication_factor > 1, 2)
         }),
         row(
-            &[Gone, Skipped, Repeated, MISSING, EXTRA],
+            &[Lost, Skipped, Duplicated, Reprocessed, MirrorMissing, MirrorExtra],
             Topic,
             "unclean.leader.election.enable",
             |it| when(it.config.unclean_leader_election_enable, false),
         )
         .but("stays-offline"),
-        row(&[Gone, Paused, Failed], Cluster, "rack-aware", |it| {
+        row(&[Lost, WriteOutage, Failed], Cluster, "rack-aware", |it| {
             when(!it.variant.cluster.rack_aware, true)
         }),
         row(STALLS, Topic, "min.insync.replicas", |it| {
@@ -107,7 +113,7 @@ const ROWS: &[Row] = {
             when(it.variant.cluster.controllers < 3 && it.hits("controller"), 3)
         }),
         row(
-            &[Unprocessed, Late, Skipped, Repeated],
+            &[Unprocessed, Late, Skipped, Reprocessed],
             Cluster,
             "offsets.topic.replication.factor",
             |it| {
@@ -122,10 +128,10 @@ const ROWS: &[Row] = {
         row(&[Failed, Unprocessed], Cluster, "transaction.state.log.min.isr", |it| {
             when(it.variant.has_transactions() && it.variant.cluster.brokers == 1, 1)
         }),
-        row(&[Repeated, Reordered], Producer, "enable.idempotence", |it| {
+        row(&[Duplicated, Reordered], Producer, "enable.idempotence", |it| {
             when(!it.producer()?.enable_idempotence, true)
         }),
-        row(&[Repeated, Reordered], Producer, "acks", |it| {
+        row(&[Duplicated, Reordered], Producer, "acks", |it| {
             when(
                 it.producer()?.acks == Acks::One
                     && it.producer()?.client.producer().enable_idempotence,
@@ -158,13 +164,13 @@ const ROWS: &[Row] = {
         row(&[Failed], Producer, "buffer.memory", |it| {
             roomier(it.load()?.records * it.record_bytes()?, it.producer()?.buffer_memory as u64)
         }),
-        row(&[Failed, Gone], Producer, "max.request.size", |it| {
+        row(&[Failed, Lost], Producer, "max.request.size", |it| {
             roomier(it.record_bytes()?, it.producer()?.max_request_size as u64)
         }),
-        row(&[Failed, Gone], Topic, "max.message.bytes", |it| {
+        row(&[Failed, Lost], Topic, "max.message.bytes", |it| {
             roomier(it.record_bytes()?, it.config.log.max_message_bytes)
         }),
-        row(&[Failed, Gone], Topic, "segment.bytes", |it| {
+        row(&[Failed, Lost], Topic, "segment.bytes", |it| {
             roomier(
                 it.record_bytes()?.max(it.producer()?.batch_size as u64),
                 it.config.log.segment_bytes,
@@ -194,7 +200,7 @@ const ROWS: &[Row] = {
             below(2, it.producer()?.socket_connection_setup_timeout).filter(|_| it.has_faults())
         }),
         row(STALLS, Producer, "connections.max.idle.ms", |it| it.below_idle_limit()),
-        row(&[Paused, Failed, Late], Cluster, "connections.max.idle.ms", |it| {
+        row(&[WriteOutage, Failed, Late], Cluster, "connections.max.idle.ms", |it| {
             it.below_idle_limit()
         })
         .but("all-clients"),
@@ -211,20 +217,22 @@ const ROWS: &[Row] = {
         row(&[Skipped], Consumer, "enable.auto.offset.store", |it| {
             when(it.consumer()?.client.has("enable.auto.offset.store"), false)
         }),
-        row(&[Skipped, Repeated, SKIPPED, REPEATED], Consumer, "commit", |it| {
+        row(&[Skipped, Reprocessed], Consumer, "commit", |it| {
             when(
                 matches!(it.member()?.commit, CommitStyle::Before | CommitStyle::Automatic),
                 "after",
             )
-        }),
-        row(&[Skipped, Reordered, Repeated], Consumer, "workers", |it| {
+        })
+        .across(),
+        row(&[Skipped, Reordered, Reprocessed], Consumer, "workers", |it| {
             when(it.member()?.workers > 1, 1)
         })
         .but("pool-by-key"),
-        row(&[Skipped, Unprocessed, SKIPPED, UNREACHED], Consumer, "auto.offset.reset", |it| {
+        row(&[Skipped, Unprocessed], Consumer, "auto.offset.reset", |it| {
             it.consumer().map(|_| "earliest".to_owned())
-        }),
-        row(&[Skipped, Repeated], Cluster, "offsets.retention.minutes", |it| {
+        })
+        .across(),
+        row(&[Skipped, Reprocessed], Cluster, "offsets.retention.minutes", |it| {
             when(
                 it.member().is_some()
                     && u64::from(it.broker().groups.offsets_retention_minutes) * 60
@@ -242,7 +250,7 @@ const ROWS: &[Row] = {
         })
         .but("broker-time"),
         row(&[ABORTED_READ], Consumer, "isolation.level", |_| Some("read_committed".to_owned())),
-        row(&[Skipped, Unprocessed, Deleted, MISSING], Topic, "retention.ms", |it| {
+        row(&[Skipped, Unprocessed, Deleted, MirrorMissing], Topic, "retention.ms", |it| {
             above(
                 it.length() * 2,
                 Duration::from_millis(it.config.log.retention_ms.try_into().ok()?),
@@ -259,7 +267,7 @@ const ROWS: &[Row] = {
                 .filter(|_| it.run.counts.compacted > 0)
         })
         .but("tombstones-still-expire"),
-        row(&[Skipped, Unprocessed, Deleted, MISSING], Topic, "retention.bytes", |it| {
+        row(&[Skipped, Unprocessed, Deleted, MirrorMissing], Topic, "retention.bytes", |it| {
             when(it.config.log.retention_bytes >= 0 && it.run.counts.deleted > 0, -1)
         }),
         row(GROUP_STALLS, Consumer, "max.poll.records", |it| {
@@ -274,7 +282,7 @@ const ROWS: &[Row] = {
         row(GROUP_STALLS, Consumer, "max.poll.interval.ms", |it| {
             above(it.poll_time()?.max(it.outage()), it.consumer()?.max_poll_interval)
         }),
-        row(&[Repeated, Failed], Consumer, "session.timeout.ms", |it| {
+        row(&[Reprocessed, Failed], Consumer, "session.timeout.ms", |it| {
             above(it.outage(), it.consumer()?.session_timeout).filter(|_| it.hits("consumer"))
         })
         .but("slow-takeover"),
@@ -293,10 +301,10 @@ const ROWS: &[Row] = {
             })
         })
         .but("member-pause"),
-        row(&[Repeated], Consumer, "auto.commit.interval.ms", |it| {
+        row(&[Reprocessed], Consumer, "auto.commit.interval.ms", |it| {
             below(1, it.consumer().filter(|it| it.enable_auto_commit)?.auto_commit_interval)
         }),
-        row(&[Repeated], Consumer, "max.poll.records", |it| {
+        row(&[Reprocessed], Consumer, "max.poll.records", |it| {
             when(
                 it.member()?.commit == CommitStyle::After && it.consumer()?.max_poll_records > 10,
                 10,
@@ -317,8 +325,10 @@ const ROWS: &[Row] = {
             )
         })
         .but("order-by-key"),
-        row(&[Late, Repeated], Consumer, "group.protocol", |it| when(it.members() > 1, "consumer")),
-        row(&[Skipped, Repeated, Reordered, DeadLettered, Late], Consumer, "on-error", |it| {
+        row(&[Late, Reprocessed], Consumer, "group.protocol", |it| {
+            when(it.members() > 1, "consumer")
+        }),
+        row(&[Skipped, Reprocessed, Reordered, DeadLettered, Late], Consumer, "on-error", |it| {
             when(it.on_error()? != OnError::Retry, "retry")
         })
         .but("retry-blocks"),
@@ -328,22 +338,22 @@ const ROWS: &[Row] = {
                 (it.outage().as_millis() / errors.backoff.as_millis().max(1) + 2).to_string()
             })
         }),
-        row(&[Skipped, Unprocessed, Repeated], Consumer, "on-error", |it| {
+        row(&[Skipped, Unprocessed, Reprocessed], Consumer, "on-error", |it| {
             when(it.on_error()? != OnError::DeadLetter, "dead-letter")
         })
         .but("read-dead-letters"),
-        row(&[Repeated], Consumer, "checkpoint-interval", |it| {
+        row(&[Reprocessed], Consumer, "checkpoint-interval", |it| {
             when(it.member()?.commit == CommitStyle::Checkpoint, "1s")
         }),
-        row(&[Repeated], Producer, "checkpoint-interval", |it| {
+        row(&[Duplicated], Producer, "checkpoint-interval", |it| {
             below(1, it.load()?.resumption?.checkpoint_interval).map(|_| "1s".to_owned())
         })
         .but("still-repeats"),
-        row(&[Gone], Producer, "on-error", |it| {
+        row(&[Lost], Producer, "on-error", |it| {
             when(it.load()?.on_error == OnSendError::Ignore, "resend")
         })
         .but("resend-repeats"),
-        row(&[Gone, Repeated, Reordered], Producer, "delivery.timeout.ms", |it| {
+        row(&[Lost, Duplicated, Reordered], Producer, "delivery.timeout.ms", |it| {
             above(it.outage(), it.producer()?.delivery_timeout)
                 .filter(|_| it.load().is_some_and(|load| load.on_error != OnSendError::Log))
         })
@@ -357,15 +367,15 @@ const ROWS: &[Row] = {
         })
         .last()
         .but("workers-reorder"),
-        row(&[Gone], Topic, "flush.messages", |it| when(it.config.log.flush_messages > 1, 1))
+        row(&[Lost], Topic, "flush.messages", |it| when(it.config.log.flush_messages > 1, 1))
             .last()
             .but("fsync-cost"),
-        row(&[Paused, Failed, Late], Topic, "min.insync.replicas", |it| {
+        row(&[WriteOutage, Failed, Late], Topic, "min.insync.replicas", |it| {
             when(it.config.min_insync_replicas > 1 && it.run.under_replicated_ms > 0, 1)
         })
         .last()
         .but("single-copy"),
-        row(&[Paused, Failed, Unprocessed], Topic, "unclean.leader.election.enable", |it| {
+        row(&[WriteOutage, Failed, Unprocessed], Topic, "unclean.leader.election.enable", |it| {
             when(it.topic.replication_factor > 1 && it.run.under_replicated_ms > 0, true)
         })
         .last()
@@ -373,19 +383,13 @@ const ROWS: &[Row] = {
     ]
 };
 
-const MISSING: Harm = Harm::Across(MirrorHarm::Missing);
-const EXTRA: Harm = Harm::Across(MirrorHarm::Extra);
-const SKIPPED: Harm = Harm::Across(MirrorHarm::Skipped);
-const UNREACHED: Harm = Harm::Across(MirrorHarm::Unprocessed);
-const REPEATED: Harm = Harm::Across(MirrorHarm::Repeated);
-const DUPLICATED: Harm = Harm::Across(MirrorHarm::Duplicated);
-
 /// The rows for a mirror and its target.
 #[rustfmt::skip]
 const MIRROR_ROWS: &[Row] = {
+    use Harm::*;
     use Place::{Mirror, Remote};
-    const POSITIONS: &[Harm] = &[SKIPPED, REPEATED, UNREACHED];
-    const TRANSACTIONS: &[Harm] = &[Harm::Across(MirrorHarm::Aborted)];
+    const POSITIONS: &[Harm] = &[Skipped, Reprocessed, Unprocessed];
+    const TRANSACTIONS: &[Harm] = &[MirrorAborted];
     &[
         row(POSITIONS, Mirror, "sync.group.offsets.enabled", |it| when(it.resumes_synced(), true)),
         row(POSITIONS, Mirror, "emit.checkpoints.enabled", |it| when(it.translates(), true)),
@@ -401,37 +405,37 @@ const MIRROR_ROWS: &[Row] = {
             it.lowers("refresh.groups.interval.seconds", 5)
                 .filter(|_| it.translates() && has_late_start)
         }),
-        row(&[REPEATED], Mirror, "offset.lag.max", |it| it.lowers("offset.lag.max", 0)
+        row(&[Reprocessed], Mirror, "offset.lag.max", |it| it.lowers("offset.lag.max", 0)
             .filter(|_| it.translates()))
             .but("more-syncs"),
         row(POSITIONS, Mirror, "refresh.groups.enabled", |it| when(it.translates(), true)),
-        row(&[MISSING], Mirror, "refresh.topics.enabled",
+        row(&[MirrorMissing], Mirror, "refresh.topics.enabled",
             |it| when(it.does("create-partitions"), true)),
-        row(&[MISSING], Mirror, "refresh.topics.interval.seconds", |it| {
+        row(&[MirrorMissing], Mirror, "refresh.topics.interval.seconds", |it| {
             it.lowers("refresh.topics.interval.seconds", 5).filter(|_| it.does("create-partitions"))
         }),
-        row(&[MISSING], Mirror, "replication.factor", |it| when(it.hits_target(), 3))
+        row(&[MirrorMissing], Mirror, "replication.factor", |it| when(it.hits_target(), 3))
             .but("replica-cost"),
-        row(&[MISSING], Remote, "min.insync.replicas", |it| when(it.hits_target(), 2)),
-        row(&[MISSING], Remote, "unclean.leader.election.enable",
+        row(&[MirrorMissing], Remote, "min.insync.replicas", |it| when(it.hits_target(), 2)),
+        row(&[MirrorMissing], Remote, "unclean.leader.election.enable",
             |it| when(it.hits_target(), false))
             .but("stays-offline"),
-        row(&[MISSING], Mirror, "producer.max.request.size", |it| {
+        row(&[MirrorMissing], Mirror, "producer.max.request.size", |it| {
             roomier(it.record_bytes()?, it.variant.mirror.as_ref()?.config()
                 .max_request_size as u64)
         }),
-        row(&[MISSING], Remote, "message.max.bytes", |it| {
+        row(&[MirrorMissing], Remote, "message.max.bytes", |it| {
             let limit = it.topic.effective_config(&it.variant.mirror.as_ref()?.target.config)
                 .log.max_message_bytes;
             when(limit < it.config.log.max_message_bytes, it.config.log.max_message_bytes)
         }),
-        row(&[MISSING], Remote, "log.flush.interval.messages", |it| when(it.hits_target(), 1))
+        row(&[MirrorMissing], Remote, "log.flush.interval.messages", |it| when(it.hits_target(), 1))
             .last().but("fsync-cost"),
         row(TRANSACTIONS, Mirror, "consumer.isolation.level", |_| when(true, "read_committed"))
             .but("mirror-waits"),
-        row(&[DUPLICATED], Mirror, EXACTLY_ONCE, |_| when(true, "enabled"))
+        row(&[MirrorDuplicated], Mirror, EXACTLY_ONCE, |_| when(true, "enabled"))
             .but("target-transactions"),
-        row(&[DUPLICATED], Mirror, "offset.flush.interval.ms",
+        row(&[MirrorDuplicated], Mirror, "offset.flush.interval.ms",
             |it| it.lowers("offset.flush.interval.ms", 1_000)),
     ]
 };
@@ -472,8 +476,10 @@ const NO_DEFAULT: &[&str] = &[
 /// The candidates for the damage of a survey, in the order of the table.
 pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Change)> {
     let (variant, run, harm) = (lab.variant(), &survey.damaged[0].report, survey.gauge.harm);
-    let is_harmed =
-        |topic: &&Topic| run.topics.get(&topic.name).and_then(|it| harm.is_in(it)).unwrap_or(true);
+    let is_harmed = |topic: &&Topic| {
+        run.is_across(harm)
+            || run.topics.get(&topic.name).and_then(|it| it.has(harm)).unwrap_or(true)
+    };
     let seen: Vec<Seen<'_>> = variant
         .topics
         .iter()
@@ -495,12 +501,26 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
     for procedure in Procedure::all(variant, run) {
         all.push((Rank::Usual, Change { edits: Vec::new(), procedure: Some(procedure), parts: 1 }));
     }
-    // The changes that help a late record can also end a stall.
-    let remedied = if harm == Harm::Stalled { Harm::Late } else { harm };
+    let is_across = run.is_across(harm);
+    let remedied = match harm {
+        // The changes that help a late record can also end a stall.
+        Harm::Stall => Harm::Late,
+        Harm::Lost if is_across => Harm::MirrorMissing,
+        Harm::UnreadableRecords => Harm::Lost,
+        _ => harm,
+    };
+    // A member that processes a record again also writes its output again.
+    let has_output = variant.consumers().any(|(.., it)| it.is_some_and(|it| it.output.is_some()));
+    let is_of_input = harm == Harm::Duplicated && has_output;
     let is_of_rule = matches!(harm, Harm::Rule(..))
         && !run.findings.iter().any(|finding| finding.ruling.is_bug());
-    for row in MIRROR_ROWS.iter().chain(ROWS).filter(|row| {
-        row.harms.contains(&remedied) || (is_of_rule && row.harms.contains(&Harm::Unprocessed))
+    let of_source = ROWS
+        .iter()
+        .filter(|row| !is_across || row.helps_across || Harm::OF_MIRROR.contains(&remedied));
+    for row in MIRROR_ROWS.iter().filter(|_| is_across).chain(of_source).filter(|row| {
+        row.harms.contains(&remedied)
+            || (is_of_rule && row.harms.contains(&Harm::Unprocessed))
+            || (is_of_input && row.harms.contains(&Harm::Reprocessed))
     }) {
         let values: Vec<_> =
             seen.iter().filter_map(|it| Some((it.topic.name.clone(), (row.value)(it)?))).collect();
@@ -533,7 +553,7 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
     let edits = Vec::from_iter(
         all.iter().flat_map(|it| &it.1.edits).filter(|it| it.place == Place::Mirror).cloned(),
     );
-    if [SKIPPED, REPEATED].contains(&harm) && edits.len() > 2 {
+    if is_across && [Harm::Skipped, Harm::Reprocessed].contains(&harm) && edits.len() > 2 {
         all.push((Rank::Usual, Change { parts: edits.len(), edits, procedure: None }));
     }
     if variant.cluster.release.is_some() && !has_defect {
@@ -544,7 +564,7 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
         let caveat = is_capped.then_some("single-copy");
         all.push((Rank::Usual, one(Edit { caveat, ..edit(Place::Cluster, "kafka", "4.4") })));
     }
-    if harm == Harm::Gone {
+    if remedied == Harm::Lost {
         let parts = all
             .iter()
             .filter(|(_, it)| it.edits.iter().any(|edit| PACKAGE.contains(&edit.key.as_str())));
@@ -558,7 +578,7 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
         );
     }
     // A default of the source can only keep records away from a mirror that still has its gap.
-    if matches!(harm, Harm::Across(_)) {
+    if is_across {
         return all;
     }
     // A producer that hears of new partitions later moves its keys all the same.

@@ -16,7 +16,7 @@ mod schedule;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use faultline_explain::{Explanation, Kind, Wanted, explain};
+use faultline_explain::{Explanation, Wanted, explain};
 use faultline_judge::{Class, RunOutcome};
 use faultline_report::{Causes, Experiment, Figure, Harm, RunReport, Verdict};
 use faultline_runner::run::run_one;
@@ -162,8 +162,14 @@ struct Gauge {
 
 impl Gauge {
     fn amount(self, trial: &Trial) -> u64 {
-        self.harm.amount(&trial.report)
-            + if self.counts_overtaken { trial.report.shown(Figure::Overtaken) } else { 0 }
+        // A record is no better off if it has become unreadable in place of lost, or the reverse.
+        let amount = match self.harm {
+            Harm::Lost | Harm::UnreadableRecords if !trial.report.has_mirror => {
+                trial.report.counts.gone
+            }
+            harm => trial.report.amount(harm),
+        };
+        amount + if self.counts_overtaken { trial.report.shown(Figure::Overtaken) } else { 0 }
     }
 
     /// The amount in a changed run, for a comparison with the run `before` the change. A backlog
@@ -179,11 +185,11 @@ impl Gauge {
     fn is_told_by(self, story: &Explanation) -> bool {
         match self.harm {
             Harm::Rule(rule, _) => {
-                story.kind == Kind::Found(rule)
-                    || story.also.contains(&Kind::Found(rule))
+                story.is(Harm::Rule(rule, None))
+                    || story.also.contains(&Harm::Rule(rule, None))
                     || story.severity().is_some()
             }
-            harm => harm.is_told_by(story.kind),
+            harm => story.tells(harm),
         }
     }
 }
@@ -235,16 +241,19 @@ fn gauges(report: &RunReport) -> Vec<Gauge> {
     if let Some(&bug @ Harm::Rule(rule, _)) =
         harms.iter().find(|harm| matches!(harm, Harm::Rule(_, Some(Class::Bug))))
     {
-        let claimed = Some(harms[0]).filter(|first| !first.is_told_by(Kind::Found(rule)));
+        let claimed = Some(harms[0]).filter(|first| {
+            first.name() != rule.name() && *first != Harm::Rule(rule, None).counted_as()
+        });
         return claimed.into_iter().chain([bug]).map(gauge).collect();
     }
     // A group that leaves records unprocessed stalls for the same reason.
-    if report.counts.unprocessed > 0 && report.refuted_by() != Some(Harm::Stalled) {
-        harms.retain(|harm| *harm != Harm::Stalled);
+    if report.counts.unprocessed > 0 && report.unexpected_harm() != Some(Harm::Stall) {
+        harms.retain(|harm| *harm != Harm::Stall);
     }
     let mut gauges: Vec<Gauge> = harms.iter().copied().map(gauge).collect();
     if report.is_about_order() && !harms.contains(&Harm::Reordered) {
-        let place = if report.refuted_by() == Some(Harm::Reordered) { 0 } else { gauges.len() };
+        let place =
+            if report.unexpected_harm() == Some(Harm::Reordered) { 0 } else { gauges.len() };
         gauges.insert(place, Gauge { harm: Harm::Reordered, counts_overtaken: true });
     }
     gauges
@@ -294,7 +303,7 @@ pub fn investigate(
     // A survey and one remedy take ten runs.
     if (report.events + report.messages) * 2 * SEEDS_MIN as u64 > budget.events {
         let experiments =
-            gauges.iter().map(|gauge| unseen(gauge, gauge.harm.amount(report))).collect();
+            gauges.iter().map(|gauge| unseen(gauge, report.amount(gauge.harm))).collect();
         return report.add_experiments(experiments, Vec::new());
     }
     let (seed, outcome) = (report.seed, run_one(&scenario, 0, report.seed));

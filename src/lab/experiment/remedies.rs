@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use faultline_report::{Causes, Effect, Experiment, Factor, Figure, Harm, MirrorHarm, Remedy};
+use faultline_report::{Causes, Effect, Experiment, Factor, Figure, Harm, Remedy};
 use faultline_scenario::{CommitStyle, Scenario};
 
 use super::candidates::{self, Rank};
@@ -69,7 +69,8 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
             match test(lab, survey, &change) {
                 // A combination is worth naming only if it does better than its parts.
                 Ok(Tested::Helps(remedy))
-                    if change.is_combined() && !is_enough(&remedy) && !found.is_empty() => {}
+                    if change.is_combined() && !is_enough(&remedy, survey) && !found.is_empty() => {
+                }
                 Ok(Tested::Helps(remedy)) => found.push(*remedy),
                 Ok(Tested::InVain) if change.is_combined() || defaults.contains(&change) => {
                     experiment.others_in_vain += 1
@@ -78,27 +79,28 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
                 Ok(Tested::NotPossible) => {}
                 Err(Spent) => experiment.is_cut_short = true,
             }
-            if found.iter().filter(|remedy| is_enough(remedy)).count()
+            if found.iter().filter(|remedy| is_enough(remedy, survey)).count()
                 >= if change.is_combined() { 1 } else { REMEDIES_MAX }
             {
                 break;
             }
         }
-        if found.iter().any(is_enough) {
+        if found.iter().any(|it| is_enough(it, survey)) {
             break;
         }
     }
-    if found.iter().any(is_enough) {
+    if found.iter().any(|it| is_enough(it, survey)) {
         found.retain(is_fair);
     }
     found.sort_by_key(|remedy| {
-        (!is_enough(remedy), !remedy.costs.is_empty() || !remedy.caveats.is_empty())
+        (!is_enough(remedy, survey), !remedy.costs.is_empty() || !remedy.caveats.is_empty())
     });
     found.truncate(REMEDIES_MAX);
     // No setting closes the window between the processing of a record and its commit. Only a
     // transaction does.
     let mut members = lab.variant().consumers().filter_map(|(.., member)| member);
-    if survey.gauge.harm == Harm::Repeated
+    if matches!(survey.gauge.harm, Harm::Duplicated | Harm::Reprocessed)
+        && !survey.damaged[0].report.is_across(survey.gauge.harm)
         && survey.damaged[0].report.shown(Figure::Reprocessed) > 0
         && members.any(|member| member.output.is_none() && member.commit != CommitStyle::Before)
     {
@@ -110,10 +112,12 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
 }
 
 /// Whether a remedy ends the search. It must save all records or halve a wait, at a fair price.
-fn is_enough(remedy: &Remedy) -> bool {
+fn is_enough(remedy: &Remedy, survey: &Survey) -> bool {
     let Effect { damage, before, after } = remedy.effect;
     // Offsets reach the target late and rounded, so a failover nearly always repeats some records.
-    let is_nearly_all = damage == Harm::Across(MirrorHarm::Repeated) && after * 5 <= before;
+    let is_nearly_all = damage == Harm::Reprocessed
+        && survey.damaged[0].report.is_across(damage)
+        && after * 5 <= before;
     (after == 0 || damage.is_time() || is_nearly_all) && is_fair(remedy)
 }
 
@@ -125,14 +129,8 @@ fn is_fair(remedy: &Remedy) -> bool {
 }
 
 fn misses_records(harm: Harm) -> bool {
-    use MirrorHarm::{Missing, Skipped, Unprocessed};
-    matches!(
-        harm,
-        Harm::Gone
-            | Harm::Skipped
-            | Harm::Unprocessed
-            | Harm::Across(Missing | Skipped | Unprocessed)
-    )
+    use Harm::*;
+    matches!(harm, Lost | UnreadableRecords | Skipped | Unprocessed | MirrorMissing)
 }
 
 enum Tested {
@@ -164,7 +162,8 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
     }
     // A record that is never processed has no wait to measure, and is neither repeated nor out of
     // order.
-    if matches!(gauge.harm, Harm::Late | Harm::Stalled | Harm::Repeated | Harm::Reordered)
+    use Harm::{Duplicated, Late, Reordered, Reprocessed, Stall};
+    if matches!(gauge.harm, Late | Stall | Duplicated | Reprocessed | Reordered)
         && has_risen(&pairs, Harm::Unprocessed)
     {
         return Ok(Tested::InVain);
@@ -181,16 +180,16 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
     };
     // Records that were not processed at all had no delay to compare with.
     let was_missed = pairs.iter().any(|[before, _]| {
-        Harm::Skipped.amount(&before.report) + Harm::Unprocessed.amount(&before.report) > 0
+        before.report.amount(Harm::Skipped) + before.report.amount(Harm::Unprocessed) > 0
     });
     // A new stall already shows as late or unprocessed records.
     let is_cost = |harm: &Harm| {
-        *harm != gauge.harm && *harm != Harm::Stalled && !(*harm == Harm::Late && was_missed)
+        *harm != gauge.harm && *harm != Harm::Stall && !(*harm == Harm::Late && was_missed)
     };
-    let others = Harm::all_in(&survey.damaged[0].report).filter(is_cost);
+    let others = survey.damaged[0].report.counted_harms().into_iter().filter(is_cost);
     let costs = others
         .filter(|harm| has_risen(&pairs, *harm))
-        .map(|harm| effect(harm, &|_, it| harm.amount(&it.report)));
+        .map(|harm| effect(harm, &|_, it| it.report.amount(harm)));
     let remedy = Remedy {
         change: change.name(lab.variant()),
         topics: change.topics(lab.variant()),
@@ -204,12 +203,12 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
     Ok(Tested::Helps(Box::new(remedy)))
 }
 
-/// Whether some damage rose by more than a quarter on most seeds. Records that are gone count on a
+/// Whether some damage rose by more than a quarter on most seeds. Lost records count on a
 /// single seed.
 fn has_risen(pairs: &[[Rc<Trial>; 2]], harm: Harm) -> bool {
     let amounts =
-        || pairs.iter().map(|pair| pair.each_ref().map(|trial| harm.amount(&trial.report)));
-    let is_new = harm == Harm::Gone
+        || pairs.iter().map(|pair| pair.each_ref().map(|trial| trial.report.amount(harm)));
+    let is_new = matches!(harm, Harm::Lost | Harm::UnreadableRecords)
         && amounts().all(|[before, _]| before == 0)
         && amounts().any(|[_, after]| after > 0);
     is_new || amounts().filter(|[before, after]| after * 4 > before * 5).count() * 2 > pairs.len()

@@ -58,7 +58,7 @@ fn two_faults_that_each_suffice_are_both_named_and_a_harmless_one_is_not() {
         fault("1s", "isolate", "client(producer-1)", "40s"),
     ];
     let report = investigated(&(SINGLE.to_owned() + &faults.concat()), Budget::RUN);
-    let paused = of(&report, Harm::Paused);
+    let paused = of(&report, Harm::WriteOutage);
     assert_eq!(paused.causes, Causes::Sets(vec![vec![Fault(1)], vec![Fault(3)]]));
     let cause = report.answer(Default::default()).cause.unwrap().to_lowercase();
     assert_eq!(
@@ -66,7 +66,11 @@ fn two_faults_that_each_suffice_are_both_named_and_a_harmless_one_is_not() {
         [true, false, true],
         "{cause}"
     );
-    assert_eq!(changes(&report, Harm::Paused), [""; 0], "no setting reaches an isolated producer");
+    assert_eq!(
+        changes(&report, Harm::WriteOutage),
+        [""; 0],
+        "no setting reaches an isolated producer"
+    );
     assert!(
         report.all_tried()[1]
             .starts_with("- No remedy is known. Tried in vain: replication.factor=3"),
@@ -80,7 +84,7 @@ fn more_replicas_come_before_an_fsync_and_need_more_brokers() {
     let text = SINGLE.replace("brokers = 3", "brokers = 1")
         + &fault("3s", "power-loss", "leader(orders-0)", "1s");
     let report = investigated(&text, Budget::RUN);
-    assert_eq!(changes(&report, Harm::Gone), ["brokers=3 and replication.factor=3"]);
+    assert_eq!(changes(&report, Harm::Lost), ["brokers=3 and replication.factor=3"]);
 }
 
 #[test]
@@ -89,8 +93,8 @@ fn an_fsync_is_the_last_resort_and_has_its_price() {
         .replace("factor = 1", "factor = 3")
         .replace("[cluster]", "[cluster]\ndisk = \"hdd\"");
     let report = investigated(&(text + &fault("3s", "power-loss", "brokers", "1s")), Budget::RUN);
-    assert_eq!(changes(&report, Harm::Gone), ["flush.messages=1"]);
-    assert!(of(&report, Harm::Gone).in_vain.contains(&"min.insync.replicas=2".to_owned()));
+    assert_eq!(changes(&report, Harm::Lost), ["flush.messages=1"]);
+    assert!(of(&report, Harm::Lost).in_vain.contains(&"min.insync.replicas=2".to_owned()));
     assert!(report.remedies[0].p99_rise_ms > 0, "{:?}", report.remedies[0]);
 }
 
@@ -125,7 +129,7 @@ fn a_small_budget_gives_no_remedy_and_says_so() {
     for budget in [Budget { runs: 3, ..Budget::RUN }, Budget { events: 100, ..Budget::RUN }] {
         let report = investigated(&text, budget);
         assert_eq!(
-            (report.remedies.len(), &of(&report, Harm::Paused).causes),
+            (report.remedies.len(), &of(&report, Harm::WriteOutage).causes),
             (0, &Causes::NotKnown)
         );
         assert!(
@@ -142,7 +146,7 @@ fn rare_damage_needs_more_seeds() {
         let scenario = faultline_scenario::parse("test", "", SINGLE).expect("it is valid");
         Rc::new(Trial::of(&scenario, &run_one(&scenario, 0, 1)))
     };
-    let gauge = Gauge { harm: Harm::Gone, counts_overtaken: false };
+    let gauge = Gauge { harm: Harm::Lost, counts_overtaken: false };
     let is_enough = |damaged: usize, chance| {
         Survey { gauge, damaged: vec![trial.clone(); damaged], seeds: 0, chance }.is_enough()
     };
@@ -201,8 +205,7 @@ fn records_that_are_skipped_in_two_ways_get_two_stories() {
         .unwrap_or_else(|it| panic!("{}", it.render(false, 100)));
     let stories = explain(&scenario.variants[0], &run_one(&scenario, 0, 1), &Wanted::All)
         .expect("it has stories");
-    let skips =
-        Vec::from_iter(stories.iter().filter(|it| Harm::of(it.kind) == Some(Harm::Skipped)));
+    let skips = Vec::from_iter(stories.iter().filter(|it| it.tells(Harm::Skipped)));
     let tells = |nth: usize, cause: &str| {
         skips[nth]
             .statements

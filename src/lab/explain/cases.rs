@@ -11,7 +11,7 @@ use faultline_protocol::topic_of;
 use faultline_scenario::Variant;
 use faultline_timeline::errors::ClientFailure;
 use faultline_timeline::logs::is_internal;
-use faultline_timeline::records::Outcome;
+use faultline_timeline::records::{Fate, Outcome};
 use faultline_timeline::retention::Subject;
 use faultline_trace::TraceKind;
 use faultline_trace::history::RecordMap;
@@ -20,7 +20,7 @@ use indexmap::IndexMap;
 use itertools::Itertools as _;
 
 use super::waiting::longest_first;
-use super::{Explanation, Kind, Run, SameFate};
+use super::{Explanation, Harm, Run, SameFate};
 
 /// The explanations that are wanted.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -47,7 +47,7 @@ pub struct Unknown(pub(super) String);
 
 /// A record that the final read did not return.
 struct Missing {
-    kind: Kind,
+    harm: Harm,
     /// The partition, the value and the offset in the acknowledgement.
     record: (Name, u64, Option<i64>),
     ruling: Ruling,
@@ -131,7 +131,10 @@ pub fn subject_of_stories(
 /// Keeps the first explanation of each kind in each partition.
 pub fn first_of_each(explanations: Vec<Explanation>) -> Vec<Explanation> {
     let mut known = BTreeSet::new();
-    explanations.into_iter().filter(|it| known.insert((it.kind, it.partition.clone()))).collect()
+    explanations
+        .into_iter()
+        .filter(|it| known.insert((it.kind, it.is_across, it.partition.clone())))
+        .collect()
 }
 
 /// Counts records, and joins their offsets to ranges.
@@ -153,9 +156,9 @@ fn distinct(offsets: Vec<Option<i64>>) -> impl Iterator<Item = Option<i64>> {
 
 /// Orders losses. Bugs come first, and records that were removed on purpose come last.
 fn rank(ruling: Option<&Ruling>) -> impl Ord + use<> {
-    let cause = ruling.and_then(Ruling::cause);
-    let is_deleted = matches!(cause, Some(Cause::Expired | Cause::TopicDeleted));
-    (Reverse(ruling.and_then(Ruling::severity)), cause == Some(Cause::Compacted), is_deleted)
+    let fate = ruling.and_then(Ruling::excuse);
+    let is = |other| fate == Some(other);
+    (Reverse(ruling.and_then(Ruling::severity)), is(Fate::Compacted), is(Fate::Deleted))
 }
 
 impl Run<'_> {
@@ -166,11 +169,14 @@ impl Run<'_> {
             // A loss looks like other anomalies from elsewhere.
             let is_same = |loss: &&mut Explanation| {
                 let story = |it: &Explanation| (it.partition.clone(), it.severity(), it.decisive);
-                loss.kind.is_loss() && loss.decisive.is_some() && story(loss) == story(&other)
+                loss.is_loss() && loss.decisive.is_some() && story(loss) == story(&other)
             };
             match all.iter_mut().find(is_same) {
-                Some(loss) if loss.kind == other.kind || loss.also.contains(&other.kind) => {}
-                Some(loss) => loss.also.push(other.kind),
+                Some(loss) => {
+                    let is_new = |harm: &Harm| !loss.is(*harm) && !loss.also.contains(harm);
+                    let new = other.harm.filter(is_new);
+                    loss.also.extend(new);
+                }
                 None => all.push(other),
             }
         }
@@ -178,7 +184,7 @@ impl Run<'_> {
         all.extend(
             self.errors().chain(self.groups()).chain(self.consumer_waits()).chain(self.pauses()),
         );
-        all.extend(self.tell_order(false));
+        all.extend(self.tell_order(false).into_iter().chain(self.tell_commit_outage()));
         all.sort_by_key(|one| rank(one.ruling.as_ref()));
         all
     }
@@ -189,13 +195,13 @@ impl Run<'_> {
     pub fn first_lost(&self, is_preferred: impl Fn(&str) -> bool) -> Option<Explanation> {
         let missing = self.missing();
         let order = |it: &Missing| {
-            (rank(Some(&it.ruling)), !it.kind.is_loss(), !is_preferred(&it.record.0))
+            (rank(Some(&it.ruling)), !it.harm.is_loss(), !is_preferred(&it.record.0))
         };
         let first = missing.iter().min_by_key(|it| order(it))?;
         let alike = missing
             .iter()
             .filter(|other| other.record.0 == first.record.0 && order(other) == order(first));
-        let story = self.tell_record(first.kind, first.record, Some(first.ruling.clone()))?;
+        let story = self.tell_record(Some(first.harm), first.record, Some(first.ruling.clone()))?;
         Some(Explanation { same_fate: same_fate(alike.map(|other| other.record.2)), ..story.end() })
     }
 
@@ -209,13 +215,13 @@ impl Run<'_> {
             _ => matches!(anomaly, Anomaly::Duplicate | Anomaly::AbortedRead),
         });
         let (late, unprocessed): (Vec<_>, Vec<_>) =
-            self.consumer_waits().into_iter().partition(|it| it.kind == Kind::Late);
+            self.consumer_waits().into_iter().partition(|it| it.is(Harm::Late));
         all.extend(self.groups().into_iter().chain(unprocessed).chain(self.errors()));
         let mut pauses = self.pauses();
         all.extend(
             pauses.next().into_iter().chain(pauses.find(|pause| is_preferred(&pause.partition))),
         );
-        all.extend(late.into_iter().chain(self.tell_order(false)));
+        all.extend(late.into_iter().chain(self.tell_order(false)).chain(self.tell_commit_outage()));
         all.sort_by_key(|one| (Reverse(one.severity()), !is_preferred(&one.partition)));
         let mut known = BTreeSet::new();
         all.into_iter().filter(|explanation| known.insert(explanation.kind)).collect()
@@ -239,7 +245,7 @@ impl Run<'_> {
             let key = (
                 partition,
                 fate,
-                missing.kind.is_loss(),
+                missing.harm.is_loss(),
                 missing.ruling.class(),
                 missing.ruling.cause(),
             );
@@ -251,9 +257,9 @@ impl Run<'_> {
         }
         let tell = |(first, offsets): (Missing, Vec<Option<i64>>)| {
             let is_compacted =
-                first.kind.is_loss() && first.ruling.cause() == Some(Cause::Compacted);
+                first.harm.is_loss() && first.ruling.cause() == Some(Cause::Compacted);
             let story = self.tell_record(
-                if is_compacted { Kind::Compacted } else { first.kind },
+                Some(if is_compacted { Harm::Compacted } else { first.harm }),
                 first.record,
                 Some(first.ruling),
             )?;
@@ -287,11 +293,11 @@ impl Run<'_> {
     /// The acknowledged records that are gone, in the order of acknowledgement. Then come the
     /// missing records without a certain outcome.
     fn missing(&self) -> Vec<Missing> {
-        let mut kinds = RecordMap::<Kind>::default();
+        let mut kinds = RecordMap::<Harm>::default();
         for case in self.anomalies.iter().flat_map(|(_, cases)| cases) {
             match case {
                 Evidence::LostWrite(it) => {
-                    *kinds.entry(Name::of(&it.key), &it.value, Kind::default) =
+                    *kinds.entry(Name::of(&it.key), &it.value, || Harm::Lost) =
                         Anomaly::LostWrite.into()
                 }
                 Evidence::Unseen(it) => {
@@ -308,21 +314,30 @@ impl Run<'_> {
             let (partition, Some(value)) = (record.partition, record.value) else { continue };
             let (found, offset) =
                 (kinds.find(partition, value).copied(), record.acked().and(record.offset));
-            let (kind, ruling) = match record.outcome {
+            let ruling = || self.judge().missing(&self.outcome.timeline, &record);
+            let (harm, ruling) = match record.outcome {
                 _ if self.outcome.timeline.final_read_at().is_none() && found.is_none() => continue,
-                Some(Outcome::Acked) => (
-                    found.unwrap_or(Kind::Lost),
-                    self.judge().lost(&partition, offset, &value.into()),
-                ),
+                Some(Outcome::Acked) if let Some(ruling) = ruling() => {
+                    (found.unwrap_or(Harm::Lost), ruling)
+                }
+                Some(Outcome::Assumed)
+                    if let Some(ruling) = ruling()
+                        && let Some(fate @ (Fate::Deleted | Fate::Compacted)) = ruling.excuse() =>
+                {
+                    if fate == Fate::Compacted {
+                        continue;
+                    }
+                    (Harm::Deleted, ruling)
+                }
                 Some(Outcome::Assumed) if record.written.is_some() => {
-                    (Kind::SentAndMissing, Setting::NothingPromised.into())
+                    (Harm::SentAndMissing, Setting::NothingPromised.into())
                 }
                 Some(Outcome::Assumed | Outcome::InDoubt) => {
-                    (Kind::SentAndMissing, Setting::NotAcknowledged.into())
+                    (Harm::SentAndMissing, Setting::NotAcknowledged.into())
                 }
-                Some(Outcome::Open | Outcome::Failed | Outcome::Aborted) | None => continue,
+                _ => continue,
             };
-            missing.push(Missing { kind, record: (partition, value, offset), ruling });
+            missing.push(Missing { harm, record: (partition, value, offset), ruling });
         }
         missing
     }
@@ -342,9 +357,8 @@ impl Run<'_> {
         let missing = self.missing();
         let tell = |(_, value): &(i64, u64)| {
             let found = missing.iter().find(|it| (it.record.0, it.record.1) == (partition, *value));
-            let (kind, ruling) =
-                found.map_or((Kind::Kept, None), |it| (it.kind, Some(it.ruling.clone())));
-            Some(self.tell_record(kind, (partition, *value, Some(offset)), ruling)?.end())
+            let (harm, ruling) = found.map(|it| (it.harm, it.ruling.clone())).unzip();
+            Some(self.tell_record(harm, (partition, *value, Some(offset)), ruling)?.end())
         };
         let mut told: Vec<Explanation> =
             known.range((offset, 0)..=(offset, u64::MAX)).filter_map(tell).collect();
@@ -359,7 +373,7 @@ impl Run<'_> {
             );
         }
         if told.len() > 1 {
-            told.retain(|explanation| explanation.kind != Kind::Kept);
+            told.retain(|explanation| explanation.harm.is_some());
         }
         let is_here = |it: &Explanation| {
             it.partition == *partition

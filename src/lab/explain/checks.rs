@@ -10,7 +10,7 @@ use faultline_world::name::Name;
 use indexmap::IndexMap;
 
 use crate::story::Story;
-use crate::{Explanation, Kind, Run};
+use crate::{Explanation, Harm, Run};
 
 /// The story of a broken rule shows at most this many earlier changes of its partition, and as many
 /// faults.
@@ -35,7 +35,7 @@ impl Run<'_> {
         all.into_iter().filter_map(|((partition, _, is_certain), (ended, value, sends))| {
             let mut story = Story::new(
                 self,
-                if is_certain { Kind::Failed } else { Kind::Unconfirmed },
+                if is_certain { Harm::Failed } else { Harm::Unconfirmed },
                 partition,
             )
             .about(Some(value), None);
@@ -56,8 +56,9 @@ impl Run<'_> {
         case: &Evidence,
         ruling: Ruling,
     ) -> Explanation {
-        let mut story = Story::new(self, anomaly.into(), Name::of(case.key().unwrap_or_default()))
-            .about(None, crate::cases::offset_of(case));
+        let mut story =
+            Story::new(self, Harm::from(anomaly), Name::of(case.key().unwrap_or_default()))
+                .about(None, crate::cases::offset_of(case));
         story.say(
             Role::Subject,
             Fact::CheckFailed {
@@ -89,7 +90,7 @@ impl Run<'_> {
         Violation { rule, event, subject, breach, ruling, .. }: &Violation,
     ) -> Explanation {
         let (at, mut story) =
-            (event.0, Story::new(self, (*rule).into(), subject.to_string().into()));
+            (event.0, Story::new(self, Harm::from(*rule), subject.to_string().into()));
         let (check, demand) = (rule.name().to_owned(), Some(rule.sentence().to_owned()));
         story.say(Role::Subject, Fact::CheckFailed { check, detail: breach.to_string(), demand });
         if let Some(partition) = subject.partition() {

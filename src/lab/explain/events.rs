@@ -210,9 +210,6 @@ fn of_member(step: &MemberEvent) -> Option<Fact> {
 
 fn of_program(event: &CommandEvent) -> Option<Fact> {
     let (act, partition, number) = match *event {
-        CommandEvent::Processed { partition, offset, .. } => {
-            return Some(Fact::Processed { partition, offset });
-        }
         CommandEvent::Committed { partition, offset } => {
             return Some(Fact::Committed { partition, offset });
         }
@@ -251,7 +248,6 @@ fn of_mirror(step: MirrorEvent) -> Option<Fact> {
         Placed { partition, offset, by } | Resumed { copy: partition, to: offset, by } => {
             return Some(Fact::Placed { partition, offset, by });
         }
-        Processed { copy, to, .. } => return Some(Fact::Processed { partition: copy, offset: to }),
         Failed { error } => {
             let (act, error) = (MirrorAct::Failed, Some(error.to_string()));
             return Some(Fact::Mirror {
@@ -263,7 +259,13 @@ fn of_mirror(step: MirrorEvent) -> Option<Fact> {
                 error,
             });
         }
-        SyncRead { .. } | Found { .. } | FailedOver | Sent { .. } | Begins { .. } => return None,
+        SyncRead { .. }
+        | Found { .. }
+        | OutOfService { .. }
+        | TargetServes { .. }
+        | FailedOver
+        | Sent { .. }
+        | Begins { .. } => return None,
     };
     Some(Fact::Mirror { act, group, partition: Some(partition), offset, to, error: None })
 }

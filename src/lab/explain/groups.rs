@@ -9,19 +9,20 @@ use faultline_protocol::Placement;
 use faultline_protocol::observe::{GroupEvent, LogEvent, Observation, RebalanceReason};
 use faultline_scenario::{AdminAction, CommitStyle, Workload};
 use faultline_statement::{Fact, Law, Role};
-use faultline_timeline::groups::{Reading, Wait};
+use faultline_timeline::groups::{LATE, Reading, Skipped, Wait};
 use faultline_timeline::order::{Overtaken, Reordered};
 use faultline_trace::history::EventType;
 use faultline_trace::{Handling, MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
+use itertools::Itertools as _;
 
 use crate::cases::same_fate;
 use crate::run::{ALL, Period};
 use crate::settings::Owner;
 use crate::story::Story;
 use crate::waiting::ROUND_TRIP;
-use crate::{Explanation, Kind, Run};
+use crate::{Explanation, Harm, Run};
 
 /// The events in which one group worked on one partition. Each list has events with their offsets.
 #[derive(Default)]
@@ -33,8 +34,6 @@ struct Work {
     placements: Vec<(usize, i64)>,
     failures: Vec<(usize, i64, Handling)>,
     expiries: Vec<usize>,
-    /// The offsets that members were still processing when the run ended.
-    unfinished: BTreeSet<i64>,
 }
 
 impl Work {
@@ -82,7 +81,6 @@ impl<'a> Run<'a> {
                 TraceKind::Member(MemberEvent::ProcessingFailed { offset, then, .. }) => {
                     work.failures.push((at, offset, then))
                 }
-                TraceKind::Unfinished { from, to, .. } => work.unfinished.extend(from..=to),
                 _ => {}
             }
         }
@@ -104,13 +102,18 @@ impl<'a> Run<'a> {
     /// processed again.
     pub(crate) fn groups(&self) -> Vec<Explanation> {
         let mut all = Vec::from_iter(self.tell_order(true));
+        let superseded =
+            std::cell::LazyCell::new(|| Superseded::of(&self.outcome.state, &self.outcome.history));
+        let skipped =
+            self.outcome.timeline.skipped(|of, offset| superseded.is_replaced(of, offset));
         for (group, partition) in self.readings() {
             let work = self.work(group, partition);
-            all.extend(self.tell_skips(group, partition, &work));
+            let own = skipped.iter().filter(|it| (it.group, it.partition) == (group, partition));
+            all.extend(self.tell_skips((group, partition), own, &work));
             let dead = work.failures.iter().filter(|(.., then)| *then == Handling::DeadLetter);
             if let Some(&(at, offset, _)) = dead.clone().next() {
                 let mut story =
-                    Story::new(self, Kind::DeadLettered, partition).about(None, Some(offset));
+                    Story::new(self, Harm::DeadLettered, partition).about(None, Some(offset));
                 story.follow(at);
                 all.push(Explanation {
                     same_fate: same_fate(dead.map(|it| Some(it.1))),
@@ -122,7 +125,7 @@ impl<'a> Run<'a> {
                 repeated.clone().min_by_key(|(_, times)| times[1])
             {
                 let mut story =
-                    Story::new(self, Kind::Reprocessed, partition).about(value, Some(offset));
+                    Story::new(self, Harm::Reprocessed, partition).about(value, Some(offset));
                 story.repetition(group, &work, offset, [times[0], times[1]]);
                 all.push(Explanation {
                     same_fate: same_fate(repeated.map(|(it, _)| Some(it.0))),
@@ -130,39 +133,29 @@ impl<'a> Run<'a> {
                 });
             }
         }
-        all.sort_by_key(|it| (it.kind, std::cmp::Reverse(it.same_fate.records)));
+        all.sort_by_key(|it| (it.harm, std::cmp::Reverse(it.same_fate.records)));
         all
     }
 
     /// Tells one record for each way in which the group skipped records.
-    fn tell_skips(&self, group: Name, partition: Name, work: &Work) -> Vec<Explanation> {
+    fn tell_skips<'s>(
+        &self,
+        (group, partition): (Name, Name),
+        skipped: impl Iterator<Item = &'s Skipped>,
+        work: &Work,
+    ) -> Vec<Explanation> {
         /// Each range of offsets costs a pass over the history.
         const RANGES_MAX: usize = 100;
-        let superseded =
-            std::cell::LazyCell::new(|| Superseded::of(&self.outcome.state, &self.outcome.history));
-        let mut done: BTreeSet<Option<u64>> =
-            work.processed.keys().map(|(_, value)| *value).collect();
-        done.extend(self.processed_on_target(group).into_iter().map(Some));
-        let written = self.outcome.timeline.records().filter(|it| {
-            it.partition == partition && it.written.is_some() && !done.contains(&it.value)
-        });
-        let is_skipped = |offset: i64, is_in_log: bool| {
-            self.outcome.timeline.is_passed(&group, partition, offset, is_in_log)
-                && (is_in_log || work.first_processing(offset).is_none())
-                && !work.unfinished.contains(&offset)
-                && work.failure(offset, |then| then == Handling::DeadLetter).is_none()
-                && !superseded.is_replaced(partition, offset)
-        };
-        let skipped: BTreeMap<i64, u64> = written
-            .filter_map(|it| {
-                it.offset.filter(|offset| is_skipped(*offset, it.is_read_back)).zip(it.value)
-            })
-            .collect();
+        // A story says that its record was never processed, so no other copy may have been.
+        let mut done = BTreeSet::from_iter(work.processed.keys().filter_map(|(_, value)| *value));
+        done.extend(self.processed_on_target(group));
+        let skipped = skipped.filter(|it| !done.contains(&it.value));
+        let skipped = BTreeMap::from_iter(skipped.map(|it| (it.offset, it.value)).sorted());
         let mut ways = BTreeMap::new();
         for (first, last) in
             same_fate(skipped.keys().copied().map(Some)).offsets.into_iter().take(RANGES_MAX)
         {
-            let mut story = Story::new(self, Kind::Skipped, partition)
+            let mut story = Story::new(self, Harm::Skipped, partition)
                 .about(Some(skipped[&first]), Some(first));
             story.say(
                 Role::Subject,
@@ -188,7 +181,7 @@ impl<'a> Run<'a> {
             return Vec::new();
         };
         let waits =
-            [(Kind::Unprocessed, consumers.first_unprocessed()), (Kind::Late, consumers.latest())];
+            [(Harm::Unprocessed, consumers.first_unprocessed()), (Harm::Late, consumers.latest())];
         waits
             .into_iter()
             .filter_map(|(kind, wait)| Some((kind, wait?)))
@@ -199,7 +192,7 @@ impl<'a> Run<'a> {
             .collect()
     }
 
-    fn tell_wait(&self, kind: Kind, reading: &Reading, wait: Wait) -> Explanation {
+    fn tell_wait(&self, kind: Harm, reading: &Reading, wait: Wait) -> Explanation {
         let (group, partition) = (Name::of(&reading.group), Name::of(&reading.partition));
         let (mut story, work) = (
             Story::new(self, kind, partition).about(Some(wait.value), wait.offset),
@@ -211,7 +204,7 @@ impl<'a> Run<'a> {
             story.told.same_fate.records = reading.unprocessed;
         }
         let is_passed = |offset: &i64| {
-            kind == Kind::Unprocessed && work.placements.last().is_some_and(|(_, to)| to > offset)
+            kind == Harm::Unprocessed && work.placements.last().is_some_and(|(_, to)| to > offset)
         };
         let written =
             wait.acked.map_or(wait.from, |acked| acked.clamp(wait.from, wait.until.max(wait.from)));
@@ -240,6 +233,20 @@ impl<'a> Run<'a> {
         story.end()
     }
 
+    /// Tells why the commits of a member failed, if they did for longer than a failover takes.
+    pub(crate) fn tell_commit_outage(&self) -> Option<Explanation> {
+        let outage = self.outcome.timeline.commit_outage().filter(|it| it.length > LATE)?;
+        let (first, last) = (outage.first.event, outage.last.event);
+        let (mut story, period) = (
+            Story::new(self, Harm::CommitOutage, Name::of("")),
+            Period::before(outage.last.at, outage.last.since(outage.first)),
+        );
+        story.steps([first, last]);
+        _ = story.rejected(outage.member, period, None)
+            || story.coordinator(outage.member, false, period);
+        Some(story.end())
+    }
+
     /// Tells the first record that a group processed after a later one of its producer, with the
     /// same key or without.
     pub(crate) fn tell_order(&self, of_key: bool) -> Option<Explanation> {
@@ -247,7 +254,7 @@ impl<'a> Run<'a> {
         let Reordered { out_of_order, overtaken } =
             Reordered::of(&self.outcome.timeline, &self.outcome.history);
         let (kind, all) =
-            if of_key { (Kind::OutOfOrder, out_of_order) } else { (Kind::Overtaken, overtaken) };
+            if of_key { (Harm::Reordered, out_of_order) } else { (Harm::Overtaken, overtaken) };
         let &Overtaken { ref group, ref key, at, newer_at, .. } = all.first()?;
         let place = |at: usize| {
             if let TraceKind::Processed { partition, offset, value } = self.trace[at].what {

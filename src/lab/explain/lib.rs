@@ -14,7 +14,7 @@ mod chain;
 mod checks;
 mod events;
 mod groups;
-mod kind;
+mod harm;
 mod mirror;
 mod obstacles;
 mod programs;
@@ -29,7 +29,7 @@ mod waiting;
 pub use cases::{Unknown, Wanted, explain, first_of_each, subject_of_stories};
 use faultline_judge::{Cause, Class, Ruling};
 use faultline_statement::{Role, Statement};
-pub use kind::Kind;
+pub use harm::Harm;
 pub use programs::{ProgramHarm, explain_program};
 pub use run::Run;
 use serde::Serialize;
@@ -46,10 +46,17 @@ pub struct SameFate {
 /// The story of one record, one wait, one transaction or one broken rule.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Explanation {
-    pub kind: Kind,
+    /// The name of its harm, or else `kept` or `transaction`.
+    pub kind: &'static str,
+    /// `None` for a record to which nothing happened, and for a transaction.
+    #[serde(skip)]
+    pub harm: Option<Harm>,
+    /// The harm happened between two clusters.
+    #[serde(skip)]
+    pub is_across: bool,
     /// Other names under which the checks found the same damage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub also: Vec<Kind>,
+    pub also: Vec<Harm>,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub partition: String,
     /// Transactional id and producer epoch, `job-1@3`, if it is about a transaction.
@@ -83,6 +90,32 @@ pub struct Explanation {
 }
 
 impl Explanation {
+    /// Whether it is about exactly this kind of harm.
+    pub fn is(&self, harm: Harm) -> bool {
+        self.harm == Some(harm)
+    }
+
+    /// See [`Harm::counted_as`].
+    pub fn counted_as(&self) -> Option<Harm> {
+        self.harm.map(Harm::counted_as)
+    }
+
+    /// Whether it is about an acknowledged record that its own cluster did not return at the end.
+    pub fn is_loss(&self) -> bool {
+        !self.is_across && self.harm.is_some_and(Harm::is_loss)
+    }
+
+    /// Whether it tells a harm that a report counts. The record that waited longest tells a stall.
+    pub fn tells(&self, harm: Harm) -> bool {
+        match harm {
+            Harm::Stall => self.is(Harm::Late) || self.is(Harm::Unprocessed),
+            Harm::Deleted => self.is_loss() || self.is(Harm::Deleted),
+            Harm::UnreadableRecords => self.counted_as() == Some(Harm::Lost),
+            Harm::Rule(rule, _) => self.is(Harm::Rule(rule, None)),
+            _ => self.counted_as() == Some(harm),
+        }
+    }
+
     pub fn is_bug(&self) -> bool {
         self.ruling.as_ref().is_some_and(Ruling::is_bug)
     }

@@ -17,7 +17,7 @@ use faultline_world::name::Name;
 use itertools::Itertools as _;
 
 use crate::story::Story;
-use crate::{Explanation, Kind, Run};
+use crate::{Explanation, Harm, Run};
 
 /// A story shows at most this many faults, starts and exits between the acts of a program.
 const BETWEEN_MAX: usize = 6;
@@ -61,23 +61,23 @@ pub fn explain_program(
     let mut story;
     match harm {
         ProgramHarm::Skipped(place) => {
-            story = about(Kind::Skipped, place);
+            story = about(Harm::Skipped, place);
             story.program_skip(&program, place);
         }
         ProgramHarm::Unprocessed(place) => {
-            story = about(Kind::Unprocessed, place);
+            story = about(Harm::Unprocessed, place);
             story.acts(
                 &program,
                 [
-                    program.steps(place.0, false, |_| true).max(),
+                    program.processed(place.0, |_| true).max(),
                     program.fetches(place).max(),
                     Some(trace.count() - 1),
                 ],
             );
         }
         ProgramHarm::Repeated(place, [first, second]) => {
-            story = about(Kind::Reprocessed, place);
-            let commit = program.steps(place.0, true, |_| true).filter(|at| *at < second).max();
+            story = about(Harm::Reprocessed, place);
+            let commit = program.commits(place.0, |_| true).filter(|at| *at < second).max();
             let began = program.all(|it| match *it {
                 CommandEvent::Began { partition, offset } => {
                     partition == place.0 && offset <= place.1
@@ -97,7 +97,7 @@ pub fn explain_program(
             );
         }
         ProgramHarm::WrongResult => {
-            story = Story::new(&run, Kind::Failed, format!("{}-0", service.topic).into());
+            story = Story::new(&run, Harm::Failed, format!("{}-0", service.topic).into());
             story.wrong_result(&program)?;
         }
         ProgramHarm::Missing { topic } => {
@@ -112,7 +112,7 @@ pub fn explain_program(
                 }
                 _ => false,
             });
-            story = Story::new(&run, Kind::Failed, failed.unwrap_or(first).1.what.partition()?);
+            story = Story::new(&run, Harm::Failed, failed.unwrap_or(first).1.what.partition()?);
             if let Some((at, event)) = failed
                 && let TraceKind::Failed { value, .. } | TraceKind::Unknown { value, .. } =
                     event.what
@@ -173,8 +173,8 @@ impl Story<'_, '_> {
     }
 
     fn program_skip(&mut self, program: &Program<'_>, place @ (of, skipped): Place) {
-        let commit = program.steps(of, true, |it| it > skipped).next();
-        let next = program.steps(of, false, |it| it > skipped).next();
+        let commit = program.commits(of, |it| it > skipped).next();
+        let next = program.processed(of, |it| it > skipped).next();
         let is_first = |at: &usize| next.is_none_or(|next| *at < next);
         let asks = |above: i64| {
             program
@@ -198,10 +198,10 @@ impl Story<'_, '_> {
             .fetches(place)
             .filter(|at| commit.or(next).is_none_or(|passed| *at < passed))
             .max();
-        let done = program.steps(of, false, |it| it == skipped).max();
+        let done = program.processed(of, |it| it == skipped).max();
         // A request for a lower offset may have been lost, and cannot explain a start beyond the
         // record.
-        let first_commit = asks(skipped).into_iter().chain(program.steps(of, true, |_| true)).min();
+        let first_commit = asks(skipped).into_iter().chain(program.commits(of, |_| true)).min();
         if self.follow_all(
             done.and_then(|done| {
                 program.all(|it| *it == CommandEvent::Aborted).find(|at| *at > done)
@@ -228,13 +228,7 @@ impl Story<'_, '_> {
         }
         self.acts(
             program,
-            [
-                fetch,
-                done,
-                commit,
-                program.steps(of, false, |it| it == skipped - 1).max(),
-                Some(end),
-            ],
+            [fetch, done, commit, program.processed(of, |it| it == skipped - 1).max(), Some(end)],
         );
     }
 

@@ -23,7 +23,7 @@ use crate::run::{ALL, Period, host};
 use crate::settings::Owner;
 use crate::story::Story;
 use crate::waiting::ROUND_TRIP;
-use crate::{Kind, Run};
+use crate::{Harm, Run};
 
 /// The events of one call of `send()`.
 pub(crate) struct Send {
@@ -212,13 +212,13 @@ impl<'a> Run<'a> {
     /// record.
     pub(crate) fn tell_record(
         &self,
-        kind: Kind,
+        harm: Option<Harm>,
         (partition, value, offset): (Name, u64, Option<i64>),
         ruling: Option<Ruling>,
     ) -> Option<Story<'_, 'a>> {
         let copy = self.copy(partition, value, offset);
         let send = self.send(partition, value, copy.map_or(usize::MAX, |copy| copy.event.0))?;
-        let mut story = Story::new(self, kind, partition)
+        let mut story = Story::new(self, harm, partition)
             .about(Some(value), copy.map(|it| it.offset.0).or(offset));
         if self.outcome.timeline.final_read_at().is_some() {
             let is_read = self.outcome.timeline.record(partition, value)?.is_read_back;
@@ -226,7 +226,7 @@ impl<'a> Run<'a> {
         }
         story.life(&send, copy.as_ref());
         match copy {
-            Some(copy) if story.fate(&copy) || kind == Kind::Kept => {}
+            Some(copy) if story.fate(&copy) || harm.is_none() => {}
             Some(_) if ruling.as_ref().and_then(Ruling::cause) == Some(Cause::Compacted) => {
                 story.set_by(Owner::Topic(partition), "cleanup.policy", usize::MAX)
             }
@@ -498,8 +498,8 @@ impl Story<'_, '_> {
             return;
         };
         let Some(send) = run.send(partition, value, ended) else { return };
-        let is_subject = matches!(self.told.kind, Kind::Failed | Kind::Unconfirmed)
-            && error == OperationError::TIMEOUT;
+        let is_subject =
+            self.told.counted_as() == Some(Harm::Failed) && error == OperationError::TIMEOUT;
         self.show(if is_subject { Role::Step } else { Role::Cause }, ended);
         self.transaction_of(send.sent);
         let mut period = run.period(send.sent, ended);

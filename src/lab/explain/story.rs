@@ -9,7 +9,10 @@ use faultline_statement::{Anchor, Fact, Law, Role, Statement, Verdict};
 use faultline_trace::saved_name;
 use faultline_world::name::Name;
 
-use crate::{Explanation, Kind, Run};
+use crate::{Explanation, Harm, Run};
+
+/// The name of the story of a record to which nothing happened.
+const KEPT: &str = "kept";
 
 pub(crate) struct Story<'r, 'a> {
     pub run: &'r Run<'a>,
@@ -23,8 +26,11 @@ pub(crate) struct Story<'r, 'a> {
 }
 
 impl<'r, 'a> Story<'r, 'a> {
-    pub fn new(run: &'r Run<'a>, kind: Kind, partition: Name) -> Story<'r, 'a> {
-        let told = Explanation { kind, partition: partition.to_string(), ..Explanation::default() };
+    pub fn new(run: &'r Run<'a>, harm: impl Into<Option<Harm>>, partition: Name) -> Story<'r, 'a> {
+        let harm = harm.into();
+        let kind = harm.map_or(KEPT, Harm::name);
+        let told =
+            Explanation { kind, harm, partition: partition.to_string(), ..Explanation::default() };
         Story { run, partition, told, followed: BTreeSet::new(), has_gap: false }
     }
 
@@ -121,7 +127,8 @@ impl<'r, 'a> Story<'r, 'a> {
 
     pub fn end(mut self) -> Explanation {
         self.told.is_known &= self.has_cause() && !(self.has_gap && self.told.root.is_empty());
-        if !self.told.is_known && self.told.kind != Kind::Kept {
+        let needs_cause = self.told.harm.is_some() || self.told.transaction.is_some();
+        if !self.told.is_known && needs_cause {
             self.say(Role::Cause, Fact::Unknown { is_partial: self.has_cause() });
         }
         let Story { run, mut told, .. } = self;

@@ -12,7 +12,7 @@ use itertools::Itertools as _;
 use crate::run::Period;
 use crate::settings::Owner;
 use crate::story::Story;
-use crate::{Explanation, Kind, Run, Unknown};
+use crate::{Explanation, Run, Unknown};
 
 /// The events of one transaction.
 struct Transaction {
@@ -113,7 +113,8 @@ impl Run<'_> {
                 (true, true) => "the run has no transaction".to_owned(),
             }));
         };
-        let mut story = Story::new(self, Kind::Transaction, Name::of(""));
+        let mut story = Story::new(self, None, Name::of(""));
+        story.told.kind = "transaction";
         (story.told.transaction, story.told.is_known) =
             (Some(format!("{id}@{epoch}")), one.decided.is_some());
         story.transaction(one);

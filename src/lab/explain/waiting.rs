@@ -28,7 +28,7 @@ use crate::obstacles::{Effect, Obstacle, Share};
 use crate::run::{ALL, Period, host};
 use crate::settings::Owner;
 use crate::story::Story;
-use crate::{Explanation, Kind, Run};
+use crate::{Explanation, Harm, Run};
 
 /// A response to a request that nothing holds up comes within this time.
 pub(crate) const ROUND_TRIP: Duration = Duration::from_secs(1);
@@ -82,7 +82,7 @@ impl Run<'_> {
             .filter_map(|all| all.into_iter().rev().max_by_key(Pause::length));
         longest.filter(|pause| self.subject.has(pause.partition)).map(
             |Pause { partition, producer, from, until }| {
-                let mut story = Story::new(self, Kind::Unavailable, partition);
+                let mut story = Story::new(self, Harm::WriteOutage, partition);
                 story.say(
                     Role::Subject,
                     Fact::NoAcks {
@@ -679,7 +679,7 @@ impl Story<'_, '_> {
         };
         let is_shared =
             partitions > 1 && run.group_of(member).is_some_and(|it| run.members(it).len() > 1);
-        if !is_shared || self.told.kind == Kind::Reprocessed {
+        if !is_shared || self.told.is(Harm::Reprocessed) {
             return;
         }
         let (mut total, mut keys) = (0, BTreeMap::<Option<&str>, usize>::new());

@@ -75,7 +75,7 @@ type Schedule = Vec<Step>;
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     /// A record that its application treats as written is not in the log.
-    Gone,
+    Lost,
     /// A group has passed a record without processing it.
     Skipped,
     /// A group has begun beyond a record, because it had no committed offset.
@@ -98,7 +98,7 @@ impl Outcome {
     /// The name of its figure or its rule.
     pub fn name(&self) -> String {
         match self {
-            Outcome::Gone => "gone".to_owned(),
+            Outcome::Lost => "lost".to_owned(),
             Outcome::Skipped => "skipped".to_owned(),
             Outcome::Unprocessed => "unprocessed".to_owned(),
             Outcome::Broken(rule) => rule.to_string(),
@@ -236,7 +236,7 @@ impl Space {
         // A producer that crashes takes its buffer along. Nobody has promised anything for those
         // records.
         let counts_only_acknowledged = self.kinds(schedule).any(|kind| kind == Kind::ClientCrash);
-        if counts_only_acknowledged { counts.lost > counts.deleted } else { counts.gone > 0 }
+        if counts_only_acknowledged { counts.acked_and_gone > 0 } else { counts.gone > 0 }
     }
 
     /// Runs a schedule and judges it.
@@ -266,7 +266,7 @@ impl Space {
         let broken = findings.iter().filter(|finding| finding.ruling.severity().is_some());
         let mut outcomes =
             BTreeSet::from_iter(broken.map(|finding| Outcome::Broken(Broken::Rule(finding.rule))));
-        outcomes.extend(self.has_lost(schedule, &run).then_some(Outcome::Gone));
+        outcomes.extend(self.has_lost(schedule, &run).then_some(Outcome::Lost));
         outcomes.extend(
             run.groups.is_some_and(|groups| groups.skipped > 0).then_some(Outcome::Skipped),
         );

@@ -215,8 +215,8 @@ fn heading(outcomes: &[Outcome]) -> String {
     match outcomes {
         [first, ..] if first.is_loss() => format!("Records are {}", names().join(" and ")),
         [first] if first.is_unknown() => "A run does not reach its end".to_owned(),
-        [rule] => format!("The rule {} is broken", rule.name()),
-        _ => format!("The rules {} are broken", names().join(", ")),
+        [rule] => format!("The invariant {} is violated", rule.name()),
+        _ => format!("The invariants {} are violated", names().join(", ")),
     }
 }
 

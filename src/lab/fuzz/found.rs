@@ -72,8 +72,9 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
 /// Gives the only variant its expectations, and judges it with them: the finding must occur again.
 fn expect(scenario: &mut Scenario, rules: &BTreeSet<String>) -> RunReport {
     let some = |metric: &String| Expectation {
-        metric: metric.clone(),
+        metric: faultline_scenario::metric(metric).map_or(&**metric, |it| it.name).to_owned(),
         topic: None,
+        cluster: None,
         compare: Comparison::Gt,
         value: 0,
     };
@@ -185,7 +186,7 @@ fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<S
     for same in broken.chunk_by(|one, next| one.1 == next.1) {
         say(format!("{}: {}", same.iter().map(|it| it.0.as_str()).join(", "), same[0].1));
     }
-    if let Some(account) = report.refuting_account() {
+    if let Some(account) = report.leading_account() {
         let place = if account.partition.is_empty() {
             String::new()
         } else {

@@ -95,17 +95,18 @@ impl Trial {
 /// Whether a run harms records, and its worst kind of harm does not occur without the scenario's
 /// defects. A reader sees in such a run what the defects do.
 pub fn defects_do_the_harm(scenario: &Scenario, outcome: &RunOutcome) -> bool {
-    const HARMS: [Harm; 5] =
-        [Harm::Gone, Harm::Skipped, Harm::Unprocessed, Harm::Repeated, Harm::Reordered];
+    use Harm::*;
+    const HARMS: [Harm; 7] =
+        [Lost, UnreadableRecords, Skipped, Unprocessed, Duplicated, Reprocessed, Reordered];
     if scenario.variants[0].cluster.defects.is_empty() || outcome.end != End::Complete {
         return false;
     }
     let report = RunReport::figures(scenario, 0, outcome);
-    HARMS.into_iter().find(|harm| harm.amount(&report) > 0).is_some_and(|harm| {
+    HARMS.into_iter().find(|harm| report.amount(*harm) > 0).is_some_and(|harm| {
         let mut without = scenario.clone();
         without.variants[0].cluster.defects = Defects::NONE;
         let outcome = run_one(&without, 0, outcome.seed);
-        outcome.end == End::Complete && harm.amount(&RunReport::figures(&without, 0, &outcome)) == 0
+        outcome.end == End::Complete && RunReport::figures(&without, 0, &outcome).amount(harm) == 0
     })
 }
 

@@ -22,8 +22,11 @@ use crate::check::{self, Anomalies, Context, Evidence};
 pub fn is_seen_from_outside(name: &str) -> bool {
     match metric(name).map(|metric| metric.kind) {
         Some(MetricKind::Violation) => Rule::named(name).is_some_and(Rule::is_seen_by_clients),
-        Some(MetricKind::Count) => !["deleted", "read-from-followers"].contains(&name),
-        Some(MetricKind::Anomaly | MetricKind::Millis) | None => true,
+        Some(MetricKind::Count | MetricKind::Millis) => {
+            !["deleted", "read-from-followers", "committed-lag", "final-lag", "rebalancing"]
+                .contains(&name)
+        }
+        Some(MetricKind::Anomaly) | None => true,
     }
 }
 

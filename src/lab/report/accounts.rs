@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use faultline_explain::{Explanation, Kind, Run};
+use faultline_explain::{Explanation, Run};
 use faultline_judge::Rule;
 use faultline_judge::check::Anomaly;
 use faultline_protocol::topic_of;
@@ -15,7 +15,7 @@ use crate::{Account, Harm, Language, RunReport};
 
 impl RunReport {
     pub(crate) fn has_story(&self) -> bool {
-        self.counts.lost > 0
+        !self.lost.is_empty()
             || self.has_failed_over()
             || self.has_harmed_clients()
             || self.findings.iter().any(|it| it.ruling.severity().is_some())
@@ -24,7 +24,8 @@ impl RunReport {
 
     fn has_harmed_clients(&self) -> bool {
         let unknown = if self.unavailable_measured { self.counts.unknown } else { 0 };
-        Harm::all_in(self).any(|harm| harm.amount(self) > 0)
+        self.counted_harms().into_iter().any(|harm| self.amount(harm) > 0)
+            || self.amount(Harm::CommitOutage) > 0
             || unknown > 0
             || self.counts.sent == 0
             || self.aborted_reads() > 0
@@ -41,22 +42,24 @@ impl RunReport {
     /// several partitions changes it, so it is only where a claim names it, or where the scenario
     /// has neither claims nor faults.
     pub fn is_about_order(&self) -> bool {
-        let is_claimed = self.expectations.iter().any(|claim| claim.metric == "overtaken");
+        let is_claimed =
+            self.expectations.iter().any(|claim| claim.figure == Some(Figure::Overtaken));
         self.shown(Figure::Overtaken) > 0
             && (is_claimed || (self.expectations.is_empty() && self.faults.is_empty()))
     }
 
-    /// Adds the accounts of harm to records and clients, the worst first. A topic whose claim is
-    /// refuted comes before others.
+    /// Adds the accounts of harm to records and clients, the worst first. A topic with a failed
+    /// expectation comes before others.
     pub(crate) fn add_accounts(&mut self, variant: &Variant, run: &Run<'_>) {
-        let is_refuted = |partition: &str| self.refutes_topic(topic_of(partition));
-        let has_lost = self.counts.lost + self.counts.gone > 0;
+        let is_refuted = |partition: &str| self.has_failed_in(topic_of(partition));
+        let has_lost = self.counts.deleted + self.counts.gone > 0;
         let mut all = Vec::from_iter(has_lost.then(|| run.first_lost(is_refuted)).flatten());
         if self.has_harmed_clients() {
             all.extend(
                 run.noticed(is_refuted)
                     .into_iter()
-                    .filter(|it| it.kind != Kind::Overtaken || self.is_about_order()),
+                    .filter(|it| !it.is(Harm::Overtaken) || self.is_about_order())
+                    .filter(|it| !it.is(Harm::CommitOutage) || self.rank(|harm| it.is(harm)) == 0),
             );
         }
         all.retain(|story| self.concerns_clients(story));
@@ -65,15 +68,15 @@ impl RunReport {
             (
                 Reverse(it.severity()),
                 !is_refuted(&it.partition),
-                it.kind == Kind::Overtaken,
-                self.rank(|harm| harm.is_told_by(it.kind)),
+                it.is(Harm::Overtaken),
+                self.rank(|harm| self.is_told_by(harm, it)),
             )
         });
         // A member did process the input of an aborted transaction, so only the violation shows
         // that it was skipped.
         let is_untold = variant.has_transactions()
-            && self.destroyed() == 0
-            && all.iter().all(|it| it.kind != Kind::Skipped);
+            && self.counts.acked_and_gone == 0
+            && all.iter().all(|it| !it.is(Harm::Skipped));
         let told = all.first().and_then(Explanation::severity);
         let skipped = self.findings.iter().find(|it| {
             is_untold && it.rule == Rule::SkippedRecord.into() && it.ruling.severity() >= told
@@ -87,7 +90,7 @@ impl RunReport {
             // that noticed it.
             let place = usize::from(
                 story.severity().is_none()
-                    && all.first().is_some_and(|it| it.kind == Kind::Unprocessed),
+                    && all.first().is_some_and(|it| it.is(Harm::Unprocessed)),
             );
             all.retain(|other| other.kind != story.kind);
             all.insert(place, story);
@@ -95,7 +98,7 @@ impl RunReport {
         if let Some(at) = self
             .harms
             .first()
-            .and_then(|first| all.iter().position(|it| first.kind.is_told_by(it.kind)))
+            .and_then(|first| all.iter().position(|it| self.is_told_by(first.kind, it)))
         {
             all[..=at].rotate_right(1);
         }

@@ -10,7 +10,7 @@ use unicode_width::UnicodeWidthStr as _;
 
 use crate::headline::{title, variant_name, worst};
 use crate::story::left_out;
-use crate::{Causes, Claim, Experiment, Factor, Harm, RunReport, Verdict};
+use crate::{Causes, Expectations, Experiment, Factor, Harm, RunReport, Verdict};
 
 /// A chain of causes loses its middle if it takes more columns than about four lines have.
 const WHY_COLUMNS_MAX: usize = 320;
@@ -56,8 +56,10 @@ impl Opening {
                 language.say("harmed", json!({ "harm": "none", "variant": null }))
             }
             verdict => {
-                let verdict =
-                    if run.claim() == Claim::Refuted { "refuted" } else { verdict.text() };
+                let verdict = match run.result_of_expectations() {
+                    Expectations::Failed => "failed",
+                    _ => verdict.text(),
+                };
                 language.say("run-failed", json!({ "verdict": verdict }))
                     + &harm.unwrap_or_default()
             }
@@ -91,11 +93,12 @@ pub(crate) fn answering<'a>(
     let worst = worst(runs.clone());
     let interest = |run: &&RunReport| {
         let severity = run.first_story().and_then(Explanation::severity);
-        let harm = (run.destroyed(), run.attention(), Harm::ALL.map(|harm| harm.amount(run)));
+        let harm =
+            (run.counts.acked_and_gone, run.attention(), Harm::ALL.map(|harm| run.amount(harm)));
         (
             severity,
             run.amounts_across(),
-            run.destroyed() > 0,
+            run.counts.acked_and_gone > 0,
             !run.is_harmless(),
             !run.experiments.is_empty(),
             harm,
@@ -155,11 +158,11 @@ impl RunReport {
     pub fn first_story(&self) -> Option<&Explanation> {
         // A wait does not explain harm to records that has no story.
         let is_aside = |story: &Explanation| {
-            Harm::of(story.kind).is_some_and(Harm::is_time)
+            story.harm.is_some_and(Harm::is_time)
                 && self.harms.first().is_some_and(|it| !it.kind.is_time())
         };
         self.program_story()
-            .or(self.refuting_account().map(|it| &it.told).filter(|story| !is_aside(story)))
+            .or(self.leading_account().map(|it| &it.told).filter(|story| !is_aside(story)))
     }
 
     fn first_experiment(&self) -> Option<&Experiment> {
@@ -181,9 +184,9 @@ impl RunReport {
             _ if self.repeated_outputs() > 0 => ("redundant", self.repeated_outputs()),
             Some(first)
                 if matches!(first.kind, Harm::Rule(rule, _) if rule.is_loss())
-                    && self.destroyed() > 0 =>
+                    && self.counts.acked_and_gone > 0 =>
             {
-                ("lost", self.destroyed())
+                ("lost-acked", self.counts.acked_and_gone)
             }
             Some(first) => (self.harm_name(first.kind), first.amount),
             None if self.counts.sent == 0 => ("unsent", 0),
@@ -192,7 +195,7 @@ impl RunReport {
             None => return None,
         };
         let group = match first.map(|first| first.kind) {
-            Some(Harm::Stalled) => json!(self.consumers.stalled().map(|stall| &stall.group)),
+            Some(Harm::Stall) => json!(self.consumers.stalled().map(|stall| &stall.group)),
             _ => json!(self.consumers.latest().map(|(reading, _)| &reading.group)),
         };
         let (sent, acked) = (self.counts.sent, self.counts.acked);
@@ -200,6 +203,7 @@ impl RunReport {
             "harm": harm, "amount": amount, "sent": sent, "acked": acked, "group": group,
                 "variant": variant,
             "pauses": self.pauses.count, "longest": self.pauses.longest_ms,
+            "lag": self.figure(Figure::CommittedLag),
         });
         Some(language.say("harmed", fields))
     }
@@ -207,17 +211,14 @@ impl RunReport {
     /// The most exact name that the message `harmed` has for some harm of this run.
     fn harm_name(&self, harm: Harm) -> &'static str {
         match harm {
-            Harm::Gone if self.is_unread() => "unreadable",
-            Harm::Gone if self.counts.gone == self.destroyed() => "lost",
+            Harm::Lost if self.counts.gone == self.counts.acked_and_gone => "lost-acked",
             Harm::Unprocessed if self.consumers.is_cut_short() => "behind",
             Harm::Late
                 if self.consumers.latest().is_some_and(|(_, wait)| wait.is_of_producer()) =>
             {
                 "written-late"
             }
-            Harm::Paused if self.pauses.count > 1 => "pauses",
-            Harm::Repeated if self.duplicated() == 0 => "reprocessed",
-            Harm::Repeated if self.duplicated() == self.repeated() => "duplicated",
+            Harm::WriteOutage if self.pauses.count > 1 => "pauses",
             Harm::Failed if self.counts.unconfirmed > 0 => "unconfirmed",
             _ => harm.name(),
         }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use faultline_explain::{Explanation, ProgramHarm, explain_program};
 use faultline_judge::RunOutcome;
 use faultline_scenario::{Service, Variant};
-use faultline_timeline::End;
-use faultline_timeline::programs::Work;
+use faultline_timeline::deliveries::Work;
+use faultline_timeline::programs::Place;
 use faultline_timeline::records::Identity;
+use faultline_timeline::{End, Figure};
 use faultline_world::name::Name;
 use serde::Serialize;
 
@@ -81,6 +82,8 @@ impl Application {
         if application.is_measured {
             let records = outcome.timeline.final_records(&outcome.history, service.topic);
             let work = program.work(&records);
+            application.is_unmatched =
+                work.processed == 0 && !records.is_empty() && !program.has_ended_early();
             if let Some(story) = application
                 .count(&work)
                 .and_then(|harm| explain_program(variant, outcome, service, harm))
@@ -89,7 +92,7 @@ impl Application {
             }
 
             application.repeated = work
-                .repeated
+                .reprocessed
                 .iter()
                 .map(|(place, _)| (place.0, Identity::of(place.1, records[place])))
                 .collect();
@@ -109,11 +112,10 @@ impl Application {
     }
 
     /// Takes the figures of its work, and returns the worst harm.
-    fn count(&mut self, work: &Work) -> Option<ProgramHarm> {
-        let Work { processed, repeated, skipped, unprocessed: left, is_unmatched } = work;
+    fn count(&mut self, work: &Work<Place>) -> Option<ProgramHarm> {
+        let Work { processed, reprocessed: repeated, skipped, unprocessed: left } = work;
         [self.processed, self.reprocessed, self.skipped, self.unprocessed] =
             [*processed, repeated.len(), skipped.len(), left.len()].map(|count| count as u64);
-        self.is_unmatched = *is_unmatched;
         match (skipped.first(), left.first(), repeated.first()) {
             (Some(place), ..) if !self.is_unmatched => Some(ProgramHarm::Skipped(*place)),
             (_, Some(place), _) if !self.is_unmatched => Some(ProgramHarm::Unprocessed(*place)),
@@ -230,7 +232,7 @@ impl RunReport {
     pub fn repeated_outputs(&self) -> u64 {
         self.expectations
             .iter()
-            .filter(|of| !of.passed && of.metric == "redundant")
+            .filter(|of| of.has_failed() && of.figure == Some(Figure::Redundant))
             .map(|of| of.actual)
             .sum()
     }

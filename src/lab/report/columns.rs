@@ -11,10 +11,10 @@ use super::topics::TopicReport;
 pub const NOT_MEASURED: &str = "n/a";
 
 /// The explanation below every table.
-pub const LEGEND: &str = "Records: gone = acknowledged or sent with acks=0, and neither deleted \
-    nor read back; skipped = by a consumer group; repeated = written or processed again; failed = \
-    rejected or unconfirmed. Times: no writes = pauses above 1 s, worst partition; no reads = \
-    longest stall of a group; latency = p99 of sends. n/a = not measured in this run.";
+pub const LEGEND: &str = "Records: lost = acknowledged or sent with acks=0, and destroyed although \
+    nobody deleted them; skipped = by a consumer group; duplicated = in the log twice; failed = \
+    rejected or unconfirmed. Times: write-outage = waits above 1 s, worst partition; stall = of a \
+    group with records waiting; latency = p99 of sends. n/a = not measured in this run.";
 
 /// One figure of a run.
 pub struct Column {
@@ -54,7 +54,7 @@ impl Column {
         COLUMNS.iter().filter(|column| matches!(column.place, Place::Table(_)))
     }
 
-    /// Whether the figure is a part of another one, as `lost` is of `gone`.
+    /// Whether the figure is a part of another one, as `unknown` is of `sent`.
     pub fn is_part(&self) -> bool {
         matches!(self.place, Place::Part)
     }
@@ -138,11 +138,11 @@ const COLUMNS: &[Column] = {
             "records that producers sent",
         ),
         harm(
-            "gone",
-            Table(|of| Some(of.counts.gone)),
-            |run| run.counts.gone,
-            "records that were acknowledged or sent with acks=0, that nobody deleted, and that the \
-             final read did not return",
+            "lost",
+            Table(|of| Some(of.counts.lost)),
+            |run| run.shown(Figure::Lost),
+            "records that were acknowledged or sent with acks=0, and that no longer exist although \
+             nobody deleted them",
         ),
         harm(
             "skipped",
@@ -151,61 +151,57 @@ const COLUMNS: &[Column] = {
             "records that a consumer group moved past, and that no member processed",
         ),
         harm(
-            "repeated",
-            Table(|of| Some(of.repeated())),
-            RunReport::repeated,
-            "records written or processed more than once",
+            "duplicated",
+            Table(|of| Some(of.duplicated)),
+            |run| run.shown(Figure::Duplicated),
+            "records that are in the log more than once",
         ),
         harm(
             "failed",
             Table(|of| Some(of.counts.failed_or_unconfirmed())),
-            |run| run.counts.failed_or_unconfirmed(),
+            |run| run.shown(Figure::Failed),
             "records whose send failed, or that are unconfirmed",
         ),
         Column {
-            title: "no writes",
             is_outcome: true,
             ..time(
-                "unavailable",
+                "write-outage",
                 Table(|of| of.unavailable_ms),
                 |run| run.unavailable_ms,
-                "the pauses above 1 s from a wish to send to the next acknowledgement, added up \
+                "the waits above 1 s from a wish to send to the next acknowledgement, added up \
                  for the worst partition",
             )
         },
-        Column {
-            title: "no reads",
-            ..time(
-                "unread",
-                Table(|of| of.unread_ms),
-                |run| run.shown(Figure::Unread),
-                "the longest time in which a group had records waiting and finished none",
-            )
-        },
-        Column {
-            title: "latency",
-            ..time(
-                "p99",
-                Table(|of| of.produce_latency_ms.map(|latency| latency.p99.ceil() as u64)),
-                |run| run.produce_latency_ms.map_or(0, |latency| latency.p99.ceil() as u64),
-                "99 of 100 acknowledgements came within this time",
-            )
-        },
+        time(
+            "stall",
+            Table(|of| of.unread_ms),
+            |run| run.shown(Figure::Stall),
+            "the longest time in which a group had records waiting and finished none",
+        ),
+        time(
+            "latency",
+            Table(|of| of.produce_latency_ms.map(|latency| latency.p99.ceil() as u64)),
+            |run| run.produce_latency_ms.map_or(0, |latency| latency.p99.ceil() as u64),
+            "99 of 100 acknowledgements came within this time",
+        ),
         Column {
             title: "acknowledged",
             ..count("acked", Beside, |run| run.counts.acked, "records that were acknowledged")
         },
-        harm(
-            "lost",
-            Part,
-            RunReport::destroyed,
-            "the acknowledged records among those that are gone",
-        ),
+        Column {
+            title: "unreadable",
+            ..harm(
+                "unreadable-records",
+                Beside,
+                |run| run.counts.unreadable,
+                "records that may be lost, in partitions that could not be read to their end",
+            )
+        },
         harm(
             "deleted",
             Beside,
             |run| run.counts.deleted,
-            "acknowledged records that retention or a client deleted",
+            "written records that retention or a client deleted",
         ),
         harm(
             "unconfirmed",
@@ -225,10 +221,6 @@ const COLUMNS: &[Column] = {
             |run| run.counts.sent_and_missing,
             "records without a certain outcome that are not in the log",
         ),
-        Column {
-            title: "written more than once",
-            ..harm("duplicated", Beside, RunReport::duplicated, "records at more than one offset")
-        },
         harm(
             "aborted",
             Beside,
@@ -250,7 +242,7 @@ const COLUMNS: &[Column] = {
         harm(
             "unprocessed",
             Beside,
-            |run| run.counts.unprocessed,
+            |run| run.shown(Figure::Unprocessed),
             "written records in the log that a group has neither processed nor skipped",
         ),
         harm(
@@ -266,6 +258,39 @@ const COLUMNS: &[Column] = {
             "the most records that waited for one group in one partition",
         ),
         Column {
+            title: "committed lag",
+            ..count(
+                "committed-lag",
+                Beside,
+                |run| run.shown(Figure::CommittedLag),
+                "the highest lag that kafka-consumer-groups.sh would have shown for a partition",
+            )
+        },
+        Column {
+            title: "as the committed lag at the end",
+            ..harm(
+                "final-lag",
+                Beside,
+                |run| run.shown(Figure::FinalLag),
+                "the lag that kafka-consumer-groups.sh shows at the end, with markers",
+            )
+        },
+        Column {
+            title: "failed commits",
+            ..count(
+                "failed-commits",
+                Beside,
+                |run| run.shown(Figure::FailedCommits),
+                "offset commits that ended with an error",
+            )
+        },
+        time(
+            "rebalancing",
+            Beside,
+            |run| run.shown(Figure::Rebalancing),
+            "the time in which some member of a group waited for a rebalance to end",
+        ),
+        Column {
             title: "processing delay",
             ..time(
                 "processing-delay",
@@ -274,15 +299,12 @@ const COLUMNS: &[Column] = {
                 "the longest time from the send of a record until a group had processed it",
             )
         },
-        Column {
-            title: "processed more than once",
-            ..harm(
-                "reprocessed",
-                Beside,
-                |run| run.shown(Figure::Reprocessed),
-                "records that a group processed again",
-            )
-        },
+        harm(
+            "reprocessed",
+            Beside,
+            |run| run.shown(Figure::Reprocessed),
+            "records that a group processed again",
+        ),
         harm(
             "out of order",
             Beside,
@@ -320,23 +342,11 @@ const COLUMNS: &[Column] = {
             |run| run.shown(Figure::MirrorExtra),
             "records that only the target has",
         ),
-        harm(
-            "failover-skipped",
-            Beside,
-            |run| run.shown(Figure::FailoverSkipped),
-            "records processed on neither cluster",
-        ),
-        harm(
-            "failover-repeated",
-            Beside,
-            |run| run.shown(Figure::FailoverRepeated),
-            "records processed again on the target",
-        ),
         count(
             "pauses",
             Beside,
             |run| run.pauses.count,
-            "the number of pauses that add up to the time without writes",
+            "the number of pauses that add up to the write outage",
         ),
         time(
             "no owner",

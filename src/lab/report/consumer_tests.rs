@@ -1,6 +1,6 @@
 //! What the reports say about consumers and metrics, on small simulated runs.
 
-use faultline_explain::Kind;
+use faultline_explain::Harm;
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{GroupEvent, Observation};
 use faultline_runner::run::run_one;
@@ -51,7 +51,7 @@ fn records_after_the_last_member_are_unprocessed() {
     let (report, _) = run(ORDERS, &[r#"commit = "after", end = "stop", end-at = "9800ms""#], "");
     assert_eq!(figures(&report, ["processed", "skipped", "unprocessed", "lag"]), [20, 0, 20, 20]);
     assert_eq!(report.headline(), "20 records never processed");
-    assert_eq!(report.topics["orders"].metric("unprocessed"), Some(20));
+    assert_eq!(report.topics["orders"].figure(crate::Figure::Unprocessed), Some(20));
 }
 
 #[test]
@@ -130,11 +130,11 @@ fn the_coordinator_says_who_caused_each_rebalance_in_both_protocols() {
 /// Checks that the account of this kind has these statements. Each is given by some values of its
 /// fields.
 #[track_caller]
-fn tells((report, _): (RunReport, RunOutcome), kind: Kind, statements: &[&str]) {
+fn tells((report, _): (RunReport, RunOutcome), kind: Harm, statements: &[&str]) {
     let account = report
         .accounts
         .iter()
-        .find(|account| account.told.kind == kind)
+        .find(|account| account.told.is(kind))
         .expect("the run has this account");
     for wanted in statements {
         let is_it = |statement| {
@@ -153,16 +153,16 @@ fn the_account_of_unprocessed_records_names_what_stopped_the_group() {
     let of = |member: &str| run(ORDERS, &[member], r#"duration = "40s""#);
     tells(
         of(r#"end = "stop", end-at = "9s""#),
-        Kind::Unprocessed,
+        Harm::Unprocessed,
         &["cause member-ended consumer-1"],
     );
     tells(
         of(r#"commit = "after", start = "30s", config = {}"#),
-        Kind::Unprocessed,
+        Harm::Unprocessed,
         &["cause placed latest"],
     );
     let poison = of(r#"commit = "after", poison = 20, on-poison = "crash""#);
-    tells(poison, Kind::Unprocessed, &["cause processing-failed 20"]);
+    tells(poison, Harm::Unprocessed, &["cause processing-failed 20"]);
     let alone = run(
         r#"{ name = "orders", replication-factor = 1 }"#,
         &[r#"start = "0s""#],
@@ -170,7 +170,7 @@ fn the_account_of_unprocessed_records_names_what_stopped_the_group() {
     );
     tells(
         alone,
-        Kind::Unprocessed,
+        Harm::Unprocessed,
         &["waited coordinator", "topic-rejected 3 1", "offsets.topic.replication.factor=3"],
     );
 }
@@ -204,7 +204,7 @@ fn a_retry_topic_survives_a_crash_and_needs_a_member() {
     assert_eq!(figures(&report, ["processed", "skipped", "unprocessed"]), [32, 0, 8]);
     let restarted = run(ORDERS, &[&format!(r#"{member}, back-after = "1s""#)], OUTAGE);
     assert_eq!(figures(&restarted.0, ["processed", "skipped", "unprocessed"]), [40, 0, 0]);
-    tells(restarted, Kind::Late, &["cause processing-failed retry-topic"]);
+    tells(restarted, Harm::Late, &["cause processing-failed retry-topic"]);
 }
 
 #[test]
@@ -252,32 +252,32 @@ fn a_resend_of_records_that_were_never_written_repeats_none() {
         report
             .accounts
             .iter()
-            .all(|it| crate::Harm::of(it.told.kind) != Some(crate::Harm::Repeated))
+            .all(|it| !it.told.tells(Harm::Duplicated) && !it.told.tells(Harm::Reprocessed))
     );
 }
 
 #[test]
 fn the_account_of_a_late_record_names_what_it_waited_for() {
     let of = |members: &[&str]| run(ORDERS, members, "");
-    tells(of(&[r#"processing = "2s""#]), Kind::Late, &["waited consumer-1 processing"]);
+    tells(of(&[r#"processing = "2s""#]), Harm::Late, &["waited consumer-1 processing"]);
     tells(
         of(&[r#"pause-at = "5s", pause-for = "30s""#]),
-        Kind::Late,
+        Harm::Late,
         &["waited consumer-1 resume orders-0"],
     );
     let dead = of(&[r#"end = "crash", end-at = "8s", back-after = "1s""#]);
-    tells(dead, Kind::Late, &["rebalanced session-expired", "session.timeout.ms=45000"]);
+    tells(dead, Harm::Late, &["rebalanced session-expired", "session.timeout.ms=45000"]);
     // A member that closes its consumer leaves at once, so the group waits for a rebalance and not
     // for a session.
     let slow = r#"cluster = { config = { "group.initial.rebalance.delay.ms" = 9000 } }"#;
     let closed = run(ORDERS, &[r#"end = "stop", end-at = "12s", back-after = "14s""#], slow);
     tells(
         closed,
-        Kind::Late,
+        Harm::Late,
         &["waited restart", "waited rebalance", "member-ended consumer-1 true"],
     );
     let crash =
         r#"fault = [{ at = "5s", do = "crash", target = "leader(orders-0)", for = "30s" }]"#;
     let outage = run(r#"{ name = "orders", replication-factor = 1 }"#, &[r#"start = "0s""#], crash);
-    tells(outage, Kind::Late, &["waited producer-1", "leaderless orders-0"]);
+    tells(outage, Harm::Late, &["waited producer-1", "leaderless orders-0"]);
 }

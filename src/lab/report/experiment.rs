@@ -1,253 +1,21 @@
 //! The results of experiments on a run, and their statements. `faultline-experiment` carries the
 //! experiments out.
 
-use faultline_explain::{Explanation, Kind};
-use faultline_judge::check::Anomaly;
-use faultline_judge::{Class, Damage};
+use faultline_explain::{Explanation, Harm};
 use faultline_protocol::defect::Defects;
 use faultline_statement::{Amounts, Fact, Need, Role, Statement, Suspect};
-use faultline_timeline::Figure;
 use faultline_timeline::groups::LATE;
-use faultline_timeline::seconds;
 use faultline_timeline::writes::PAUSE_BEYOND;
 use itertools::Itertools as _;
 use serde::Serialize;
-use serde_json::json;
 
-use crate::{Account, Language, MirrorHarm, RunReport, TopicReport, count};
-
-/// A kind of damage that can be measured in every run. It is serialized as its name.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Harm {
-    /// The cases of a broken rule that have at least this
-    /// [severity](faultline_judge::Ruling::severity).
-    Rule(Damage, Option<Class>),
-    Gone,
-    Skipped,
-    Unprocessed,
-    Repeated,
-    DeadLettered,
-    /// Sends ended with an error, and their records cannot be read.
-    Failed,
-    Aborted,
-    Reordered,
-    Paused,
-    /// A group had records waiting and finished none, for much longer than one record takes.
-    Stalled,
-    Late,
-    /// Retention deleted records. That is damage only if they were old on arrival, or a group
-    /// missed them.
-    Deleted,
-    /// Records were harmed between two clusters.
-    Across(MirrorHarm),
-}
-
-impl Harm {
-    /// The kinds that count in a run with one cluster, the worst first.
-    pub const ALL: [Harm; 11] = {
-        use Harm::*;
-        [
-            Gone,
-            Skipped,
-            Unprocessed,
-            Repeated,
-            DeadLettered,
-            Failed,
-            Aborted,
-            Reordered,
-            Paused,
-            Stalled,
-            Late,
-        ]
-    };
-
-    /// The kinds that count in this run.
-    pub fn all_in(run: &RunReport) -> impl Iterator<Item = Harm> {
-        MirrorHarm::ALL
-            .map(Harm::Across)
-            .into_iter()
-            .chain(Harm::ALL)
-            .filter(|harm| harm.counts_in(run))
-    }
-
-    /// After a failover, no client sees what the source has lost or has not delivered. Without the
-    /// result across both clusters, the source was not read either.
-    pub(crate) fn counts_in(self, run: &RunReport) -> bool {
-        match self {
-            Harm::Across(_) => run.has_mirror,
-            Harm::Rule(_, Some(_)) => true,
-            _ => !run.has_mirror || run.failover.as_ref().is_some_and(|it| it.at_ms.is_none()),
-        }
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Harm::Rule(rule, _) => rule.name(),
-            Harm::Gone => "gone",
-            Harm::Skipped => "skipped",
-            Harm::Unprocessed => "unprocessed",
-            Harm::Repeated => "repeated",
-            Harm::DeadLettered => "dead-lettered",
-            Harm::Failed => "failed",
-            Harm::Aborted => "aborted",
-            Harm::Reordered => "reordered",
-            Harm::Paused => "paused",
-            Harm::Stalled => "stalled",
-            Harm::Late => "late",
-            Harm::Deleted => "deleted",
-            Harm::Across(harm) => harm.figure().name(),
-        }
-    }
-
-    /// The kind of damage that a story tells.
-    pub fn of(kind: Kind) -> Option<Harm> {
-        Some(match kind {
-            Kind::Compacted | Kind::Kept | Kind::Transaction => return None,
-            _ if kind.is_loss() => Harm::Gone,
-            Kind::Lost | Kind::SentAndMissing => Harm::Gone,
-            Kind::Skipped => Harm::Skipped,
-            Kind::DeadLettered => Harm::DeadLettered,
-            Kind::Unprocessed => Harm::Unprocessed,
-            Kind::Reprocessed | Kind::Found(Damage::Anomaly(Anomaly::Duplicate)) => Harm::Repeated,
-            Kind::Failed | Kind::Unconfirmed => Harm::Failed,
-            Kind::OutOfOrder
-            | Kind::Overtaken
-            | Kind::Found(Damage::Anomaly(Anomaly::NonmonotonicSend)) => Harm::Reordered,
-            Kind::Unavailable => Harm::Paused,
-            Kind::Late => Harm::Late,
-            Kind::Across(harm) => Harm::Across(harm),
-            Kind::Found(rule) => Harm::Rule(rule, None),
-        })
-    }
-
-    /// Whether a story of this kind tells this damage. A stall is told by the record that waited
-    /// longest.
-    pub fn is_told_by(self, kind: Kind) -> bool {
-        match self {
-            Harm::Stalled => matches!(kind, Kind::Late | Kind::Unprocessed),
-            Harm::Deleted => kind.is_loss(),
-            Harm::Rule(rule, _) => kind == Kind::Found(rule),
-            _ => Harm::of(kind) == Some(self),
-        }
-    }
-
-    /// The kind of damage that a metric of `[expect]` counts.
-    pub(crate) fn counted_by(metric: &str) -> Option<Harm> {
-        match metric {
-            "lost" | "sent-and-missing" => Some(Harm::Gone),
-            "reprocessed" => Some(Harm::Repeated),
-            "out-of-order" | "overtaken" => Some(Harm::Reordered),
-            "unavailable" => Some(Harm::Paused),
-            "unread" => Some(Harm::Stalled),
-            "unconfirmed" => Some(Harm::Failed),
-            "lag" | "processing-delay" => Some(Harm::Late),
-            _ if let Some(damage) = Damage::named(metric) => Harm::of(Kind::Found(damage)),
-            "rto" => Some(Harm::Across(MirrorHarm::Outage)),
-            "rpo" => Some(Harm::Across(MirrorHarm::Missing)),
-            _ => Harm::ALL
-                .into_iter()
-                .chain(MirrorHarm::ALL.map(Harm::Across))
-                .find(|harm| harm.name() == metric),
-        }
-    }
-
-    /// Whether its amounts are milliseconds. The others count records, or cases of a rule.
-    pub fn is_time(self) -> bool {
-        matches!(self, Harm::Paused | Harm::Stalled | Harm::Late | Harm::Across(MirrorHarm::Outage))
-    }
-
-    /// The amount of this damage in a run.
-    pub fn amount(self, run: &RunReport) -> u64 {
-        match self {
-            Harm::Rule(rule, severity) => run
-                .findings
-                .iter()
-                .filter(|it| it.rule == rule && it.ruling.severity() >= severity)
-                .map(|it| it.count)
-                .sum(),
-            Harm::Gone => run.counts.gone,
-            Harm::Skipped => run.shown(Figure::Skipped),
-            Harm::Unprocessed => run.counts.unprocessed,
-            Harm::DeadLettered => run.shown(Figure::DeadLettered),
-            Harm::Repeated => run.repeated(),
-            Harm::Failed => run.counts.failed_or_unconfirmed(),
-            Harm::Aborted => run.counts.aborted,
-            Harm::Deleted => run.counts.deleted,
-            Harm::Across(harm) => run.shown(harm.figure()),
-            // A leader that loses records gives their offsets to later ones. That is no reordering.
-            Harm::Reordered => {
-                let is_retry = |it: &&faultline_judge::Finding| {
-                    use faultline_judge::Cause::{NewProducerEpoch, RetryOvertaken};
-                    it.rule == Anomaly::NonmonotonicSend.into()
-                        && matches!(it.ruling.cause(), Some(RetryOvertaken | NewProducerEpoch))
-                };
-                run.shown(Figure::OutOfOrder)
-                    .max(run.findings.iter().filter(is_retry).map(|it| it.count).sum())
-            }
-            Harm::Paused => run.unavailable_ms,
-            Harm::Stalled => run.consumers.stalled().map_or(0, |stall| stall.unread_ms),
-            // The time before the group's start does not count, because no remedy changes it.
-            Harm::Late => {
-                run.consumers.latest().map_or(0, |(_, wait)| wait.lasted.as_millis() as u64)
-            }
-        }
-    }
-
-    /// Whether a topic has this damage. `None` if it is not counted by topic.
-    pub fn is_in(self, topic: &TopicReport) -> Option<bool> {
-        let amount = match self {
-            Harm::Gone => topic.counts.gone,
-            Harm::Deleted => topic.counts.deleted,
-            Harm::Skipped => topic.skipped.unwrap_or(0),
-            Harm::DeadLettered => topic.dead_lettered.unwrap_or(0),
-            Harm::Repeated => topic.repeated(),
-            Harm::Failed => topic.counts.failed_or_unconfirmed(),
-            Harm::Paused => topic.unavailable_ms.unwrap_or(0),
-            Harm::Across(_)
-            | Harm::Rule(..)
-            | Harm::Unprocessed
-            | Harm::Aborted
-            | Harm::Reordered
-            | Harm::Stalled
-            | Harm::Late => {
-                return None;
-            }
-        };
-        Some(amount > 0)
-    }
-
-    /// `47 records gone`, `no writes for 9.012s`
-    pub fn text(self, amount: u64) -> String {
-        match self {
-            Harm::Rule(rule, _) if rule.is_loss() => format!("{} gone", count(amount, "record")),
-            Harm::Rule(rule, _) => format!("{} of {rule}", count(amount, "case")),
-            Harm::Paused => format!("no writes for {}", seconds(amount)),
-            Harm::Stalled => format!("no reads for {}", seconds(amount)),
-            Harm::Late => format!("a record waited {} for its group", seconds(amount)),
-            Harm::Unprocessed => format!("{} never processed", count(amount, "record")),
-            Harm::Failed => format!("{} not written", count(amount, "record")),
-            Harm::Across(_) => {
-                Language::English.say("damage", json!({ "harm": self, "amount": amount }))
-            }
-            _ => format!("{} {}", count(amount, "record"), self.name()),
-        }
-    }
-
-    /// Its name in statements. A loss has one name there, whichever check has found it.
-    fn stated(self) -> String {
-        if matches!(self, Harm::Rule(rule, _) if rule.is_loss()) { Harm::Gone } else { self }
-            .name()
-            .to_owned()
-    }
-}
-
-faultline_protocol::shown_as_name!(Harm);
+use crate::{Account, Language, RunReport};
 
 /// The amounts of one kind of damage without and with a change. They are means over the same seeds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub struct Effect {
     pub damage: Harm,
-    /// Records, or milliseconds for `paused` and `late`.
+    /// Records, or milliseconds if the harm [is a time](Harm::is_time).
     pub before: u64,
     pub after: u64,
 }
@@ -255,9 +23,9 @@ pub struct Effect {
 impl Effect {
     fn amounts(&self) -> Amounts {
         let Effect { damage, before, after } = *self;
-        let floor = if damage == Harm::Paused { PAUSE_BEYOND } else { LATE };
+        let floor = if damage == Harm::WriteOutage { PAUSE_BEYOND } else { LATE };
         Amounts {
-            harm: damage.stated(),
+            harm: damage.stated().to_owned(),
             before,
             after,
             floor_ms: damage.is_time().then_some(floor.as_millis() as u64),
@@ -388,7 +156,7 @@ impl RunReport {
     pub(crate) fn experiment_on(&self, story: &Explanation) -> Option<&Experiment> {
         self.experiments.iter().find(|it| match it.damage {
             Harm::Rule(..) if story.severity().is_some() => true,
-            harm => harm.is_told_by(story.kind),
+            harm => self.is_told_by(harm, story),
         })
     }
 
@@ -489,7 +257,8 @@ impl RunReport {
     pub(crate) fn cause_facts(&self, experiment: &Experiment) -> Vec<Fact> {
         let Experiment { damage, amount, seeds, recurs, is_testable, ref worsened_by, .. } =
             *experiment;
-        let (harm, keeps_endings) = (damage.stated(), is_testable && experiment.keeps_endings);
+        let (harm, keeps_endings) =
+            (damage.stated().to_owned(), is_testable && experiment.keeps_endings);
         let is_cut_short = experiment.is_cut_short && !is_testable;
         let mut facts = vec![Fact::Recurs {
             harm,

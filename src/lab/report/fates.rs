@@ -2,17 +2,17 @@
 
 use std::cell::LazyCell;
 
-use faultline_judge::{Cause, Judge, Ruling, RunOutcome};
+use faultline_judge::{Judge, Ruling, RunOutcome};
 use faultline_protocol::Offset;
 use faultline_timeline::End;
-use faultline_timeline::records::{Fate, Outcome, Record, Removal};
+use faultline_timeline::records::{Fate, Outcome, Record};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
 
 use crate::Counts;
 
-/// An acknowledged record that is gone.
+/// An acknowledged record that is lost, deleted or unreadable.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct LostRecord {
     pub key: Name,
@@ -32,23 +32,16 @@ pub(crate) struct Fates {
 impl Fates {
     /// Counts the records of a simulated run. `judge` is called only if a record is missing.
     pub fn judged<'a>(outcome: &RunOutcome, judge: impl Fn() -> &'a Judge<'a>) -> Fates {
-        Fates::of(outcome, |&Record { partition, value, offset, outcome: of_send, .. }| {
-            let offset = match of_send {
-                Some(Outcome::Acked) => offset,
-                // A producer with acks=0 never learns the offset. It matters only if the log has
-                // removed records on purpose.
-                _ if outcome.timeline.has_cleaned_up(partition) => {
-                    Some(judge().copies_of(&partition, value?).last()?.offset.0)
-                }
-                _ => return None,
-            };
-            Some(judge().lost(&partition, offset, &value.into()))
-        })
+        Fates::of(outcome, true, |record| judge().missing(&outcome.timeline, record))
     }
 
     /// `rule_on` rules on a missing record that its application treats as written. A run that did
-    /// not complete has none.
-    pub fn of(outcome: &RunOutcome, rule_on: impl Fn(&Record) -> Option<Ruling>) -> Fates {
+    /// not complete has none. Only a judge that `sees_logs` can tell that one is unreadable.
+    pub fn of(
+        outcome: &RunOutcome,
+        sees_logs: bool,
+        rule_on: impl Fn(&Record) -> Option<Ruling>,
+    ) -> Fates {
         let mut fates = Fates::default();
         for record in outcome.timeline.records() {
             let counts = fates.partitions.entry(record.partition).or_default();
@@ -65,33 +58,43 @@ impl Fates {
                 Outcome::Open | Outcome::InDoubt | Outcome::Assumed => counts.unknown += 1,
             }
             if !record.is_read_back && outcome.end == End::Complete {
-                fates.add_missing(&record, || rule_on(&record));
+                fates.add_missing(&record, sees_logs, || rule_on(&record));
             }
         }
         fates.lost.sort_by_key(|record| (record.acked_at, record.key.as_str(), record.offset));
         fates
     }
 
-    fn add_missing(&mut self, record: &Record, rule: impl FnOnce() -> Option<Ruling>) {
+    fn add_missing(
+        &mut self,
+        record: &Record,
+        sees_logs: bool,
+        rule: impl FnOnce() -> Option<Ruling>,
+    ) {
         let ruling = LazyCell::new(rule);
-        let fate = record.fate(|| match ruling.as_ref()?.cause()? {
-            Cause::Compacted => Some(Removal::Compacted),
-            Cause::Expired | Cause::TopicDeleted => Some(Removal::Deleted),
-            _ => None,
-        });
+        let fate = record
+            .fate(|| ruling.as_ref()?.excuse().filter(|it| sees_logs || *it != Fate::Unreadable));
         let counts = self.partitions.entry(record.partition).or_default();
-        counts.gone += u64::from(fate == Fate::Gone);
+        let is_gone = matches!(fate, Fate::Lost | Fate::Unreadable);
+        counts.gone += u64::from(is_gone);
+        counts.lost += u64::from(fate == Fate::Lost);
+        counts.unreadable += u64::from(fate == Fate::Unreadable);
+        counts.deleted += u64::from(fate == Fate::Deleted);
+        counts.deleted_unread += u64::from(fate == Fate::Deleted && !record.is_polled);
         counts.unconfirmed += u64::from(fate == Fate::Unconfirmed);
         match (fate, record.acked()) {
             (Fate::Kept | Fate::NotWritten, _) => {}
             (_, None) => counts.sent_and_missing += 1,
-            (Fate::Removed(Removal::Compacted), Some(_)) => counts.compacted += 1,
+            (Fate::Compacted, Some(_)) => counts.compacted += 1,
             (_, Some(acked)) => {
-                counts.lost += 1;
-                counts.deleted += u64::from(fate != Fate::Gone);
+                *(if is_gone {
+                    &mut counts.acked_and_gone
+                } else {
+                    &mut counts.acked_and_deleted
+                }) += 1;
                 let Record { partition: key, value, offset, .. } = *record;
                 self.lost.push(LostRecord { key, value, offset, acked_at: acked.at });
-                if fate == Fate::Gone
+                if is_gone
                     && self.loss.as_ref().map(Ruling::class) < ruling.as_ref().map(Ruling::class)
                 {
                     self.loss.clone_from(&ruling);

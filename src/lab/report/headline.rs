@@ -1,98 +1,24 @@
 //! Says the result of a run and of a scenario in a few words: what happened to the data, and
-//! whether the claim holds.
-//!
-//! The two never mix. A claim *holds* or is *refuted*. Harm is *expected* with some settings, or it
-//! is a bug.
+//! whether that was expected. The two never mix.
 
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Damage, Finding, Ruling};
 use faultline_timeline::Figure;
 use itertools::Itertools as _;
-use serde::{Deserialize, Serialize};
 
-use super::model::{ExpectationReport, RunReport, Verdict};
-use crate::{Bug, Column, Harm, Harmed, count};
-
-/// What a run says about the claim in `[expect]`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Claim {
-    /// `[expect]` says nothing.
-    None,
-    Holds,
-    /// The expectations that could be checked hold, and others could not be checked.
-    PartlyChecked,
-    /// The run did not happen as written, or it could check no expectation.
-    Unchecked,
-    Refuted,
-}
-
-impl Claim {
-    /// The cell of a table.
-    pub fn text(self) -> &'static str {
-        match self {
-            Claim::None => "none",
-            Claim::Holds => "holds",
-            Claim::PartlyChecked => "holds in part",
-            Claim::Unchecked => "unchecked",
-            Claim::Refuted => "refuted",
-        }
-    }
-
-    /// The claim of a scenario. Its expectation of a metric counts as checked if one of its runs
-    /// could check it.
-    pub fn of(runs: &[RunReport]) -> Claim {
-        let has = |claim| runs.iter().any(|run| run.claim() == claim);
-        let all = || runs.iter().flat_map(|run| &run.expectations);
-        let is_checked = |one: &ExpectationReport| {
-            one.checked || all().any(|of| of.checked && of.subject() == one.subject())
-        };
-        if has(Claim::Refuted) {
-            Claim::Refuted
-        } else if !has(Claim::Holds) && !has(Claim::PartlyChecked) {
-            if has(Claim::Unchecked) { Claim::Unchecked } else { Claim::None }
-        } else if all().all(is_checked)
-            && runs.iter().all(|run| run.is_as_written() && run.not_observed.is_empty())
-        {
-            Claim::Holds
-        } else {
-            Claim::PartlyChecked
-        }
-    }
-
-    /// The end of a sentence about a scenario.
-    pub(crate) fn sentence(self) -> &'static str {
-        match self {
-            Claim::None => "no claim was checked, because [expect] is empty",
-            Claim::Holds => "the claim holds",
-            Claim::PartlyChecked => "a part of the claim holds, and the rest was not checked",
-            Claim::Unchecked => "the claim was not checked",
-            Claim::Refuted => "the claim is refuted",
-        }
-    }
-}
+use super::model::{RunReport, Verdict};
+use crate::{Bug, Column, Expectations, Harm, Harmed, count, list};
 
 impl RunReport {
-    pub fn claim(&self) -> Claim {
-        self.claim_on(self.expectations.iter(), self.not_observed.len())
-    }
-
-    /// The first kind of damage of which the run has more than its claim allows.
-    pub fn refuted_by(&self) -> Option<Harm> {
-        self.expectations
-            .iter()
-            .filter(|of| !of.passed && !of.is_positive)
-            .find_map(|of| Harm::counted_by(&of.metric))
-    }
-
     /// The first account, unless a program did the damage. Accounts then tell only of the cluster
     /// beside it.
-    pub fn refuting_account(&self) -> Option<&crate::Account> {
-        let is_of_cluster =
-            |harm: Harm| self.applications.is_empty() || matches!(harm, Harm::Gone | Harm::Paused);
+    pub fn leading_account(&self) -> Option<&crate::Account> {
+        let is_of_cluster = |harm: Harm| {
+            self.applications.is_empty() || matches!(harm, Harm::Lost | Harm::WriteOutage)
+        };
         let is_told = |it: &&crate::Account| {
-            self.refuted_by()
-                .is_none_or(|harm| is_of_cluster(harm) || Harm::of(it.told.kind) == Some(harm))
+            self.unexpected_harm()
+                .is_none_or(|harm| is_of_cluster(harm) || it.told.counted_as() == Some(harm))
         };
         self.accounts.first().filter(is_told)
     }
@@ -111,96 +37,49 @@ impl RunReport {
         }
     }
 
-    /// The claim of the expectations that name this topic.
-    pub fn topic_claim(&self, topic: &str) -> Claim {
-        self.claim_on(self.expectations.iter().filter(|of| of.topic.as_deref() == Some(topic)), 0)
-    }
-
-    pub(crate) fn refutes_topic(&self, topic: &str) -> bool {
-        self.topic_claim(topic) == Claim::Refuted
-    }
-
-    fn claim_on<'a>(
-        &self,
-        judged: impl Iterator<Item = &'a ExpectationReport> + Clone,
-        hidden: usize,
-    ) -> Claim {
-        // Harm that was claimed and did not come refutes nothing if its fault did not come either.
-        if judged.clone().any(|of| !of.passed && (!of.is_positive || self.is_as_written())) {
-            return Claim::Refuted;
-        }
-        match (judged.clone().filter(|of| of.checked).count(), judged.count() + hidden) {
-            _ if !self.is_as_written() => Claim::Unchecked,
-            (_, 0) => Claim::None,
-            (0, _) => Claim::Unchecked,
-            (checked, all) if checked < all => Claim::PartlyChecked,
-            _ => Claim::Holds,
-        }
-    }
-
-    /// Whether the run reached its end, and every fault took effect.
-    fn is_as_written(&self) -> bool {
-        self.verdict < Verdict::Unfinished
-            && self.faults.iter().all(|of| of.at_ms.is_some() && of.refused.is_none())
-    }
-
-    /// The metrics of `[expect]` that this run could not check.
-    pub(crate) fn unchecked(&self) -> Vec<String> {
-        let unchecked =
-            self.expectations.iter().filter(|of| !of.checked).map(ExpectationReport::subject);
-        unchecked.chain(self.not_observed.iter().cloned()).collect()
-    }
-
-    /// Says what happened to the data, after the reason why the run failed if it did: `refuted: 25
-    /// records gone`.
+    /// Says what happened to the data, after the reason why the run failed if it did: `expectation
+    /// failed: 25 records lost`.
     pub fn headline(&self) -> String {
         match (self.failure(), self.verdict) {
             (Some(failure), Verdict::Unfinished | Verdict::Panicked) => failure,
+            (Some(_), _) if self.is_only_unchecked() => {
+                format!("{}, but {} could not be checked", self.result(), list(&self.unchecked()))
+            }
             (Some(failure), _) => {
-                // The result already has the records that were harmed, but no other metric.
-                let said = [
-                    "gone",
-                    "lost",
-                    "lost-write",
-                    "unseen",
-                    "skipped",
-                    "unprocessed",
-                    "duplicate",
-                    "reprocessed",
-                    "failed",
-                    "redundant",
-                    "repeated",
-                    "wrong-results",
-                ];
-                let said_time = self
-                    .harms
-                    .first()
-                    .filter(|first| first.kind.is_time())
-                    .map(|first| first.amount);
-                let other =
-                    self.expectations.iter().filter(|of| !of.passed).find_map(|of| {
-                        match of.actual {
-                            0 => Some(format!(
-                                ", although the claim is {} {}",
-                                of.subject(),
-                                of.expected
-                            )),
-                            _ if matches!(
-                                Harm::counted_by(&of.metric),
-                                Some(harm @ Harm::Across(_)) if harm.name() == of.metric
-                            ) =>
-                            {
-                                None
-                            }
-                            _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
-                            amount if of.topic.is_none() && Some(amount) == said_time => None,
-                            _ => Some(format!(", and {} is {}", of.subject(), of.found())),
+                let first = self.harms.first();
+                let other = self.expectations.iter().filter(|of| of.has_failed()).find_map(|of| {
+                    // The result already has the records that were harmed, and the first wait.
+                    let is_said = match self.harm_counted_by(of) {
+                        Some(harm) if harm.is_time() => {
+                            of.topic.is_none() && first.is_some_and(|it| it.amount == of.actual)
                         }
-                    });
+                        Some(Harm::Rule(..) | Harm::Reordered | Harm::Aborted | Harm::Deleted) => {
+                            false
+                        }
+                        Some(harm) => of.figure != Some(Figure::Rpo) && self.amount(harm) > 0,
+                        None => matches!(of.figure, Some(Figure::Redundant | Figure::WrongResults)),
+                    };
+                    match of.actual {
+                        0 => Some(format!(
+                            ", although {} {} was expected",
+                            of.subject(),
+                            of.expected
+                        )),
+                        _ if is_said || of.missing > 0 => None,
+                        _ => Some(format!(", and {} is {}", of.subject(), of.found())),
+                    }
+                });
                 format!("{failure}: {}{}", self.result(), other.unwrap_or_default())
             }
             (None, _) => self.result(),
         }
+    }
+
+    /// Whether the run fails for no other reason than expectations that could not be checked.
+    fn is_only_unchecked(&self) -> bool {
+        let unchecked = self.expectations.iter().filter(|of| !of.is_checked()).count();
+        // Each has its problem, and one more says what to do.
+        unchecked > 0 && self.problems.len() == unchecked + 1
     }
 
     /// The reason why the run failed, in a word or two.
@@ -209,15 +88,17 @@ impl RunReport {
             Verdict::AsExpected => return None,
             Verdict::Unfinished => "did not finish",
             Verdict::Panicked => "panicked",
-            Verdict::Unexpected if self.claim() == Claim::Refuted => "refuted",
+            Verdict::Unexpected if self.result_of_expectations() == Expectations::Failed => {
+                "expectation failed"
+            }
+            Verdict::Unexpected if self.is_only_unchecked() => "not checked",
             Verdict::Unexpected if self.applications.iter().any(|of| of.problem().is_some()) => {
                 "nothing processed"
             }
-            Verdict::Unexpected if self.misses_claimed_recovery() => "a group never continued",
             Verdict::Unexpected => {
                 match self.unexpected_defect().map(|found| &found.ruling).or(self.loss.as_ref()) {
                     Some(Ruling::Bug(_)) if self.bug() == Bug::Certain => "bug",
-                    Some(Ruling::Bug(_)) => "broken rule",
+                    Some(Ruling::Bug(_)) => "invariant violated",
                     Some(Ruling::KnownDefect(_)) => "known defect",
                     Some(Ruling::Expected(_) | Ruling::Unknown) | None => "a fault did not happen",
                 }
@@ -282,8 +163,9 @@ impl RunReport {
             {
                 Some(format!("{} read", count(amount, "aborted record")))
             }
-            Harm::Paused => Some(format!("no writes for {seconds} s")),
-            Harm::Stalled => {
+            Harm::WriteOutage => Some(format!("write outage of {seconds} s")),
+            Harm::CommitOutage => Some(format!("commits failed for {seconds} s")),
+            Harm::Stall => {
                 Some(format!("group {} stalled for {seconds} s", self.consumers.stalled()?.group))
             }
             Harm::Late if self.consumers.latest()?.1.is_of_producer() => {
@@ -323,7 +205,7 @@ impl RunReport {
         let lacks_records = self
             .expectations
             .iter()
-            .any(|of| !of.passed && matches!(of.metric.as_str(), "sent" | "read"));
+            .any(|of| of.has_failed() && matches!(of.figure, Some(Figure::Sent | Figure::Read)));
         if lacks_records { "no sent record lost" } else { "nothing lost" }.to_owned()
     }
 
@@ -340,7 +222,7 @@ impl RunReport {
         };
         let is_done = self.counts.unprocessed
             + self.shown(Figure::Skipped)
-            + self.counts.lost
+            + self.lost.len() as u64
             + self.counts.compacted
             == 0;
         if is_done
@@ -365,7 +247,9 @@ impl RunReport {
             || is_behind
             || self.broken_rule().is_some()
             || self.harm().is_some_and(|harm| harm == READ_AGAIN);
-        match self.failure().filter(|_| self.claim() != Claim::Refuted) {
+        let is_in_table =
+            self.result_of_expectations() == Expectations::Failed || self.is_only_unchecked();
+        match self.failure().filter(|_| !is_in_table) {
             Some(_) => Some(self.headline()),
             None => says_more.then(|| self.result()),
         }
@@ -376,7 +260,15 @@ impl RunReport {
         let has_result = matches!(self.verdict, Verdict::AsExpected | Verdict::Unexpected)
             && self.remark().is_some();
         match column.name.replace(' ', "-").parse() {
-            Ok(Figure::Unconfirmed | Figure::Unprocessed | Figure::DeadLettered) => has_result,
+            Ok(
+                Figure::Unconfirmed
+                | Figure::Unprocessed
+                | Figure::DeadLettered
+                | Figure::Reprocessed
+                | Figure::UnreadableRecords,
+            ) => has_result,
+            // The lag of records that were never processed says nothing new.
+            Ok(Figure::FinalLag) => self.counts.unprocessed > 0,
             Ok(Figure::OutOfOrder) => has_result && self.named_reordered() == self.out_of_order,
             _ => false,
         }
@@ -391,7 +283,7 @@ impl RunReport {
         }
     }
 
-    /// `33 records gone in 2 topics, 5 skipped`
+    /// `33 records lost in 2 topics, 5 skipped`
     fn harm(&self) -> Option<String> {
         if self.has_failed_over() {
             return self.harm_across();
@@ -404,7 +296,7 @@ impl RunReport {
 
     fn harm_on_source(&self) -> Option<String> {
         let harmed = self.harmed_records();
-        let blamed = |what: &str| match self
+        let blamed = |what: Harm| match self
             .blame(harmed.iter().find(|of| of.1 == what).and_then(|of| of.2))
         {
             Some(blame) => format!(" ({blame})"),
@@ -420,34 +312,39 @@ impl RunReport {
             [(name, _)] => format!(" in topic {name}"),
             ref several => format!(" in {} topics", several.len()),
         };
-        let gone = if self.is_unread() {
-            format!("unreadable{places}")
-        } else {
-            format!("gone{places}{}", blamed("lost"))
-        };
         let unprocessed = match self.consumers.is_cut_short() {
             true => "not yet processed when the run ended",
             false => "never processed",
         };
         let mut harm = [
-            (Harm::Gone, self.counts.gone, gone),
-            // A record that is gone is missing too.
+            (Harm::Lost, self.counts.lost, format!("lost{places}{}", blamed(Harm::Lost))),
+            (Harm::Lost, self.counts.unreadable, format!("unreadable{places}")),
+            // A record that is lost is missing too.
             (
-                Harm::Gone,
+                Harm::Lost,
                 self.missing().saturating_sub(self.counts.gone),
                 "missing in the output".to_owned(),
             ),
-            (Harm::Skipped, self.shown(Figure::Skipped), format!("skipped{}", blamed("skipped"))),
+            (
+                Harm::Skipped,
+                self.shown(Figure::Skipped),
+                format!("skipped{}", blamed(Harm::Skipped)),
+            ),
             (Harm::Unprocessed, self.counts.unprocessed, unprocessed.to_owned()),
             (Harm::DeadLettered, self.shown(Figure::DeadLettered), "dead-lettered".to_owned()),
-            (Harm::Repeated, self.repeated(), format!("repeated{}", blamed("duplicated"))),
-            (Harm::Repeated, self.repeated_outputs(), "repeated in the output".to_owned()),
+            (
+                Harm::Duplicated,
+                self.duplicated(),
+                format!("duplicated{}", blamed(Harm::Duplicated)),
+            ),
+            (Harm::Reprocessed, self.shown(Figure::Reprocessed), "reprocessed".to_owned()),
+            (Harm::Duplicated, self.repeated_outputs(), "duplicated in the output".to_owned()),
             // An application knows of a send that failed, so that is the smaller harm.
             (Harm::Failed, self.counts.failed, "failed".to_owned()),
             (Harm::Failed, self.counts.unconfirmed, "unconfirmed".to_owned()),
             (Harm::Reordered, self.named_reordered(), "out of order".to_owned()),
         ];
-        harm.sort_by_key(|(kind, ..)| Some(*kind) != self.refuted_by());
+        harm.sort_by_key(|(kind, ..)| Some(*kind) != self.unexpected_harm());
         let mut harm = harm
             .into_iter()
             .map(|(_, records, what)| (records, what))
@@ -465,7 +362,7 @@ impl RunReport {
 
     /// Orders runs by how much attention they need.
     pub(crate) fn attention(&self) -> impl Ord + use<> {
-        let is_refuted = self.claim() == Claim::Refuted;
+        let is_refuted = self.result_of_expectations() == Expectations::Failed;
         let harm = [
             self.counts.gone,
             self.shown(Figure::Skipped),
@@ -490,7 +387,7 @@ pub(crate) fn worst<'a>(runs: impl DoubleEndedIterator<Item = &'a RunReport>) ->
     runs.rev().max_by_key(|run| run.attention()).expect("a scenario has runs")
 }
 
-/// The result of all runs of one scenario: `33 records gone with acks=1; nothing lost with
+/// The result of all runs of one scenario: `33 records lost with acks=1; nothing lost with
 /// acks=all`. It names only the worst variant if a run failed, or if there are many.
 pub fn title(runs: &[RunReport]) -> String {
     const VARIANTS_MAX: usize = 3;

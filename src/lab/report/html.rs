@@ -12,9 +12,10 @@ use minijinja::value::{Serde, Value};
 use serde::Serialize;
 
 use super::answer::{Opening, answering};
+use super::expectations::{Check, ExpectationReport, Expectations};
 use super::fates::lost_times;
-use super::headline::{Claim, run_name, title};
-use super::model::{ExpectationReport, FaultReport, RunReport, Verdict};
+use super::headline::{run_name, title};
+use super::model::{FaultReport, RunReport, Verdict};
 use super::service::rates;
 use super::share::Outcome;
 use super::story::Worded;
@@ -43,7 +44,7 @@ struct RunPage<'a> {
     /// The figures that are not in the table: title, value and meaning.
     figures: Vec<(&'static str, String, &'static str)>,
     /// Each expectation: what it says, what the run has, and the result.
-    claims: Vec<(String, String, &'static str)>,
+    claims: Vec<(String, String, String)>,
     faults: Vec<FaultRow<'a>>,
     found: Vec<FoundRow<'a>>,
     /// The title and the lines of each story, by language.
@@ -96,8 +97,8 @@ pub fn html(
             Serde(in_all_languages(|language| Opening::of(leading, all, language)))),
         says => first.title.as_str(),
         assumed => first.assumed.as_str(),
-        claim => Claim::of(all).sentence(),
-        is_refuted => Claim::of(all) == Claim::Refuted,
+        claim => Expectations::of(all).sentence(),
+        is_refuted => Expectations::of(all) == Expectations::Failed,
         has_planted_defect => all.iter().any(RunReport::has_planted_defect),
         class => class(leading),
         is_about_loss => leading.counts.gone > 0,
@@ -162,11 +163,11 @@ fn page(run: &RunReport) -> RunPage<'_> {
     }
 }
 
-fn result(expectation: &ExpectationReport) -> &'static str {
-    match (expectation.passed, expectation.checked) {
-        (false, _) => "does not hold",
-        (true, true) => "holds",
-        (true, false) => "not checked, because this run cannot measure it",
+fn result(expectation: &ExpectationReport) -> String {
+    match expectation.check {
+        Check::Met => "is met".to_owned(),
+        Check::Failed => "failed".to_owned(),
+        Check::Unchecked(obstacle) => format!("was not checked, because {obstacle}"),
     }
 }
 
@@ -197,7 +198,7 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
         None => Focus { partition, offset, at: story.decided_at(outcome) },
     };
     let part = outcome.ended_at.since(outcome.started_at) / PARTS + Duration::from_nanos(1);
-    let lost_at = if run.counts.lost > 0 { lost_times(outcome, &run.lost) } else { Vec::new() };
+    let lost_at = if !run.lost.is_empty() { lost_times(outcome, &run.lost) } else { Vec::new() };
     let scene = player::scene(&run.settings, outcome, &focus);
     // At the decisive stop the logs may not have reached the offsets that the player shows. It then
     // opens later.
@@ -235,7 +236,12 @@ fn found_rows(run: &RunReport) -> Vec<FoundRow<'_>> {
         let expected = run.expectations.iter().find(|expectation| expectation.damage == Some(name));
         match expected {
             Some(claim) => {
-                format!("the claim {} {}; {}", claim.expected, result(claim), run.ruling_text(name))
+                format!(
+                    "the expectation {} {}; {}",
+                    claim.expected,
+                    result(claim),
+                    run.ruling_text(name)
+                )
             }
             None => run.ruling_text(name),
         }

@@ -9,7 +9,8 @@ use indexmap::{IndexMap, IndexSet};
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use super::answer::{Opening, answering};
-use super::headline::{Claim, run_name};
+use super::expectations::Expectations;
+use super::headline::run_name;
 use super::index::{self, Folder, Row, tally};
 use super::model::{RunReport, Verdict};
 use super::share::Outcome;
@@ -93,7 +94,7 @@ const TOPICS_MAX: usize = 8;
 fn write_several(text: &mut String, scenarios: &[&[RunReport]], look: Look) {
     let rows: Vec<Row> = scenarios.iter().map(|runs| Row::of(runs, String::new())).collect();
     let mut lines =
-        vec![Line::new("folder", ["scenarios", "as claimed", "failed", "not fully checked"])];
+        vec![Line::new("folder", ["scenarios", "as expected", "failed", "no expectation"])];
     for Folder { name, rows, as_claimed, failed } in index::folders(&rows) {
         lines.push(Line::new(
             name,
@@ -145,7 +146,7 @@ fn write_failed<'a>(
 }
 
 fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Detail) {
-    let (first, answering, claim) = (&runs[0], answering(runs.iter()), Claim::of(runs));
+    let (first, answering, claim) = (&runs[0], answering(runs.iter()), Expectations::of(runs));
     write_answer(text, runs, look);
     let one_seed = runs.chunk_by(|a, b| a.label == b.label).all(|runs| runs.len() == 1);
     let topics_max = if detail == Detail::Brief { TOPICS_MAX } else { usize::MAX };
@@ -156,6 +157,9 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
         false => Outcome::table(runs, detail == Detail::Everything),
     };
     table::write(text, &lines, look);
+    if let Some(note) = runs.iter().find_map(|run| run.note.as_ref()) {
+        wrap(text, note, "note: ", look);
+    }
     if detail == Detail::Everything {
         look.write(text, "2", first.legend());
     }
@@ -166,7 +170,7 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
     {
         look.write(text, "2", &format!("Assumed: {}", first.assumed));
     }
-    if !first.title.is_empty() && (detail == Detail::Everything || claim == Claim::Refuted) {
+    if !first.title.is_empty() && (detail == Detail::Everything || claim == Expectations::Failed) {
         wrap(text, &format!("{} claims: {}", first.scenario, first.title), "", look);
     }
     text.push('\n');
@@ -209,7 +213,7 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
         failed => format!(", {failed} failed"),
     };
     let code = if failed.is_empty() { "" } else { color(Verdict::Unexpected, false) };
-    let is_apart = !failed.is_empty() && claim == Claim::Holds;
+    let is_apart = !failed.is_empty() && claim == Expectations::Met;
     let joint = if is_apart { ", although" } else { ":" };
     look.write(
         text,

@@ -9,7 +9,8 @@ use minijinja::context;
 use minijinja::value::{Serde, Value};
 use serde::{Deserialize, Serialize};
 
-use super::headline::{Claim, title, worst};
+use super::expectations::Expectations;
+use super::headline::{title, worst};
 use super::html::class;
 use super::model::{RunReport, Verdict};
 use super::table::Line;
@@ -34,7 +35,7 @@ pub struct Row {
     folder: String,
     /// The claim in the words of the scenario.
     pub(crate) says: String,
-    claim: Claim,
+    claim: Expectations,
     /// The path of its page, relative to the list.
     pub page: String,
     /// What happened to the data.
@@ -63,7 +64,7 @@ impl Row {
             scenario: first.scenario.clone(),
             folder: first.shipped_in.or(folder).unwrap_or("scenarios").to_owned(),
             says: first.title.clone(),
-            claim: Claim::of(runs),
+            claim: Expectations::of(runs),
             page,
             samples: if first.has_mirror { Vec::new() } else { Sample::by_acks(runs) },
             outcome: title(runs),
@@ -77,7 +78,7 @@ impl Row {
     }
 
     fn is_as_claimed(&self) -> bool {
-        self.verdict == Verdict::AsExpected && self.claim == Claim::Holds
+        self.verdict == Verdict::AsExpected && self.claim == Expectations::Met
     }
 
     fn has_failed(&self) -> bool {
@@ -109,7 +110,7 @@ pub(crate) fn folders<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Folder
     folders.collect()
 }
 
-/// `250 of 256 scenarios behaved as they claim; 2 failed; 4 have no claim that was checked in full`
+/// `250 of 256 scenarios behaved as expected; 2 failed; 4 without a checked expectation`
 pub fn tally(rows: &[Row]) -> String {
     let (good, failed) = (
         rows.iter().filter(|row| row.is_as_claimed()).count(),
@@ -117,13 +118,13 @@ pub fn tally(rows: &[Row]) -> String {
     );
     let all = count(rows.len() as u64, "scenario");
     let others =
-        [(failed, "failed"), (rows.len() - good - failed, "without a fully checked claim")];
+        [(failed, "failed"), (rows.len() - good - failed, "without a checked expectation")];
     let others: String = others
         .iter()
         .filter(|of| of.0 > 0)
         .map(|(rows, what)| format!("; {rows} {what}"))
         .collect();
-    format!("{good} of {all} behaved as claimed{others}")
+    format!("{good} of {all} behaved as expected{others}")
 }
 
 /// The scenario to read first: one that compares acks=0, 1 and all.

@@ -6,12 +6,13 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use super::columns::Column;
-use super::headline::{Claim, run_name};
-use super::model::{ExpectationReport, RunReport, Verdict};
+use super::expectations::{ExpectationReport, Expectations};
+use super::headline::run_name;
+use super::model::{RunReport, Verdict};
 use super::topics::TopicReport;
 
 /// The XML of all runs. Unexpected runs are failures, runs that panicked or did not finish are
-/// errors. A topic without a checked claim is skipped.
+/// errors. A topic without an expectation is skipped.
 pub fn junit(runs: &[RunReport]) -> Result<String, SerializeError> {
     let mut report = Report::new("faultline");
     for scenario in runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)) {
@@ -36,37 +37,41 @@ fn run_case(run: &RunReport) -> TestCase {
     let mut case = TestCase::new(run_name(&run.label, run.seed), status);
     case.set_classname(run.scenario.as_str());
     case.set_time(Duration::from_millis(run.wall_ms));
-    case.set_system_out(format!("{}\n{}", run.headline(), figures(run.cells(), run.claim())));
+    case.set_system_out(format!(
+        "{}\n{}",
+        run.headline(),
+        figures(run.cells(), run.result_of_expectations())
+    ));
     case
 }
 
 fn topic_case(run: &RunReport, (name, topic): (&String, &TopicReport)) -> TestCase {
-    let mut status = match run.topic_claim(name) {
-        Claim::Holds => TestCaseStatus::success(),
-        Claim::Refuted => TestCaseStatus::non_success(NonSuccessKind::Failure),
-        Claim::None | Claim::PartlyChecked | Claim::Unchecked => TestCaseStatus::skipped(),
+    let own = run.expectations.iter().filter(|of| of.topic.as_ref() == Some(name));
+    let problems: Vec<String> = own.filter_map(ExpectationReport::problem).collect();
+    let mut status = match run.result_in_topic(name) {
+        Expectations::Met => TestCaseStatus::success(),
+        _ if problems.is_empty() => TestCaseStatus::skipped(),
+        _ => TestCaseStatus::non_success(NonSuccessKind::Failure),
     };
-    let failed = run.expectations.iter().filter(|of| !of.passed && of.topic.as_ref() == Some(name));
-    let problems: Vec<String> = failed.map(ExpectationReport::problem).collect();
     status.set_message(if problems.is_empty() {
-        "no claim on this topic was checked in full".to_owned()
+        "no expectation about this topic was checked".to_owned()
     } else {
         problems.join("; ")
     });
     let mut case =
         TestCase::new(format!("{}, topic {name}", run_name(&run.label, run.seed)), status);
     case.set_classname(run.scenario.as_str());
-    case.set_system_out(figures(topic.cells(), run.topic_claim(name)));
+    case.set_system_out(figures(topic.cells(), run.result_in_topic(name)));
     case
 }
 
-/// `sent: 500, gone: 33, …, claim: holds`
-fn figures(cells: Vec<String>, claim: Claim) -> String {
+/// `sent: 500, lost: 33, …, expect: met`
+fn figures(cells: Vec<String>, claim: Expectations) -> String {
     let cells: String = Column::of_table()
         .zip(cells)
         .map(|(column, cell)| format!("{}: {cell}, ", column.title))
         .collect();
-    format!("{cells}claim: {}", claim.text())
+    format!("{cells}expect: {}", claim.text())
 }
 
 fn failed(run: &RunReport, kind: NonSuccessKind) -> TestCaseStatus {

@@ -10,6 +10,7 @@ mod applications;
 #[cfg(not(target_family = "wasm"))]
 pub mod chart;
 mod columns;
+mod expectations;
 mod experiment;
 mod fates;
 #[cfg(not(target_family = "wasm"))]
@@ -44,12 +45,13 @@ mod topics;
 pub use answer::Answer;
 pub use applications::Application;
 pub use columns::Column;
-pub use experiment::{Causes, Effect, Experiment, Factor, Harm, Remedy};
+pub use expectations::{Check, ExpectationReport, Expectations, Obstacle};
+pub use experiment::{Causes, Effect, Experiment, Factor, Remedy};
+pub use faultline_explain::Harm;
 pub use faultline_statement::words::Language;
 pub use faultline_timeline::Figure;
-pub use faultline_timeline::mirror::MirrorHarm;
 pub use harms::Harmed;
-pub use headline::{Claim, run_name, title};
+pub use headline::{run_name, title};
 pub use html::tab;
 pub use human::{
     Detail, LINES_MAX, Look, count, human, list, wrap, write_answer, write_applications,
@@ -59,8 +61,7 @@ pub use index::{Row, tally};
 pub use junit::junit;
 pub use markdown::markdown;
 pub use model::{
-    Account, Counts, ExpectationReport, FaultReport, Report, RunReport, SCHEMA, Summary, Verdict,
-    ViolationReport,
+    Account, Counts, FaultReport, Report, RunReport, SCHEMA, Summary, Verdict, ViolationReport,
 };
 pub use results::ResultReport;
 pub use run::counts;

@@ -7,23 +7,21 @@ use faultline_explain::Explanation;
 use faultline_judge::breach::Breach;
 use faultline_judge::check::{Anomaly, Evidence, Percentiles};
 use faultline_judge::{Class, Damage, Finding, Rule, Ruling};
-use faultline_scenario::{MetricKind, metric};
 use faultline_statement::Statement;
 use faultline_timeline::Figure;
 use faultline_timeline::GroupFigures;
 use faultline_timeline::groups::Consumers;
-use faultline_timeline::seconds;
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
+use super::expectations::{ExpectationReport, Expectations};
 use super::fates::LostRecord;
-use super::headline::Claim;
 use super::service::Pauses;
 use super::share::Outcome;
 use super::topics::TopicReport;
 use crate::experiment::{Experiment, Remedy};
 use crate::page::quote;
-use crate::{Answer, Language, Settings, rule_of};
+use crate::{Answer, Harm, Language, Settings, rule_of};
 
 /// Version of the JSON.
 pub const SCHEMA: u32 = 1;
@@ -33,8 +31,8 @@ pub const SCHEMA: u32 = 1;
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     AsExpected,
-    /// An expectation failed, no expectation names a bug or a known defect, or a fault did not take
-    /// effect.
+    /// An expectation failed or could not be checked, no expectation names a bug or a known defect,
+    /// or a fault did not take effect.
     Unexpected,
     /// The run did not end within the limit of simulated time.
     Unfinished,
@@ -66,20 +64,27 @@ pub struct Counts {
     pub unknown: u64,
     /// Distinct values that the final read returned.
     pub read: u64,
-    /// Acknowledged records that the final read did not return, unless the judge rules that
-    /// compaction removed them.
+    /// Records that no longer exist although nobody deleted them. They were acknowledged, or sent
+    /// with acks=0 or by an application that ignores errors.
     pub lost: u64,
-    /// Lost records that were deleted by retention, by a client or with their topic.
+    /// Such records that may still exist, in partitions that could not be read to their end.
+    pub unreadable: u64,
+    /// Such records that were deleted by retention, by a client or with their topic.
     pub deleted: u64,
+    /// The acknowledged ones among them, and those that no consumer had read.
+    #[serde(skip)]
+    pub acked_and_deleted: u64,
+    #[serde(skip)]
+    pub deleted_unread: u64,
     /// Acknowledged records that compaction has removed: tombstones, and older values of a key.
     pub compacted: u64,
     /// Unknown sends that the final read did not return. With acks=0, these are all missing
     /// records.
     pub sent_and_missing: u64,
-    /// Records that the producer reported as done, that nobody deleted, and that the final read did
-    /// not return. They were acknowledged, or sent with acks=0 or by an application that ignores
-    /// errors.
+    /// The records that are lost or unreadable, and the acknowledged ones among them.
     pub gone: u64,
+    #[serde(skip)]
+    pub acked_and_gone: u64,
     /// Records of `sent_and_missing` whose send timed out or never ended.
     pub unconfirmed: u64,
     /// The part of `unknown` that is in the log at the end, although its producer waited in vain.
@@ -105,10 +110,14 @@ impl Counts {
             unknown,
             read,
             lost,
+            unreadable,
             deleted,
+            acked_and_deleted,
+            deleted_unread,
             compacted,
             sent_and_missing,
             gone,
+            acked_and_gone,
             unconfirmed,
             written_unacknowledged,
             unprocessed,
@@ -121,9 +130,13 @@ impl Counts {
         self.read += read;
         self.lost += lost;
         self.deleted += deleted;
+        self.acked_and_deleted += acked_and_deleted;
+        self.deleted_unread += deleted_unread;
         self.compacted += compacted;
         self.sent_and_missing += sent_and_missing;
         self.gone += gone;
+        self.acked_and_gone += acked_and_gone;
+        self.unreadable += unreadable;
         self.unconfirmed += unconfirmed;
         self.written_unacknowledged += written_unacknowledged;
         self.unprocessed += unprocessed;
@@ -139,8 +152,8 @@ impl Counts {
             Figure::Aborted => self.aborted,
             Figure::Unknown => self.unknown,
             Figure::Read => self.read,
-            Figure::Gone if self.sent > 0 => self.gone,
-            Figure::Lost if self.acked > 0 => self.lost,
+            Figure::Lost if self.sent > 0 => self.lost,
+            Figure::UnreadableRecords => self.unreadable,
             Figure::Deleted => self.deleted,
             Figure::Compacted => self.compacted,
             Figure::SentAndMissing => self.sent_and_missing,
@@ -169,55 +182,6 @@ pub struct ViolationReport {
     pub detail: String,
     /// The brokers, offsets and epochs of `detail` as fields.
     pub facts: Breach,
-}
-
-/// One line of `[expect]`, judged.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct ExpectationReport {
-    pub metric: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub topic: Option<String>,
-    /// The metric, if it counts a violation or an anomaly of the whole run.
-    #[serde(skip)]
-    pub damage: Option<Damage>,
-    /// `> 0`
-    pub expected: String,
-    pub actual: u64,
-    /// The number of records that a claim on `distinct` misses.
-    #[serde(skip)]
-    pub missing: u64,
-    pub passed: bool,
-    /// False if it passed only because the run cannot measure the metric, such as `unavailable`
-    /// with acks=0.
-    pub checked: bool,
-    /// A value of zero does not meet this expectation.
-    #[serde(skip)]
-    pub is_positive: bool,
-}
-
-impl ExpectationReport {
-    /// `gone`, or `gone in topic payments`
-    pub(crate) fn subject(&self) -> String {
-        self.topic.as_ref().map_or_else(
-            || self.metric.clone(),
-            |topic| format!("{} in topic {topic}", self.metric),
-        )
-    }
-
-    /// The actual value in the unit of the tables.
-    pub(crate) fn found(&self) -> String {
-        let is_time = metric(&self.metric).is_some_and(|metric| metric.kind == MetricKind::Millis);
-        if is_time { seconds(self.actual) } else { self.actual.to_string() }
-    }
-
-    pub(crate) fn problem(&self) -> String {
-        format!(
-            "the claim is {} {}, but the run has {}",
-            self.subject(),
-            self.expected,
-            self.found()
-        )
-    }
 }
 
 /// One entry of the fault schedule.
@@ -285,7 +249,7 @@ pub struct RunReport {
     pub has_mirror: bool,
     /// The same for each topic of the scenario.
     pub topics: IndexMap<String, TopicReport>,
-    /// The records that `counts.lost` counts, in the order of acknowledgement.
+    /// The acknowledged records that are lost, deleted or unreadable, in their order.
     #[serde(skip)]
     pub(crate) lost: Vec<LostRecord>,
     /// The worst ruling on a lost record that nobody deleted.
@@ -327,10 +291,16 @@ pub struct RunReport {
     /// A sign that the scenario may not test what its author intended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// [`Figure::Unread`] of the worst group. It is `null` without a group, and for users'
+    /// Every fault began after all work had ended.
+    #[serde(skip)]
+    pub(crate) are_faults_too_late: bool,
+    /// Says that records were deleted, if the scenario has an expectation about lost ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// [`Figure::Stall`] of the worst group. It is `null` without a group, and for users'
     /// programs.
     pub unread_ms: Option<u64>,
-    /// [`Figure::Unavailable`]
+    /// [`Figure::WriteOutage`]
     pub unavailable_ms: u64,
     /// False if no producer waits for acknowledgements: `unavailable_ms` is then 0 and means
     /// nothing.
@@ -407,11 +377,6 @@ impl RunReport {
             || !self.defects_reached.is_empty()
     }
 
-    /// Acknowledged records that are gone although nobody deleted them.
-    pub fn destroyed(&self) -> u64 {
-        self.counts.lost - self.counts.deleted
-    }
-
     /// Whether a record waited longer than [`LATE`](faultline_timeline::groups::LATE) for a group
     /// that had started.
     pub fn is_late(&self) -> bool {
@@ -450,14 +415,9 @@ impl RunReport {
         self.unnamed_defects().first().copied().filter(|_| self.verdict == Verdict::Unexpected)
     }
 
-    /// Whether all missing records are in partitions that could not be read to the end.
-    pub fn is_unread(&self) -> bool {
-        self.on.is_none() && self.loss == Some(Ruling::Unknown)
-    }
-
     /// The records that were lost, skipped and duplicated, each with the worst ruling on them. The
     /// worst come first.
-    pub(crate) fn harmed_records(&self) -> Vec<(u64, &'static str, Option<&Ruling>)> {
+    pub(crate) fn harmed_records(&self) -> Vec<(u64, Harm, Option<&Ruling>)> {
         let worst = |rule: Damage| {
             let rulings = self
                 .findings
@@ -467,9 +427,13 @@ impl RunReport {
             rulings.max_by_key(|ruling| ruling.class())
         };
         let mut harm = vec![
-            (self.destroyed(), "lost", self.loss.as_ref()),
-            (self.groups.unwrap_or_default().skipped, "skipped", worst(Rule::SkippedRecord.into())),
-            (self.duplicated(), "duplicated", worst(Anomaly::Duplicate.into())),
+            (self.counts.acked_and_gone, Harm::Lost, self.loss.as_ref()),
+            (
+                self.groups.unwrap_or_default().skipped,
+                Harm::Skipped,
+                worst(Rule::SkippedRecord.into()),
+            ),
+            (self.duplicated(), Harm::Duplicated, worst(Anomaly::Duplicate.into())),
         ];
         harm.retain(|(count, ..)| *count > 0);
         harm.sort_by_key(|(.., ruling)| Reverse(ruling.and_then(Ruling::severity)));
@@ -516,7 +480,7 @@ pub struct Report<'a> {
 #[derive(Serialize)]
 struct WithResult<'a> {
     headline: String,
-    claim: Claim,
+    claim: Expectations,
     answer: Answer,
     #[serde(flatten)]
     run: &'a RunReport,
@@ -540,7 +504,7 @@ impl<'a> Report<'a> {
         let summary = Summary { runs: runs.len(), unexpected };
         let runs = runs.iter().map(|run| WithResult {
             headline: run.headline(),
-            claim: run.claim(),
+            claim: run.result_of_expectations(),
             answer: run.answer(language),
             run,
             statements: run.statements(),

@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use faultline_config::ReplicaSelector;
-use faultline_explain::{Kind, Run, subject_of_stories};
+use faultline_explain::{Run, subject_of_stories};
 use faultline_judge::check::{self, Anomalies, Anomaly, Evidence};
 use faultline_judge::{Cause, Damage, Finding, Judge, Ruling, RunOutcome, Violation};
-use faultline_scenario::{Comparison, Expectation, Scenario, Variant, metric};
+use faultline_scenario::{Comparison, Expectation, Scenario, TARGET_METRICS, Variant, metric};
 use faultline_timeline::End;
 use faultline_timeline::Figure;
 use faultline_timeline::groups::Consumers;
@@ -20,10 +20,10 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 
 use super::fates::{Fates, LostRecord};
-use super::model::{Counts, ExpectationReport, FaultReport, RunReport, Verdict, ViolationReport};
+use super::model::{Counts, FaultReport, RunReport, Verdict, ViolationReport};
 use super::service::{self, Pauses};
 use super::topics::{TopicReport, waits_for_acks};
-use crate::{Harm, Settings, list, rule_of};
+use crate::{ExpectationReport, Harm, Settings, count, list, rule_of};
 
 /// The most cases that are kept of each anomaly.
 const EVIDENCE_MAX: usize = 8;
@@ -68,7 +68,7 @@ impl RunReport {
                 variant.cluster.defects.iter().filter(|defect| outcome.asked.contains(*defect));
             report.defects_reached = reached.map(|defect| defect.name()).collect();
         }
-        report.conclude(outcome, &variant.expect);
+        report.conclude(scenario, outcome, &variant.expect);
         report.tell_missing(variant, outcome);
         report.harms = report.rank_harms(variant);
         if has_accounts && report.has_story() {
@@ -106,7 +106,7 @@ impl RunReport {
         let worst =
             losses.filter(|ruling| ruling.severity().is_some()).max_by_key(|ruling| ruling.class());
         let superseded = faultline_judge::Superseded::of(&outcome.state, &outcome.history);
-        let mut fates = Fates::of(outcome, |record| {
+        let mut fates = Fates::of(outcome, false, |record| {
             superseded
                 .ruling(&record.partition, &record.value.into())
                 .or_else(|| worst.cloned())
@@ -114,21 +114,35 @@ impl RunReport {
         });
         for record in below_log_start(outcome, &fates.lost) {
             let counts = fates.partitions.entry(record.key).or_default();
-            (counts.deleted, counts.gone) = (counts.deleted + 1, counts.gone - 1);
+            counts.deleted += 1;
+            counts.acked_and_deleted += 1;
+            for count in [&mut counts.lost, &mut counts.gone, &mut counts.acked_and_gone] {
+                *count -= 1;
+            }
         }
         let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings, fates);
         report.on = Some(on);
         report.leading_events = leading_events(outcome);
         report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
-        report.conclude(outcome, &expect);
+        report.conclude(scenario, outcome, &expect);
         report.harms = report.rank_harms(variant);
         report
     }
 
     /// The value of a figure, or `None` if the run has no client or no sample that could show it.
+    /// After a failover, the figures that a target has are those of the target.
     pub fn figure(&self, figure: Figure) -> Option<u64> {
+        match &self.failover {
+            Some(target) if self.has_failed_over() && TARGET_METRICS.contains(&figure.name()) => {
+                target.figure(figure)
+            }
+            _ => self.figure_of_source(figure),
+        }
+    }
+
+    /// The same for the only cluster, or for the source of a mirror.
+    pub fn figure_of_source(&self, figure: Figure) -> Option<u64> {
         use Figure::*;
-        let across = self.failover.as_ref();
         let (groups, readings) = (self.groups, self.consumers.partitions.iter());
         let has_programs = self.applications.iter().any(|of| of.is_measured);
         let with_programs = |of_groups: Option<u64>, of_program: fn(&crate::Application) -> u64| {
@@ -136,25 +150,16 @@ impl RunReport {
                 .then(|| of_groups.unwrap_or(0) + self.of_applications(of_program))
         };
         match figure {
-            Sent | Acked | Failed | Aborted | Unknown | Read | Gone | Lost | Deleted
-            | Compacted | SentAndMissing | Unconfirmed => self.counts.figure(figure),
+            Sent | Acked | Failed | Aborted | Unknown | Read | Lost | UnreadableRecords
+            | Deleted | Compacted | SentAndMissing | Unconfirmed => self.counts.figure(figure),
             Unprocessed => (has_programs || readings.len() > 0).then_some(self.counts.unprocessed),
             Processed => with_programs(groups.map(|of| of.processed), |of| of.processed),
             Reprocessed => with_programs(groups.map(|of| of.reprocessed), |of| of.reprocessed),
             Skipped => with_programs(groups.map(|of| of.skipped), |of| of.skipped),
-            MirrorMissing => across.filter(|it| it.written > 0).map(|it| it.missing),
-            // Records that were written to the target itself have no age on the source.
-            Rpo => across
-                .filter(|it| it.written > 0 && (it.rpo_ms > 0 || it.missing == 0))
-                .map(|it| it.rpo_ms),
-            MirrorDuplicated => Some(across?.duplicated),
-            MirrorAborted => Some(across?.aborted),
-            MirrorExtra => across?.extra,
-            FailoverSkipped => across?.skipped,
-            FailoverRepeated => across?.repeated,
-            FailoverUnprocessed => across?.unprocessed,
-            FailoverUnconfirmed => across?.unconfirmed,
-            Rto => across?.rto_ms,
+            MirrorMissing | MirrorDuplicated | MirrorAborted | MirrorExtra | Rpo | Rto => {
+                self.failover.as_ref()?.figure(figure)
+            }
+            Duplicated => Some(self.duplicated()),
             Repeated => Some(self.repeated()),
             Distinct | Redundant => self
                 .topics
@@ -167,6 +172,11 @@ impl RunReport {
                 .reduce(u64::strict_add),
             DeadLettered => groups.map(|of| of.dead_lettered),
             Rebalances => groups.map(|of| of.rebalances),
+            Rebalancing => groups?.rebalancing_ms,
+            CommittedLag => groups?.committed_lag,
+            FinalLag => groups?.final_lag,
+            FailedCommits => groups.map(|of| of.failed_commits),
+            CommitOutage => groups.map(|of| of.commit_outage_ms),
             Windows => groups.map(|of| of.windows),
             BrokenWindows => groups.map(|of| of.broken_windows),
             Unowned => groups.map(|of| of.unowned_ms),
@@ -180,24 +190,24 @@ impl RunReport {
             // Without a replica selector, consumers read only from leaders.
             ReadFromFollowers => self.read_from_followers.or(Some(0)),
             UnderReplicated => Some(self.under_replicated_ms),
-            Unavailable => self.unavailable_measured.then_some(self.unavailable_ms),
-            Unread => self.unread_ms,
-            P99 => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
+            WriteOutage => self.unavailable_measured.then_some(self.unavailable_ms),
+            Stall => self.unread_ms,
+            Latency => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
             ReadDelay => self.read_delay_ms,
             Reordered => {
-                (groups.is_some() || self.counts.acked > 0).then(|| Harm::Reordered.amount(self))
+                (groups.is_some() || self.counts.acked > 0).then(|| self.amount(Harm::Reordered))
             }
-            Stalled => self.unread_ms.map(|_| Harm::Stalled.amount(self)),
+            Stalled => self.unread_ms.map(|_| self.amount(Harm::Stall)),
             // Nobody knows how late an unprocessed record would have been.
             Late => self
                 .figure(ProcessingDelay)
-                .map(|_| Harm::Late.amount(self))
+                .map(|_| self.amount(Harm::Late))
                 .filter(|late| *late > 0 || self.counts.unprocessed == 0),
         }
     }
 
-    /// How much of something the run has shown. That is nothing if it was not measured, so a claim
-    /// must use [`RunReport::figure`].
+    /// How much of something the run has shown. That is nothing if it was not measured, so an
+    /// expectation must use [`RunReport::figure`].
     pub fn shown(&self, figure: Figure) -> u64 {
         self.figure(figure).unwrap_or(0)
     }
@@ -297,6 +307,8 @@ impl RunReport {
             unread_ms: None,
             harms: Vec::new(),
             warning: None,
+            are_faults_too_late: false,
+            note: None,
             unavailable_measured: waits_for_acks(variant, outcome, None),
             expectations: Vec::new(),
             not_observed: Vec::new(),
@@ -341,9 +353,29 @@ impl RunReport {
             && variant.commands.is_empty()
             && !report.has_mirror
         {
-            report.warning = late_faults(outcome);
+            report.warn_of_late_faults(outcome);
         }
         report
+    }
+
+    /// Warns of faults that began when no client had anything left to do. They can destroy records,
+    /// but delay nobody.
+    fn warn_of_late_faults(&mut self, outcome: &RunOutcome) {
+        let Some(ended_at) = outcome.timeline.work_ended_at() else { return };
+        let ended_ms = ended_at.since(outcome.started_at).as_millis() as u64;
+        let late = outcome.faults.iter().filter(|fault| fault.at.as_millis() > ended_ms);
+        let numbers: Vec<String> = late.map(|fault| (fault.index + 1).to_string()).collect();
+        let faults = match numbers.len() {
+            0 => return,
+            1 => "fault",
+            _ => "faults",
+        };
+        self.are_faults_too_late = numbers.len() == outcome.faults.len();
+        self.warning = Some(format!(
+            "{faults} {} began after all work had ended at {}",
+            list(&numbers),
+            seconds(ended_ms)
+        ));
     }
 
     fn add_consumers(&mut self, RunOutcome { history, timeline, .. }: &RunOutcome) {
@@ -355,17 +387,21 @@ impl RunReport {
         TopicReport::add_consumers(&mut self.topics, &self.consumers);
     }
 
-    fn conclude(&mut self, outcome: &RunOutcome, expect: &[Expectation]) {
+    fn conclude(&mut self, scenario: &Scenario, outcome: &RunOutcome, expect: &[Expectation]) {
         (self.verdict, self.problems) = match &outcome.end {
             End::Panicked(message) => (Verdict::Panicked, vec![format!("panicked: {message}")]),
             End::Unfinished(waiting) => {
                 (Verdict::Unfinished, vec![format!("did not finish: {waiting}")])
             }
-            End::Complete => self.judge_complete(expect),
+            End::Complete => self.judge_complete(scenario, expect),
         };
     }
 
-    fn judge_complete(&mut self, expect: &[Expectation]) -> (Verdict, Vec<String>) {
+    fn judge_complete(
+        &mut self,
+        scenario: &Scenario,
+        expect: &[Expectation],
+    ) -> (Verdict, Vec<String>) {
         let mut problems = Vec::new();
         // A result must be right, unless the scenario says otherwise.
         let metric = Figure::WrongResults.name();
@@ -374,30 +410,33 @@ impl RunReport {
             (has_result && expect.iter().all(|it| it.metric != metric)).then(|| Expectation {
                 metric: metric.to_owned(),
                 topic: None,
+                cluster: None,
                 compare: Comparison::Eq,
                 value: 0,
             });
         for expectation in expect.iter().chain(&implied) {
-            let judged = judge_expectation(expectation, self);
-            if !judged.passed {
-                problems.push(judged.problem());
-            }
+            let judged = ExpectationReport::of(expectation, self);
+            problems.extend(judged.problem());
             if let Some(Damage::Anomaly(anomaly)) = judged.damage {
                 self.anomalies.entry(anomaly).or_insert(0);
             }
-            // Readers of the JSON know a loss under its former name.
-            if judged.metric == Figure::Lost.name() {
+            if judged.figure == Some(Figure::Lost) {
+                // Readers of the JSON know a loss under its former name.
                 self.anomalies.entry(Anomaly::LostWrite).or_insert(0);
+                let is_of_source = !self.has_failed_over() && judged.cluster.is_none();
+                self.note = (is_of_source && self.counts.deleted > 0).then(|| {
+                    format!(
+                        "`lost` does not count the {} that retention or a client removed; \
+                         `deleted` does",
+                        count(self.counts.deleted, "record")
+                    )
+                });
             }
             self.expectations.push(judged);
         }
         let wrong = self.results().filter(|it| it.is_wrong() && implied.is_some());
         problems.extend(wrong.map(|it| [vec![it.sentence()], it.lines()].concat().join("\n")));
-        if self.misses_claimed_recovery() {
-            problems.push(
-                "the claim limits rto, but a group has processed nothing on the target".to_owned(),
-            );
-        }
+        problems.extend(self.advice_on_unchecked(scenario));
         problems.extend(self.defect_problems());
         problems.extend(self.applications.iter().filter_map(crate::Application::problem));
         for (index, fault) in self.faults.iter().enumerate() {
@@ -441,12 +480,13 @@ impl RunReport {
         // A record that a consumer has read before its loss is in no anomaly.
         let found = self.worst_defect().and_then(|worst| worst.ruling.severity());
         let loss = self.loss.as_ref().filter(|loss| loss.severity() > found && !self.claims_lost());
-        problems.extend(loss.map(|loss| format!("lost, found {}: {loss}", self.destroyed())));
+        problems
+            .extend(loss.map(|loss| format!("lost, found {}: {loss}", self.counts.acked_and_gone)));
         problems
     }
 
     /// Formats the value of a metric of `[expect]`. The suffix `-s` gives a time in seconds:
-    /// `unavailable-s`.
+    /// `write-outage-s`.
     pub fn number(&self, metric: &str) -> Option<String> {
         let time =
             metric.strip_suffix("-s").filter(|name| faultline_scenario::metric(name).is_some());
@@ -520,7 +560,7 @@ impl RunReport {
     fn claims_lost(&self) -> bool {
         self.expectations
             .iter()
-            .any(|claim| claim.is_positive && claim.subject() == Kind::Lost.name())
+            .any(|claim| claim.is_positive && claim.subject() == Figure::Lost.name())
     }
 }
 
@@ -533,32 +573,6 @@ fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
         anomalies.remove(Anomaly::LostWrite);
     }
     anomalies
-}
-
-fn judge_expectation(expectation: &Expectation, report: &RunReport) -> ExpectationReport {
-    let Expectation { metric, topic, compare, value } = expectation;
-    let measured = match topic {
-        Some(topic) => report.topics.get(topic).and_then(|topic| topic.metric(metric)),
-        None => report.measured(metric),
-    };
-    let (actual, passed) = (measured.unwrap_or(0), compare.holds(measured.unwrap_or(0), *value));
-    ExpectationReport {
-        metric: metric.clone(),
-        topic: topic.clone(),
-        // A claim on one topic must not excuse a bug in another.
-        damage: Damage::named(metric).filter(|_| topic.is_none()),
-        expected: format!("{compare} {}", written(metric, *value)),
-        actual,
-        missing: if metric == "distinct" && !passed { value.saturating_sub(actual) } else { 0 },
-        passed,
-        checked: measured.is_some() || !passed,
-        is_positive: !compare.holds(0, *value),
-    }
-}
-
-/// The value of a metric as scenario files write it.
-fn written(name: &str, value: u64) -> String {
-    metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(value))
 }
 
 /// Returns only [`RunReport::counts`] and [`RunReport::loss`], which is faster than a whole report.
@@ -613,24 +627,6 @@ fn leading_events(outcome: &RunOutcome) -> Vec<String> {
     let trace = outcome
         .events_of(&Subject::Partitions(partition.iter().map(|name| Name::of(name)).collect()));
     trace.leading_up_to(until, partition.as_deref(), LEADING_EVENTS_MAX)
-}
-
-/// Warns of faults that began when no client had anything left to do. They can destroy records, but
-/// delay nobody.
-fn late_faults(outcome: &RunOutcome) -> Option<String> {
-    let ended_ms = outcome.timeline.work_ended_at()?.since(outcome.started_at).as_millis() as u64;
-    let late = outcome.faults.iter().filter(|fault| fault.at.as_millis() > ended_ms);
-    let numbers: Vec<String> = late.map(|fault| (fault.index + 1).to_string()).collect();
-    let faults = match numbers.len() {
-        0 => return None,
-        1 => "fault",
-        _ => "faults",
-    };
-    Some(format!(
-        "{faults} {} began after all work had ended at {}",
-        list(&numbers),
-        seconds(ended_ms)
-    ))
 }
 
 fn fault_reports(variant: &Variant, outcome: &RunOutcome) -> Vec<FaultReport> {

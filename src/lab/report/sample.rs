@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RunReport, Verdict};
+use crate::{Counts, RunReport, Verdict};
 
 /// One run in a chart. Counts are records, and times are microseconds.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -14,9 +14,9 @@ pub struct Sample {
     pub seed: u64,
     pub is_finished: bool,
     pub sent: u64,
-    /// Acknowledged, and gone although nobody deleted them.
+    /// Acknowledged, and lost.
     pub lost: u64,
-    /// Sent with acks=0, and gone although nobody deleted them.
+    /// Sent with acks=0, and lost.
     pub missing: u64,
     pub unreadable: u64,
     pub skipped: u64,
@@ -33,7 +33,8 @@ pub struct Sample {
 impl Sample {
     pub fn of(run: &RunReport) -> Sample {
         let groups = run.groups.unwrap_or_default();
-        let unreadable = if run.is_unread() { run.destroyed() } else { 0 };
+        let Counts { unreadable, acked_and_gone, .. } = run.counts;
+        let lost = acked_and_gone.saturating_sub(unreadable);
         let label = match run.label.as_str() {
             "-" => acks(run).unwrap_or_else(|| "all clients".to_owned()),
             label => label
@@ -45,8 +46,8 @@ impl Sample {
             seed: run.seed,
             is_finished: matches!(run.verdict, Verdict::AsExpected | Verdict::Unexpected),
             sent: run.counts.sent,
-            lost: run.destroyed() - unreadable,
-            missing: run.counts.gone - run.destroyed(),
+            lost,
+            missing: run.counts.lost - lost,
             unreadable,
             skipped: groups.skipped,
             duplicated: run.duplicated(),
@@ -66,7 +67,7 @@ impl Sample {
         for run in runs.iter().filter(|run| !run.has_planted_defect()) {
             let Some(label) = acks(run) else { continue };
             let sample = Sample { label: label.clone(), ..Sample::of(run) };
-            let harm = |of: &Sample| (of.gone(), of.pause_us);
+            let harm = |of: &Sample| (of.all_lost(), of.pause_us);
             if sample.is_finished
                 && worst.get(&label).is_none_or(|known| harm(known) < harm(&sample))
             {
@@ -76,7 +77,8 @@ impl Sample {
         worst.into_values().collect()
     }
 
-    pub fn gone(&self) -> u64 {
+    /// The lost records, whether they were acknowledged or not.
+    pub fn all_lost(&self) -> u64 {
         self.lost + self.missing
     }
 }

@@ -1,6 +1,7 @@
 //! Statistics over runs: the share in which something happened, its confidence interval, and the
 //! amounts.
 
+use faultline_scenario::TARGET_METRICS;
 use serde::Serialize;
 
 use super::columns::Column;
@@ -99,21 +100,19 @@ impl<'a> Outcome<'a> {
         let mut all = Vec::new();
         // After a failover, the figures of the source alone would mislead.
         let is_across = |column: &Column| {
-            column.name.starts_with("mirror-") || column.name.starts_with("failover-")
+            column.name.starts_with("mirror-") || TARGET_METRICS.contains(&column.name)
         };
         for column in
             Column::all().iter().filter(|column| !runs[0].has_failed_over() || is_across(column))
         {
             all.push(of(column, None, &column.figure));
-            for topic in
-                runs[0].topics.keys().filter(|_| column.name == "gone" && runs[0].topics.len() > 1)
-            {
-                all.push(of(column, Some(topic), &|run| run.topics[topic].counts.gone));
+            for topic in runs[0].topics.keys().filter(|_| {
+                column.name == "lost" && runs[0].topics.len() > 1 && !runs[0].has_failed_over()
+            }) {
+                all.push(of(column, Some(topic), &|run| run.topics[topic].counts.lost));
             }
         }
-        all.retain(|of| {
-            of.happened > 0 || (of.topic.is_none() && ["gone", "lost"].contains(&of.outcome))
-        });
+        all.retain(|of| of.happened > 0 || (of.topic.is_none() && of.outcome == "lost"));
         all
     }
 

@@ -2,11 +2,12 @@
 
 use std::fmt::Write;
 
-use faultline_explain::{Explanation, Kind, SameFate};
+use faultline_explain::{Explanation, SameFate};
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Ruling};
 use faultline_statement::words::Language;
 use faultline_statement::{Fact, Role, Statement};
+use faultline_timeline::records::Fate;
 use faultline_timeline::seconds;
 use itertools::Itertools as _;
 use serde_json::json;
@@ -55,18 +56,18 @@ pub fn rule_of(cause: Cause) -> String {
 }
 
 impl Worded<'_> {
-    /// The way in which a record that was not read back is gone.
+    /// The way in which a record is missing.
     fn fate(self) -> &'static str {
-        match self.0.cause() {
-            Some(Cause::Expired | Cause::TopicDeleted | Cause::Compacted) => "deleted",
-            _ if self.0.ruling == Some(Ruling::Unknown) => "unreadable",
+        match self.0.ruling.as_ref().and_then(Ruling::excuse) {
+            Some(Fate::Deleted | Fate::Compacted) => "deleted",
+            Some(Fate::Unreadable) => "unreadable",
             _ => "lost",
         }
     }
 
     /// `the first lost record`
     pub fn title(self) -> String {
-        let name = if self.0.kind.is_loss() { self.fate() } else { self.0.kind.name() };
+        let name = if self.0.is_loss() { self.fate() } else { self.0.kind };
         self.1.listed("title", name).unwrap_or_else(|| name.to_owned())
     }
 
@@ -86,15 +87,18 @@ impl Worded<'_> {
     /// `Lost in orders-0: offsets 151 to 197, 47 records.`
     fn same_fate(self) -> Option<String> {
         const RANGES_MAX: usize = 4;
-        let Explanation { kind, partition, same_fate: SameFate { records, offsets }, .. } = self.0;
-        let fate = match kind {
+        let Explanation { harm, partition, same_fate: SameFate { records, offsets }, .. } = self.0;
+        let fate = match harm {
             _ if *records < 2 => return None,
-            _ if Harm::of(*kind) == Some(Harm::Gone) => self.fate(),
+            _ if matches!(self.0.counted_as(), Some(Harm::Lost | Harm::Deleted)) => self.fate(),
             // One record that two clients saw is no further record.
             _ if matches!(offsets[..], [(first, last)] if first == last) => return None,
             // A broken invariant is counted by its events, and so is a wrong commit.
-            Kind::Found(Damage::Violation(_) | Damage::Anomaly(Anomaly::CommittedTooFar)) => "seen",
-            Kind::Found(_) if partition.is_empty() => "seen",
+            Some(Harm::Rule(
+                Damage::Violation(_) | Damage::Anomaly(Anomaly::CommittedTooFar),
+                _,
+            )) => "seen",
+            Some(Harm::Rule(..)) if partition.is_empty() => "seen",
             _ => "other",
         };
         let ranges = offsets.iter().take(RANGES_MAX).map(|(first, last)| match first == last {
@@ -173,11 +177,8 @@ pub(crate) fn left_out<'a>(
 
 /// `lost orders-0@151 (value 151)`
 fn address(story: &Explanation) -> String {
-    // A loss has one name for people, whichever check has found it.
-    let name = |kind: &Kind| {
-        if matches!(kind, Kind::Found(_)) && kind.is_loss() { Kind::Lost } else { *kind }.name()
-    };
-    let kinds = std::iter::once(&story.kind).chain(&story.also).map(name).join(", ");
+    let first = story.harm.map_or(story.kind, Harm::stated);
+    let kinds = std::iter::once(first).chain(story.also.iter().map(|it| it.stated())).join(", ");
     let mut text = format!("{kinds} {}", story.transaction.as_ref().unwrap_or(&story.partition));
     text.extend(story.offset.map(|offset| format!("@{offset}")));
     text.extend(story.value.map(|value| format!(" (value {value})")));

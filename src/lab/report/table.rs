@@ -2,15 +2,20 @@
 
 use std::fmt::Write;
 
+use faultline_timeline::groups::LATE;
+use faultline_timeline::{Figure, seconds};
 use serde::{Deserialize, Serialize};
 
 use super::columns::{Column, NOT_MEASURED};
-use super::headline::Claim;
+use super::expectations::Expectations;
 use super::human::{Look, wrap};
 use super::model::{RunReport, Verdict};
 
 /// A table tries to leave room for a name of this length, such as `all topics`.
 const SHORT_NAME: usize = 10;
+
+/// The title of the column with the result of the expectations.
+pub(crate) const EXPECT: &str = "expect";
 
 /// A row of the table: a run, or one of its topics.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -32,12 +37,12 @@ impl Line {
     }
 
     pub fn header() -> Line {
-        Line::new("variant", Column::of_table().map(|column| column.title).chain(["claim"]))
+        Line::new("variant", Column::of_table().map(|column| column.title).chain([EXPECT]))
     }
 
     /// The header for the runs of this one's scenario.
     pub fn header_of(run: &RunReport) -> Line {
-        if run.has_mirror { crate::mirror::header() } else { Line::header() }
+        if run.has_mirror { run.mirror_header() } else { Line::header() }
     }
 
     /// The row of a run, and those of at most `topics_max` of its topics.
@@ -54,6 +59,14 @@ impl Line {
             column.is_outcome && !column.is_part() && !run.remarks_on(column)
         });
         let also = also.map(|(column, text)| format!("{text} {}", column.title));
+        // Every group begins with a short rebalance.
+        let rebalancing =
+            run.figure(Figure::Rebalancing).filter(|ms| *ms > LATE.as_millis() as u64);
+        let also = also.chain(rebalancing.map(|ms| format!("{} in rebalances", seconds(ms))));
+        // A scenario without faults and expectations is there to show what an operator sees.
+        let is_calm = run.expectations.is_empty() && run.faults.is_empty();
+        let lag = run.figure(Figure::CommittedLag).filter(|lag| is_calm && *lag > 0);
+        let also = also.chain(lag.map(|lag| format!("committed lag up to {lag}")));
         let unchecked = Some(run.unchecked()).filter(|metrics| !metrics.is_empty());
         let unchecked = unchecked.map(|metrics| format!("not checked: {}", metrics.join(", ")));
         let idle = Some(&run.consumers.idle_members).filter(|members| !members.is_empty());
@@ -66,18 +79,19 @@ impl Line {
             .chain(unchecked)
             .chain(run.warning.clone())
             .collect();
-        let with_claim =
-            |cells: Vec<String>, claim: Claim| cells.into_iter().chain([claim.text().to_owned()]);
+        let with_result = |cells: Vec<String>, result: Expectations| {
+            cells.into_iter().chain([result.text().to_owned()])
+        };
         let mut lines = vec![Line {
             note: notes.join("; "),
-            ..Line::new(name, with_claim(run.cells(), run.claim()))
+            ..Line::new(name, with_result(run.cells(), run.result_of_expectations()))
         }];
         let topics = run.topic_rows();
         let (shown, others) = topics.split_at(topics_max.min(topics.len()));
         for (name, topic) in shown {
             lines.push(Line {
                 is_topic: true,
-                ..Line::new(name, with_claim(topic.cells(), run.topic_claim(name)))
+                ..Line::new(name, with_result(topic.cells(), run.result_in_topic(name)))
             });
         }
         if let Some(last) = lines.last_mut().filter(|last| last.is_topic && !others.is_empty()) {
@@ -85,7 +99,7 @@ impl Line {
                 others.iter().filter(|(_, of)| of.harm()[..kinds].iter().any(|n| *n > 0)).count()
             };
             last.note = format!(
-                "and {} more topics: {} with records gone, {} with any harm",
+                "and {} more topics: {} with lost records, {} with any harm",
                 others.len(),
                 harmed(1),
                 harmed(6)
@@ -113,9 +127,11 @@ pub(crate) fn write(text: &mut String, lines: &[Line], look: Look) {
         let _ = write!(text, "{name:names$}");
         for (column, (cell, width)) in line.cells.iter().zip(&widths).enumerate() {
             let code = match (lines[0].cells.get(column).map(String::as_str), cell.as_str()) {
-                _ if cell == Claim::Refuted.text() => color(Verdict::Unexpected, false),
+                (Some(EXPECT), "failed" | "unchecked") => color(Verdict::Unexpected, false),
                 (_, "0" | NOT_MEASURED) => "",
-                (Some("gone" | "skipped" | "repeated" | "failed"), _) if index > 0 => {
+                (Some("lost" | "skipped" | "duplicated" | "reprocessed" | "failed"), _)
+                    if index > 0 =>
+                {
                     color(Verdict::AsExpected, false)
                 }
                 _ => "",

@@ -350,31 +350,32 @@ fn a_loss_under_acks_1_is_as_expected_and_accounted_for() {
 fn an_expectation_that_is_not_met_is_unexpected() {
     let report = judged("1", false);
     assert_eq!(report.verdict, Verdict::Unexpected);
-    assert_eq!(report.problems, ["the claim is lost-write > 0, but the run has 0"]);
+    assert_eq!(report.problems, ["expected lost-write > 0, but the run has 0"]);
     assert!(report.accounts.iter().all(|account| account.title != "the first lost record"));
 }
 
 #[test]
-fn a_claim_that_was_not_checked_is_not_said_to_hold() {
+fn an_expectation_that_was_not_checked_is_not_said_to_be_met() {
     let report =
         RunReport { not_observed: vec!["quorum-superset".to_owned()], ..judged("1", true) };
     let text = human(&[report], LOOK, Detail::Brief);
-    assert!(text.ends_with("and the rest was not checked\n"), "{text}");
+    assert!(text.ends_with("some expectations could not be checked\n"), "{text}");
     let claim = |expect: &str, acks: &'static str, has_fault: bool| {
         let text =
             format!("{}[expect]\n{expect}", SCENARIO.split("[expect]").next().expect("a scenario"));
         let scenario = faultline_scenario::parse("claim", "", &text).expect("a good scenario");
         let mut outcome = RunOf { acks, loses_tail: false }.outcome();
         outcome.faults.retain(|_| has_fault);
-        crate::Claim::of(&[RunReport::of(&scenario, variant_of(&scenario, acks), &outcome)]).text()
+        crate::Expectations::of(&[RunReport::of(&scenario, variant_of(&scenario, acks), &outcome)])
+            .text()
     };
     assert_eq!(claim("", "1", true), "none");
-    assert_eq!(claim("'*' = { lost = 0 }", "1", true), "holds");
-    assert_eq!(claim("'*' = { lost = 0 }", "0", true), "unchecked", "nothing was acknowledged");
+    assert_eq!(claim("'*' = { lost = 0 }", "1", true), "met");
+    assert_eq!(claim("'*' = { unseen = 0 }", "0", true), "unchecked", "nothing was acknowledged");
     assert_eq!(claim("'*' = { lost = 0 }", "1", false), "unchecked", "the fault did not happen");
     assert_eq!(
         claim("'*' = { lost = 0, skipped = 0 }", "1", true),
-        "holds in part",
+        "unchecked",
         "there is no group"
     );
     assert_eq!(claim("'topic=orders' = { unavailable = '< 1s' }", "0", true), "unchecked");
@@ -387,10 +388,10 @@ fn acks_0_counts_what_was_sent_and_is_missing() {
     let counts = report.counts;
     assert_eq!(
         (counts.sent, counts.acked, counts.unknown, counts.sent_and_missing, counts.lost),
-        (10, 0, 10, 2, 0)
+        (10, 0, 10, 2, 2)
     );
     assert!(!report.unavailable_measured);
-    assert_eq!(report.headline(), "2 records gone");
+    assert_eq!(report.headline(), "2 records lost");
 }
 
 #[test]
@@ -427,7 +428,10 @@ fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
         Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history)
             .into();
     let report = RunReport::on_real_processes(&scenario, variant, &outcome, "Kafka".to_owned());
-    assert_eq!((report.counts.deleted, report.destroyed(), report.counts.gone), (3, 2, 2));
+    assert_eq!(
+        (report.counts.deleted, report.counts.acked_and_gone, report.counts.gone),
+        (3, 2, 2)
+    );
 }
 
 #[test]
@@ -710,6 +714,7 @@ fn the_note_of_a_row_has_each_figure_once() {
         let mut report = RunReport { verdict, out_of_order: 701, ..judged("1", true) };
         (report.counts.unconfirmed, report.counts.unprocessed, report.counts.aborted) =
             (702, 703, 704);
+        report.consumers.partitions.push(Default::default());
         let note = &crate::table::Line::of(&report, 0)[0].note;
         for figure in ["701", "702", "703", "704"] {
             assert_eq!(note.matches(figure).count(), 1, "{verdict:?}: {note}");

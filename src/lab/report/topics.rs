@@ -138,21 +138,13 @@ impl TopicReport {
         self.repeated
     }
 
-    /// The value of one of the [`TOPIC_METRICS`](faultline_scenario::TOPIC_METRICS), if the run
-    /// measured it.
-    pub fn metric(&self, metric: &str) -> Option<u64> {
-        if metric == Anomaly::Duplicate.name() {
-            return Some(self.duplicated);
-        }
-        self.figure(metric.parse().unwrap_or_else(|_| panic!("a topic has no metric `{metric}`")))
-    }
-
     /// The value of a figure, if the run measured it for this topic.
     pub fn figure(&self, figure: Figure) -> Option<u64> {
         match figure {
             Figure::Repeated => Some(self.repeated()),
-            Figure::Unread => self.unread_ms,
-            Figure::P99 => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
+            Figure::Duplicated => Some(self.duplicated),
+            Figure::Stall => self.unread_ms,
+            Figure::Latency => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
             Figure::Distinct => self.distinct,
             Figure::Redundant => self.redundant,
             Figure::Processed => self.processed,
@@ -163,7 +155,7 @@ impl TopicReport {
             Figure::Lag => self.lag,
             Figure::ProcessingDelay => self.processing_delay_ms,
             Figure::Overtaken => self.overtaken,
-            Figure::Unavailable => self.unavailable_ms,
+            Figure::WriteOutage => self.unavailable_ms,
             _ => self.counts.figure(figure),
         }
     }
@@ -209,7 +201,7 @@ impl RunReport {
         let topics = self.topics.iter().filter(|_| self.topics.len() > 1);
         let mut topics: Vec<_> = topics.map(|(name, topic)| (name.as_str(), topic)).collect();
         topics.sort_by_cached_key(|(name, topic)| {
-            std::cmp::Reverse((self.refutes_topic(name), topic.harm()))
+            std::cmp::Reverse((self.has_failed_in(name), topic.harm()))
         });
         topics
     }

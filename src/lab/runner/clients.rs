@@ -179,6 +179,7 @@ either!(Consumer, ExternalConsumer {
     fn generation(self: &Self) -> i32;
     fn joined_generation(self: &Self) -> i32;
     fn joins(self: &Self) -> u64 { else 0 };
+    fn awaits_assignment(self: &Self) -> Option<bool> { else None };
     fn joined_asked_at(self: &Self) -> Time { else Time::ZERO };
     fn coordinator(self: &Self) -> Option<BrokerId> { else None };
     fn take_rebalances(self: &mut Self) -> Vec<RebalanceEvent>;

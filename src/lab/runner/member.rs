@@ -18,7 +18,8 @@ use faultline_judge::state::groups::DeliveryGuarantee;
 use faultline_protocol::detail::Detail;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::{CommitStyle, Ending, EndingKind, Membership, Pause, Seek, SeekTo};
-use faultline_trace::{Awaited, Because, MemberEvent, MirrorEvent, TraceKind};
+use faultline_timeline::writes::PAUSE_BEYOND;
+use faultline_trace::{Awaited, Because, MemberEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, Process, Rng, Time, World};
 use kafka_protocol::messages::TopicName;
@@ -29,9 +30,7 @@ use serde_json::Value as Json;
 use super::clients::{Clients, Consumer};
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
 use super::transactions::{End, RESTART_DELAY, Writer};
-use super::workload::{
-    into_value, number_of, payload, sample_of, sample_value, trace_resets_and_errors,
-};
+use super::workload::{into_value, payload, sample_of, sample_value, trace_resets_and_errors};
 
 /// The settings of one member.
 #[derive(Clone, Debug)]
@@ -192,6 +191,7 @@ pub struct MemberProcess {
     generations: (i32, i32),
     /// The number of successful joins.
     joins: u64,
+    awaits_assignment: bool,
     /// The number of times that it left its group or was removed from it.
     memberships: u32,
     /// The transactional producer of a member with `output`.
@@ -237,6 +237,7 @@ impl MemberProcess {
             fresh: BTreeSet::new(),
             generations: (-1, -1),
             joins: 0,
+            awaits_assignment: false,
             memberships: 0,
             writer,
             unwritten: Vec::new(),
@@ -504,11 +505,7 @@ impl MemberProcess {
         let Work { partition, offset, value, sample, placement, .. } = work;
         let group = &self.spec.membership.group;
         let number = value.as_u64();
-        self.recorder.relay(now, self.spec.name, || MirrorEvent::Processed {
-            copy: partition.name,
-            to: offset.0,
-            value: number_of(&value),
-        });
+        self.recorder.relay_processed(now, self.spec.name, (partition.name, offset.0, number));
         {
             let mut state = self.recorder.state();
             // A record with an output counts as processed only when its transaction is committed.
@@ -848,7 +845,7 @@ impl MemberProcess {
         self.done.clear();
         self.window.clear();
         self.generations = (-1, -1);
-        self.joins = 0;
+        (self.joins, self.awaits_assignment) = (0, false);
         self.writer = writer_of(&self.spec, &self.world, &self.clients, &self.recorder);
         self.unwritten.clear();
         self.activity = Activity::Polling;
@@ -891,11 +888,22 @@ impl MemberProcess {
             state.cluster.assignment_stored(now, self.who(), stored);
             state.trace_violations();
         }
+        if let Some(is_waiting) = self.consumer.awaits_assignment()
+            && !matches!(self.activity, Activity::Down)
+            && std::mem::replace(&mut self.awaits_assignment, is_waiting) != is_waiting
+        {
+            self.recorder.state().cluster.groups.rebalancing(now, self.who(), is_waiting);
+        }
         self.note_notices(now);
         for rebalance in self.consumer.take_rebalances() {
             self.note_rebalance(now, rebalance);
         }
-        for CommitResult { offsets, result, is_retried, .. } in self.consumer.take_commits() {
+        for CommitResult { offsets, result, is_retried, began_at, .. } in
+            self.consumer.take_commits()
+        {
+            if let Some(since) = began_at.filter(|at| now.since(*at) > PAUSE_BEYOND) {
+                self.trace(now, MemberEvent::CommitDelayed { since });
+            }
             // The coordinator applies the offsets to the current incarnation of the topic,
             // whichever one the consumer has read.
             let latest =

@@ -191,6 +191,17 @@ impl Recorder {
         }
     }
 
+    /// The same for a record that a member has processed.
+    #[inline]
+    pub(crate) fn relay_processed(&self, at: Time, member: Name, record: (Name, i64, Option<u64>)) {
+        if let Some((_, home)) = &self.home {
+            let (partition, offset, value) = record;
+            let partition = Name::of(&self.host(&partition));
+            let what = TraceKind::Processed { partition, offset, value };
+            home.borrow_mut().push(at, self.host(&member), what);
+        }
+    }
+
     /// The state. A change to it wakes the supervisor only with [`Recorder::notify`].
     pub fn state(&self) -> RefMut<'_, RunState> {
         self.state.borrow_mut()

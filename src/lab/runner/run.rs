@@ -198,16 +198,9 @@ pub fn run_in_thread(
         state.timeline = Timeline::replay(variant, &events, &state.history);
         state.trace = events.into();
     }
-    let groups = state.cluster.groups.figures().map(|mut all| {
+    let groups = state.cluster.groups.figures(state.timeline.now()).map(|of_judge| {
         let superseded = Superseded::of(&state.cluster, &state.history);
-        for of_topic in state
-            .timeline
-            .group_figures(|of, offset| superseded.is_replaced(of, offset))
-            .into_values()
-        {
-            all.add(of_topic);
-        }
-        all
+        state.timeline.complete_figures(of_judge, |of, offset| superseded.is_replaced(of, offset))
     });
     let dropped = state.trace.whole().is_none().then(|| {
         let (scenario, progress) = (scenario.clone(), state.progress);
@@ -753,6 +746,7 @@ impl Supervisor {
             self.check_commands()?;
             nemesis.step();
             let is_target_busy = remote.as_mut().is_some_and(|remote| {
+                remote.watch_service();
                 remote.move_clients();
                 remote.is_busy()
             });

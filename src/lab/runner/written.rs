@@ -155,7 +155,8 @@ impl Written {
         self.resolve_transactions(history, trace);
         self.date_failures(trace);
         // The scenario's own members know only the payloads of what they process, and no text.
-        for event in trace {
+        // Only their events name a cause.
+        for event in trace.iter_mut().filter(|event| event.because.is_some()) {
             let TraceKind::Processed { partition, offset, value } = &mut event.what else {
                 continue;
             };

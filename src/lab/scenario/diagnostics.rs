@@ -144,6 +144,14 @@ pub(super) struct Diagnostics {
 }
 
 impl Diagnostics {
+    /// Adds a note, unless it is there already.
+    pub fn note_once(&mut self, text: impl Into<String>) {
+        let text = text.into();
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
     pub(super) fn of_file(file: &Path) -> Diagnostics {
         let directory = file.parent().map_or_else(PathBuf::new, Path::to_owned);
         Diagnostics { directory, ..Diagnostics::default() }

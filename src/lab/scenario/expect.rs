@@ -1,5 +1,5 @@
-//! Reads `[expect]`, where each line selects variants, and perhaps a topic, and compares metrics
-//! with numbers.
+//! Reads `[expect]`, where each line selects variants, perhaps a topic or a cluster, and compares
+//! metrics with numbers.
 
 use std::ops::Range;
 
@@ -7,22 +7,12 @@ use super::catalogue::{METRICS, Metric, MetricKind, TOPIC_METRICS, metric};
 use super::diagnostics::{Diagnostics, did_you_mean};
 use super::draft::{Draft, normalize, report_unknown_topic};
 use super::expression::{self, Selector};
-use super::model::{Axis, Comparison, Expectation};
+use super::model::{Axis, Comparison, Expectation, Side};
 use super::table::{Entry, Section, text_at, type_of};
 
 /// The columns of a report's table, and two more. The whole list is too long for a hint.
-const USUAL_METRICS: [&str; 10] = [
-    "sent",
-    "acked",
-    "gone",
-    "skipped",
-    "repeated",
-    "failed",
-    "no-writes",
-    "no-reads",
-    "latency",
-    "lag",
-];
+const USUAL_METRICS: &str = "sent, acked, lost, skipped, duplicated, reprocessed, failed, \
+     write-outage, stall, latency, lag";
 
 /// An expectation and the variants that it is for.
 #[derive(Debug)]
@@ -69,10 +59,15 @@ fn selected(
         return Vec::new();
     }
     let mut pins = entry.key.read(expression::selector, diagnostics).map(|read| read.value.0);
-    let topic = pins
-        .as_mut()
-        .and_then(|pins| pins.extract_if(.., |(name, _)| name == "topic").next())
-        .map(|pin| pin.1);
+    let [topic, cluster] = ["topic", "cluster"]
+        .map(|pin| Some(pins.as_mut()?.extract_if(.., |(name, _)| name == pin).next()?.1));
+    let cluster = cluster.and_then(|name| {
+        let side = [Side::Source, Side::Target].into_iter().find(|side| side.name() == name);
+        if side.is_none() {
+            diagnostics.add(&entry.key.span, "a mirror has `cluster=source` and `cluster=target`");
+        }
+        side
+    });
     if let Some(topic) = &topic {
         report_unknown_topic(&entry.key.part(topic), draft, diagnostics);
     }
@@ -80,13 +75,16 @@ fn selected(
     let Some(table) = entry.item.as_table_like() else {
         diagnostics
             .add(&entry.value_span(), "an expectation must be a table of metrics")
-            .help(format!("write \"{}\" = {{ gone = 0 }}", entry.key.value));
+            .help(format!("write \"{}\" = {{ lost = 0 }}", entry.key.value));
         return Vec::new();
     };
     let section = Section::new(table, "the expectation", entry.key.span.clone(), file);
     let read = |metric: Entry<'_>| {
         let expectation = expectation(&metric, topic.as_deref(), file, diagnostics)?;
-        Some((expectation, metric.key.span.start..metric.value_span().end))
+        Some((
+            Expectation { cluster, ..expectation },
+            metric.key.span.start..metric.value_span().end,
+        ))
     };
     let read: Vec<_> = section.entries().into_iter().filter_map(read).collect();
     let Some(selector) = selector else { return Vec::new() };
@@ -137,14 +135,26 @@ fn expectation(
 ) -> Option<Expectation> {
     let name = entry.key.value.as_str();
     let Some(metric) = metric(name) else {
-        let names = METRICS.iter().map(|metric| metric.name).chain(USUAL_METRICS);
-        let usual = USUAL_METRICS.join(", ");
+        let names = METRICS.iter().map(|metric| metric.name);
         let help = did_you_mean(name, names).unwrap_or_else(|| {
-            format!("the usual ones are {usual}; `faultline help scenario-reference.md` lists all")
+            format!(
+                "the usual ones are {USUAL_METRICS}; `faultline help scenario-reference.md` lists \
+                 all"
+            )
         });
         diagnostics.add(&entry.key.span, format!("unknown metric `{name}`")).help(help);
         return None;
     };
+    if name != metric.name && name.starts_with("failover-") {
+        diagnostics.note_once(format!(
+            "`{name}` in [expect] is now read as `{}`, which also counts harm before a failover",
+            metric.name
+        ));
+    } else if name != metric.name {
+        diagnostics.note_once(format!("`{name}` in [expect] is now called `{}`", metric.name));
+    } else if name == "repeated" {
+        diagnostics.note_once("`repeated` in [expect] counts both `duplicated` and `reprocessed`");
+    }
     if topic.is_some() && !TOPIC_METRICS.contains(&metric.name) {
         diagnostics
             .add(&entry.key.span, format!("`{name}` is not counted for each topic"))
@@ -160,6 +170,7 @@ fn expectation(
     Some(Expectation {
         metric: metric.name.to_owned(),
         topic: topic.map(str::to_owned),
+        cluster: None,
         compare,
         value,
     })
@@ -210,10 +221,11 @@ pub(super) fn contradiction<'a>(
     expect: &[&'a ExpectDraft],
 ) -> Option<(&'a ExpectDraft, &'a ExpectDraft)> {
     for (i, last) in expect.iter().enumerate() {
-        let Expectation { metric, topic, .. } = &last.expectation;
+        let Expectation { metric, topic, cluster, .. } = &last.expectation;
         let same: Vec<&&ExpectDraft> = expect[..=i]
             .iter()
             .filter(|e| (&e.expectation.metric, &e.expectation.topic) == (metric, topic))
+            .filter(|e| e.expectation.cluster == *cluster)
             .collect();
         // A comparison changes its result only next to its own number, so these candidates cover
         // all cases.

@@ -78,7 +78,7 @@ impl FailoverOffsets {
 impl Variant {
     /// Says why a metric of `[expect]` means nothing in this variant, if so.
     pub fn wrong_metric(&self, name: &str) -> Option<String> {
-        limits::wrong_metric(name, self)
+        limits::wrong_metric(name, (None, None), self)
     }
 
     /// The failover of the schedule, if it has one.

@@ -876,7 +876,7 @@ impl Fault {
     }
 }
 
-/// One line of `[expect]`: `gone = "> 0"`.
+/// One line of `[expect]`: `lost = "> 0"`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expectation {
     /// The name of one of the [`METRICS`](crate::METRICS). The value of a time is in milliseconds.
@@ -884,6 +884,25 @@ pub struct Expectation {
     /// Only the records of this topic count. The metric is then one of the
     /// [`TOPIC_METRICS`](crate::TOPIC_METRICS).
     pub topic: Option<String>,
+    /// Only this cluster of a mirror counts. Otherwise the one on which the clients end does.
+    pub cluster: Option<Side>,
     pub compare: Comparison,
     pub value: u64,
+}
+
+/// One of the two clusters of a mirror.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Source,
+    Target,
+}
+
+impl Side {
+    /// Its name in a selector of `[expect]`: `cluster=source`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Side::Source => "source",
+            Side::Target => "target",
+        }
+    }
 }

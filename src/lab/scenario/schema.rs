@@ -8,7 +8,7 @@ use faultline_world::sim::Numbers;
 use serde_json::{Map, Value, json};
 
 use super::catalogue::{
-    Absent, CLUSTER, COLUMN_TITLES, FAULT, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys,
+    Absent, CLUSTER, FAULT, FORMER_METRICS, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys,
 };
 use super::faults::disk::SURVIVALS;
 use super::faults::{self, Entry, STOPS, entries, requests};
@@ -359,7 +359,7 @@ pub(super) fn fault() -> Value {
 pub(super) fn expect() -> Value {
     let metrics = |of_topic: bool| {
         let names =
-            METRICS.iter().map(|metric| metric.name).chain(COLUMN_TITLES.map(|(title, _)| title));
+            METRICS.iter().map(|metric| metric.name).chain(FORMER_METRICS.map(|(name, _)| name));
         let property = |name: &str| {
             let metric = crate::metric(name)
                 .filter(|metric| !of_topic || crate::TOPIC_METRICS.contains(&metric.name))?;

@@ -28,13 +28,15 @@ pub enum Figure {
     Unknown,
     /// Records read.
     Read,
-    /// Records that are not in the log at the end although nobody deleted them, and that were
-    /// acknowledged or sent with acks=0 or `on-error = "ignore"`.
-    Gone,
-    /// Acknowledged records that are not in the log at the end, except those that compaction
-    /// removed.
+    /// Records that were acknowledged, or sent with acks=0 or `on-error = "ignore"`, and that no
+    /// longer exist although nobody deleted them.
     Lost,
-    /// The part of `lost` that retention or a client deleted.
+    /// Records that may be `lost`, because their partition could not be read to its end. `lost` is
+    /// then not checked.
+    UnreadableRecords,
+    /// Records that are in the log more than once.
+    Duplicated,
+    /// Records that would be `lost`, but that retention or a client deleted.
     Deleted,
     /// Acknowledged records that compaction removed: tombstones, or older records of their key.
     Compacted,
@@ -58,8 +60,7 @@ pub enum Figure {
     Processed,
     /// Records that a group processed more than once.
     Reprocessed,
-    /// Records that were written or processed more than once, see `duplicate` and `reprocessed`;
-    /// each counts once.
+    /// Records that are `duplicated` or `reprocessed`; each counts once.
     Repeated,
     /// Written records that no member processed, although the group committed past them. Deleted
     /// records need no commit if the group still reads their partition.
@@ -78,10 +79,22 @@ pub enum Figure {
     Overtaken,
     /// The most records that waited for one group in one partition.
     Lag,
+    /// The highest lag that `kafka-consumer-groups.sh` would have shown for a partition: its high
+    /// watermark minus the group's committed offset.
+    CommittedLag,
+    /// The same lag at the end of the run, if groups have committed all that they processed. It
+    /// counts the markers of transactions too.
+    FinalLag,
+    /// Offset commits that ended with an error.
+    FailedCommits,
+    /// The longest time in which a member tried to commit offsets, and no commit succeeded.
+    CommitOutage,
     /// The longest time from the wish to send a record until a group had processed it.
     ProcessingDelay,
     /// Generations of groups in which the assignment changed.
     Rebalances,
+    /// How long some member of a group waited for a rebalance to end, added up for the worst group.
+    Rebalancing,
     /// Averages and maxima that members printed, see `window`.
     Windows,
     /// Those of them whose records were not consecutive records of one partition with the values
@@ -92,22 +105,22 @@ pub enum Figure {
     Unowned,
     /// How long a partition of the scenario's topics had fewer in-sync replicas than replicas.
     UnderReplicated,
-    /// "No writes": the pauses above one second, added up for the worst partition. A pause runs
-    /// from the first wish to send to the next acknowledgement.
-    Unavailable,
-    /// "No reads": the longest time in which a group had records waiting and finished none.
-    Unread,
-    /// "Latency": the time from the wish to send within which 99 % of the acknowledgements came, in
-    /// whole milliseconds.
-    P99,
+    /// The time in which producers wanted to write and nothing was acknowledged, for the worst
+    /// partition. Waits up to one second do not count.
+    WriteOutage,
+    /// The longest time in which a group had records waiting and finished none.
+    Stall,
+    /// The time from the wish to send within which 99 % of the acknowledgements came, in whole
+    /// milliseconds.
+    Latency,
     /// The longest time until a consumer had read an acknowledged record; only where there are
     /// transactions.
     ReadDelay,
     /// Records that were written or processed after a newer one: the larger of `out-of-order` and
     /// the sends that a retry has reordered.
     Reordered,
-    /// The time without reads, if it is 20 seconds longer than a member needs for one record, and
-    /// otherwise zero.
+    /// The `stall`, if it is 20 seconds longer than a member needs for one record, and otherwise
+    /// zero.
     Stalled,
     /// The longest time from the send of a record until a started group processed it, if it is
     /// above 20 seconds, and otherwise zero.
@@ -121,19 +134,10 @@ pub enum Figure {
     MirrorAborted,
     /// Records on the mirror's target that the source has lost; only without a failover.
     MirrorExtra,
-    /// Records on the mirror's target that a group has passed, and has processed on neither
-    /// cluster.
-    FailoverSkipped,
-    /// Records that a group processed again after a failover.
-    FailoverRepeated,
-    /// Records on the mirror's target that a group has not reached at the end.
-    FailoverUnprocessed,
-    /// Records without an acknowledgement that the mirror's target lacks after a failover.
-    FailoverUnconfirmed,
     /// The age of the oldest record that the mirror's target lacks, at the source's last
     /// acknowledgement.
     Rpo,
-    /// The longest time from a group's last record on the source to its first on the mirror's
+    /// The longest time from the source's end of service until a group could read from the mirror's
     /// target.
     Rto,
 }
@@ -142,6 +146,22 @@ impl Figure {
     /// Its name in `[expect]`.
     pub fn name(self) -> &'static str {
         self.into()
+    }
+
+    /// Whether it is about waits or groups. Only a fault during the workloads can change it.
+    pub fn is_of_service(self) -> bool {
+        use Figure::*;
+        match self {
+            Sent | Acked | Failed | Aborted | Unknown | Read | Lost | UnreadableRecords
+            | Duplicated | Deleted | Compacted | SentAndMissing | Unconfirmed | Distinct
+            | Redundant | WrongResults | UnderReplicated | MirrorMissing | MirrorDuplicated
+            | MirrorAborted | MirrorExtra | Rpo => false,
+            ReadFromFollowers | Processed | Reprocessed | Repeated | Skipped | DeadLettered
+            | OutOfOrder | Unprocessed | Overtaken | Lag | CommittedLag | FinalLag
+            | FailedCommits | CommitOutage | ProcessingDelay | Rebalances | Rebalancing
+            | Windows | BrokenWindows | Unowned | WriteOutage | Stall | Latency | ReadDelay
+            | Reordered | Stalled | Late | Rto => true,
+        }
     }
 }
 

@@ -120,12 +120,12 @@ pub struct Ownership {
     pub until: Option<Moment>,
 }
 
-/// A member's application has finished its work on a record.
-#[derive(Clone, Copy)]
-pub(crate) struct Processing {
-    pub event: usize,
+/// A record that a group has passed without processing it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Skipped {
     pub group: Name,
     pub partition: Name,
+    pub offset: i64,
     pub value: u64,
 }
 
@@ -206,49 +206,68 @@ impl Timeline {
         &self,
         is_replaced: impl Fn(Name, i64) -> bool,
     ) -> BTreeMap<Name, GroupFigures> {
-        let mut acked: FxHashMap<Name, BTreeMap<i64, SmallVec<[u64; 1]>>> = FxHashMap::default();
-        for record in self.records().take_while(|_| !self.groups.groups.is_empty()) {
-            if let Some(offset) =
-                record.due_offset().filter(|at| !is_replaced(record.partition, *at))
-            {
-                // An unclean election can give an offset to a second record. Those that stayed
-                // count.
-                let stayed = acked.entry(record.partition).or_default().entry(offset).or_default();
-                stayed.extend(record.value.filter(|_| record.is_read_back));
-            }
-        }
         let mut topics: BTreeMap<Name, GroupFigures> = BTreeMap::new();
-        let all = self
-            .groups
-            .groups
-            .iter()
-            .flat_map(|group| group.partitions.iter().map(move |of| (group, of)));
-        for (group, (partition, progress)) in all {
-            let offsets = acked.get(partition).into_iter().flatten();
-            let passed = offsets.filter(|(at, stayed)| {
-                self.is_passed(&group.name, *partition, **at, !stayed.is_empty())
-            });
+        for (partition, progress) in self.groups.groups.iter().flat_map(|group| &group.partitions) {
             let figures = topics.entry(Name::of(topic_of(partition))).or_default();
             figures.processed += progress.repeats.len() as u64;
             figures.reprocessed += progress.reprocessed().len() as u64;
             figures.dead_lettered += progress.dead_letters.len() as u64;
-            figures.skipped +=
-                passed.map(|(offset, stayed)| progress.skipped_at(*offset, stayed)).sum::<u64>();
+        }
+        for Skipped { partition, .. } in self.skipped(is_replaced) {
+            topics.entry(Name::of(topic_of(&partition))).or_default().skipped += 1;
         }
         topics
     }
 
-    /// Whether a group will not come back to an offset after the run. It has committed beyond it,
-    /// or it still reads the partition and the record has been deleted.
-    pub fn is_passed(&self, group: &str, partition: Name, offset: i64, is_in_log: bool) -> bool {
-        let Some(group) = self.groups.groups.iter().find(|it| it.name == group) else {
-            return false;
-        };
-        let is_deleted = || !is_in_log && self.records.deleted(partition, offset).is_some();
-        group
-            .partitions
-            .get(&partition)
-            .is_some_and(|it| offset < it.committed || (is_deleted() && group.owns(partition)))
+    /// The records that groups have passed without processing them, in no order. See
+    /// [`Timeline::group_figures`] for `is_replaced`.
+    pub fn skipped(&self, is_replaced: impl Fn(Name, i64) -> bool) -> Vec<Skipped> {
+        // An unclean election can give an offset to a second record. Those that stayed in the log
+        // count, and the first if none did.
+        let mut due: FxHashMap<(Name, i64), (u64, SmallVec<[u64; 1]>)> = FxHashMap::default();
+        for record in self.records().take_while(|_| !self.groups.is_empty()) {
+            if let Some((offset, value)) = record.due_offset().zip(record.value) {
+                let own = due.entry((record.partition, offset)).or_insert((value, SmallVec::new()));
+                own.1.extend(record.is_read_back.then_some(value));
+            }
+        }
+        let mut all = Vec::new();
+        for (&(partition, offset), (first, stayed)) in &due {
+            for group in &self.groups.groups {
+                let Some(progress) = group.partitions.get(&partition) else { continue };
+                // A deleted record needs no commit, as long as the group still reads its partition.
+                let is_deleted =
+                    || stayed.is_empty() && self.records.deleted(partition, offset).is_some();
+                if offset < progress.committed || (is_deleted() && group.owns(partition)) {
+                    let values = progress.skipped_at(offset, *first, stayed);
+                    all.extend(values.filter(|_| !is_replaced(partition, offset)).map(|value| {
+                        Skipped { group: Name::of(&group.name), partition, offset, value }
+                    }));
+                }
+            }
+        }
+        all
+    }
+
+    /// Adds the figures of records and commits to those that only the judge knows.
+    pub fn complete_figures(
+        &self,
+        mut all: GroupFigures,
+        is_replaced: impl Fn(Name, i64) -> bool,
+    ) -> GroupFigures {
+        for of_topic in self.group_figures(is_replaced).into_values() {
+            all.processed += of_topic.processed;
+            all.reprocessed += of_topic.reprocessed;
+            all.skipped += of_topic.skipped;
+            all.dead_lettered += of_topic.dead_lettered;
+        }
+        GroupFigures {
+            committed_lag: self.commits.highest_lag,
+            final_lag: self.commits.final_lag(),
+            failed_commits: self.commits.failed,
+            commit_outage_ms: self.commit_outage().map_or(0, |it| it.length.as_millis() as u64),
+            ..all
+        }
     }
 
     /// The records that groups have processed more than once, with their partitions. Each comes
@@ -321,7 +340,6 @@ fn series(changes: impl Iterator<Item = (u64, u64)>) -> Vec<u64> {
 pub(crate) struct Groups {
     groups: Vec<Group>,
     members: FxHashMap<Name, Member>,
-    pub processings: Vec<Processing>,
 }
 
 struct Member {
@@ -385,30 +403,24 @@ impl Progress {
         repeated.map(|(&(offset, value), _)| Identity::of(offset, value)).collect()
     }
 
-    /// The number of records that the group has skipped at an offset below its commit. `stayed` has
-    /// the values that were acknowledged there and are in the log at the end, where a retry may
-    /// have put them at another offset.
-    fn skipped_at(&self, offset: i64, stayed: &[u64]) -> u64 {
-        if self.dead_letters.contains_key(&offset)
-            || self.unfinished.iter().any(|offsets| offsets.contains(&offset))
-        {
-            return 0;
-        }
-        match stayed {
-            [] => self
-                .repeats
-                .range((offset, None)..=(offset, Some(u64::MAX)))
-                .next()
-                .is_none()
-                .into(),
-            _ => stayed.iter().filter(|value| !self.processed.contains_key(value)).count() as u64,
-        }
+    /// The values that the group has skipped at an offset that it has passed. `stayed` has those
+    /// that were acknowledged there and are in the log at the end, where a retry may have put them
+    /// at another offset. Without any, `first` stands for the offset.
+    fn skipped_at(&self, offset: i64, first: u64, stayed: &[u64]) -> impl Iterator<Item = u64> {
+        let is_handled = self.dead_letters.contains_key(&offset)
+            || self.unfinished.iter().any(|offsets| offsets.contains(&offset));
+        let is_untouched =
+            || self.repeats.range((offset, None)..=(offset, Some(u64::MAX))).next().is_none();
+        let missed = stayed.iter().copied().filter(|value| !self.processed.contains_key(value));
+        missed
+            .chain((stayed.is_empty() && is_untouched()).then_some(first))
+            .filter(move |_| !is_handled)
     }
 }
 
 impl Groups {
     pub fn new(variant: &Variant) -> Groups {
-        let Groups { mut groups, mut members, processings } = Groups::default();
+        let Groups { mut groups, mut members } = Groups::default();
         for workload in &variant.workloads {
             let Workload::Consume { name, topic, membership: Some(membership), .. } = workload
             else {
@@ -433,7 +445,7 @@ impl Groups {
                 Member { group_name: Name::of(&membership.group), group: index, unwritten },
             );
         }
-        Groups { groups, members, processings }
+        Groups { groups, members }
     }
 
     pub fn apply(&mut self, now: Moment, event: &TraceEvent) {
@@ -444,18 +456,17 @@ impl Groups {
             progress.committed = offset;
             progress.position.move_to(offset, now);
         }
-        if let Some(Member { group_name, group, unwritten }) = self.members.get_mut(&event.machine)
-        {
-            if let TraceKind::Processed { partition, value: Some(value), .. } = event.what {
-                self.processings.push(Processing {
-                    event: now.event,
-                    group: *group_name,
-                    partition,
-                    value,
-                });
-            }
+        if let Some(Member { group, unwritten, .. }) = self.members.get_mut(&event.machine) {
             self.groups[*group].apply(now, event, unwritten);
         }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
+    pub fn group_of(&self, member: Name) -> Option<Name> {
+        Some(self.members.get(&member)?.group_name)
     }
 
     fn idle_members(&self) -> Vec<String> {

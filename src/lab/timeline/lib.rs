@@ -1,10 +1,10 @@
 //! The timeline is the account of a run from which its figures are computed. The runner fills it
 //! event by event.
 //!
-//! It has a row for each record, with its fate ([`records`]). It has intervals: when sends waited
-//! ([`writes`]), who led and who was in sync ([`leaders`]), who held a batch ([`logs`]), and who
-//! owned a partition ([`groups`]). [`programs`] has what users' programs did. [`Figure`] names and
-//! defines the figures.
+//! It has a row for each record, with its fate ([`records`]) and its [`deliveries`]. It has
+//! intervals: when sends waited ([`writes`]), who led and who was in sync ([`leaders`]), who held a
+//! batch ([`logs`]), and who owned a partition ([`groups`]). [`commits`] has the lag of committed
+//! offsets, and [`programs`] what users' programs did. [`Figure`] names and defines the figures.
 //!
 //! A large run does not keep its events ([`retention`]). The player's [`scene`] and a lesson's
 //! [`progress`] need those of one subject. A server has no end and cannot see its clients' records,
@@ -13,6 +13,8 @@
 //! This crate does not know whether something is allowed, or how it is worded. The fuzzer's second
 //! opinion computes the figures again without it.
 
+pub mod commits;
+pub mod deliveries;
 pub mod errors;
 mod figure;
 pub mod groups;
@@ -27,6 +29,8 @@ pub mod reads;
 pub mod records;
 pub mod retention;
 pub mod scene;
+#[cfg(test)]
+mod tests;
 pub mod traffic;
 pub mod writes;
 
@@ -44,6 +48,7 @@ pub use faultline_trace::history::HistoryConfig;
 pub use faultline_trace::outcome::{End, GroupFigures};
 pub use faultline_trace::seconds;
 
+use deliveries::Delivery;
 pub use figure::Figure;
 
 /// An event of the trace and its time. Moments are ordered as their events are.
@@ -69,6 +74,8 @@ pub struct Timeline {
     leaders: leaders::Leaders,
     logs: logs::Logs,
     groups: groups::Groups,
+    commits: commits::Commits,
+    deliveries: Vec<Delivery>,
     programs: programs::Programs,
     errors: errors::Errors,
     mirror: Option<Box<mirror::Mirrored>>,
@@ -117,7 +124,10 @@ impl Timeline {
         let now = Moment { event: index, at: event.at };
         self.now = now;
         if let Some(mirror) = &mut self.mirror {
-            mirror.apply(event);
+            mirror.apply(event, || self.writes.outage_since(now));
+        }
+        if !self.groups.is_empty() {
+            self.commits.apply(now, event, || self.groups.group_of(event.machine));
         }
         match &event.what {
             TraceKind::Phase(Phase::Workload) => self.began = Some(now),
@@ -142,6 +152,10 @@ impl Timeline {
                     && self.final_read.is_none()
                 {
                     self.note_work(now.at);
+                }
+                if let &Processed { partition, offset, value } = what {
+                    let machine = event.machine;
+                    self.deliveries.push(Delivery { at: now, machine, partition, offset, value });
                 }
                 if let Process { process } = what {
                     self.clients.insert(*process, event.machine);
@@ -171,6 +185,11 @@ impl Timeline {
     /// for groups.
     pub fn note_unreadable(&mut self, partition: Name) {
         self.unreadable.push(partition);
+    }
+
+    /// Whether the final read could not finish a partition.
+    pub fn is_unreadable(&self, partition: Name) -> bool {
+        self.unreadable.contains(&partition)
     }
 
     /// Notes that a run which hangs has been ended. Its waits have lasted until then, although no

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_protocol::topic_of;
 use faultline_scenario::Variant;
-use faultline_trace::{MemberEvent, MirrorEvent, TraceEvent, TraceKind};
+use faultline_trace::{MemberEvent, MirrorEvent, TraceEvent, TraceKind, on_target};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use serde::Serialize;
 
+use crate::deliveries::{Delivery, Work};
 use crate::records::{Outcome, Record};
 use crate::{Figure, Timeline};
 
@@ -25,14 +26,18 @@ pub struct Failover {
     pub written: u64,
     pub missing: u64,
     pub rpo_ms: u64,
-    /// `None` without a group that failed over, or if one has processed nothing on the target.
+    /// `None` without a group that failed over, or if one never continued on the target.
     pub rto_ms: Option<u64>,
-    /// These three are `None` without a group that failed over.
+    /// These four are `None` without a group that failed over.
     pub skipped: Option<u64>,
+    /// The records that were processed again on the target, and those on either cluster.
     pub repeated: Option<u64>,
+    pub reprocessed: Option<u64>,
     pub unprocessed: Option<u64>,
     pub unconfirmed: Option<u64>,
+    /// The records that the mirror has duplicated, and all that the target has more than once.
     pub duplicated: u64,
+    pub held_again: u64,
     pub aborted: u64,
     pub extra: Option<u64>,
     pub groups: Vec<MovedGroup>,
@@ -41,48 +46,34 @@ pub struct Failover {
     pub cases: Vec<Case>,
 }
 
-/// The ways in which a record can be harmed between two clusters, the worst first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum MirrorHarm {
-    Missing,
-    Skipped,
-    Unprocessed,
-    Repeated,
-    Aborted,
-    Extra,
-    Duplicated,
-    Unconfirmed,
-    /// A group stood still until it processed this record on the target. The amount is a time.
-    Outage,
-}
-
-impl MirrorHarm {
-    /// Those that count records.
-    pub const ALL: [MirrorHarm; 8] = {
-        use MirrorHarm::*;
-        [Missing, Skipped, Unprocessed, Repeated, Aborted, Extra, Duplicated, Unconfirmed]
-    };
-
-    /// The figure that defines and counts it.
-    pub fn figure(self) -> Figure {
-        match self {
-            MirrorHarm::Missing => Figure::MirrorMissing,
-            MirrorHarm::Skipped => Figure::FailoverSkipped,
-            MirrorHarm::Unprocessed => Figure::FailoverUnprocessed,
-            MirrorHarm::Repeated => Figure::FailoverRepeated,
-            MirrorHarm::Aborted => Figure::MirrorAborted,
-            MirrorHarm::Extra => Figure::MirrorExtra,
-            MirrorHarm::Outage => Figure::Rto,
-            MirrorHarm::Duplicated => Figure::MirrorDuplicated,
-            MirrorHarm::Unconfirmed => Figure::FailoverUnconfirmed,
+impl Failover {
+    /// A figure of the target, or `None` if it has no such figure in this run.
+    pub fn figure(&self, figure: Figure) -> Option<u64> {
+        match figure {
+            Figure::Lost | Figure::MirrorMissing => (self.written > 0).then_some(self.missing),
+            Figure::Duplicated => Some(self.held_again),
+            Figure::Failed => self.unconfirmed,
+            Figure::Skipped => self.skipped,
+            Figure::Reprocessed => self.reprocessed,
+            Figure::Unprocessed => self.unprocessed,
+            Figure::MirrorDuplicated => Some(self.duplicated),
+            Figure::MirrorAborted => Some(self.aborted),
+            Figure::MirrorExtra => self.extra,
+            // Records that were written to the target itself have no age on the source.
+            Figure::Rpo => {
+                (self.written > 0 && (self.rpo_ms > 0 || self.missing == 0)).then_some(self.rpo_ms)
+            }
+            Figure::Rto => self.rto_ms,
+            _ => None,
         }
     }
 }
 
-/// One harmed record. It has a group if the harm is that of a group.
+/// One harmed record, and the figure that counts it. It has a group if the harm is that of a group.
+/// For [`Figure::Rto`] it is the first record that the slowest group processed on the target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Case {
-    pub harm: MirrorHarm,
+    pub harm: Figure,
     pub value: u64,
     pub group: Option<Name>,
 }
@@ -92,8 +83,12 @@ pub struct MovedGroup {
     pub group: Name,
     pub skipped: u64,
     pub repeated: u64,
+    pub reprocessed: u64,
     pub unprocessed: u64,
     pub rto_ms: Option<u64>,
+    /// The first record that it processed on the target.
+    #[serde(skip)]
+    first: Option<u64>,
 }
 
 /// Records by their values.
@@ -111,6 +106,10 @@ pub(crate) struct Mirrored {
     groups: BTreeMap<Name, Group>,
     began: Option<Time>,
     failed_over: Option<Time>,
+    /// The start of an outage that lasted until the failover, and otherwise the failover.
+    service_ended: Option<Time>,
+    /// The times at which the target did not serve some partition after the failover.
+    target_outages: Vec<(Time, Option<Time>)>,
     /// The offsets on the source from which each value was copied.
     copied: BTreeMap<u64, BTreeSet<(Name, i64)>>,
     /// The values that producers have sent to the target, and whether they treat them as written.
@@ -127,12 +126,8 @@ struct Group {
     topics: BTreeSet<String>,
     /// The lowest position that it has had in each partition of the source.
     began: BTreeMap<Name, i64>,
-    processed: BTreeSet<u64>,
-    /// The values that came again on the target.
-    repeated: BTreeSet<u64>,
-    last_on_source: Option<Time>,
-    /// The time and the value.
-    first_on_target: Option<(Time, u64)>,
+    /// The time at which it first had a position in each partition of the target.
+    resumed: BTreeMap<Name, Time>,
     reached: BTreeMap<Name, i64>,
 }
 
@@ -168,15 +163,22 @@ impl Mirrored {
         Some(Mirrored { names: (config.source, config.target), ..new })
     }
 
-    pub fn apply(&mut self, event: &TraceEvent) {
+    /// `write_outage` gives the start of the source's write outage, if there is one now.
+    pub fn apply(&mut self, event: &TraceEvent, write_outage: impl FnOnce() -> Option<Time>) {
         match event.what {
+            TraceKind::Mirror(MirrorEvent::FailedOver) => {
+                self.failed_over = Some(event.at);
+                self.service_ended =
+                    Time::earliest([self.service_ended, write_outage(), Some(event.at)]);
+            }
             TraceKind::Phase(faultline_trace::Phase::Workload) => self.began = Some(event.at),
-            TraceKind::Processed { partition, offset, value }
+            TraceKind::Processed { partition, offset, .. }
                 if let Some(group) = self.group_of(event.machine) =>
             {
-                group.processed.extend(value);
-                group.last_on_source = Some(event.at);
-                group.begin(partition, offset);
+                match on_target(&partition) {
+                    Some(copy) => group.reach(Name::of(copy), offset),
+                    None => group.begin(partition, offset),
+                }
             }
             TraceKind::Member(MemberEvent::Placed { partition, offset, .. })
                 if let Some(group) = self.group_of(event.machine) =>
@@ -194,26 +196,26 @@ impl Mirrored {
                 self.copied.entry(value).or_default().insert((partition, offset));
                 self.acknowledged.insert((copy, to), value);
             }
-            MirrorEvent::FailedOver => self.failed_over = Some(at),
+            MirrorEvent::OutOfService { ms } => {
+                self.service_ended = Some(Time::from_nanos(at.as_nanos() - ms * 1_000_000));
+            }
             MirrorEvent::Sent { copy, value, to, is_written } => {
                 *self.sent.entry(value).or_default() |= is_written;
                 self.acknowledged.extend(to.map(|to| ((copy, to), value)));
             }
             MirrorEvent::Resumed { copy, to, .. } => {
                 let Some(group) = self.group_of(machine) else { return };
+                group.resumed.entry(copy).or_insert(at);
                 group.reach(copy, to);
             }
-            MirrorEvent::Processed { copy, to, value } => {
-                let Some(group) = self.group_of(machine) else { return };
-                group.first_on_target.get_or_insert((at, value));
-                group.reach(copy, to);
-                if !group.processed.insert(value) {
-                    group.repeated.insert(value);
-                }
-            }
+            MirrorEvent::TargetServes { serves } => match self.target_outages.last_mut() {
+                Some((_, end)) if serves => *end = Some(at),
+                _ => self.target_outages.push((at, None)),
+            },
             MirrorEvent::Begins { copy, to } => _ = self.log_starts.insert(copy, to),
             MirrorEvent::Held { copy, to, value } => _ = self.held.insert((copy, to), value),
-            MirrorEvent::Placed { .. }
+            MirrorEvent::FailedOver
+            | MirrorEvent::Placed { .. }
             | MirrorEvent::Found { .. }
             | MirrorEvent::Translated { .. }
             | MirrorEvent::Failed { .. }
@@ -239,6 +241,20 @@ impl Mirrored {
         expired.chain(&self.held).map(|(place, value)| (*value, *place)).collect()
     }
 
+    /// A record that the target lacks is lost only if the clients have left the source.
+    fn absence(&self) -> Figure {
+        if self.failed_over.is_some() { Figure::Lost } else { Figure::MirrorMissing }
+    }
+
+    /// The number of copies of each value that the target holds.
+    fn copies(&self) -> BTreeMap<u64, usize> {
+        let mut times = BTreeMap::new();
+        for value in self.held.values() {
+            *times.entry(*value).or_default() += 1;
+        }
+        times
+    }
+
     /// The records that have not arrived. `sent` says of each value whether its producer treats it
     /// as written.
     fn lacking(
@@ -248,9 +264,9 @@ impl Mirrored {
         on_source: &Records,
     ) -> Vec<Case> {
         let harm_of = |value: &u64| match on_source.get(value).and_then(|record| record.outcome) {
-            _ if sent[value] => Some(MirrorHarm::Missing),
+            _ if sent[value] => Some(self.absence()),
             Some(Outcome::Aborted) => None,
-            _ => self.failed_over.map(|_| MirrorHarm::Unconfirmed),
+            _ => self.failed_over.map(|_| Figure::Failed),
         };
         let absent = sent.keys().filter(|value| !arrived.contains_key(value));
         absent
@@ -260,20 +276,20 @@ impl Mirrored {
 
     /// A duplicate that the source has too is not the mirror's.
     fn duplicated(&self, on_source: &Records) -> impl Iterator<Item = Case> {
-        let mut times: BTreeMap<u64, usize> = BTreeMap::new();
-        for value in self.held.values().filter(|value| on_source.contains_key(value)) {
-            *times.entry(*value).or_default() += 1;
-        }
-        times.retain(|value, times| *times > self.copied.get(value).map_or(1, BTreeSet::len));
-        times.into_keys().map(|value| Case { harm: MirrorHarm::Duplicated, value, group: None })
+        let mut times = self.copies();
+        times.retain(|value, times| {
+            on_source.contains_key(value)
+                && *times > self.copied.get(value).map_or(1, BTreeSet::len)
+        });
+        times.into_keys().map(|value| Case { harm: Figure::MirrorDuplicated, value, group: None })
     }
 
     /// Adds the harm of a group to `cases`. `due` has the written records that have arrived.
     fn moved(
         &self,
         name: Name,
-        due: &Places,
-        on_source: &Records,
+        (due, on_source): (&Places, &Records),
+        deliveries: &[Delivery],
         cases: &mut Vec<Case>,
     ) -> MovedGroup {
         let (group, case) = (&self.groups[&name], |harm, value: &u64| Case {
@@ -285,28 +301,37 @@ impl Mirrored {
         let is_older = |it: &Record| {
             it.offset.zip(group.began.get(&it.partition)).is_some_and(|(at, from)| at < *from)
         };
-        let left = due.iter().filter(|(value, (copy, _))| {
-            group.topics.contains(topic_of(copy))
-                && !group.processed.contains(value)
-                && !on_source.get(value).is_some_and(is_older)
+        let wanted = due.iter().filter(|(value, (copy, _))| {
+            group.topics.contains(topic_of(copy)) && !on_source.get(value).is_some_and(is_older)
         });
-        for (value, (copy, to)) in left {
-            let is_passed = group.reached.get(copy) > Some(to);
-            cases.push(case(
-                if is_passed { MirrorHarm::Skipped } else { MirrorHarm::Unprocessed },
-                value,
-            ));
+        let mut times = BTreeMap::from_iter(wanted.map(|(value, _)| (*value, Vec::new())));
+        let own = deliveries.iter().filter(|it| self.members.get(&it.machine) == Some(&name));
+        for (value, it) in own.clone().filter_map(|it| Some((it.value?, it))) {
+            times.entry(value).or_default().push(it.at.event);
         }
-        cases.extend(group.repeated.iter().map(|value| case(MirrorHarm::Repeated, value)));
-        let amount =
-            |harm| count(cases.iter().filter(|it| (it.harm, it.group) == (harm, Some(name))));
-        let pause = group.last_on_source.or(self.failed_over).zip(group.first_on_target);
+        let work = Work::of(times, |value| group.reached.get(&due[value].0) > Some(&due[value].1));
+        let first = own.clone().find(|it| on_target(&it.machine).is_some());
+        let is_on_target = |event: &usize| first.is_some_and(|first| first.at.event <= *event);
+        let repeated = work.reprocessed.iter().filter(|(_, times)| times.iter().any(is_on_target));
+        cases.extend(work.skipped.iter().map(|value| case(Figure::Skipped, value)));
+        cases.extend(work.unprocessed.iter().map(|value| case(Figure::Unprocessed, value)));
+        cases.extend(repeated.clone().map(|(value, _)| case(Figure::Reprocessed, value)));
+        // A position is of no use to a group that then gets none of its records.
+        let has_continued = first.is_some() || work.unprocessed.is_empty();
+        // A committed offset gives a position even in a partition without a leader.
+        let can_read = group.resumed.values().max().and_then(|&resumed| {
+            let outage = self.target_outages.iter().rfind(|(from, _)| *from <= resumed);
+            outage.map_or(Some(resumed), |(_, end)| Some(resumed.max((*end)?)))
+        });
+        let pause = self.service_ended.zip(can_read).filter(|_| has_continued);
         MovedGroup {
             group: name,
-            skipped: amount(MirrorHarm::Skipped),
-            repeated: amount(MirrorHarm::Repeated),
-            unprocessed: amount(MirrorHarm::Unprocessed),
-            rto_ms: pause.map(|(last, (first, _))| first.since(last.min(first)).as_millis() as u64),
+            skipped: work.skipped.len() as u64,
+            repeated: count(repeated),
+            reprocessed: work.reprocessed.len() as u64,
+            unprocessed: work.unprocessed.len() as u64,
+            first: first.and_then(|it| it.value),
+            rto_ms: pause.map(|(ended, resumed)| resumed.since(ended).as_millis() as u64),
         }
     }
 }
@@ -339,25 +364,27 @@ impl Timeline {
                 continue;
             }
             if record.outcome <= Some(Outcome::Failed) {
-                cases.push(Case { harm: MirrorHarm::Aborted, value, group: None });
+                cases.push(Case { harm: Figure::MirrorAborted, value, group: None });
             } else if is_comparable {
-                cases.push(Case { harm: MirrorHarm::Extra, value, group: None });
+                cases.push(Case { harm: Figure::MirrorExtra, value, group: None });
             }
         }
         arrived.retain(|value, _| sent.get(value) == Some(&true));
         let moved = mirror.groups.keys().filter(|_| mirror.failed_over.is_some());
         let groups =
-            Vec::from_iter(moved.map(|name| mirror.moved(*name, &arrived, &on_source, &mut cases)));
+            Vec::from_iter(moved.map(|name| {
+                mirror.moved(*name, (&arrived, &on_source), &self.deliveries, &mut cases)
+            }));
 
         if let Some(slowest) = groups.iter().max_by_key(|it| it.rto_ms)
-            && let Some((_, value)) = mirror.groups[&slowest.group].first_on_target
+            && let Some(value) = slowest.first
         {
-            cases.push(Case { harm: MirrorHarm::Outage, value, group: Some(slowest.group) });
+            cases.push(Case { harm: Figure::Rto, value, group: Some(slowest.group) });
         }
 
         let with = |harm| cases.iter().filter(move |it| it.harm == harm);
         let of_groups = |harm| (!groups.is_empty()).then(|| count(with(harm)));
-        let oldest = with(MirrorHarm::Missing)
+        let oldest = with(mirror.absence())
             .filter_map(|it| Some(on_source.get(&it.value)?.sent?.wanted_at))
             .min();
         let window = oldest.zip(on_source.values().filter_map(|it| Some(it.written?.at)).max());
@@ -366,7 +393,7 @@ impl Timeline {
             target: mirror.names.1.clone(),
             at_ms: mirror.failed_over.map(|at| mirror.ms(at)),
             written: count(sent.values().filter(|is_written| **is_written)),
-            missing: count(with(MirrorHarm::Missing)),
+            missing: count(with(mirror.absence())),
             rpo_ms: window.map_or(0, |(from, to)| {
                 to.since(from.min(to)).as_nanos().div_ceil(1_000_000) as u64
             }),
@@ -375,13 +402,15 @@ impl Timeline {
                 .map(|it| it.rto_ms)
                 .reduce(|one, other| Some(one?.max(other?)))
                 .flatten(),
-            skipped: of_groups(MirrorHarm::Skipped),
-            repeated: of_groups(MirrorHarm::Repeated),
-            unprocessed: of_groups(MirrorHarm::Unprocessed),
-            unconfirmed: mirror.failed_over.map(|_| count(with(MirrorHarm::Unconfirmed))),
-            duplicated: count(with(MirrorHarm::Duplicated)),
-            aborted: count(with(MirrorHarm::Aborted)),
-            extra: is_comparable.then(|| count(with(MirrorHarm::Extra))),
+            skipped: of_groups(Figure::Skipped),
+            repeated: of_groups(Figure::Reprocessed),
+            reprocessed: groups.iter().map(|it| it.reprocessed).reduce(u64::strict_add),
+            unprocessed: of_groups(Figure::Unprocessed),
+            unconfirmed: mirror.failed_over.map(|_| count(with(Figure::Failed))),
+            duplicated: count(with(Figure::MirrorDuplicated)),
+            held_again: count(mirror.copies().into_values().filter(|times| *times > 1)),
+            aborted: count(with(Figure::MirrorAborted)),
+            extra: is_comparable.then(|| count(with(Figure::MirrorExtra))),
             groups,
             cases,
         })

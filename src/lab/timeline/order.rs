@@ -7,7 +7,7 @@ use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::Timeline;
-use crate::groups::Processing;
+use crate::deliveries::Delivery;
 
 /// The place of a send among all sends: the time of its wish in nanoseconds, and then its number in
 /// the history.
@@ -76,7 +76,11 @@ impl Reordered {
         let mut latest: FxHashMap<(Name, Option<&str>, i64), (Turn, usize)> = FxHashMap::default();
         let mut of_all: FxHashMap<(Name, &str, &str), (Turn, usize)> = FxHashMap::default();
         let mut known: FxHashSet<(Name, Turn)> = FxHashSet::default();
-        for &Processing { event: at, group, ref partition, value } in &timeline.groups.processings {
+        for &Delivery { at, machine, ref partition, value, .. } in timeline.deliveries() {
+            let Some((group, value)) = timeline.groups.group_of(machine).zip(value) else {
+                continue;
+            };
+            let at = at.event;
             let Some(&(key, process, number, acked)) = sends.get(&(*partition, value)) else {
                 continue;
             };

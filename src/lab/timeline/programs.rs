@@ -10,6 +10,7 @@ pub use faultline_trace::{ProgramResult, Unjudged};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
+use crate::deliveries::{Delivery, Work};
 use crate::{Moment, Timeline};
 
 /// A partition and an offset.
@@ -37,20 +38,7 @@ impl Programs {
 /// event.
 pub struct Program<'a> {
     acts: Vec<&'a Act>,
-}
-
-/// What a program did with the records of the final read.
-pub struct Work {
-    pub processed: usize,
-    /// Each record has the events at which it was processed.
-    pub repeated: Vec<(Place, Vec<usize>)>,
-    /// The records that it never processed, although it committed, processed or began at a later
-    /// offset.
-    pub skipped: Vec<Place>,
-    /// The records that it never reached.
-    pub unprocessed: Vec<Place>,
-    /// No line was understood, and no restart explains that.
-    pub is_unmatched: bool,
+    deliveries: Vec<&'a Delivery>,
 }
 
 /// When a program worked, and on what.
@@ -79,13 +67,10 @@ pub struct Activity {
 
 impl Timeline {
     pub fn program(&self, machines: &[&str]) -> Program<'_> {
+        let is_own = |machine: Name| machines.contains(&machine.as_str());
         Program {
-            acts: self
-                .programs
-                .0
-                .iter()
-                .filter(|act| machines.contains(&act.machine.as_str()))
-                .collect(),
+            acts: self.programs.0.iter().filter(|it| is_own(it.machine)).collect(),
+            deliveries: self.deliveries.iter().filter(|it| is_own(it.machine)).collect(),
         }
     }
 
@@ -133,7 +118,8 @@ impl<'a> Program<'a> {
     }
 
     pub fn activity(&self) -> Activity {
-        let mut activity = Activity::default();
+        let processed = self.deliveries.iter().map(|it| it.at.at).collect();
+        let mut activity = Activity { processed, ..Activity::default() };
         for Act { at: Moment { at, .. }, what, .. } in &self.acts {
             match what {
                 CommandEvent::Asked { topic } => activity.topics.push(*topic),
@@ -151,7 +137,6 @@ impl<'a> Program<'a> {
                     activity.commit_requests.push(*at)
                 }
                 CommandEvent::Checked(check) => activity.check = Some(*check.clone()),
-                CommandEvent::Processed { .. } => activity.processed.push(*at),
                 CommandEvent::Committed { .. } => activity.commits.push(*at),
                 CommandEvent::CommitsInTransactions => activity.commits_in_transactions = true,
                 CommandEvent::Exited { code: 0 } => {
@@ -167,22 +152,19 @@ impl<'a> Program<'a> {
     /// several such commits, this is the one that was ahead for longest.
     pub fn commit_ahead_of_work(&self) -> Option<Time> {
         let (mut asked, mut done) = (BTreeMap::<Place, Time>::new(), BTreeSet::new());
-        let leads = self.acts.iter().filter_map(
-            |&&Act { at: Moment { at, .. }, ref what, .. }| match *what {
-                CommandEvent::AskedToCommit { partition, offset } => {
-                    asked.entry((partition, offset)).or_insert(at);
-                    None
+        let mut acts = self.acts.iter().peekable();
+        let leads =
+            self.deliveries.iter().filter_map(|&&Delivery { at, partition, offset, .. }| {
+                while let Some(act) = acts.next_if(|act| act.at < at) {
+                    if let CommandEvent::AskedToCommit { partition, offset } = act.what {
+                        asked.entry((partition, offset)).or_insert(act.at.at);
+                    }
                 }
-                CommandEvent::Processed { partition, offset, .. }
-                    if done.insert((partition, offset)) =>
-                {
-                    let (_, commit) =
-                        asked.range((partition, offset + 1)..(partition, i64::MAX)).next()?;
-                    (*commit < at).then(|| (at.since(*commit), *commit))
-                }
-                _ => None,
-            },
-        );
+                done.insert((partition, offset)).then_some(())?;
+                let (_, commit) =
+                    asked.range((partition, offset + 1)..(partition, i64::MAX)).next()?;
+                (*commit < at.at).then(|| (at.at.since(*commit), *commit))
+            });
         leads.max().map(|(_, commit)| commit)
     }
 
@@ -211,25 +193,13 @@ impl<'a> Program<'a> {
         remarks.map(ToString::to_string).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    pub fn work(&self, records: &FinalRecords) -> Work {
-        let mut reached = BTreeMap::<Name, i64>::new();
-        let mut times: BTreeMap<Place, Vec<usize>> =
-            records.keys().map(|place| (*place, Vec::new())).collect();
-        for Act { at, what: event, .. } in &self.acts {
-            let (CommandEvent::Processed { partition, offset, .. }
-            | CommandEvent::Committed { partition, offset }
-            | CommandEvent::Began { partition, offset }) = *event
-            else {
-                continue;
-            };
-            reached
-                .entry(partition)
-                .and_modify(|known| *known = offset.max(*known))
-                .or_insert(offset);
+    /// What it did with the records of the final read. It has passed a record if it committed,
+    /// processed or began at a later offset.
+    pub fn work(&self, records: &FinalRecords) -> Work<Place> {
+        let mut times = BTreeMap::from_iter(records.keys().map(|place| (*place, Vec::new())));
+        for &&Delivery { at, partition, offset, value, .. } in &self.deliveries {
             // After a loss another record may have had this offset.
-            if let CommandEvent::Processed { value, .. } = event
-                && (value.is_none() || records.get(&(partition, offset)) == Some(value))
-            {
+            if value.is_none() || records.get(&(partition, offset)) == Some(&value) {
                 times.entry((partition, offset)).and_modify(|times| times.push(at.event));
             }
         }
@@ -238,17 +208,21 @@ impl<'a> Program<'a> {
                 self.drop_aborted(*place, times);
             }
         }
-        let (done, missed): (Vec<_>, Vec<_>) =
-            times.into_iter().partition(|(_, times)| !times.is_empty());
-        let is_passed = |(partition, offset): &Place| reached.get(partition) > Some(offset);
-        let (skipped, left): (Vec<Place>, Vec<Place>) =
-            missed.into_iter().map(|(place, _)| place).partition(is_passed);
-        let repeated: Vec<_> = done.iter().filter(|(_, times)| times.len() > 1).cloned().collect();
-        let launches = Vec::from_iter(self.all(|what| *what == CommandEvent::Launched));
+        let moves = self.acts.iter().filter_map(|act| match act.what {
+            CommandEvent::Committed { partition, offset }
+            | CommandEvent::Began { partition, offset } => Some((partition, offset)),
+            _ => None,
+        });
+        let places = moves.chain(self.deliveries.iter().map(|it| (it.partition, it.offset)));
+        let reached = BTreeMap::from_iter(BTreeSet::from_iter(places));
+        Work::of(times, |(partition, offset)| reached.get(partition) > Some(offset))
+    }
+
+    /// Whether it was started again after its last fetch, which explains why it processed nothing.
+    pub fn has_ended_early(&self) -> bool {
         let last_fetch = self.all(|what| matches!(what, CommandEvent::Fetched { .. })).next_back();
-        let ended_early = last_fetch.is_some_and(|fetch| launches.last() > Some(&fetch));
-        let is_unmatched = done.is_empty() && skipped.len() + left.len() > 0 && !ended_early;
-        Work { processed: done.len(), repeated, skipped, unprocessed: left, is_unmatched }
+        last_fetch.is_some()
+            && self.all(|what| *what == CommandEvent::Launched).next_back() > last_fetch
     }
 
     pub fn all(
@@ -267,39 +241,37 @@ impl<'a> Program<'a> {
         })
     }
 
-    /// The commits, or else the processed records, of a partition with offsets that `fit`.
-    pub fn steps(
-        &self,
-        of: Name,
-        are_commits: bool,
-        fit: impl Fn(i64) -> bool,
-    ) -> impl DoubleEndedIterator<Item = usize> {
-        self.all(move |what| match *what {
-            CommandEvent::Committed { partition, offset } => {
-                are_commits && partition == of && fit(offset)
-            }
-            CommandEvent::Processed { partition, offset, .. } => {
-                !are_commits && partition == of && fit(offset)
-            }
-            _ => false,
+    /// The commits of a partition with offsets that `fit`.
+    pub fn commits(&self, of: Name, fit: impl Fn(i64) -> bool) -> impl Iterator<Item = usize> {
+        self.all(move |what| {
+            matches!(
+                *what,
+                CommandEvent::Committed { partition, offset } if partition == of && fit(offset)
+            )
         })
+    }
+
+    /// The deliveries from a partition with offsets that `fit`.
+    pub fn processed(&self, of: Name, fit: impl Fn(i64) -> bool) -> impl Iterator<Item = usize> {
+        let own = self.deliveries.iter().filter(move |it| it.partition == of && fit(it.offset));
+        own.map(|it| it.at.event)
     }
 
     /// Removes the times at which a record was processed in a transaction that did not commit. It
     /// then was aborted, or the record was processed again, before any commit had passed the
     /// record.
     fn drop_aborted(&self, (partition, offset): Place, times: &mut Vec<usize>) {
-        let committed = self
-            .steps(partition, true, |committed| committed > offset)
-            .next()
-            .unwrap_or(usize::MAX);
+        let committed =
+            self.commits(partition, |committed| committed > offset).next().unwrap_or(usize::MAX);
         times.drain(..times.partition_point(|at| *at < committed).saturating_sub(1));
         let Some(&first) = times.first() else { return };
+        let machine =
+            self.deliveries[self.deliveries.partition_point(|it| it.at.event < first)].machine;
         let later = &self.acts[self.acts.partition_point(|act| act.at.event < first)..];
         let mut own = later
             .iter()
             .take_while(|act| act.at.event < committed)
-            .filter(|act| act.machine == later[0].machine);
+            .filter(|act| act.machine == machine);
         // After a crash the commit may have succeeded unseen.
         let next =
             own.find(|act| matches!(act.what, CommandEvent::Aborted | CommandEvent::Launched));

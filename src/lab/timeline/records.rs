@@ -40,19 +40,13 @@ pub enum Fate {
     NotWritten,
     /// It is missing, and its application does not know the outcome.
     Unconfirmed,
-    /// Its application treats it as written, and it was removed on purpose.
-    Removed(Removal),
-    /// Its application treats it as written, and nobody has removed it. If it was acknowledged, it
-    /// is also *lost*.
-    Gone,
-}
-
-/// A way in which Kafka removes records on purpose.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Removal {
-    Compacted,
+    /// Its application treats it as written, and it no longer exists although nobody deleted it.
+    Lost,
     /// Retention or a client has deleted the record, or its topic.
     Deleted,
+    Compacted,
+    /// It may still exist, in a partition that could not be read to its end.
+    Unreadable,
 }
 
 /// One record in one partition.
@@ -71,6 +65,8 @@ pub struct Record {
     pub offset: Option<i64>,
     /// A poll returned it during the final read. In a run without one, every poll counts.
     pub is_read_back: bool,
+    /// A poll returned it at any time.
+    pub is_polled: bool,
 }
 
 /// What tells a record from the others of its partition. The copies that retries write have the
@@ -111,14 +107,14 @@ impl Record {
         self.written.and(self.offset).filter(|_| self.acked().is_some() || self.is_read_back)
     }
 
-    /// `removal` says whether the record was removed on purpose. Only the judge can tell that,
+    /// `excuse` gives the fate of a missing record that is not lost. Only the judge can tell that,
     /// because a broker with a bug may delete what it must keep.
-    pub fn fate(&self, removal: impl FnOnce() -> Option<Removal>) -> Fate {
+    pub fn fate(&self, excuse: impl FnOnce() -> Option<Fate>) -> Fate {
         match self.outcome {
             _ if self.is_read_back => Fate::Kept,
             None | Some(Outcome::Failed | Outcome::Aborted) => Fate::NotWritten,
             Some(Outcome::Open | Outcome::InDoubt) => Fate::Unconfirmed,
-            Some(Outcome::Acked | Outcome::Assumed) => removal().map_or(Fate::Gone, Fate::Removed),
+            Some(Outcome::Acked | Outcome::Assumed) => excuse().unwrap_or(Fate::Lost),
         }
     }
 }
@@ -199,6 +195,7 @@ impl Timeline {
             sent: unpacked(row.placed, row.placed_at).map(sent),
             written: unpacked(row.written, row.written_at),
             offset: (row.offset >= 0).then_some(row.offset),
+            is_polled: row.is_polled,
             is_read_back: if self.final_read.is_some() {
                 row.is_polled_finally
             } else {

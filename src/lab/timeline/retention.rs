@@ -30,7 +30,9 @@ pub enum Subject {
 
 impl Subject {
     pub fn has(&self, partition: Name) -> bool {
+        // A record on a mirror's target may have come from any partition.
         !matches!(self, Subject::Partitions(partitions) if !partitions.contains(&partition))
+            || faultline_trace::on_target(&partition).is_some()
     }
 
     /// Whether it has all events of `other`.

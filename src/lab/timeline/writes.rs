@@ -6,12 +6,17 @@
 //!
 //! - A send without a partition counts for all partitions of its topic. If it fails so, it counts
 //!   until the next acknowledgement in that topic.
+//! - A failed send also counts until the next acknowledgement in its topic, because the producer
+//!   may only be writing elsewhere. If the partition then fails again within
+//!   [`FAILS_AGAIN_WITHIN`], it was down in between, unless it or another partition that had failed
+//!   has acknowledged a record meanwhile.
 //! - If no acknowledgement ever follows a failure, the pause ends with the last send that counts
 //!   for the partition.
 //! - A transaction stays open as long as its application likes. Its records wait from the call that
 //!   ends it.
 //! - A producer with acks=0 waits for nothing.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use faultline_config::Acks;
@@ -28,6 +33,9 @@ use crate::{Moment, Timeline};
 /// one retry backoff, and well below the shortest failover. If all producers of a topic linger, it
 /// is at least twice their lowest `linger.ms`.
 pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
+
+/// After a longer time without a send, a failure says nothing about the time before it.
+pub const FAILS_AGAIN_WITHIN: Duration = Duration::from_secs(10);
 
 /// A time in which an application wanted to write to a partition, and nothing was acknowledged
 /// there.
@@ -51,20 +59,10 @@ impl Timeline {
     /// The pauses of each partition that has any, in the order of time. A recreated partition
     /// continues its list.
     pub fn pauses(&self) -> Vec<Vec<Pause>> {
-        let Writes { partitions, topics, .. } = &self.writes;
-        let of_partition = |partition: &Partition| {
-            let is_waiting = partition.demand.waiting + topics[partition.topic].demand.waiting > 0;
-            let last = partition
-                .current
-                .map(|pause| if is_waiting { Pause { until: self.now, ..pause } } else { pause });
-            partition
-                .pauses
-                .iter()
-                .copied()
-                .chain(last.filter(|pause| pause.length() > partition.limit))
-                .collect::<Vec<_>>()
-        };
-        partitions.iter().map(of_partition).filter(|pauses| !pauses.is_empty()).collect()
+        let all = self.writes.partitions.iter().map(|of| {
+            Vec::from_iter(of.pauses.iter().copied().chain(self.writes.current_pause(of, self.now)))
+        });
+        all.filter(|pauses| !pauses.is_empty()).collect()
     }
 }
 
@@ -106,6 +104,8 @@ struct Topic {
     /// The demand of sends without a partition.
     demand: Demand,
     partitions: Vec<usize>,
+    /// Some of them are in doubt.
+    has_doubts: bool,
     /// While that demand exists: its start, and its last change.
     wait: Option<(Moment, Cause)>,
 }
@@ -119,6 +119,11 @@ struct Partition {
     /// The wait that is in progress, up to its latest event.
     current: Option<Pause>,
     pauses: Vec<Pause>,
+    /// A send has failed here since its own last acknowledgement.
+    is_in_doubt: bool,
+    /// The wait that another partition's acknowledgement has ended. The next failure
+    /// continues it.
+    suspended: Option<Range<Moment>>,
 }
 
 /// An index into the topics or the partitions.
@@ -174,6 +179,22 @@ impl Writes {
     /// The time since which an application has wanted to send a value that has no outcome yet.
     pub fn wanted_at(&self, producer: Name, value: u64) -> Option<Time> {
         Some(self.producers.get(&address(producer))?.sends.get(&value)?.wanted_at)
+    }
+
+    /// The start of the oldest pause that still lasts. A send waits in it, or has just failed.
+    pub fn outage_since(&self, now: Moment) -> Option<Time> {
+        let pauses = self.partitions.iter().filter_map(|of| {
+            let pause = self.current_pause(of, now)?;
+            (now.since(pause.until) <= PAUSE_BEYOND).then_some(pause.from.at)
+        });
+        pauses.min()
+    }
+
+    /// The wait that is in progress, if it is long enough to be a pause.
+    fn current_pause(&self, of: &Partition, now: Moment) -> Option<Pause> {
+        let is_waiting = of.demand.waiting + self.topics[of.topic].demand.waiting > 0;
+        let pause = of.current.map(|it| if is_waiting { Pause { until: now, ..it } } else { it });
+        pause.filter(|pause| pause.length() > of.limit)
     }
 
     pub fn apply(&mut self, now: Moment, machine: Name, what: &TraceKind) {
@@ -277,7 +298,22 @@ impl Writes {
             Stage::InOpenTransaction(target) if has_failed => {
                 self.change(cause, target, |demand| demand.has_failed = true)
             }
-            Stage::InOpenTransaction(_) | Stage::Due | Stage::Over => {}
+            Stage::InOpenTransaction(_) | Stage::Due | Stage::Over => return,
+        }
+        if let Stage::Waits(Target::Partition(index))
+        | Stage::InOpenTransaction(Target::Partition(index)) = stage
+            && has_failed
+            && !self.producer(cause.1).never_waits
+        {
+            let partition = &mut self.partitions[index];
+            (partition.is_in_doubt, self.topics[partition.topic].has_doubts) = (true, true);
+            if let Some(Range { start: from, end }) = partition.suspended.take()
+                && cause.0.since(end) <= FAILS_AGAIN_WITHIN
+                && let Some(current) = &mut partition.current
+            {
+                partition.pauses.retain(|pause| pause.from < from);
+                current.from = from;
+            }
         }
     }
 
@@ -289,6 +325,27 @@ impl Writes {
         }
         self.partitions[partition].update(cause, false);
         self.change(cause, Target::Partition(partition), |demand| demand.has_failed = false);
+        if self.topics[topic].has_doubts {
+            self.end_failures_beside(cause, partition);
+        }
+    }
+
+    /// Ends the waits of failed sends in the other partitions of a topic.
+    fn end_failures_beside(&mut self, cause: Cause, acknowledged: usize) {
+        let Partition { topic, ref mut is_in_doubt, .. } = self.partitions[acknowledged];
+        let has_recovered = std::mem::take(is_in_doubt);
+        self.topics[topic].has_doubts = false;
+        for index in self.topics[topic].partitions.clone() {
+            let partition = &mut self.partitions[index];
+            self.topics[topic].has_doubts |= partition.is_in_doubt;
+            if partition.demand.has_failed {
+                partition.suspended = partition.current.map(|pause| pause.from..cause.0);
+                self.change(cause, Target::Partition(index), |demand| demand.has_failed = false);
+            }
+            if has_recovered {
+                self.partitions[index].suspended = None;
+            }
+        }
     }
 
     /// Changes a demand, and begins or ends the pauses that depend on it.
@@ -331,6 +388,7 @@ impl Writes {
                 name,
                 demand: Demand::default(),
                 partitions: Vec::new(),
+                has_doubts: false,
                 wait: None,
             });
             self.topics.len() - 1
@@ -366,6 +424,8 @@ impl Writes {
                 demand: Demand::default(),
                 current,
                 pauses: Vec::new(),
+                is_in_doubt: false,
+                suspended: None,
             });
         }
         self.partitions[index].name = name;

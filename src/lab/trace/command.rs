@@ -44,13 +44,6 @@ pub enum CommandEvent {
         first: i64,
         last: i64,
     },
-    /// A line has reported this record. `value` is unknown while equal records await their
-    /// acknowledgements.
-    Processed {
-        partition: Name,
-        offset: i64,
-        value: Option<u64>,
-    },
     /// It has sent an OffsetCommit request with another offset than the last accepted one.
     AskedToCommit {
         partition: Name,
@@ -158,9 +151,6 @@ impl fmt::Display for CommandEvent {
             }
             CommandEvent::Fetched { partition, first, last } => {
                 write!(f, "fetched offsets {first} to {last} of {partition}")
-            }
-            CommandEvent::Processed { partition, offset, .. } => {
-                write!(f, "processed offset {offset} of {partition}")
             }
             CommandEvent::Equal { number, earlier } => {
                 write!(f, "sent record {number}, which equals record {earlier}")

@@ -111,11 +111,14 @@ pub enum TraceKind {
         to: i64,
         reason: ResetReason,
     },
-    /// A group member's application finished processing a record.
+    /// An application has finished processing a record: a group's member, or a user's program that
+    /// has printed a line about it. On a mirror's target, the partition has its cluster's name in
+    /// front.
     Processed {
         partition: Name,
         offset: i64,
-        /// `null` for a record without a value.
+        /// `null` for a record without a value, and for a program's record while equal ones await
+        /// their acknowledgements.
         value: Option<u64>,
     },
     /// When the run ended, the application of a group's member still had to process these offsets.
@@ -318,6 +321,10 @@ pub enum MemberEvent {
     /// The member leaves its group, because its application has not polled within
     /// `max.poll.interval.ms`.
     PollOverdue,
+    /// A commit is about to end, with or without an error, after over a second.
+    CommitDelayed {
+        since: Time,
+    },
     CommitFailed {
         error: OperationError,
     },
@@ -363,6 +370,12 @@ pub enum Phase {
     /// The final full read began.
     FinalRead,
     Done,
+}
+
+/// The plain name of a machine or a partition of a mirror's target, such as `west/consumer-1`.
+/// Returns `None` for those of the source.
+pub fn on_target(name: &str) -> Option<&str> {
+    Some(name.split_once('/')?.1)
 }
 
 /// Parses the broker id from a machine name such as `broker-1`.

@@ -63,7 +63,6 @@ pub fn event(at: Time, machine: Name, what: &TraceKind) {
             | CommandEvent::Responded { .. }
             | CommandEvent::AskedToCommit { .. }
             | CommandEvent::Fetched { .. }
-            | CommandEvent::Processed { .. }
             | CommandEvent::Committed { .. },
         )
         | TraceKind::Mirror(_)

@@ -54,8 +54,18 @@ pub enum MirrorEvent {
     Failed {
         error: OperationError,
     },
+    /// A failover is about to begin. For so long, some partition of the source has had no leader
+    /// that its groups can reach.
+    OutOfService {
+        ms: u64,
+    },
     /// The operator has stopped the mirror, and moves the clients.
     FailedOver,
+    /// After a failover, the target has ceased to serve all partitions of its groups, or does
+    /// again.
+    TargetServes {
+        serves: bool,
+    },
     /// A send of a producer on the target has ended. `is_written` is what its application believes.
     Sent {
         copy: Name,
@@ -68,12 +78,6 @@ pub enum MirrorEvent {
         copy: Name,
         to: i64,
         by: Placement,
-    },
-    /// A member on the target has processed a record.
-    Processed {
-        copy: Name,
-        to: i64,
-        value: u64,
     },
     /// A leader of the target has lacked committed records of this partition at some time.
     TargetLost {
@@ -117,15 +121,17 @@ impl fmt::Display for MirrorEvent {
             }
             Found { group } => write!(f, "found group {group}"),
             Failed { error } => write!(f, "stopped copying: {error}"),
+            OutOfService { ms } => {
+                write!(f, "the source has been out of service for {}", crate::seconds(*ms))
+            }
+            TargetServes { serves: true } => f.write_str("the target serves all partitions again"),
+            TargetServes { serves: false } => f.write_str("the target does not serve a partition"),
             FailedOver => f.write_str("stopped the mirror, and moves the clients to the target"),
             Sent { copy, value, is_written: true, .. } => {
                 write!(f, "wrote {value} to {copy} on the target")
             }
             Sent { copy, value, .. } => {
                 write!(f, "got an error for {value} to {copy} on the target")
-            }
-            Processed { copy, to, value } => {
-                write!(f, "processed {value} at {copy}@{to} on the target")
             }
             TargetLost { copy } => write!(f, "the target has lost committed records of {copy}"),
             Begins { copy, to } => write!(f, "{copy} begins at offset {to} on the target"),

@@ -60,30 +60,16 @@ pub struct GroupFigures {
     /// Milliseconds without an owner, summed over partitions, from the first complete assignment
     /// until the workloads end.
     pub unowned_ms: u64,
-}
-
-impl GroupFigures {
-    /// Adds the figures of another group.
-    pub fn add(&mut self, other: GroupFigures) {
-        let GroupFigures {
-            processed,
-            reprocessed,
-            skipped,
-            dead_lettered,
-            rebalances,
-            windows,
-            broken_windows,
-            unowned_ms,
-        } = other;
-        self.windows += windows;
-        self.broken_windows += broken_windows;
-        self.processed += processed;
-        self.reprocessed += reprocessed;
-        self.skipped += skipped;
-        self.dead_lettered += dead_lettered;
-        self.rebalances += rebalances;
-        self.unowned_ms += unowned_ms;
-    }
+    /// The highest difference between a high watermark and a committed offset, and the highest at
+    /// the end. `None` if no group has committed, or at the end if one has yet to.
+    pub committed_lag: Option<u64>,
+    pub final_lag: Option<u64>,
+    pub failed_commits: u64,
+    /// The longest time in which a member tried to commit, and no commit succeeded.
+    pub commit_outage_ms: u64,
+    /// The time in which some member waited for a rebalance to end, for the worst group. `None`
+    /// if the members are foreign clients.
+    pub rebalancing_ms: Option<u64>,
 }
 
 /// The way in which a run ended.

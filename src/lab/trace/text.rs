@@ -302,6 +302,7 @@ impl fmt::Display for MemberEvent {
                 };
                 write!(f, "{verb} offset {offset} of {partition}{why}")
             }
+            MemberEvent::CommitDelayed { .. } => f.write_str("has waited long for a commit"),
             MemberEvent::PollOverdue => {
                 f.write_str("left its group, because it had not polled within max.poll.interval.ms")
             }

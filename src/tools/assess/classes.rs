@@ -285,7 +285,7 @@ impl Outcome {
         for record in run.timeline.records() {
             let Some(sent) = record.sent else { continue };
             // No topic of an assessment removes records on purpose.
-            let is_gone = record.fate(|| None) == Fate::Gone;
+            let is_gone = record.fate(|| None) == Fate::Lost;
             let times =
                 record.written.map(|written| (micros(sent.wanted_at), micros(written.at), is_gone));
             done.entry(record.partition).or_default().extend(times);

@@ -95,7 +95,7 @@ impl Assessment {
             levels: [
                 ("safe", "at most a failover"),
                 ("stops", "writes wait until the incident ends"),
-                ("loses", "acknowledged records are gone"),
+                ("loses", "acknowledged records are lost"),
             ],
         }
         .draw()

@@ -189,7 +189,7 @@ pub fn whole(cluster: &Inventory) -> String {
             100.0,
         ) + "keys = 100\n");
     }
-    text + "\n[expect]\n\"*\" = { gone = 0 }\n"
+    text + "\n[expect]\n\"*\" = { lost = 0 }\n"
 }
 
 /// The lines of a workload that name its library and its settings.

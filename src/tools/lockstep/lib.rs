@@ -247,9 +247,7 @@ impl Worker {
         // The first Ctrl-C lets runs finish, so it must not reach the tracer.
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let mut child = command
-            .spawn()
-            .map_err(|error| {
+        let mut child = command.spawn().map_err(|error| {
             let program = program.display();
             format!("cannot start {program}: {error}. Install it, and put its folder into PATH")
         })?;

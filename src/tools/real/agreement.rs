@@ -73,12 +73,15 @@ impl Seen {
             ..Seen::default()
         };
         use faultline_timeline::Figure::{
-            Aborted, Acked, Failed, Gone, Reprocessed, Skipped, Unknown, Unprocessed, Unread,
+            Aborted, Acked, Failed, Lost, Reprocessed, Skipped, Stall, Unknown, Unprocessed,
+            UnreadableRecords,
         };
-        for figure in [Acked, Gone, Failed, Aborted, Unknown, Reprocessed, Skipped, Unprocessed] {
+        for figure in [Acked, Failed, Aborted, Unknown, Reprocessed, Skipped, Unprocessed] {
             seen.set(Kind::Count, figure.name(), report.shown(figure));
         }
-        seen.set(Kind::Millis, "no reads", report.shown(Unread));
+        // Real processes do not show whether a missing record is lost or unreadable.
+        seen.set(Kind::Count, Lost.name(), report.shown(Lost) + report.shown(UnreadableRecords));
+        seen.set(Kind::Millis, "stall", report.shown(Stall));
         seen.set(Kind::Count, "duplicated", report.duplicated());
         seen.set(Kind::Millis, "longest pause", report.pauses.longest_ms);
         seen.set(Kind::Millis, "all pauses", report.pauses.sum_ms);

@@ -375,7 +375,8 @@ impl<'a> Life<'a> {
     /// Notes the record that a line reports.
     fn read_line(&mut self, line: &str) -> Option<()> {
         let Fetched { partition, offset, value, .. } = self.lines.as_mut()?.read(line)?;
-        self.note(CommandEvent::Processed { partition: partition.name, offset: offset.0, value });
+        let what = TraceKind::Processed { partition: partition.name, offset: offset.0, value };
+        self.host.recorder.state().push(self.world.now(), self.host.name, what);
         Some(())
     }
 }

@@ -72,36 +72,41 @@ impl Progress {
                 }
                 self.open_sends = (open.saturating_sub(1), at);
             }
+            TraceKind::Processed { partition, offset, .. } => {
+                self.advance(at, |of| of.processed.entry(*partition).or_default(), offset + 1)
+            }
             TraceKind::Command(what) => self.apply_command(at, what),
             _ => {}
         }
     }
 
     fn apply_command(&mut self, at: Time, event: &CommandEvent) {
-        let (known, offset) = match event {
+        match event {
             CommandEvent::Committed { partition, offset } => {
-                (self.committed.entry(*partition), *offset)
-            }
-            CommandEvent::Processed { partition, offset, .. } => {
-                (self.processed.entry(*partition), offset + 1)
+                self.advance(at, |of| of.committed.entry(*partition).or_default(), *offset)
             }
             CommandEvent::RunAgain => {
-                return (self.launched_at, self.runs_in_vain) = (at, self.runs_in_vain + 1);
+                (self.launched_at, self.runs_in_vain) = (at, self.runs_in_vain + 1);
             }
-            CommandEvent::Exited { .. } => return self.exited_at = at,
+            CommandEvent::Exited { .. } => self.exited_at = at,
             CommandEvent::Fetched { partition, last, .. } => {
-                (self.fetched.entry(*partition), last + 1)
+                self.advance(at, |of| of.fetched.entry(*partition).or_default(), last + 1)
             }
-            CommandEvent::Launched => return self.is_starting = true,
+            CommandEvent::Launched => self.is_starting = true,
             CommandEvent::Began { partition, .. } => {
                 self.inputs.insert(topic_of(partition.as_str()));
-                return self.is_starting = false;
+                self.is_starting = false;
             }
-            _ => return,
-        };
-        let known = known.or_default();
+            _ => {}
+        }
+    }
+
+    /// Raises one of the offsets that show progress.
+    fn advance(&mut self, at: Time, known: impl FnOnce(&mut Self) -> &mut i64, offset: i64) {
+        let known = known(self);
         if offset > *known {
-            (*known, self.moved_at, self.runs_in_vain) = (offset, at, 0);
+            *known = offset;
+            (self.moved_at, self.runs_in_vain) = (at, 0);
         }
     }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use faultline_experiment::{Budget, investigate};
 use faultline_explain::Explanation;
-use faultline_report::{Causes, Factor, Harm, MirrorHarm, RunReport};
+use faultline_report::{Causes, Factor, Harm, RunReport};
 use faultline_runner::run::run_one;
 use faultline_statement::words::Language;
 use faultline_testkit::{is_long, sweep};
@@ -33,12 +33,6 @@ const NEVER_PLANTED: [&str; 10] = [
     "upgrade",
 ];
 
-/// The harms between two clusters that a planted fault does.
-const ACROSS: [MirrorHarm; 5] = {
-    use MirrorHarm::*;
-    [Missing, Skipped, Repeated, Duplicated, Unconfirmed]
-};
-
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Grade {
     Right,
@@ -54,12 +48,11 @@ struct Answer {
 }
 
 fn harms() -> impl Iterator<Item = Harm> {
-    // An application aborts on purpose, so that has no story.
+    // An application aborts on purpose, so that has no story. No planted fault lasts forever.
     Harm::ALL
         .into_iter()
-        .filter(|harm| *harm != Harm::Aborted)
-        .chain([Harm::Deleted])
-        .chain(ACROSS.map(Harm::Across))
+        .filter(|harm| !matches!(harm, Harm::Aborted | Harm::UnreadableRecords))
+        .chain([Harm::Deleted, Harm::MirrorMissing, Harm::MirrorDuplicated])
 }
 
 fn grade(case: &Case, story: Option<&Explanation>) -> Grade {
@@ -96,7 +89,7 @@ fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
     let case = Case::of(seed);
     let scenario = case.scenario(None);
     let mut report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, seed));
-    if harms().all(|harm| harm.amount(&report) == 0) {
+    if harms().all(|harm| report.amount(harm) == 0) {
         return Vec::new();
     }
     let without = |part| {
@@ -109,16 +102,16 @@ fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
         investigate(&scenario, 0, &case.text(None), &mut report, Budget::RUN);
     }
     // A fault that doubles the harm is not harmless.
-    let is_planted = |harm: &Harm| {
-        (1..2 * harm.amount(&alone)).contains(&harm.amount(&report))
-            && control.as_ref().is_none_or(|control| harm.amount(control) == 0)
+    let is_planted = |&harm: &Harm| {
+        (1..2 * alone.amount(harm)).contains(&report.amount(harm))
+            && control.as_ref().is_none_or(|control| control.amount(harm) == 0)
     };
     let answer = |harm: Harm| {
         let story = report
             .accounts
             .iter()
             .map(|account| &account.told)
-            .find(|story| harm.is_told_by(story.kind));
+            .find(|story| report.is_told_by(harm, story));
         // A report need not tell what it does not list as harm, such as the deletions that
         // retention is there for.
         if story.is_none() && report.harms.iter().all(|listed| listed.kind != harm) {

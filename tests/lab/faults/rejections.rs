@@ -58,7 +58,7 @@ fn no_error_of_any_request_causes_a_bug_or_a_loss() {
             "{fault}\n{:?}",
             report.findings
         );
-        assert_eq!(report.destroyed(), 0, "{fault}");
+        assert_eq!(report.counts.acked_and_gone, 0, "{fault}");
     }
 }
 

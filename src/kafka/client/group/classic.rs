@@ -120,6 +120,10 @@ impl Membership for ClassicMembership {
         self.state != State::Stable
     }
 
+    fn awaits_assignment(&self) -> Option<bool> {
+        (self.state != State::Unjoined).then(|| self.is_rebalancing())
+    }
+
     fn may_return_records(&self, config: &ConsumerConfig) -> bool {
         // A client with one thread waits for the response to its heartbeat before the next record.
         let awaits =

@@ -66,6 +66,8 @@ pub struct CommitResult {
     pub is_automatic: bool,
     /// The first attempt failed with a retriable error.
     pub is_retried: bool,
+    /// The time at which the commit began. A foreign client does not tell it.
+    pub began_at: Option<Time>,
     pub result: Result<(), CommitError>,
 }
 
@@ -73,6 +75,7 @@ struct PendingCommit {
     id: CommitId,
     offsets: Offsets,
     is_automatic: bool,
+    began_at: Time,
     /// The deadline of a synchronous commit. An asynchronous commit is sent only once.
     retry_until: Option<Time>,
     retry_at: Time,
@@ -136,6 +139,7 @@ impl CommitRequestManager {
             id,
             offsets,
             is_automatic,
+            began_at: step.now,
             retry_until,
             retry_at,
             attempts: 0,
@@ -291,7 +295,8 @@ impl CommitRequestManager {
     }
 
     fn finish(&mut self, at: usize, result: Result<(), CommitError>) {
-        let PendingCommit { id, offsets, is_automatic, attempts, .. } = self.pending.remove(at);
+        let PendingCommit { id, offsets, is_automatic, attempts, began_at, .. } =
+            self.pending.remove(at);
         if result.is_err() {
             for (partition, ..) in &offsets {
                 self.sent.remove(partition);
@@ -304,6 +309,7 @@ impl CommitRequestManager {
             offsets,
             is_automatic,
             is_retried: attempts > 0,
+            began_at: Some(began_at),
             result,
         });
     }

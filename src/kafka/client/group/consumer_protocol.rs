@@ -115,6 +115,10 @@ impl Membership for ConsumerMembershipManager {
         &self.member
     }
 
+    fn awaits_assignment(&self) -> Option<bool> {
+        Some(matches!(self.state, State::Joining | State::Reconciling))
+    }
+
     fn may_return_records(&self, _: &ConsumerConfig) -> bool {
         self.reconciliation.is_none() && !self.is_releasing_lost
     }

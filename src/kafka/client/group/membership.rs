@@ -32,6 +32,10 @@ pub(crate) trait Membership: Send {
         false
     }
 
+    /// Returns true from the first request of a rebalance, and false once the member has applied
+    /// its assignment. `None` means that the last answer still holds, such as between retries.
+    fn awaits_assignment(&self) -> Option<bool>;
+
     /// Returns false while the application must release partitions before it gets more records.
     fn may_return_records(&self, config: &ConsumerConfig) -> bool;
 

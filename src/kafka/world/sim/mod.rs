@@ -487,6 +487,15 @@ impl Core {
 
 // Links.
 impl Simulation {
+    /// Whether the process of `server` runs, is not paused, and has open links with `client`.
+    pub fn can_serve(&self, server: &str, client: &str) -> bool {
+        let (server, client) = (self.find(server), self.find(client));
+        let network = self.core.network();
+        network.is_runnable(server)
+            && !network.is_blocked(server, client)
+            && !network.is_blocked(client, server)
+    }
+
     /// Cuts the directed link: frames on it wait for retransmission until `unblock`.
     pub fn block(&self, from: &str, to: &str) {
         let (from, to) = (self.find(from), self.find(to));

@@ -745,6 +745,10 @@ impl Network {
 
 // Link faults.
 impl Network {
+    pub(super) fn is_blocked(&self, from: MachineId, to: MachineId) -> bool {
+        self.links[from.index()][to.index()].is_blocked
+    }
+
     /// Blocks a link, which holds both the packets in flight and those sent from now on.
     pub(super) fn block(&mut self, from: MachineId, to: MachineId) {
         let now = self.clock.now();

@@ -14,7 +14,9 @@ use faultline_scenario::{
     Action, AdminAction, FailoverOffsets, MIRROR, NetworkAction, ProcessAction, Workload,
 };
 use faultline_statement::{Fact, Law, Role};
-use faultline_timeline::mirror::{Case, MirrorHarm};
+use faultline_timeline::Figure;
+use faultline_timeline::mirror::Case;
+use faultline_trace::on_target;
 use faultline_trace::{MirrorEvent, TraceKind};
 use faultline_world::name::Name;
 
@@ -25,7 +27,7 @@ use crate::run::Period;
 use crate::settings::Owner;
 use crate::story::Story;
 use crate::waiting::ROUND_TRIP;
-use crate::{Explanation, Kind, Run};
+use crate::{Explanation, Harm, Run};
 
 /// Replication on both clusters takes less than this, unless something holds it up.
 const REPLICATION: Duration = Duration::from_millis(200);
@@ -55,7 +57,8 @@ impl Run<'_> {
             Vec::from_iter(ways.into_iter().filter_map(|((harm, _, partition, way), cases)| {
                 let &(offset, case) = cases.iter().min_by_key(|(offset, _)| *offset)?;
                 let mut story =
-                    Story::new(self, Kind::Across(harm), partition).about(Some(case.value), offset);
+                    Story::new(self, Harm::of(harm), partition).about(Some(case.value), offset);
+                story.told.is_across = true;
                 story.crossing(&all, case);
                 story.told.is_known = story.way(&all, case, way).is_some() && story.told.is_known;
                 story.steps(all.failover);
@@ -64,25 +67,16 @@ impl Run<'_> {
                     ..story.end()
                 })
             }));
-        told.sort_by_key(|story| (story.kind, Reverse(story.same_fate.records)));
+        told.sort_by_key(|story| (story.harm, Reverse(story.same_fate.records)));
         told
     }
 
     /// The values that a group has processed after a failover. No story of the source may call them
     /// never processed.
     pub(crate) fn processed_on_target(&self, group: Name) -> Vec<u64> {
-        let Some(mirror) = &self.variant.mirror else { return Vec::new() };
-        let members =
-            Vec::from_iter(self.members(group).iter().map(|member| Name::of(&mirror.host(member))));
-        let values = self.trace.iter().filter_map(|event| match event.what {
-            TraceKind::Mirror(MirrorEvent::Processed { value, .. })
-                if members.contains(&event.machine) =>
-            {
-                Some(value)
-            }
-            _ => None,
-        });
-        values.collect()
+        let is_member = |machine| on_target(machine).and_then(|it| self.group_of(Name::of(it)));
+        let all = self.outcome.timeline.deliveries().iter();
+        all.filter(|it| is_member(&it.machine) == Some(group)).filter_map(|it| it.value).collect()
     }
 }
 
@@ -92,14 +86,14 @@ impl Story<'_, '_> {
     fn crossing(&mut self, all: &Crossings<'_, '_>, Case { harm, value: record, group }: Case) {
         let (partition, send) = (self.partition, self.run.send(self.partition, record, usize::MAX));
         match (harm, group.filter(|_| send.is_some()), all.destination(record)) {
-            (MirrorHarm::Missing | MirrorHarm::Unconfirmed, _, Some(copy)) => {
+            (Figure::Lost | Figure::MirrorMissing | Figure::Failed, _, Some(copy)) => {
                 let partition = all.mirror.host(&copy).into();
                 self.say(Role::Subject, Fact::ReadBack { partition, record, is_read: false });
             }
-            (MirrorHarm::Aborted | MirrorHarm::Extra, ..) => {
+            (Figure::MirrorAborted | Figure::MirrorExtra, ..) => {
                 self.say(Role::Subject, Fact::ReadBack { partition, record, is_read: false })
             }
-            (MirrorHarm::Skipped | MirrorHarm::Unprocessed, Some(group), _) => {
+            (Figure::Skipped | Figure::Unprocessed, Some(group), _) => {
                 self.say(Role::Subject, Fact::NeverProcessed { group, partition, record })
             }
             _ => {}
@@ -321,7 +315,7 @@ impl Story<'_, '_> {
                 self.follow(translated);
                 self.intervals(all, all.commit_beyond(group, partition, offset?)?)?;
             }
-            Distance::Translated(translated) if case.harm == MirrorHarm::Repeated => {
+            Distance::Translated(translated) if case.harm == Figure::Reprocessed => {
                 self.follow(translated);
                 self.by_rule(Law::RoundsDown);
                 self.mention(Owner::Mirror, "offset.lag.max");

@@ -6,9 +6,11 @@ use faultline_config::mirror::MirrorConfig;
 use faultline_judge::Stored;
 use faultline_protocol::{Placement, TopicPartition};
 use faultline_scenario::{FailoverOffsets, Mirror};
-use faultline_timeline::mirror::{Case, MirrorHarm, Records};
+use faultline_timeline::Figure;
+use faultline_timeline::mirror::{Case, Records};
 use faultline_trace::MirrorEvent::{self, *};
 use faultline_trace::TraceKind;
+use faultline_trace::on_target;
 use faultline_world::name::Name;
 
 use crate::Run;
@@ -63,7 +65,7 @@ pub(super) struct Crossings<'r, 'a> {
     pub failover: Option<usize>,
     /// The last acknowledged copy from each partition.
     pub last_copies: BTreeMap<Name, usize>,
-    /// The events that name each value. They include its processings on the source.
+    /// The events that name each value. They include its processings on both clusters.
     by_value: BTreeMap<u64, Vec<usize>>,
     /// The first record that was copied from each offset of the source, by the name of the copy.
     by_offset: BTreeMap<(Name, i64), (Name, u64)>,
@@ -100,9 +102,7 @@ impl<'r, 'a> Crossings<'r, 'a> {
                     all.by_offset.entry((copy, offset)).or_insert((partition, value));
                     all.last_copies.insert(partition, at);
                 }
-                TraceKind::Mirror(
-                    Sent { value, .. } | Processed { value, .. } | Held { value, .. },
-                )
+                TraceKind::Mirror(Sent { value, .. } | Held { value, .. })
                 | TraceKind::Processed { value: Some(value), .. } => {
                     all.by_value.entry(value).or_default().push(at)
                 }
@@ -122,7 +122,11 @@ impl<'r, 'a> Crossings<'r, 'a> {
     /// The name in the scenario of the client of an event, on either cluster.
     pub fn client_at(&self, at: usize) -> Name {
         let machine = self.run.machine(at);
-        machine.strip_prefix(&self.mirror.host("")).map_or(machine, Name::of)
+        on_target(&machine).map_or(machine, Name::of)
+    }
+
+    fn is_on_target(&self, at: usize) -> bool {
+        on_target(&self.run.machine(at)).is_some()
     }
 
     pub fn group_at(&self, at: usize) -> Option<Name> {
@@ -188,21 +192,22 @@ impl<'r, 'a> Crossings<'r, 'a> {
 
     pub fn way(&self, Case { harm, value, group }: Case) -> Option<Way> {
         match harm {
-            MirrorHarm::Missing | MirrorHarm::Unconfirmed => self.absence(value),
-            MirrorHarm::Aborted => Some(Way::Aborted),
-            MirrorHarm::Extra => self.removal(value).map(Way::Removed),
-            MirrorHarm::Duplicated => self.duplication(value),
-            MirrorHarm::Skipped => self.skip(group?, value),
-            MirrorHarm::Repeated => self.repetition(group?, value),
-            MirrorHarm::Unprocessed => self
+            Figure::Lost | Figure::MirrorMissing | Figure::Failed => self.absence(value),
+            Figure::MirrorAborted => Some(Way::Aborted),
+            Figure::MirrorExtra => self.removal(value).map(Way::Removed),
+            Figure::MirrorDuplicated => self.duplication(value),
+            Figure::Skipped => self.skip(group?, value),
+            Figure::Reprocessed => self.repetition(group?, value),
+            Figure::Unprocessed => self
                 .positions(group?, self.destination(value)?)
                 .next()
                 .is_none()
                 .then_some(Way::Unplaced),
-            MirrorHarm::Outage => self
+            Figure::Rto => self
                 .events(value)
-                .find(|at| self.step(*at).is_some() && self.group_at(*at) == group)
+                .find(|at| self.is_on_target(*at) && self.group_at(*at) == group)
                 .map(Way::Continued),
+            _ => None,
         }
     }
 
@@ -318,7 +323,7 @@ impl<'r, 'a> Crossings<'r, 'a> {
         let first = self.events(value).find(|at| self.group_at(*at) == Some(group))?;
         let is_ahead = self.places(value).all(|place| place >= position);
         let (true, &TraceKind::Processed { partition, offset, .. }) =
-            (is_ahead, &self.run.trace[first].what)
+            (is_ahead && !self.is_on_target(first), &self.run.trace[first].what)
         else {
             return self.duplication(value).filter(|_| self.places(value).count() > 1);
         };

@@ -380,9 +380,6 @@ fn said_by_member(step: &MemberEvent) -> Option<Fact> {
 
 fn said_by_program(step: &CommandEvent) -> Option<Fact> {
     let (act, partition, number) = match *step {
-        CommandEvent::Processed { partition, offset, .. } => {
-            return Some(Fact::Processed { partition, offset });
-        }
         CommandEvent::Committed { partition, offset } => {
             return Some(Fact::Committed { partition, offset });
         }

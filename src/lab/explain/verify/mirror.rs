@@ -13,7 +13,6 @@ pub(super) fn says(step: MirrorEvent, fact: &Fact) -> bool {
         return match step {
             Placed { partition, offset, by } => *fact == Fact::Placed { partition, offset, by },
             Resumed { copy, to, by } => *fact == Fact::Placed { partition: copy, offset: to, by },
-            Processed { copy, to, .. } => *fact == Fact::Processed { partition: copy, offset: to },
             _ => false,
         };
     };
@@ -73,7 +72,7 @@ impl Verifier<'_> {
         self.trace.iter().any(|event| {
             matches!(
                 event.what,
-                TraceKind::Mirror(MirrorEvent::Processed { value, .. }) if value == record
+                TraceKind::Processed { value, .. } if value == Some(record)
             ) && self
                 .on_target(&event.machine)
                 .is_some_and(|member| members.contains(&Name::of(member)))

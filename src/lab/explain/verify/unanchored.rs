@@ -6,7 +6,7 @@ use faultline_scenario::{Workload, topology};
 use faultline_statement::{Fact, Verdict};
 use faultline_trace::history::{EventType, Operation};
 use faultline_trace::outcome::FINAL_READER;
-use faultline_trace::{Awaited, CommandEvent, Phase, TraceEvent, TraceKind};
+use faultline_trace::{Awaited, Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use rustc_hash::FxHashSet;
@@ -230,8 +230,7 @@ fn is_ack(event: &TraceEvent, partition: Name) -> bool {
 /// event.
 fn processed(event: &TraceEvent, members: &[Name], partition: Name) -> Option<(i64, Option<u64>)> {
     match event.what {
-        TraceKind::Processed { partition: of, offset, value }
-        | TraceKind::Command(CommandEvent::Processed { partition: of, offset, value }) => {
+        TraceKind::Processed { partition: of, offset, value } => {
             (of == partition && members.contains(&event.machine)).then_some((offset, value))
         }
         _ => None,

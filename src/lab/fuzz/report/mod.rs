@@ -338,13 +338,13 @@ impl Report {
             let (granted, in_force) = (100 * granted / sent, 100 * in_force / granted);
             let _ = writeln!(
                 text,
-                "  {promise:<14}granted to {granted:>3} %, in force for {in_force:>3} % of those"
+                "  {promise:<14}given to {granted:>3} %, and applies to {in_force:>3} % of those"
             );
         }
         if text.is_empty() {
             text
         } else {
-            format!("\nRecords under each promise, in a sample of the runs:\n{text}")
+            format!("\nRecords under each guarantee, in a sample of the runs:\n{text}")
         }
     }
 

@@ -66,10 +66,12 @@ fn is_possible(run: &Run<'_>, at: usize) -> bool {
             (cause as usize) < at && can_cause(run, cause as usize, at)
         }
         (TraceKind::Stopped { .. }, None) => at > run.healed,
+        // The position of a program, or of a member on a mirror's target, is not in this trace.
+        (TraceKind::Processed { .. }, None) => {
+            run.variant.consumers().all(|(member, ..)| *member != *machine)
+        }
         (
-            TraceKind::Processed { .. }
-            | TraceKind::OffsetReset { .. }
-            | TraceKind::Member(MemberEvent::ProcessingFailed { .. }),
+            TraceKind::OffsetReset { .. } | TraceKind::Member(MemberEvent::ProcessingFailed { .. }),
             None,
         )
         | (_, Some(_)) => false,

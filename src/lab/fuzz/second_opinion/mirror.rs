@@ -15,7 +15,7 @@ use faultline_world::name::Name;
 use itertools::Itertools as _;
 
 use super::writes::Sends;
-use super::{RecordId, Run, differs, is_assumed};
+use super::{RecordId, Run, differs, is_assumed, outside};
 
 type Values = BTreeSet<u64>;
 /// A partition and an offset.
@@ -32,13 +32,24 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &RunReport) -> Option<Failure
     let (missing, groups) = (written - &arrived, both.groups());
     let (aborted, extra) = both.aborted_and_extra(&arrived);
     let sum = |of: fn(&Group) -> u64| groups.iter().map(of).reduce(|one, other| one + other);
-    let pauses: Option<Vec<u64>> = groups.iter().map(|group| group.rto_ms).collect();
+    // A write outage can have begun earlier than the one that groups have. Its last send may have
+    // failed up to a second before the failover.
+    let slack = if report.unavailable_ms > 0 { report.unavailable_ms + 1_001 } else { 0 };
+    let rto_ms = it.groups.iter().map(|of| of.rto_ms);
+    let wrong_rto = it.groups.iter().find_map(|of| {
+        let own = groups.iter().find(|group| *group.name == *of.group)?.rto_ms;
+        match of.rto_ms.zip(own) {
+            Some((reported, own)) => outside("rto", reported, own..=own + slack),
+            None => differs("rto", of.rto_ms, own),
+        }
+    });
+    let own_rto = |name: &str| groups.iter().find(|group| group.name == name)?.rto_ms;
     let reported = it.groups.iter().map(|of| Group {
         name: of.group.to_string(),
         skipped: of.skipped,
         repeated: of.repeated,
         unprocessed: of.unprocessed,
-        rto_ms: of.rto_ms,
+        rto_ms: own_rto(&of.group),
     });
     let figures = [
         differs(
@@ -49,7 +60,14 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &RunReport) -> Option<Failure
         differs("mirror-written", it.written, size(written)),
         differs("mirror-missing", it.missing, size(&missing)),
         differs("rpo", it.rpo_ms, both.rpo_ms(&missing).unwrap_or(0)),
-        differs("rto", it.rto_ms, pauses.and_then(|pauses| pauses.into_iter().max())),
+        wrong_rto,
+        differs(
+            "rto",
+            it.rto_ms,
+            rto_ms.collect::<Option<Vec<_>>>().and_then(|it| it.into_iter().max()),
+        ),
+        differs("target-reprocessed", it.reprocessed, both.reprocessed()),
+        differs("target-duplicated", it.held_again, more_than_once(both.held.values().copied())),
         differs("failover-skipped", it.skipped, sum(|group| group.skipped)),
         differs("failover-repeated", it.repeated, sum(|group| group.repeated)),
         differs("failover-unprocessed", it.unprocessed, sum(|group| group.unprocessed)),
@@ -259,17 +277,21 @@ impl<'a> Both<'a> {
         );
         let (mut before, mut after, mut positions, mut starts) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut resumed = None;
         for TraceEvent { at, what, .. } in
             self.run.trace.iter().filter(|event| machines.contains(&event.machine))
         {
             match *what {
                 TraceKind::Processed { partition, offset, value: Some(value) } => {
-                    before.push((value, *at, (partition, offset)));
-                }
-                TraceKind::Mirror(MirrorEvent::Processed { copy, to, value }) => {
-                    after.push((value, *at, (copy, to)))
+                    match partition.strip_prefix(&self.mirror.host("")) {
+                        Some(copy) => after.push((value, (Name::of(copy), offset))),
+                        None => before.push((value, (partition, offset))),
+                    }
                 }
                 TraceKind::Mirror(MirrorEvent::Resumed { copy, to, .. }) => {
+                    if positions.iter().all(|(known, _)| *known != copy) {
+                        resumed = Some(*at);
+                    }
                     positions.push((copy, to))
                 }
                 TraceKind::Member(MemberEvent::Placed { partition, offset, .. }) => {
@@ -289,7 +311,18 @@ impl<'a> Both<'a> {
         let left = left.filter(|(copy, _)| topics.iter().any(|topic| topic == topic_of(copy)));
         let (skipped, unprocessed): (Vec<&Place>, Vec<_>) =
             left.partition(|(copy, to)| reached.get(copy) > Some(to));
-        let stopped = before.last().map_or(failed_over, |(_, at, _)| *at);
+        let changes = self.run.trace.iter().filter_map(|event| match event.what {
+            TraceKind::Mirror(MirrorEvent::TargetServes { serves }) => Some((event.at, serves)),
+            _ => None,
+        });
+        let (earlier, later): (Vec<_>, Vec<_>) = changes.partition(|(at, _)| Some(*at) <= resumed);
+        if let Some((_, false)) = earlier.last() {
+            resumed = later.first().map(|(at, _)| *at);
+        }
+        let out_of_service = self.run.trace.iter().find_map(|event| match event.what {
+            TraceKind::Mirror(MirrorEvent::OutOfService { ms }) => Some(ms),
+            _ => None,
+        });
         Group {
             name: name.to_owned(),
             skipped: skipped.len() as u64,
@@ -297,10 +330,25 @@ impl<'a> Both<'a> {
                 &after.iter().map(|(value, ..)| *value).filter(|value| times[value] > 1).collect(),
             ),
             unprocessed: unprocessed.len() as u64,
-            rto_ms: after
-                .first()
-                .map(|(_, at, _)| at.as_nanos().saturating_sub(stopped.as_nanos()) / 1_000_000),
+            rto_ms: resumed
+                .filter(|_| !after.is_empty() || unprocessed.is_empty())
+                .map(|at| at.since(failed_over).as_millis() as u64 + out_of_service.unwrap_or(0)),
         }
+    }
+
+    /// The records that a group processed more than once, on whichever cluster.
+    fn reprocessed(&self) -> Option<u64> {
+        let members = self.run.variant.consumers().filter_map(|(name, _, it)| Some((name, it?)));
+        let groups = BTreeMap::from_iter(members.flat_map(|(name, it)| {
+            [Name::of(name), self.mirror.host(name).into()].map(|machine| (machine, &it.group))
+        }));
+        let processed = self.run.trace.iter().filter_map(|event| match event.what {
+            TraceKind::Processed { value: Some(value), .. } => {
+                Some((*groups.get(&event.machine)?, value))
+            }
+            _ => None,
+        });
+        self.failed_over.filter(|_| !groups.is_empty()).map(|_| more_than_once(processed))
     }
 
     /// The records that are below all of these places in their partitions of the source.
@@ -339,6 +387,10 @@ fn by_key<K: Ord, V: Copy>(
 
 fn occurrences(values: impl Iterator<Item = u64>) -> BTreeMap<u64, usize> {
     by_key(values.map(|value| (value, 1)), |one, other| one + other)
+}
+
+fn more_than_once<T: Ord>(items: impl Iterator<Item = T>) -> u64 {
+    items.sorted().dedup_with_count().filter(|(times, _)| *times > 1).count() as u64
 }
 
 fn size(values: &Values) -> u64 {

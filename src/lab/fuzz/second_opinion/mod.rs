@@ -5,12 +5,14 @@
 //! which holds even if an event is missing. A campaign asks it about every seed, and shrinks a
 //! difference like any other failure.
 
+mod commits;
 mod links;
 mod mirror;
 mod reads;
 mod statements;
 mod writes;
 
+use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
@@ -50,20 +52,22 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
     let repeated = run.duplicated().union(&reads.repeated).count() as u64
         + reads.repeated_foreign.len() as u64;
     let repeated_by_programs: u64 = report.applications.iter().map(|of| of.reprocessed).sum();
+    let acked_and_missing = counts.acked_and_gone + counts.acked_and_deleted + counts.compacted;
+    let commits = commits::Commits::of(&run);
     let figures = [
         differs("sent", counts.sent, own.sent),
         differs("acked", counts.acked, own.acked),
         differs("failed", counts.failed, own.failed),
         differs("aborted", counts.aborted, own.aborted),
-        differs("lost", counts.lost + counts.compacted, own.acked_and_missing),
+        differs("lost", acked_and_missing, own.acked_and_missing),
         differs("sent-and-missing", counts.sent_and_missing, own.unknown_and_missing),
         differs(
-            "unavailable",
+            "write-outage",
             report.unavailable_measured.then_some(report.unavailable_ms),
             unavailable,
         ),
         differs("latency", latency, sends.latency_ms(&run)),
-        differs("unread", report.unread_ms, reads.unread_ms),
+        differs("stall", report.unread_ms, reads.unread_ms),
         differs("unprocessed", readings.iter().map(|of| of.unprocessed).sum(), reads.unprocessed),
         differs(
             "processing-delay",
@@ -79,7 +83,20 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
         // The events do not say which records compaction has replaced, or which deletion was
         // allowed.
         outside("skipped", groups.skipped, reads.skipped_and_kept..=reads.skipped),
-        outside("gone", counts.gone, own.gone..=own.done_and_missing),
+        outside("lost or unreadable", counts.gone, own.gone..=own.done_and_missing),
+        exceeds("deleted records are missing", counts.gone + counts.deleted, own.done_and_missing),
+        differs("lost or unreadable", counts.lost + counts.unreadable, counts.gone),
+        outside("unreadable-records", counts.unreadable, 0..=own.missing_in_unreadable),
+        differs("duplicated", report.duplicated(), run.duplicated().len() as u64),
+        differs(
+            "committed-lag",
+            groups.committed_lag,
+            commits.lags.iter().copied().flatten().max(),
+        ),
+        differs("final-lag", groups.final_lag, commits.final_lag),
+        differs("failed-commits", groups.failed_commits, commits.failed),
+        outside("commit-outage", groups.commit_outage_ms, commits.outage_ms),
+        exceeds("rebalances fit into the run", groups.rebalancing_ms.unwrap_or(0), report.sim_ms),
         differs(
             "unconfirmed",
             counts.unconfirmed,
@@ -92,17 +109,13 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
             counts.sent,
         ),
         exceeds("failed records were sent", counts.failed + counts.aborted, run.failures()),
-        exceeds("lost records are gone or deleted", counts.lost, counts.gone + counts.deleted),
+        exceeds("acknowledged losses are losses", counts.acked_and_gone, counts.gone),
         exceeds(
-            "gone records are missing",
-            counts.gone + counts.deleted,
-            counts.lost + counts.sent_and_missing,
+            "lost records are missing",
+            counts.gone,
+            counts.acked_and_gone + counts.sent_and_missing,
         ),
-        exceeds(
-            "kept records were read",
-            counts.acked,
-            counts.read + counts.lost + counts.compacted,
-        ),
+        exceeds("kept records were read", counts.acked, counts.read + acked_and_missing),
         exceeds("silence under load is a pause", least_unavailable, report.unavailable_ms),
         exceeds("records pile up while a group is still", reads.least_lag, lag),
         exceeds(
@@ -122,6 +135,15 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
 fn is_assumed(operation: &HistoryEvent) -> bool {
     operation.kind == EventType::Info
         && matches!(operation.error, None | Some(OperationError::Ignored))
+}
+
+/// Lists the values of each key in their order.
+fn grouped<K: Ord, V>(pairs: impl Iterator<Item = (K, V)>) -> BTreeMap<K, Vec<V>> {
+    let mut groups = BTreeMap::<K, Vec<V>>::new();
+    for (key, value) in pairs {
+        groups.entry(key).or_default().push(value);
+    }
+    groups
 }
 
 fn differs<T: PartialEq + std::fmt::Debug>(figure: &str, reported: T, own: T) -> Option<Failure> {
@@ -168,6 +190,8 @@ struct Counts {
     done_and_missing: u64,
     /// Those of them whose partitions have never removed a record on purpose.
     gone: u64,
+    /// Those of them whose partitions could not be read to their end.
+    missing_in_unreadable: u64,
 }
 
 impl<'a> Run<'a> {
@@ -218,6 +242,8 @@ impl<'a> Run<'a> {
             if others.iter().any(|it| it.kind == EventType::Ok || is_assumed(it)) {
                 counts.done_and_missing += is_missing;
                 counts.gone += is_missing * u64::from(!cleaned.contains(&record.0));
+                counts.missing_in_unreadable +=
+                    is_missing * u64::from(self.unreadable.contains(&record.0));
             }
             let is_in_doubt =
                 others.iter().any(|it| it.kind == EventType::Info && it.f == Function::Send);

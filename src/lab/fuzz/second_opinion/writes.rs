@@ -1,4 +1,4 @@
-//! The second opinion on the time without writes, and on latencies.
+//! The second opinion on the write outage, and on latencies.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use faultline_world::name::Name;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 
-use super::{RecordId, Run};
+use super::{RecordId, Run, grouped};
 
 /// A topic, and the number of a partition unless all of them are meant.
 type Place = (&'static str, Option<i32>);
@@ -143,9 +143,25 @@ impl Sends {
 
     pub fn unavailable_ms(&self, run: &Run<'_>) -> u64 {
         let acks = |place: Place| self.acks.get(&place).map_or(&[][..], Vec::as_slice);
-        let end = |wait: &Wait| match wait.has_failed {
-            true => first_after(acks(wait.place), wait.events.end),
-            false => Some(wait.events.end),
+        let failures = self.waits.iter().filter(|it| it.has_failed && it.place.1.is_some());
+        let failures = failures.sorted_by_key(|it| it.events.end);
+        let failures = grouped(failures.map(|it| (it.place, it.events.end)));
+        // The first acknowledgements of partitions after their failures, by topic.
+        let recoveries = failures.iter().flat_map(|(place, all)| {
+            all.iter().filter_map(|at| Some((place.0, first_after(acks(*place), *at)?)))
+        });
+        let recoveries = grouped(recoveries.sorted().dedup());
+        let end = |wait: &Wait| {
+            if !wait.has_failed {
+                return Some(wait.events.end);
+            }
+            let elsewhere = first_after(acks((wait.place.0, None)), wait.events.end)?;
+            let again = failures.get(&wait.place).and_then(|all| first_after(all, elsewhere));
+            let gap = |again: usize| run.trace[again].at.since(run.trace[elsewhere].at);
+            let again = again.filter(|again| gap(*again) <= Duration::from_secs(10));
+            let recovery =
+                recoveries.get(wait.place.0).and_then(|all| first_after(all, elsewhere - 1));
+            Some(again.filter(|again| recovery.is_none_or(|at| *again < at)).unwrap_or(elsewhere))
         };
         let mut worst = Duration::ZERO;
         for (partition, created) in created(run) {

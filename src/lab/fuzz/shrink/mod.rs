@@ -22,7 +22,7 @@ use std::time::Duration;
 use faultline_config::BrokerConfig;
 use faultline_judge::RunOutcome;
 use faultline_judge::{Cause, Class, Damage, Failure, Signature, examine};
-use faultline_report::{Claim, Harm, RunReport, Verdict};
+use faultline_report::{Check, Expectations, Harm, Obstacle, RunReport, Verdict};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Fault, Scenario, Variant};
 use faultline_statement::{Fact, Statement};
@@ -97,8 +97,11 @@ pub(crate) fn failure_from(report: &RunReport, least: Class) -> Option<Failure> 
             .iter()
             .any(|it| it.ruling.is_bug() && Some(it.rule) == Damage::named(metric))
     };
-    let rule =
-        metrics.iter().find(is_bug).filter(|_| report.refuted_by().is_none()).or(metrics.first())?;
+    let rule = metrics
+        .iter()
+        .find(is_bug)
+        .filter(|_| report.unexpected_harm().is_none())
+        .or(metrics.first())?;
     let site = if is_bug(&rule) { report.bug().to_string() } else { NO_BUG.to_owned() };
     let signature = Signature { rule: rule.clone().into(), site };
     Some(Failure {
@@ -107,17 +110,22 @@ pub(crate) fn failure_from(report: &RunReport, least: Class) -> Option<Failure> 
     })
 }
 
-/// Lists the failed expectations, then the findings that none of them names. A fault that never
-/// fired does not count.
+/// Lists the failed expectations, then the findings that none of them names, and then the
+/// expectations that could not be checked. Drawn faults may come too late or never, which is no
+/// failure.
 fn wrong_metrics(report: &RunReport, least: Class) -> Vec<String> {
     let failed = report
         .expectations
         .iter()
-        .filter(|expectation| !expectation.passed)
-        .map(|e| e.metric.clone());
+        .filter(|it| it.has_failed())
+        .map(|it| it.damage.map_or(it.metric, Damage::name).to_owned());
     let unnamed =
         report.unnamed_defects().into_iter().filter(|finding| finding.class >= Some(least));
-    failed.chain(unnamed.map(|finding| finding.rule.to_string())).collect()
+    let unchecked = report.expectations.iter().filter(
+        |it| matches!(it.check, Check::Unchecked(obstacle) if obstacle != Obstacle::FaultsTooLate),
+    );
+    let unchecked = unchecked.map(|it| format!("{}-unchecked", it.metric));
+    failed.chain(unnamed.map(|finding| finding.rule.to_string())).chain(unchecked).collect()
 }
 
 /// The result of shrinking.
@@ -217,14 +225,14 @@ impl Mechanism {
     fn of(scenario: &Scenario, outcome: &RunOutcome) -> Option<Mechanism> {
         let variant = Some(&scenario.variants[0]).filter(|variant| !variant.expect.is_empty())?;
         let report = Some(RunReport::of(scenario, 0, outcome))
-            .filter(|report| report.claim() == Claim::Refuted)?;
-        let story = &report.refuting_account()?.told;
+            .filter(|report| report.result_of_expectations() == Expectations::Failed)?;
+        let story = &report.leading_account()?.told;
         let is_decisive =
             |it: &&Statement| it.anchor.is_some_and(|anchor| Some(anchor.event) == story.decisive);
         let decisive =
             story.statements.iter().rfind(is_decisive).filter(|_| story.ruling.is_none());
         Some(Mechanism {
-            harm: Harm::of(story.kind),
+            harm: story.counted_as(),
             ruling: story.ruling.as_ref().map(|ruling| (ruling.class(), ruling.cause())),
             event: decisive.map(|statement| match &statement.fact {
                 // A smaller scenario may aim the same fault at fewer machines.

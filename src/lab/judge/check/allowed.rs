@@ -112,12 +112,12 @@ fn allow_weak_acks(context: &Context, table: &mut Table) {
     match context.acks {
         Acks::Zero => table.certain(
             &OF_LOST_RECORDS,
-            "acks=0 promises nothing: the send counts as done before any broker has it",
+            "acks=0 guarantees nothing: the send counts as done before any broker has it",
         ),
         Acks::One if context.leader_changed => table.allow(
             &OF_LOST_RECORDS,
-            "acks=1 promises one copy, the leader's, so a change of leader cuts off what only the \
-             old leader had",
+            "acks=1 guarantees one copy, the leader's, so a change of leader cuts off what only \
+             the old leader had",
         ),
         Acks::One | Acks::All => {}
     }

@@ -209,6 +209,8 @@ struct Group {
     at_work: BTreeMap<String, Vec<Batch>>,
     windows: u64,
     broken_windows: u64,
+    /// `None` until a member says that it waits for one, which a foreign client never does.
+    rebalancing: Option<Rebalancing>,
 }
 
 /// Records of one partition that a poll returned.
@@ -794,6 +796,9 @@ impl Groups {
         (group, member): (&str, &str),
         partitions: Option<&[TopicPartition]>,
     ) {
+        if partitions.is_none() {
+            self.rebalancing(now.at, (group, member), false);
+        }
         let (has_ended, deleted) = (self.has_ended, &self.deleted);
         let Some(group) = self.groups.get_mut(group) else { return };
         for (partition, owners) in &mut group.owners {
@@ -859,12 +864,30 @@ impl Groups {
         }
     }
 
+    /// Notes that a member has begun to wait for a rebalance, or has its assignment. The consumer's
+    /// metric `rebalance-latency-total` counts the same time.
+    pub fn rebalancing(&mut self, now: Time, (group, member): (&str, &str), is_waiting: bool) {
+        let Some(Group { rebalancing, .. }) = self.groups.get_mut(group) else { return };
+        if is_waiting {
+            let rebalancing = rebalancing.get_or_insert_default();
+            rebalancing.members.insert(member.to_owned());
+            rebalancing.since.get_or_insert(now);
+        } else if let Some(rebalancing) = rebalancing
+            && rebalancing.members.remove(member)
+            && rebalancing.members.is_empty()
+        {
+            (rebalancing.total, rebalancing.since) = (rebalancing.until(now), None);
+        }
+    }
+
     /// The rebalances, the windows and the time without an owner of all groups, or `None` if the
     /// run has no group. Members report these only to the judge. The timeline counts the records.
-    pub fn figures(&self) -> Option<GroupFigures> {
+    pub fn figures(&self, now: Time) -> Option<GroupFigures> {
         let mut all = GroupFigures::default();
         for group in self.groups.values() {
             all.rebalances += group.generations.len() as u64;
+            let own = group.rebalancing.as_ref().map(|it| it.until(now).as_millis() as u64);
+            all.rebalancing_ms = all.rebalancing_ms.max(own);
             all.windows += group.windows;
             all.broken_windows += group.broken_windows;
             all.unowned_ms +=
@@ -872,6 +895,22 @@ impl Groups {
                     as u64;
         }
         (!self.groups.is_empty()).then_some(all)
+    }
+}
+
+/// The time that a group has spent in rebalances.
+#[derive(Clone, Default)]
+struct Rebalancing {
+    /// The members that wait for the end of one, and the time since which some member has.
+    members: BTreeSet<String>,
+    since: Option<Time>,
+    /// The rebalances that have ended.
+    total: Duration,
+}
+
+impl Rebalancing {
+    fn until(&self, now: Time) -> Duration {
+        self.total + self.since.map_or(Duration::ZERO, |since| now.since(since.min(now)))
     }
 }
 

@@ -225,11 +225,8 @@ fn figures(story: &Story) -> GroupFigures {
             &TraceEvent { at: story.now, machine: member.into(), what, because: None },
         );
     }
-    let mut figures = story.state.groups.figures().expect("there is a group");
-    for of_topic in timeline.group_figures(|_, _| false).into_values() {
-        figures.add(of_topic);
-    }
-    figures
+    let of_judge = story.state.groups.figures(story.now).expect("there is a group");
+    timeline.complete_figures(of_judge, |_, _| false)
 }
 
 #[test]

@@ -163,7 +163,7 @@ impl Course {
             |harm: &Harm| !harm.is_time() && *harm != Harm::Aborted && Harm::ALL.contains(harm);
         let harm = report.harms.iter().map(|harm| harm.kind).find(is_harm);
         let but = harm
-            .map(|harm| format!(", but the run has {}", harm.text(harm.amount(report))))
+            .map(|harm| format!(", but the run has {}", harm.text(report.amount(harm))))
             .unwrap_or_default();
         let records = match &self.losses {
             _ if !run.is_finished => "The run did not finish".to_owned(),
@@ -182,7 +182,7 @@ impl Course {
             None if run.missing > 0 => {
                 format!("The logs lack {} that acks=0 sent", counted(run.missing, "record"))
             }
-            None => format!("No acknowledged record of {partition} is gone{but}"),
+            None => format!("No acknowledged record of {partition} is lost{but}"),
         };
         match self.failovers {
             0 if self.was_leaderless => {

@@ -1,4 +1,4 @@
-//! Charts that compare variants: the records that are gone, the time without writes, and the
+//! Charts that compare variants: the records that are lost, the time without writes, and the
 //! latency.
 
 use indexmap::IndexMap;
@@ -17,7 +17,7 @@ const LEGEND: [(RGBColor, &str); 4] = [
     (BLUE, "pauses of more than 1 s, in the worst partition"),
 ];
 
-const NOTHING_GONE: &str = "No record is gone.";
+const NOTHING_LOST: &str = "No record is lost.";
 
 /// A kind of harm other than a loss: its heading, the end of a sentence about it, and its count.
 type Harm = (&'static str, &'static str, fn(&Sample) -> u64);
@@ -26,9 +26,9 @@ type Harm = (&'static str, &'static str, fn(&Sample) -> u64);
 const HARMS: [Harm; 6] = [
     ("Records unreadable", "could not be read", |run| run.unreadable),
     ("Records skipped", "skipped by consumers", |run| run.skipped),
-    ("Records written again", "written again", |run| run.duplicated),
+    ("Records duplicated", "duplicated", |run| run.duplicated),
     ("Sends that failed", "failed", |run| run.failed),
-    ("Records processed again", "processed again", |run| run.reprocessed),
+    ("Records reprocessed", "reprocessed", |run| run.reprocessed),
     ("Records deleted", "deleted on purpose", |run| run.deleted),
 ];
 
@@ -71,7 +71,7 @@ fn with_lead(lead: Option<String>, name: &str, assumed: &str, runs: &[Sample]) -
         harm_sentence(&variants, &harms),
         variants.iter().any(|of| of.loses() || of.unfinished > 0),
     );
-    let gone = Some(gone_sentence(&variants)).filter(|gone| gone != NOTHING_GONE || harm.is_none());
+    let gone = Some(gone_sentence(&variants)).filter(|gone| gone != NOTHING_LOST || harm.is_none());
     let pause = pause_sentence(&variants, !is_bad && harm.is_none());
     let title = [lead, gone, harm, pause].into_iter().flatten().join(" ");
     let durability = bars(title, subtitle.clone(), &variants, &harms, "run").draw();
@@ -91,7 +91,7 @@ pub fn of_scenarios(scenarios: &[&[Sample]]) -> Picture {
     let runs: Vec<Sample> = chosen().flat_map(|runs| runs.iter().cloned()).collect();
     let (variants, all) = (variants(&runs), counted(chosen().count() as u64, "scenario"));
     let losing = |of: &Variant<'_>| {
-        format!("{} with {}", of.runs.iter().filter(|run| run.gone() > 0).count(), of.label)
+        format!("{} with {}", of.runs.iter().filter(|run| run.all_lost() > 0).count(), of.label)
     };
     let title = match variants.iter().any(Variant::loses) {
         _ if variants.is_empty() => {
@@ -99,10 +99,10 @@ pub fn of_scenarios(scenarios: &[&[Sample]]) -> Picture {
                 .to_owned()
         }
         true => format!(
-            "Of {all}, records are gone in {}.",
+            "Of {all}, records are lost in {}.",
             listed(variants.iter().map(losing).collect())
         ),
-        false => format!("No record is gone in {all}."),
+        false => format!("No record is lost in {all}."),
     };
     let subtitle = format!(
         "The scenarios that ran with {}, each with its worst variant. Runs with planted defects \
@@ -135,7 +135,7 @@ fn variants(runs: &[Sample]) -> Vec<Variant<'_>> {
 
 impl Variant<'_> {
     fn loses(&self) -> bool {
-        self.most(Sample::gone) > 0
+        self.most(Sample::all_lost) > 0
     }
 
     fn most(&self, figure: fn(&Sample) -> u64) -> u64 {
@@ -212,8 +212,8 @@ fn bars(
     };
     // Four panels leave no room for the interval of a share.
     let has_room = harms.len() < 2;
-    let mut panels = vec![panel("Records gone", false, &|of| {
-        of.records(Sample::gone, color(of), sample, has_room)
+    let mut panels = vec![panel("Records lost", false, &|of| {
+        of.records(Sample::all_lost, color(of), sample, has_room)
     })];
     panels.extend(
         harms
@@ -228,26 +228,26 @@ fn bars(
 fn gone_sentence(all: &[Variant<'_>]) -> String {
     let (losing, keeping): (Vec<&Variant<'_>>, Vec<_>) = all.iter().partition(|of| of.loses());
     let unfinished: usize = all.iter().map(|of| of.unfinished).sum();
-    let worst = losing.iter().rev().max_by_key(|of| of.most(Sample::gone));
+    let worst = losing.iter().rev().max_by_key(|of| of.most(Sample::all_lost));
     let is_unsure = all.iter().any(|of| of.most(|run| run.unreadable) > 0);
     match (all, worst) {
         _ if unfinished > 0 => format!("{} did not finish.", counted(unfinished as u64, "run")),
         _ if all.iter().all(|of| of.most(|run| run.sent) == 0) => "No record was sent.".to_owned(),
-        (_, None) => NOTHING_GONE.to_owned(),
+        (_, None) => NOTHING_LOST.to_owned(),
         ([one], Some(_)) => match one.runs[..] {
             [run] => format!(
-                "{} of {} {} gone.",
-                number(run.gone()),
+                "{} of {} {} lost.",
+                number(run.all_lost()),
                 counted(run.sent, "record"),
-                are(run.gone())
+                are(run.all_lost())
             ),
             _ => {
-                let hits = one.runs.iter().filter(|run| run.gone() > 0).count();
-                format!("Records are gone in {hits} of {} runs.", one.runs.len())
+                let hits = one.runs.iter().filter(|run| run.all_lost() > 0).count();
+                format!("Records are lost in {hits} of {} runs.", one.runs.len())
             }
         },
         (_, Some(worst)) if keeping.is_empty() => {
-            format!("Every variant lost records, up to {}.", number(worst.most(Sample::gone)))
+            format!("Every variant lost records, up to {}.", number(worst.most(Sample::all_lost)))
         }
         _ => match (common(&keeping, &losing).filter(|_| !is_unsure), common(&losing, &keeping)) {
             (Some(settings), _) => format!("Only {settings} kept every record."),

@@ -100,7 +100,7 @@ fn the_chart_of_many_scenarios_compares_only_those_with_the_same_values_of_acks(
     let picture = of_scenarios(&[&both, &alone, &both, &alone, &alone, &[]]);
     assert_eq!(
         legible(&picture),
-        "Of 2 scenarios, records are gone in 2 with acks=1 and 0 with acks=all."
+        "Of 2 scenarios, records are lost in 2 with acks=1 and 0 with acks=all."
     );
     assert!(legible(&of_scenarios(&[&[]])).starts_with("No scenario"));
 }
@@ -154,13 +154,13 @@ fault = [
         let report = RunReport::of(&scenario, variant, &outcome);
         let course =
             Course::of(&report, &outcome, TopicPartition::parse("orders-0").expect("a partition"));
-        (legible(&course.draw()).to_owned(), report.destroyed())
+        (legible(&course.draw()).to_owned(), report.counts.acked_and_gone)
     });
     assert_eq!(
         one.0,
         format!("{} acknowledged records disappeared at 2.0 s. The leader changed once.", one.1)
     );
-    assert_eq!(all.0, "No acknowledged record of orders-0 is gone. The leader changed once.");
+    assert_eq!(all.0, "No acknowledged record of orders-0 is lost. The leader changed once.");
 }
 
 #[test]

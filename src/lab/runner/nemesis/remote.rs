@@ -64,6 +64,11 @@ impl Nemesis {
     /// Each client ends at its next step, and the supervisor then starts its successor.
     pub(super) fn begin_failover(&mut self, offsets: FailoverOffsets) {
         let (testbed, mut state) = (&self.cluster.testbed, self.cluster.recorder.state());
+        if let Some(since) = state.mirroring.out_of_service {
+            let ms = testbed.now().since(since).as_millis() as u64;
+            let what = TraceKind::Mirror(MirrorEvent::OutOfService { ms });
+            state.push(testbed.now(), SUPERVISOR, what);
+        }
         state.push(testbed.now(), SUPERVISOR, TraceKind::Mirror(MirrorEvent::FailedOver));
         state.mirroring.failover = Some((testbed.now(), offsets));
         state.absent.insert(MIRROR.to_owned());

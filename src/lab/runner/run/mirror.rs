@@ -14,7 +14,7 @@ use faultline_mirror::{Mirror, Options, Origin, Positions, Relocation, Session, 
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_scenario::{FailoverOffsets, MIRROR, Variant, Workload};
 use faultline_timeline::retention::Retention;
-use faultline_trace::{MirrorEvent, Phase, SUPERVISOR, TraceKind};
+use faultline_trace::{MirrorEvent, Phase, SUPERVISOR, TraceKind, machine_of};
 use faultline_world::name::Name;
 use faultline_world::sim::WALL_CLOCK_EPOCH_MS;
 use faultline_world::{Endpoint, Event, Process, Time};
@@ -29,6 +29,9 @@ use crate::workload::{into_value, number_of};
 #[derive(Default)]
 pub struct Mirroring {
     pub failover: Option<(Time, FailoverOffsets)>,
+    /// The time since which some partition of the source has had no leader that its groups can
+    /// reach.
+    pub out_of_service: Option<Time>,
     /// The clients that have ended for the failover and have no successor yet, each with the
     /// records that it has sent.
     pub departed: Vec<(Name, u64)>,
@@ -57,6 +60,7 @@ pub(super) struct Remote<'a> {
     target: Supervisor,
     options: Options,
     has_failed_over: bool,
+    does_target_serve: bool,
     members_left: usize,
 }
 
@@ -100,7 +104,14 @@ impl<'a> Remote<'a> {
             }
         }
         let members_left = target.variant.consumers().count();
-        let remote = Remote { source, target, options, has_failed_over: false, members_left };
+        let remote = Remote {
+            source,
+            target,
+            options,
+            has_failed_over: false,
+            does_target_serve: true,
+            members_left,
+        };
         match &mirror.command {
             Some(command) => crate::commands::launcher()?.start_mirror(
                 &source.cluster,
@@ -236,6 +247,25 @@ impl<'a> Remote<'a> {
         !self.target.recorder.state().busy.is_empty()
     }
 
+    /// Notes when the cluster that the clients use ends or resumes its service. Only a fault or a
+    /// new leader changes that, and each wakes the supervisor.
+    pub fn watch_service(&mut self) {
+        let Supervisor { recorder, testbed, .. } = self.source;
+        let now = testbed.now();
+        if recorder.state().mirroring.failover.is_none() {
+            let is_down = !self.source.serves_groups(|topic| vec![topic.to_owned()]);
+            let since = &mut recorder.state().mirroring.out_of_service;
+            *since = is_down.then(|| since.unwrap_or(now));
+            return;
+        }
+        let both = |topic: &str| vec![topic.to_owned(), self.options.config.copy_of(topic)];
+        let serves = self.target.serves_groups(both);
+        if std::mem::replace(&mut self.does_target_serve, serves) != serves {
+            let what = TraceKind::Mirror(MirrorEvent::TargetServes { serves });
+            recorder.state().push(now, SUPERVISOR, what);
+        }
+    }
+
     /// Starts the successors of the clients that have left the source.
     pub fn move_clients(&mut self) {
         let Some((at, offsets)) = self.source.recorder.state().mirroring.failover else { return };
@@ -331,6 +361,7 @@ impl<'a> Remote<'a> {
                 return Err("the groups to move to the target".to_owned());
             }
             self.source.changed_or(deadline).await;
+            self.watch_service();
             self.move_clients();
         }
         // A member must have taken its first step before anybody asks whether its group is done.
@@ -390,6 +421,29 @@ impl<'a> Remote<'a> {
             Some(partition) => Err(format!("the final read of {partition} on the mirror's target")),
             None => Ok(()),
         }
+    }
+}
+
+impl Supervisor {
+    /// Whether each partition that a group reads has a leader that one of its members can reach.
+    /// `read_for` gives the topics that stand for the one of a member's workload.
+    fn serves_groups(&self, read_for: impl Fn(&str) -> Vec<String>) -> bool {
+        let (state, simulation) = (self.recorder.state(), self.cluster.simulation());
+        let members = self.variant.workloads.iter();
+        let members =
+            members.filter_map(|it| Some((&it.membership()?.group, it.topic(), it.name())));
+        let members = Vec::from_iter(BTreeSet::from_iter(members));
+        members.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)).all(|own| {
+            let ids =
+                read_for(own[0].1).into_iter().flat_map(|it| state.cluster.partitions_of(&it));
+            ids.filter_map(|id| state.cluster.partitions.get(&id)).all(|partition| {
+                let leader = || self.recorder.host(&machine_of(partition.leader));
+                partition.is_led()
+                    && own
+                        .iter()
+                        .any(|it| simulation.can_serve(&leader(), &self.recorder.host(it.2)))
+            })
+        })
     }
 }
 

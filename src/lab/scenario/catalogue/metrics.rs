@@ -38,12 +38,12 @@ pub const TOPIC_METRICS: &[&str] = &[
     "aborted",
     "unknown",
     "read",
-    "gone",
     "lost",
+    "unreadable-records",
     "deleted",
     "compacted",
     "sent-and-missing",
-    "duplicate",
+    "duplicated",
     "distinct",
     "redundant",
     "processed",
@@ -54,28 +54,38 @@ pub const TOPIC_METRICS: &[&str] = &[
     "lag",
     "processing-delay",
     "overtaken",
-    "unavailable",
-    "unread",
-    "p99",
+    "write-outage",
+    "stall",
+    "latency",
     "repeated",
     "unconfirmed",
 ];
 
-/// The names of a report's columns and harms, each with the metric that it shows. `[expect]`
-/// accepts both.
-pub const COLUMN_TITLES: [(&str, &str); 6] = [
-    ("paused", "unavailable"),
-    ("no-writes", "unavailable"),
-    ("no writes", "unavailable"),
-    ("no-reads", "unread"),
-    ("no reads", "unread"),
-    ("latency", "p99"),
+/// The metrics that are also counted on the target of a mirror.
+pub const TARGET_METRICS: &[&str] =
+    &["lost", "duplicated", "failed", "skipped", "reprocessed", "unprocessed"];
+
+/// The names that metrics have had, each with the present one. `[expect]` accepts them with a note.
+pub const FORMER_METRICS: [(&str, &str); 14] = [
+    ("gone", "lost"),
+    ("duplicate", "duplicated"),
+    ("unavailable", "write-outage"),
+    ("paused", "write-outage"),
+    ("no-writes", "write-outage"),
+    ("no writes", "write-outage"),
+    ("unread", "stall"),
+    ("no-reads", "stall"),
+    ("no reads", "stall"),
+    ("p99", "latency"),
+    ("failover-skipped", "skipped"),
+    ("failover-repeated", "reprocessed"),
+    ("failover-unprocessed", "unprocessed"),
+    ("failover-unconfirmed", "failed"),
 ];
 
-/// Returns the metric with this name or column title.
+/// Returns the metric with this present or former name.
 pub fn metric(name: &str) -> Option<Metric> {
-    let name =
-        COLUMN_TITLES.iter().find(|(title, _)| *title == name).map_or(name, |(_, metric)| metric);
+    let name = FORMER_METRICS.iter().find(|(former, _)| *former == name).map_or(name, |it| it.1);
     METRICS.iter().copied().find(|metric| metric.name == name)
 }
 

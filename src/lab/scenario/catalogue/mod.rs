@@ -37,7 +37,9 @@ mod workload;
 
 pub(crate) use cluster::{CLOCK, CLUSTER, LINK, MIRROR, TOP, TOPIC};
 pub(crate) use fault::FAULT;
-pub use metrics::{COLUMN_TITLES, METRICS, Metric, MetricKind, TOPIC_METRICS, metric};
+pub use metrics::{
+    FORMER_METRICS, METRICS, Metric, MetricKind, TARGET_METRICS, TOPIC_METRICS, metric,
+};
 pub(crate) use workload::{Client, WORKLOAD, workload_keys};
 
 /// The keys of one kind of TOML table, and their values in the model `T`.

@@ -205,7 +205,7 @@ keys! {
         => |client| client.member()?.errors.dead_letters;
     /// what the application does when a send ends with an error. "log": it notes the error;
     /// "resend": it calls send() again after a timeout or another retriable error. With "ignore" it
-    /// never looks, so missing records are `gone`
+    /// never looks, so missing records are `lost`
     "on-error" for Producers: Words(|| names(SEND_ERROR_REACTIONS)), Is("log"), like "resend"
         => |client| name_of(SEND_ERROR_REACTIONS, &client.load()?.on_error);
     /// with "resend": the most sends of one record, including the first

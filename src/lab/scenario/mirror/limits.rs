@@ -12,8 +12,8 @@ use crate::draft::Draft;
 use crate::faults::BadReference;
 use crate::table::Section;
 use crate::{
-    Action, AdminAction, Fault, MetricKind, ProcessAction, Subject, Target, Variant, Workload,
-    metric,
+    Action, AdminAction, Expectation, Fault, MetricKind, ProcessAction, Side, Subject,
+    TARGET_METRICS, Target, Variant, Workload, metric,
 };
 
 const GROUP_REFRESH: &str = "refresh.groups.interval.seconds";
@@ -55,7 +55,9 @@ pub fn check_name(target: &Target, draft: &Draft) -> Result<(), BadReference> {
 pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnostics) {
     for variant in variants.iter().filter(|variant| variant.mirror.is_some() || !root.has("mirror"))
     {
-        for why in variant.expect.iter().filter_map(|claim| wrong_metric(&claim.metric, variant)) {
+        let wrong =
+            |it: &Expectation| wrong_metric(&it.metric, (it.cluster, it.topic.as_deref()), variant);
+        for why in variant.expect.iter().filter_map(wrong) {
             diagnostics.add(&root.span_of("expect"), why).help("see `faultline help mirror.md`");
         }
         let Some(mirror) = &variant.mirror else {
@@ -84,14 +86,13 @@ pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnos
                 .help("leave out that workload, or see the limits in `faultline help mirror.md`");
         }
         if variant.cluster.release.is_some_and(|release| release < Release(3, 8)) {
-            note_once(OLD_BUGS, diagnostics);
+            diagnostics.note_once(OLD_BUGS);
         }
         if variant.failover().is_some() && exceeds_window(variant, mirror) {
             if variant.expect.is_empty() {
-                note_once(NO_WINDOW, diagnostics);
+                diagnostics.note_once(NO_WINDOW);
             } else {
-                let help =
-                    "lower `rate` or `value-bytes` to check this claim for a mirror that keeps up";
+                let help = "lower `rate` or `value-bytes` to check this for a mirror that keeps up";
                 diagnostics.add(&root.span_of("expect"), NO_WINDOW).help(help);
             }
         }
@@ -101,25 +102,29 @@ pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnos
     }
 }
 
-fn note_once(text: &str, diagnostics: &mut Diagnostics) {
-    if !diagnostics.notes.iter().any(|note| note == text) {
-        diagnostics.notes.push(text.to_owned());
-    }
-}
-
-/// After a failover, a claim on the source alone would hold although records were harmed.
-pub fn wrong_metric(name: &str, variant: &Variant) -> Option<String> {
-    let is_of_mirror = name.starts_with("mirror-")
-        || name.starts_with("failover-")
-        || ["rpo", "rto"].contains(&name);
+/// Says why an expectation cannot be measured on the cluster that it is about. After a failover
+/// that is the target, because the source alone would pass although records were harmed.
+pub fn wrong_metric(
+    name: &str,
+    (cluster, topic): (Option<Side>, Option<&str>),
+    variant: &Variant,
+) -> Option<String> {
+    let metric = metric(name)?;
+    let is_of_mirror = name.starts_with("mirror-") || ["rpo", "rto"].contains(&name);
     if variant.mirror.is_none() {
-        return is_of_mirror.then(|| format!("`{name}` {NEEDS_MIRROR}"));
+        let wrong = cluster.map(|_| "cluster").or(is_of_mirror.then_some(name))?;
+        return Some(format!("`{wrong}` {NEEDS_MIRROR}"));
     }
-    (variant.failover().is_some() && !is_of_mirror && metric(name)?.kind != MetricKind::Violation)
-        .then(|| {
+    let is_on_target = cluster.map_or(variant.failover().is_some(), |side| side == Side::Target);
+    let is_counted = is_of_mirror
+        || metric.kind == MetricKind::Violation
+        || (topic.is_none() && TARGET_METRICS.contains(&metric.name));
+    (is_on_target && !is_counted).then(|| {
         format!(
-            "`{name}` counts only on the source. A failover has mirror-missing, failover-skipped, \
-             failover-repeated, rpo and rto"
+            "`{name}`{} counts only on the source, which \"cluster=source\" selects. The target \
+             has {}, rpo and rto",
+            if topic.is_some() { " of one topic" } else { "" },
+            TARGET_METRICS.join(", ")
         )
     })
 }

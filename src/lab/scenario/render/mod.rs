@@ -189,10 +189,14 @@ fn expect(variants: &[Variant]) -> String {
 /// That table's selector gets a trailing blank, which makes it another TOML key with the same
 /// meaning.
 fn expectations(selector: &str, all: &[Expectation]) -> String {
+    let pins = |it: &Expectation| {
+        let topic = it.topic.iter().map(|topic| format!("topic={topic}"));
+        Vec::from_iter(topic.chain(it.cluster.map(|side| format!("cluster={}", side.name()))))
+    };
     let mut tables: Vec<Vec<&Expectation>> = Vec::new();
     for expectation in all {
         let fits = |other: &&Expectation| {
-            other.topic == expectation.topic && other.metric != expectation.metric
+            pins(other) == pins(expectation) && other.metric != expectation.metric
         };
         match tables.last_mut().filter(|table| table.iter().all(fits)) {
             Some(table) => table.push(expectation),
@@ -202,12 +206,12 @@ fn expectations(selector: &str, all: &[Expectation]) -> String {
     let mut out = String::new();
     for (nth, table) in tables.iter().enumerate() {
         let metrics: Vec<String> = table.iter().map(|expectation| expected(expectation)).collect();
-        let blanks = " "
-            .repeat(tables[..nth].iter().filter(|other| other[0].topic == table[0].topic).count());
-        let key = match (&table[0].topic, selector) {
-            (None, _) => format!("{selector}{blanks}"),
-            (Some(topic), "*") => format!("topic={topic}{blanks}"),
-            (Some(topic), _) => format!("{selector},topic={topic}{blanks}"),
+        let own = pins(table[0]);
+        let blanks = " ".repeat(tables[..nth].iter().filter(|it| pins(it[0]) == own).count());
+        let key = match (own.join(","), selector) {
+            (own, _) if own.is_empty() => format!("{selector}{blanks}"),
+            (own, "*") => format!("{own}{blanks}"),
+            (own, _) => format!("{selector},{own}{blanks}"),
         };
         out += &pair(&quoted(&key), &format!("{{ {} }}", metrics.join(", ")));
     }
@@ -216,7 +220,7 @@ fn expectations(selector: &str, all: &[Expectation]) -> String {
 
 /// Formats one metric of a table. An exact count is a number, and everything else is a string with
 /// its comparison.
-fn expected(Expectation { metric: name, topic: _, compare, value }: &Expectation) -> String {
+fn expected(Expectation { metric: name, compare, value, .. }: &Expectation) -> String {
     let is_time =
         *value > 0 && metric(name).is_some_and(|metric| metric.kind == MetricKind::Millis);
     if *compare == Comparison::Eq && !is_time {

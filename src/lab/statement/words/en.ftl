@@ -308,27 +308,26 @@ records = {$amount} {$amount ->
    *[other] records
     }
 damage = {$harm ->
-    [gone] {records} gone
+    [lost] {records} lost
+    [unreadable] {records} unreadable
     [skipped] {records} skipped
     [unprocessed] {records} never processed
-    [repeated] {records} repeated
+    [duplicated] {records} duplicated
+    [reprocessed] {records} reprocessed
     [dead-lettered] {records} dead-lettered
     [failed] {records} not written
     [aborted] {records} aborted
     [reordered] {records} reordered
     [deleted] {records} deleted
-    [paused] No writes for {SECONDS($amount)}
-    [stalled] No reads for {SECONDS($amount)}
+    [write-outage] A write outage of {SECONDS($amount)}
+    [stall] A stall of {SECONDS($amount)}
+    [commit-outage] Failed commits for {SECONDS($amount)}
     [late] A record waited {SECONDS($amount)} for its group
     [mirror-missing] {records} missing on the target
-    [failover-skipped] {records} skipped at the failover
-    [failover-unprocessed] {records} not processed on the target
-    [failover-repeated] {records} repeated after the failover
     [mirror-aborted] {records} aborted but copied
     [mirror-extra] {records} only on the target
     [mirror-duplicated] {records} copied twice
-    [failover-unconfirmed] {records} unconfirmed and not on the target
-    [rto] No processing for {SECONDS($amount)}
+    [rto] An RTO of {SECONDS($amount)}
    *[other] The check {$harm} failed {times}
     }
 times = {$amount ->
@@ -375,27 +374,26 @@ remedy = {$change}{$topics_count ->
    *[other] {" "}{$caveats}
     }
 measure = {$harm ->
-    [gone] lost records
+    [lost] lost records
+    [unreadable] unreadable records
     [skipped] skipped records
     [unprocessed] unprocessed records
-    [repeated] repeated records
+    [duplicated] duplicated records
+    [reprocessed] reprocessed records
     [dead-lettered] dead-lettered records
     [failed] records not written
     [aborted] aborted records
     [reordered] reordered records
     [deleted] deleted records
-    [paused] the pause
-    [stalled] the time without reads
+    [write-outage] the write outage
+    [stall] the stall
+    [commit-outage] the time with failed commits
     [late] the longest wait
     [mirror-missing] records missing on the target
-    [failover-skipped] records skipped at the failover
-    [failover-unprocessed] records not processed on the target
-    [failover-repeated] records repeated after the failover
     [mirror-aborted] records aborted but copied
     [mirror-extra] records only on the target
     [mirror-duplicated] records copied twice
-    [failover-unconfirmed] records unconfirmed and not on the target
-    [rto] the time until processing continues
+    [rto] the RTO
    *[other] cases of {$harm}
     }
 gain = {measure} {$floor_ms ->
@@ -407,7 +405,7 @@ time-after = {$after ->
    *[other] {SECONDS($after)}
     }
 plus-work = {$harm ->
-    [stalled] {" "}plus the work on one record
+    [stall] {" "}plus the work on one record
    *[other] {""}
     }
 costs = {measure} {$floor_ms ->
@@ -429,15 +427,14 @@ no-remedy = No remedy is known.{$tried_count ->
 ## The frame of an answer and of a story
 
 harmed = {$harm ->
-    [lost] {$amount} of {$acked} acknowledged records {were} lost
-    [gone] {$amount} of {$sent} sent records {were} lost
+    [lost-acked] {$amount} of {$acked} acknowledged records {were} lost
+    [lost] {$amount} of {$sent} sent records {were} lost
     [unreadable] {records} could not be read back
     [skipped] {records} {were} skipped by consumers
     [unprocessed] {records} {were} never processed
     [behind] {records} {were} not yet processed when the run ended
-    [repeated] {records} {were} written or processed twice
-    [duplicated] {records} {were} written twice
-    [reprocessed] {records} {were} processed again
+    [duplicated] {records} {were} duplicated in the log
+    [reprocessed] {records} {were} reprocessed
     [dead-lettered] {records} went to the dead letter topic
     [failed] {$amount} of {$sent} sends failed
     [unconfirmed] {$amount} of {$sent} sends failed or stayed unconfirmed
@@ -447,13 +444,14 @@ harmed = {$harm ->
     [deleted] {records} {were} deleted
     [missing] {records} {were} missing in the output
     [wrong-result] The result differs from that without faults
-    [redundant] {records} {were} repeated in the output
+    [redundant] {records} {were} duplicated in the output
     [rewound] Records were read again
     [unsent] Nothing was sent
     [none] Nothing was lost
-    [paused] Writes paused for {SECONDS($amount)}
-    [pauses] Writes paused {$pauses} times for up to {SECONDS($longest)}, {SECONDS($amount)} in all
-    [stalled] Group {$group} stalled for {SECONDS($amount)}
+    [write-outage] Producers had a write outage of {SECONDS($amount)}
+    [pauses] Producers had {$pauses} write outages of up to {SECONDS($longest)}, {SECONDS($amount)} in all
+    [stall] Group {$group} stalled for {SECONDS($amount)}
+    [commit-outage] Offset commits failed for {SECONDS($amount)}{lag-reached}
     [written-late] A record was written late, and reached group {$group} after {SECONDS($amount)}
     [late] Group {$group} fell up to {SECONDS($amount)} behind
    *[other] {damage}
@@ -461,13 +459,17 @@ harmed = {$harm ->
     [null] {""}
    *[other] {" "}with {$variant}
     }.
+lag-reached = {$lag ->
+    [null] {""}
+   *[other] , and the committed lag reached {$lag}
+    }
 were = {$amount ->
     [1] was
    *[other] were
     }
 right-result = The result is the same as without faults.
 run-failed = {$verdict ->
-    [refuted] The claim is refuted.
+    [failed] An expectation failed.
     [unfinished] The run did not finish.
     [panicked] The run panicked.
    *[other] The run failed.
@@ -506,7 +508,7 @@ title =
     .unreadable = the first unreadable record
     .aborted-read = aborted records that were read
     .sent-and-missing = the first missing record
-    .duplicate = records written twice
+    .duplicate = duplicated records
     .nonmonotonic-poll = records read again
     .nonmonotonic-send = records written out of order
     .failed = sends that failed
@@ -515,20 +517,17 @@ title =
     .unprocessed = records that the group never reached
     .dead-lettered = records in the dead letter topic
     .late = the record that waited longest
-    .out-of-order = records out of order
+    .reordered = records out of order
     .overtaken = records in a different order than they were sent
-    .reprocessed = records processed again
-    .unavailable = the longest pause
+    .reprocessed = reprocessed records
+    .write-outage = the longest write outage
+    .commit-outage = commits that failed
     .tried = what was tried
     .mirror-missing = records missing on the target
-    .failover-skipped = records skipped at the failover
-    .failover-unprocessed = records not processed on the target
-    .failover-repeated = records repeated after the failover
     .mirror-aborted = records aborted but copied
     .mirror-extra = records only on the target
     .mirror-duplicated = records copied twice
-    .failover-unconfirmed = records unconfirmed and not on the target
-    .rto = the time until processing continued
+    .rto = the time until the group could read again
 
 ## General rules. They are in the present tense, and name no setting that some clients lack.
 
@@ -729,11 +728,12 @@ caveats =
 other-remedy = For other harm, {$text}
 mirror-harm = {$harm ->
    *[mirror-missing] Cluster {$target} lacks {$amount} of {$written} written records
-    [failover-skipped] Groups skipped {records} at the failover to {$target}
-    [failover-repeated] Groups processed {records} again after the failover to {$target}
-    [failover-unprocessed] Groups did not reach {records} on {$target}
-    [failover-unconfirmed] {records} got no acknowledgement, and did not reach {$target}
-    [rto] Processing continued on {$target} after {SECONDS($amount)}
+    [lost] {$amount} of {$written} written records {were} lost at the failover to {$target}
+    [skipped] Groups skipped {records} at the failover to {$target}
+    [reprocessed] Groups reprocessed {records} after the failover to {$target}
+    [unprocessed] Groups did not reach {records} on {$target}
+    [failed] {records} got no acknowledgement, and did not reach {$target}
+    [rto] Groups could read from {$target} after {SECONDS($amount)}
     [mirror-duplicated] The mirror wrote {records} to {$target} twice
     [mirror-aborted] Cluster {$target} has {records} that the source aborted
     [mirror-extra] Cluster {$target} has {records} that the source lost

@@ -169,7 +169,7 @@ fn a_sentence_has_its_time_and_an_entry_of_a_timeline_has_none() {
 #[test]
 fn an_experiment_gives_its_amounts() {
     let pause = crate::Amounts {
-        harm: "paused".into(),
+        harm: "write-outage".into(),
         before: 62_000,
         after: 8_000,
         floor_ms: Some(1_000),
@@ -187,7 +187,7 @@ fn an_experiment_gives_its_amounts() {
             .fact(&needed)
             .ends_with("with only fault 1 (crash) (alone: 8.0 s; together: 62.0 s).")
     );
-    let costs = vec![crate::Amounts { harm: "gone".into(), before: 0, after: 3, floor_ms: None }];
+    let costs = vec![crate::Amounts { harm: "lost".into(), before: 0, after: 3, floor_ms: None }];
     let caveats = vec!["resend-repeats".into()];
     let remedy = Fact::Remedy {
         change: "acks=1".into(),
@@ -200,8 +200,8 @@ fn an_experiment_gives_its_amounts() {
     };
     assert_eq!(
         Language::English.fact(&remedy),
-        "acks=1: the pause falls from 62.0 s to 8.0 s (mean of 5 seeds). In exchange, lost records \
-         rise from 0 to 3. A resend can repeat or reorder records."
+        "acks=1: the write outage falls from 62.0 s to 8.0 s (mean of 5 seeds). In exchange, lost \
+         records rise from 0 to 3. A resend can repeat or reorder records."
     );
     assert!(Language::Chinese.fact(&remedy).contains("从 62.0 秒降到 8.0 秒"));
 }

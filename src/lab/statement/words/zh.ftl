@@ -294,26 +294,25 @@ larger-budget = {$is_cut_short ->
     }
 records = {$amount} 条消息
 damage = {$harm ->
-    [gone] {records}丢失
+    [lost] {records}丢失
+    [unreadable] {records}无法读回
     [skipped] {records}被跳过
     [unprocessed] {records}未被处理
-    [repeated] {records}重复
+    [duplicated] {records}被重复写入
+    [reprocessed] {records}被重复处理
     [dead-lettered] {records}进入死信 Topic
     [failed] {records}未写入
     [aborted] {records}随事务中止
     [reordered] {records}乱序
     [deleted] {records}被删除
-    [paused] 写入中断 {SECONDS($amount)}
-    [stalled] 消费停滞 {SECONDS($amount)}
+    [write-outage] 写入中断 {SECONDS($amount)}
+    [stall] 消费停滞 {SECONDS($amount)}
+    [commit-outage] offset 提交连续失败 {SECONDS($amount)}
     [late] 一条消息等待消费组 {SECONDS($amount)}
     [mirror-missing] {records}未到达目标集群
-    [failover-skipped] {records}在切换时被跳过
-    [failover-unprocessed] {records}在目标集群未被处理
-    [failover-repeated] {records}在切换后被重复处理
     [mirror-aborted] {records}已中止却被复制
     [mirror-extra] {records}只存在于目标集群
     [mirror-duplicated] {records}被重复复制
-    [failover-unconfirmed] {records}未获确认且不在目标集群
     [rto] 消费中断 {SECONDS($amount)}
    *[other] 检查 {$harm} 有 {times}未通过
     }
@@ -355,26 +354,25 @@ remedy = {$change}{$topics_count ->
    *[other] 无故障时 p99 增加 {$p99_rise} ms。
     }{$caveats}
 measure = {$harm ->
-    [gone] 丢失的消息数
+    [lost] 丢失的消息数
+    [unreadable] 无法读回的消息数
     [skipped] 跳过的消息数
     [unprocessed] 未处理的消息数
-    [repeated] 重复的消息数
+    [duplicated] 重复写入的消息数
+    [reprocessed] 重复处理的消息数
     [dead-lettered] 死信数
     [failed] 未写入的消息数
     [aborted] 中止的消息数
     [reordered] 乱序的消息数
     [deleted] 被删除的消息数
-    [paused] 写入中断时间
-    [stalled] 消费停滞时间
+    [write-outage] 写入中断时间
+    [stall] 消费停滞时间
+    [commit-outage] 提交连续失败的时间
     [late] 最长等待时间
     [mirror-missing] 未到达目标集群的消息数
-    [failover-skipped] 在切换时被跳过的消息数
-    [failover-unprocessed] 在目标集群未被处理的消息数
-    [failover-repeated] 在切换后被重复处理的消息数
     [mirror-aborted] 已中止却被复制的消息数
     [mirror-extra] 只存在于目标集群的消息数
     [mirror-duplicated] 被重复复制的消息数
-    [failover-unconfirmed] 未获确认且不在目标集群的消息数
     [rto] 消费恢复时间
    *[other] {$harm} 的次数
     }
@@ -387,7 +385,7 @@ time-after = {$after ->
    *[other] {SECONDS($after)}
     }
 plus-work = {$harm ->
-    [stalled] 加一条消息的处理时间
+    [stall] 加一条消息的处理时间
    *[other] {""}
     }
 costs = {measure}{$floor_ms ->
@@ -412,12 +410,9 @@ harmed = {$variant ->
     [null] {""}
    *[other] {$variant} 时，
     }{$harm ->
-    [lost] {$acked} 条已确认的消息中丢失了 {$amount} 条
-    [gone] {$sent} 条已发送的消息中丢失了 {$amount} 条
-    [unreadable] {records}无法读回
+    [lost-acked] {$acked} 条已确认的消息中丢失了 {$amount} 条
+    [lost] {$sent} 条已发送的消息中丢失了 {$amount} 条
     [behind] 运行结束时还有 {records}未处理
-    [duplicated] {records}被重复写入
-    [reprocessed] {records}被重复处理
     [failed] {$sent} 次发送中有 {$amount} 次失败
     [unconfirmed] {$sent} 次发送中有 {$amount} 次失败或未获确认
     [missing] 输出中缺少 {records}
@@ -427,15 +422,20 @@ harmed = {$variant ->
     [unsent] 没有发出任何消息
     [none] 没有消息丢失
     [pauses] 写入中断 {$pauses} 次，最长 {SECONDS($longest)}，共 {SECONDS($amount)}
-    [stalled] 消费组 {$group} 停滞了 {SECONDS($amount)}
+    [stall] 消费组 {$group} 停滞了 {SECONDS($amount)}
     [overtaken] {records}晚于同一生产者后发送的消息被处理
+    [commit-outage] offset 提交连续失败 {SECONDS($amount)}{lag-reached}
     [written-late] 有消息写入延迟，{SECONDS($amount)}后才到达消费组 {$group}
     [late] 消费组 {$group} 最多落后 {SECONDS($amount)}
    *[other] {damage}
     }。
+lag-reached = {$lag ->
+    [null] {""}
+   *[other] ，按已提交 offset 计算的 lag 最高达到 {$lag}
+    }
 right-result = 结果与无故障时相同。
 run-failed = {$verdict ->
-    [refuted] 断言不成立。
+    [failed] 有预期未满足。
     [unfinished] 运行未能结束。
     [panicked] 运行发生 panic。
    *[other] 运行未通过。
@@ -476,19 +476,16 @@ title =
     .unprocessed = 消费组始终没有消费到的消息
     .dead-lettered = 进入死信 Topic 的消息
     .late = 等待最久的消息
-    .out-of-order = 乱序的消息
+    .reordered = 乱序的消息
     .overtaken = 处理顺序与发送顺序不同的消息
     .reprocessed = 重复处理的消息
-    .unavailable = 最长的写入中断
+    .write-outage = 最长的写入中断
+    .commit-outage = 失败的 offset 提交
     .tried = 实验
     .mirror-missing = 未到达目标集群的消息
-    .failover-skipped = 在切换时被跳过的消息
-    .failover-unprocessed = 在目标集群未被处理的消息
-    .failover-repeated = 在切换后被重复处理的消息
     .mirror-aborted = 已中止却被复制的消息
     .mirror-extra = 只存在于目标集群的消息
     .mirror-duplicated = 被重复复制的消息
-    .failover-unconfirmed = 未获确认且不在目标集群的消息
     .rto = 消费恢复所需的时间
 
 ## General rules. They are in the present tense, and name no setting that some clients lack.
@@ -663,6 +660,7 @@ mirror-harm = {$variant ->
     [null] {""}
    *[other] {$variant} 时，
     }{$harm ->
+    [lost] 切换到集群 {$target} 时，{$written} 条已写入的消息中丢失了 {$amount} 条
     [mirror-missing] {$written} 条已写入的消息中，集群 {$target} 缺少 {$amount} 条
    *[other] {damage}（目标集群为 {$target}）
     }。

@@ -248,18 +248,16 @@ fn check_markable(scenario: &Scenario) -> Result<(), String> {
     }
     match scenario.variants.iter().all(|variant| !variant.expect.is_empty()) {
         true => Ok(()),
-        false => Err("every variant needs a claim in [expect]".to_owned()),
+        false => Err("every variant needs an expectation in [expect]".to_owned()),
     }
 }
 
-/// This is stricter than `faultline run`, which accepts a claim that the run cannot measure.
 fn check_run(scenario: &Scenario, variant: usize, seed: u64) -> Result<(), String> {
     let report = RunReport::figures(scenario, variant, &run_one(scenario, variant, seed));
-    let problem = match report.expectations.iter().find(|claim| !claim.checked) {
-        _ if report.verdict != Verdict::AsExpected => report.problems.join(", and "),
-        Some(claim) => format!("`{}` cannot be measured with these settings", claim.metric),
-        None => return Ok(()),
-    };
+    if report.verdict == Verdict::AsExpected {
+        return Ok(());
+    }
+    let problem = report.problems.join(", and ");
     let label =
         if scenario.variants.len() > 1 { format!("{}, ", report.label) } else { String::new() };
     Err(format!("{label}seed {seed}: {problem}"))

@@ -230,7 +230,7 @@ impl Lesson {
             stop.variant.as_ref().is_none_or(|variant| variant.split(',').all(is_set))
         };
         // Few stops have an `expect`. A refuted claim of the scenario puts all the others in doubt.
-        let refuted = report.expectations.iter().filter(|claim| !claim.passed);
+        let refuted = report.expectations.iter().filter(|it| it.has_failed());
         let refuted = refuted.map(|claim| {
             format!(
                 "[expect]: `{}` is {}, not {}",

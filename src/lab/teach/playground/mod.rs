@@ -11,7 +11,7 @@ mod homework;
 use std::io::Write as _;
 
 pub use edit::Edit;
-use faultline_explain::Kind;
+use faultline_explain::Harm;
 use faultline_report::page::{self, Origin};
 use faultline_report::player::{self, Tab, Texts, Told};
 use faultline_report::{RunReport, Settings, modules, script, tab};
@@ -167,7 +167,7 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>, is_about_order: bool) 
         let mut report = RunReport::of(scenario, variant, &outcome);
         // Without its claims, every scenario with several partitions would seem to be about their
         // order.
-        report.accounts.retain(|account| is_about_order || account.told.kind != Kind::Overtaken);
+        report.accounts.retain(|account| is_about_order || !account.told.is(Harm::Overtaken));
         let at = at.map(|at| Time::from_nanos(outcome.started_at.as_nanos() + at * 1000));
         // The sentences of a story are hard to follow one by one, so the page uses its own.
         tabs.extend(tab(&report, &outcome, at).map(|tab| Tab {

@@ -116,9 +116,16 @@ impl SceneBuilder<'_> {
         let [mut copied, mut held, mut redirected] = [const { BTreeSet::<u64>::new() }; 3];
         let (mut failover, mut has_target_lost) = (None::<Time>, false);
         for event in self.run.trace {
-            let TraceKind::Mirror(what) = event.what else { continue };
             // A client keeps its name when it moves to the target's site.
-            let client = || event.machine.rsplit('/').next().unwrap_or_default().to_owned();
+            let moved = faultline_trace::on_target(&event.machine);
+            let client = || moved.unwrap_or(&event.machine).to_owned();
+            if let (Some(_), &TraceKind::Processed { value: Some(value), .. }) =
+                (moved, &event.what)
+                && (self.wanted.contains(&value) || redirected.contains(&value))
+            {
+                self.record(event.at, Change::ReadThere(client(), value));
+            }
+            let TraceKind::Mirror(what) = event.what else { continue };
             match what {
                 MirrorEvent::Placed { partition, .. } if partition == own => {
                     self.cast.has_mirror = true
@@ -140,11 +147,6 @@ impl SceneBuilder<'_> {
                     redirected.insert(value);
                     self.cast.senders.insert(value, client());
                     self.record(event.at, Change::Redirected(value));
-                }
-                MirrorEvent::Processed { value, .. }
-                    if self.wanted.contains(&value) || redirected.contains(&value) =>
-                {
-                    self.record(event.at, Change::ReadThere(client(), value));
                 }
                 MirrorEvent::TargetLost { copy } => {
                     has_target_lost |= self.cast.copy.as_deref() == Some(copy.as_str())

@@ -164,9 +164,9 @@ fn expectations(args: &TestArgs, baseline: &Baseline) -> String {
         text += &format!("'*' = {{ skipped = 0, unprocessed = 0{once} }}\n");
     }
     for output in &baseline.outputs {
-        let mut figures = "gone = 0".to_owned();
+        let mut figures = "lost = 0".to_owned();
         if args.exactly_once || args.check.is_none() {
-            figures += ", duplicate = 0";
+            figures += ", duplicated = 0";
         }
         if let Some((distinct @ 1.., redundant)) = output.expected {
             figures += &format!(", distinct = '>= {distinct}'");

@@ -218,14 +218,14 @@ fn table(runs: &[RunReport]) -> String {
     }
     const FIGURES: [(&str, Cell); 7] = [
         ("wrong results", |run| run.figure(Figure::WrongResults)),
-        ("gone", |run| claimed(run, "gone")),
+        ("lost", |run| claimed(run, "lost")),
         ("missing", |run| claimed(run, "distinct").map(|_| run.missing())),
-        ("written twice", |run| {
-            claimed(run, "duplicate").map(|retried| retried.max(run.repeated_outputs()))
+        ("duplicated", |run| {
+            claimed(run, "duplicated").map(|retried| retried.max(run.repeated_outputs()))
         }),
         ("skipped", |run| run.measured("skipped")),
-        ("not reached", |run| run.measured("unprocessed")),
-        ("done again", |run| run.measured("reprocessed")),
+        ("unprocessed", |run| run.measured("unprocessed")),
+        ("reprocessed", |run| run.measured("reprocessed")),
     ];
     let figures = Vec::from_iter(
         FIGURES.iter().filter(|(_, figure)| runs.iter().any(|run| figure(run).is_some())),

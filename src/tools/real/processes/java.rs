@@ -645,6 +645,7 @@ impl Consumer {
     fn note_commit(&mut self, offsets: Positions, result: Result<(), CommitError>) {
         let (id, offsets) = (CommitId(self.last_commit), offsets_of(offsets).collect());
         self.news.commits.push(CommitResult {
+            began_at: None,
             id,
             offsets,
             is_automatic: false,

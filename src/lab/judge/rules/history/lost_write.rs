@@ -5,6 +5,8 @@
 //! later concerns another record.
 
 use faultline_config::Acks;
+use faultline_timeline::Timeline;
+use faultline_timeline::records::{Fate, Record};
 use faultline_trace::machine_of;
 use rustc_hash::FxHashMap;
 use serde_json::Value as Json;
@@ -15,7 +17,34 @@ use crate::records::{Append, Log, Marker};
 use crate::rules::prelude::*;
 use crate::state::partition::{Takeover, holds};
 
+impl Ruling {
+    /// The fate of a missing record with this ruling, unless it is lost.
+    pub fn excuse(&self) -> Option<Fate> {
+        match self.cause() {
+            Some(Cause::Compacted) => Some(Fate::Compacted),
+            Some(Cause::Expired | Cause::TopicDeleted) => Some(Fate::Deleted),
+            _ => (*self == Ruling::Unknown).then_some(Fate::Unreadable),
+        }
+    }
+}
+
 impl Judge<'_> {
+    /// Rules on a record that its application treats as written, and that the final read did not
+    /// return. `None` for one without an acknowledgement that nothing but a loss can explain.
+    pub fn missing(&self, timeline: &Timeline, record: &Record) -> Option<Ruling> {
+        let Record { partition, value, .. } = *record;
+        let offset = match record.acked() {
+            Some(_) => record.offset,
+            // A producer with acks=0 never learns the offset. It matters only if the log has
+            // removed records on purpose, or may still have this one.
+            None if timeline.has_cleaned_up(partition) || timeline.is_unreadable(partition) => {
+                Some(self.copies_of(&partition, value?).last()?.offset.0)
+            }
+            None => return None,
+        };
+        Some(self.lost(&partition, offset, &value.into()))
+    }
+
     /// Rules on an acknowledged record that nobody finds any more, or that somebody read at
     /// `offset` before.
     pub fn lost(&self, key: &str, offset: Option<i64>, value: &Json) -> Ruling {

@@ -1,0 +1,137 @@
+//! The kinds of harm. Reports, stories and experiments all use this one list.
+
+use faultline_judge::check::Anomaly;
+use faultline_judge::{Class, Damage, Rule};
+use faultline_statement::words::Language;
+use faultline_timeline::Figure;
+use serde_json::json;
+
+macro_rules! harms {
+    ($($name:ident)*) => {
+        /// A kind of harm. Each is defined and measured by the [`Figure`] of the same name, and is
+        /// serialized as that name. The worse ones come first.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        pub enum Harm {
+            /// The cases of a failed check that have at least this
+            /// [severity](faultline_judge::Ruling::severity).
+            Rule(Damage, Option<Class>),
+            $($name),*
+        }
+
+        impl Harm {
+            /// The figure that measures it. A failed check has none.
+            pub fn figure(self) -> Option<Figure> {
+                match self {
+                    Harm::Rule(..) => None,
+                    $(Harm::$name => Some(Figure::$name)),*
+                }
+            }
+
+            /// The harm of which a figure shows more if it rises.
+            pub fn of(figure: Figure) -> Option<Harm> {
+                match figure {
+                    $(Figure::$name => Some(Harm::$name),)*
+                    Figure::OutOfOrder => Some(Harm::Reordered),
+                    Figure::Stalled => Some(Harm::Stall),
+                    Figure::Lag | Figure::ProcessingDelay => Some(Harm::Late),
+                    Figure::FailedCommits => Some(Harm::CommitOutage),
+                    Figure::Rpo => Some(Harm::MirrorMissing),
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+harms! {
+    Lost UnreadableRecords SentAndMissing MirrorMissing Skipped Unprocessed Duplicated Reprocessed
+    DeadLettered MirrorAborted MirrorExtra MirrorDuplicated Failed Unconfirmed Aborted Reordered
+    Overtaken Deleted Compacted WriteOutage Stall Late CommitOutage Rto
+}
+
+impl Harm {
+    /// The kinds that count in every run with one cluster, the worst first.
+    pub const ALL: [Harm; 13] = {
+        use Harm::*;
+        [
+            Lost,
+            UnreadableRecords,
+            Skipped,
+            Unprocessed,
+            Duplicated,
+            Reprocessed,
+            DeadLettered,
+            Failed,
+            Aborted,
+            Reordered,
+            WriteOutage,
+            Stall,
+            Late,
+        ]
+    };
+
+    /// The kinds by which the target of a mirror differs from its source.
+    pub const OF_MIRROR: [Harm; 4] =
+        [Harm::MirrorMissing, Harm::MirrorAborted, Harm::MirrorExtra, Harm::MirrorDuplicated];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Harm::Rule(rule, _) => rule.name(),
+            Harm::UnreadableRecords => "unreadable",
+            _ => self.figure().expect("only a rule has no figure").name(),
+        }
+    }
+
+    /// The kind under which a report counts this one. Stories and expectations can be more exact.
+    pub fn counted_as(self) -> Harm {
+        match self {
+            Harm::Rule(rule, _) if rule.is_loss() => Harm::Lost,
+            Harm::SentAndMissing => Harm::Lost,
+            Harm::Rule(Damage::Anomaly(Anomaly::Duplicate), _) => Harm::Duplicated,
+            Harm::Unconfirmed => Harm::Failed,
+            Harm::Overtaken | Harm::Rule(Damage::Anomaly(Anomaly::NonmonotonicSend), _) => {
+                Harm::Reordered
+            }
+            _ => self,
+        }
+    }
+
+    /// Whether it is about an acknowledged record that the final read did not return.
+    pub fn is_loss(self) -> bool {
+        matches!(self, Harm::Lost | Harm::Compacted)
+            || matches!(self, Harm::Rule(rule, _) if rule.is_loss())
+    }
+
+    /// Whether its amounts are milliseconds. The others count records, or cases of a rule.
+    pub fn is_time(self) -> bool {
+        use Harm::*;
+        matches!(self, WriteOutage | Stall | Late | CommitOutage | Rto)
+    }
+
+    /// Its name in statements. A loss has one name there, whichever check has found it.
+    pub fn stated(self) -> &'static str {
+        if matches!(self, Harm::Rule(rule, _) if rule.is_loss()) { Harm::Lost } else { self }.name()
+    }
+
+    /// `47 records lost`, `a write outage of 9.012s`
+    pub fn text(self, amount: u64) -> String {
+        let fields = json!({ "harm": self.stated(), "amount": amount });
+        let mut text = Language::English.say("damage", fields);
+        text[..1].make_ascii_lowercase();
+        text
+    }
+}
+
+impl From<Anomaly> for Harm {
+    fn from(anomaly: Anomaly) -> Harm {
+        Harm::Rule(anomaly.into(), None)
+    }
+}
+
+impl From<Rule> for Harm {
+    fn from(rule: Rule) -> Harm {
+        Harm::Rule(rule.into(), None)
+    }
+}
+
+faultline_protocol::shown_as_name!(Harm);

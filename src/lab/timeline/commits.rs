@@ -1,0 +1,131 @@
+//! The committed offsets of groups, as an operator sees them: how far they are behind, and for how
+//! long they could not be stored.
+//!
+//! This lag is the one of `kafka-consumer-groups.sh`. It is the high watermark minus the committed
+//! offset, so it counts markers and records that were processed but not yet committed. A partition
+//! without a committed offset has none.
+
+use std::time::Duration;
+
+use faultline_protocol::observe::{GroupEvent, Observation, ReplicaEvent};
+use faultline_trace::{MemberEvent, TraceEvent, TraceKind};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
+
+use crate::{Moment, Timeline};
+
+/// A time in which a member tried to commit, and no commit succeeded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CommitOutage {
+    pub member: Name,
+    /// The first and the last failure. A commit that is delayed fails from its start,
+    /// so `first` then has an earlier time than its event.
+    pub first: Moment,
+    pub last: Moment,
+    /// From the first failure until the next success. A member may have nothing to commit for long,
+    /// so the time after the last failure counts at most as much as the time before it.
+    pub length: Duration,
+    /// The time between the last two failures.
+    interval: Duration,
+}
+
+impl Timeline {
+    /// The longest time in which a member tried to commit, and no commit succeeded.
+    pub fn commit_outage(&self) -> Option<CommitOutage> {
+        let Commits { failing, outages, .. } = &self.commits;
+        outages.iter().chain(failing.values()).copied().max_by_key(|it| (it.length, it.first))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Commits {
+    partitions: FxHashMap<Name, Offsets>,
+    pub highest_lag: Option<u64>,
+    pub failed: u64,
+    /// The outages that no success has ended yet, by member.
+    failing: FxHashMap<Name, CommitOutage>,
+    outages: Vec<CommitOutage>,
+    /// The last success of each member.
+    succeeded: FxHashMap<Name, Time>,
+}
+
+#[derive(Default)]
+struct Offsets {
+    /// A run on real processes does not see it.
+    high_watermark: Option<i64>,
+    /// By group.
+    committed: FxHashMap<Name, i64>,
+    /// The offset that each group has processed last.
+    processed: FxHashMap<Name, i64>,
+}
+
+impl Offsets {
+    fn lag(&self) -> Option<u64> {
+        let lowest = self.committed.values().min()?;
+        Some((self.high_watermark? - lowest).max(0).unsigned_abs())
+    }
+}
+
+impl Commits {
+    /// The highest lag that stays. `None` while a group has yet to commit what it has processed.
+    pub fn final_lag(&self) -> Option<u64> {
+        let is_settled = |of: &Offsets| {
+            of.processed.iter().all(|(group, offset)| of.committed.get(group) > Some(offset))
+        };
+        let all = self.partitions.values();
+        all.clone().filter_map(Offsets::lag).max().filter(|_| all.clone().all(is_settled))
+    }
+
+    /// `group` is the group of the event's machine, if that is a member.
+    pub fn apply(&mut self, now: Moment, event: &TraceEvent, group: impl Fn() -> Option<Name>) {
+        let member = event.machine;
+        match &event.what {
+            TraceKind::Observed(Observation::Replica(
+                partition,
+                ReplicaEvent::HighWatermark { offset, as_leader: true, .. },
+            )) => self.change(partition.name, |it| it.high_watermark = Some(offset.0)),
+            TraceKind::Observed(Observation::Group(
+                group,
+                GroupEvent::OffsetExpired { partition, .. },
+            )) => self.change(partition.name, |it| _ = it.committed.remove(&Name::of(group))),
+            &TraceKind::OffsetReset { group, partition, offset } => {
+                self.change(partition, |it| _ = it.committed.insert(group, offset));
+            }
+            &TraceKind::Processed { partition, offset, .. } if let Some(group) = group() => {
+                self.partitions.entry(partition).or_default().processed.insert(group, offset);
+            }
+            &TraceKind::Committed { partition, offset } if let Some(group) = group() => {
+                self.change(partition, |it| _ = it.committed.insert(group, offset));
+                self.succeeded.insert(member, now.at);
+                self.outages.extend(self.failing.remove(&member).map(|it| CommitOutage {
+                    length: it.length + now.since(it.last).min(it.interval),
+                    ..it
+                }));
+            }
+            TraceKind::Member(MemberEvent::CommitFailed { .. }) => {
+                self.failed += 1;
+                self.fail(member, now.at, now);
+            }
+            &TraceKind::Member(MemberEvent::CommitDelayed { since }) => {
+                self.fail(member, since, now)
+            }
+            _ => {}
+        }
+    }
+
+    fn fail(&mut self, member: Name, since: Time, now: Moment) {
+        // Several asynchronous commits can be on their way at once.
+        let since = self.succeeded.get(&member).map_or(since, |last| since.max(*last));
+        let [first, before] = self.failing.get(&member).map_or([now; 2], |it| [it.first, it.last]);
+        let first = Moment { at: first.at.min(since), ..first };
+        let (length, interval) = (now.since(first), now.since(before));
+        self.failing.insert(member, CommitOutage { member, first, last: now, length, interval });
+    }
+
+    fn change(&mut self, partition: Name, change: impl FnOnce(&mut Offsets)) {
+        let offsets = self.partitions.entry(partition).or_default();
+        change(offsets);
+        self.highest_lag = self.highest_lag.max(offsets.lag());
+    }
+}

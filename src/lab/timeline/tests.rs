@@ -1,0 +1,214 @@
+//! Short scripts of events, and the figures that follow from them.
+//!
+//! Each step is a second, a verb and its arguments. Records are named by their values, and a value
+//! is also its offset. `a` and `b` are the two partitions of a topic. `there` is the copy of `a` on
+//! a mirror's target.
+
+use faultline_protocol::observe::{Observation, ReplicaEvent};
+use faultline_protocol::{Offset, Placement, TopicPartition};
+use faultline_trace::history::HistoryEvent;
+use faultline_trace::{CommandEvent, MemberEvent, MirrorEvent, OperationError};
+use serde_json::json;
+
+use super::records::Fate;
+use super::*;
+
+const SCENARIO: &str = "# A script.\n[cluster]\nname = 'east'\n[remote]\nname = 'west'\n[mirror]\n\
+    latency = '1ms'\n[[topic]]\nname = 't'\npartitions = 2\nreplication-factor = 3\n\
+    [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 1\nacks = 'all'\n\
+    [[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\n";
+const MEMBER: &str = "consumer-1";
+
+/// The timeline of steps that are separated by commas.
+fn after(script: &str) -> Timeline {
+    let scenario = faultline_scenario::parse("script", "", SCENARIO).unwrap();
+    let mut timeline = Timeline::new(&scenario.variants[0]);
+    let begins = ["0 begins", "0 starts", "0 owns a"].into_iter();
+    for step in begins.chain(script.split(',')) {
+        let words = Vec::from_iter(step.split_whitespace());
+        let at = Time::from_nanos(words[0].parse::<u64>().unwrap() * 1_000_000_000);
+        let (events, operation) = parse_step(&words[1..]);
+        for (machine, what) in events {
+            let event = TraceEvent { at, machine: Name::of(machine), what, because: None };
+            timeline.apply(timeline.now.event + 1, &event);
+        }
+        if let Some(mut operation) = operation {
+            (operation["process"], operation["time"]) = (json!(0), json!(at.as_nanos()));
+            let mut operation: HistoryEvent = serde_json::from_value(operation).unwrap();
+            operation.after_event = timeline.now.event;
+            History::from_iter([operation]).iter().for_each(|it| timeline.apply_operation(it));
+        }
+    }
+    timeline
+}
+
+/// The events of a step with their machines, and its entry in the clients' history.
+fn parse_step(words: &[&str]) -> (Vec<(&'static str, TraceKind)>, Option<serde_json::Value>) {
+    use TraceKind::*;
+    let partition = Name::of(if words.get(1) == Some(&"b") { "t-1" } else { "t-0" });
+    let value: u64 = words.last().unwrap().parse().unwrap_or(0);
+    let (offset, copy) = (value as i64, Name::of("east.t-0"));
+    let error = OperationError::from(faultline_protocol::ErrorCode::NotEnoughReplicas);
+    let sent = ("producer-1", Sent { partition, value });
+    let acked = ("producer-1", Acked { partition, value, offset: Some(offset) });
+    let processed = |partition| Processed { partition, offset, value: Some(value) };
+    let send = |kind| {
+        let op = json!({ "op": "send", "key": partition, "value": value });
+        Some(json!({ "type": kind, "f": "send", "value": [op] }))
+    };
+    let event = match words[0] {
+        "written" => return (vec![sent, acked], send("ok")),
+        "assumed" => return (vec![sent], send("info")),
+        "fails" => {
+            return (vec![sent, ("producer-1", Failed { partition, value, error })], send("fail"));
+        }
+        "found" => {
+            let op = json!({ "op": "poll", "records": { partition.as_str(): [[offset, value]] } });
+            return (Vec::new(), Some(json!({ "type": "ok", "f": "poll", "value": [op] })));
+        }
+        "sent" => sent,
+        "acked" => acked,
+        "begins" => ("supervisor", Phase(faultline_trace::Phase::Workload)),
+        "ends" => ("supervisor", Phase(faultline_trace::Phase::FinalRead)),
+        "starts" => (MEMBER, Process { process: 1 }),
+        "owns" => (MEMBER, Member(MemberEvent::Owns { partitions: vec![partition] })),
+        "processes" if words[1] == "there" => {
+            ("west/consumer-1", processed(Name::of("west/east.t-0")))
+        }
+        "processes" => (MEMBER, processed(partition)),
+        "commits" => (MEMBER, Committed { partition, offset }),
+        "commit-fails" => (MEMBER, Member(MemberEvent::CommitFailed { error })),
+        "program-processes" => ("service", processed(partition)),
+        "program-commits" => ("service", Command(CommandEvent::Committed { partition, offset })),
+        "high-watermark" => {
+            let (offset, of) = (Offset(offset), TopicPartition::parse(&partition).unwrap());
+            let moved = ReplicaEvent::HighWatermark { offset, as_leader: true, follower: None };
+            ("broker-1", Observed(Observation::Replica(of, moved)))
+        }
+        "out-of-service" => ("supervisor", Mirror(MirrorEvent::OutOfService { ms: value * 1_000 })),
+        "failover" => ("supervisor", Mirror(MirrorEvent::FailedOver)),
+        "held" => ("supervisor", Mirror(MirrorEvent::Held { copy, to: offset, value })),
+        "resumes" => {
+            let by = Placement::Committed;
+            ("west/consumer-1", Mirror(MirrorEvent::Resumed { copy, to: offset, by }))
+        }
+        verb => panic!("there is no verb `{verb}`"),
+    };
+    (vec![event], None)
+}
+
+/// The seconds of the outages of each partition that has any.
+fn outages(script: &str) -> Vec<Vec<u64>> {
+    let seconds = |own: Vec<writes::Pause>| own.iter().map(|it| it.length().as_secs()).collect();
+    after(script).pauses().into_iter().map(seconds).collect()
+}
+
+fn groups(script: &str) -> GroupFigures {
+    after(script).complete_figures(GroupFigures::default(), |_, _| false)
+}
+
+#[test]
+fn a_missing_record_is_lost_if_its_application_treats_it_as_written() {
+    let timeline =
+        after("1 written a 0, 1 written a 1, 1 assumed a 2, 1 fails a 3, 2 ends, 3 found a 0");
+    let fates = |excuse| Vec::from_iter(timeline.records().map(|it| it.fate(|| excuse)));
+    assert_eq!(fates(None), [Fate::Kept, Fate::Lost, Fate::Lost, Fate::NotWritten]);
+    assert_eq!(
+        fates(Some(Fate::Deleted)),
+        [Fate::Kept, Fate::Deleted, Fate::Deleted, Fate::NotWritten]
+    );
+}
+
+#[test]
+fn a_write_outage_lasts_from_a_send_to_the_next_acknowledgement() {
+    assert_eq!(outages("1 sent a 0, 2 acked a 0"), [[0; 0]; 0]);
+    assert_eq!(outages("1 sent a 0, 3 sent a 1, 6 acked a 0, 6 acked a 1"), [[5]]);
+    assert_eq!(outages("1 fails a 0, 9 written a 1"), [[8]]);
+}
+
+#[test]
+fn a_producer_that_writes_elsewhere_has_no_outage_any_more() {
+    assert_eq!(outages("1 fails a 0, 5 written b 1, 40 written a 2"), [[4]]);
+}
+
+#[test]
+fn a_partition_that_keeps_failing_is_down_although_others_work() {
+    assert_eq!(outages("1 fails a 0, 2 written b 1, 10 fails a 2, 11 written b 3"), [[10]]);
+    assert_eq!(outages("1 fails a 0, 3 written b 1, 30 fails a 2, 32 written b 3"), [[2, 2]]);
+}
+
+#[test]
+fn two_outages_of_a_topic_do_not_become_one_in_a_partition_that_had_no_send_between_them() {
+    let script = "1 fails a 0, 4 fails b 1, 5 written b 2, 10 fails a 3, 13 written a 4";
+    assert_eq!(outages(script), [[4, 3]]);
+}
+
+#[test]
+fn a_group_skips_what_it_commits_past_and_has_not_reached_the_rest() {
+    let script = "1 written a 0, 1 written a 1, 1 written a 2, 2 processes a 0, 3 commits a 2, \
+        9 ends, 10 found a 0, 10 found a 1, 10 found a 2";
+    let timeline = after(script);
+    assert_eq!(Vec::from_iter(timeline.skipped(|_, _| false).iter().map(|it| it.value)), [1]);
+    assert_eq!(timeline.skipped(|_, offset| offset == 1), [], "compaction has replaced it");
+    let consumers = timeline.consumers(&[]);
+    assert_eq!((consumers.partitions[0].unprocessed, consumers.partitions[0].lag), (1, 3));
+    assert_eq!(consumers.stalls[0].unread_ms, 7_000);
+}
+
+#[test]
+fn a_record_is_reprocessed_once_however_often_it_comes_again() {
+    let figures = groups("1 written a 0, 2 processes a 0, 3 processes a 0, 4 processes a 0");
+    assert_eq!((figures.processed, figures.reprocessed), (1, 1));
+}
+
+#[test]
+fn a_program_has_the_same_kind_of_deliveries_as_a_member() {
+    let timeline = after(
+        "1 program-processes a 0, 2 program-processes a 0, 3 program-commits a 2, 4 processes a 1",
+    );
+    let records = (0..3).map(|offset| ((Name::of("t-0"), offset), Some(offset as u64))).collect();
+    let work = timeline.program(&["service"]).work(&records);
+    let offsets =
+        [work.skipped, work.unprocessed].map(|all| Vec::from_iter(all.iter().map(|it| it.1)));
+    assert_eq!((work.processed, work.reprocessed.len(), offsets), (1, 1, [vec![1], vec![2]]));
+}
+
+#[test]
+fn the_committed_lag_counts_offsets_from_the_first_commit_on() {
+    let lags = |script| [groups(script).committed_lag, groups(script).final_lag];
+    assert_eq!(lags("1 high-watermark a 9"), [None, None]);
+    assert_eq!(lags("1 high-watermark a 9, 2 commits a 2, 3 commits a 8"), [Some(7), Some(1)]);
+    assert_eq!(lags("1 high-watermark a 9, 2 commits a 2, 3 processes a 2"), [Some(7), None]);
+}
+
+#[test]
+fn a_commit_outage_does_not_include_a_time_without_commits() {
+    let seconds = |script| groups(script).commit_outage_ms / 1_000;
+    assert_eq!(seconds("5 commit-fails, 10 commit-fails, 12 commits a 1"), 7);
+    assert_eq!(seconds("5 commit-fails, 10 commit-fails, 90 commits a 1"), 10);
+    assert_eq!(seconds("5 commit-fails, 6 commits a 1, 50 commit-fails"), 0);
+}
+
+#[test]
+fn a_failover_loses_skips_and_reprocesses_records() {
+    let script = "1 written a 0, 1 written a 1, 1 written a 2, 2 written a 3, 3 processes a 0, \
+        4 failover, 5 resumes 0, 6 processes there 0, 6 processes there 2, \
+        7 held 0, 7 held 1, 7 held 2, 8 ends";
+    let target = after(script).failover().unwrap();
+    let harmed = target.cases.iter().filter(|it| it.harm != Figure::Rto);
+    let harmed = Vec::from_iter(harmed.map(|it| (it.harm, it.value)));
+    assert_eq!(harmed, [(Figure::Lost, 3), (Figure::Skipped, 1), (Figure::Reprocessed, 0)]);
+}
+
+#[test]
+fn the_rto_begins_with_the_first_outage_that_lasts_until_the_failover() {
+    let rto = |before| {
+        let timeline = after(&format!("{before}, 30 failover, 33 resumes 0, 40 ends"));
+        timeline.failover().unwrap().rto_ms.map(|ms| ms / 1_000)
+    };
+    assert_eq!(rto("1 processes a 0"), Some(3));
+    assert_eq!(rto("29 processes a 0, 30 out-of-service 10"), Some(13));
+    assert_eq!(rto("15 sent a 0, 30 out-of-service 10"), Some(18));
+    assert_eq!(rto("15 sent a 0, 20 acked a 0"), Some(3));
+    assert_eq!(rto("5 fails a 0, 9 fails a 1"), Some(3), "nobody wants to write any more");
+}

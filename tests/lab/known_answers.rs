@@ -1,0 +1,315 @@
+//! Figures whose value follows from how the case was built. The second opinion shares the
+//! definitions of the timeline, so only such a case can show that a definition is wrong.
+
+use faultline_config::ClientProfile;
+use faultline_fuzz::second_opinion;
+use faultline_report::{Check, Figure, Harm, Obstacle, RunReport, Verdict, junit};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, parse};
+use faultline_testkit::sweep;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+const MIRROR: &str =
+    "[cluster]\nname = 'east'\n[remote]\nname = 'west'\n[mirror]\nlatency = '10ms'\n";
+
+fn read(text: &str) -> Scenario {
+    let text = format!("# A case.\n{text}");
+    parse("case", "", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
+}
+
+fn run(text: &str, seed: u64) -> RunReport {
+    let scenario = read(text);
+    let outcome = run_one(&scenario, 0, seed);
+    let report = RunReport::of(&scenario, 0, &outcome);
+    assert_eq!(second_opinion::check(&scenario.variants[0], &outcome, &report), None, "{text}");
+    report
+}
+
+/// Each seed with the generator of its case.
+fn cases(short: u64, long: u64) -> impl Iterator<Item = (u64, Xoshiro256PlusPlus)> {
+    (1..=sweep(short, long)).map(|seed| (seed, Xoshiro256PlusPlus::seed_from_u64(seed)))
+}
+
+fn topic(partitions: u32) -> String {
+    format!("[[topic]]\nname = 't'\npartitions = {partitions}\nreplication-factor = 3\n")
+}
+
+fn producer(records: u64, rate: u64, keys: &str) -> String {
+    format!(
+        "[[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = {records}\nrate = {rate}\n\
+         acks = 'all'\n{keys}\n"
+    )
+}
+
+fn member(keys: &str, config: &str) -> String {
+    format!(
+        "[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'g'\n{keys}\n\
+         config = {{ 'auto.offset.reset' = 'earliest'{config} }}\n"
+    )
+}
+
+fn rejection(client: &str, request: &str, error: &str, seconds: u64) -> String {
+    format!(
+        "[[fault]]\nat = '10s'\ndo = 'reject-client'\ntarget = 'client({client})'\n\
+         request = '{request}'\nerror = '{error}'\nfor = '{seconds}s'\n"
+    )
+}
+
+/// Asserts that a time is within `tolerance` seconds of `seconds`.
+#[track_caller]
+fn assert_near(report: &RunReport, figure: Figure, seconds: u64, tolerance: u64, case: &str) {
+    let ms = report.figure(figure).unwrap_or_else(|| panic!("no {figure:?} in\n{case}"));
+    let seed = report.seed;
+    assert!(ms.abs_diff(seconds * 1_000) <= tolerance * 1_000, "{ms} ms, seed {seed}:\n{case}");
+}
+
+#[test]
+fn a_write_outage_has_its_length_for_any_partitioner_client_and_load() {
+    const ROUND_ROBIN: &str = "config = { 'partitioner.class' = \
+        'org.apache.kafka.clients.producer.RoundRobinPartitioner' }";
+    let clients = ClientProfile::all().iter().map(|it| format!("client = '{}'", it.name));
+    let clients = Vec::from_iter(clients);
+    for (seed, mut rng) in cases(6, 150) {
+        let (seconds, rate) = (rng.random_range(5..70), *[1, 3, 10].choose(&mut rng).unwrap());
+        let keys = ["", "keys = 2", "keys = 100", ROUND_ROBIN, clients.choose(&mut rng).unwrap()];
+        let case = topic(rng.random_range(1..7))
+            + &producer((seconds + 70) * rate, rate, keys.choose(&mut rng).unwrap())
+            + &rejection("producer-1", "Produce", "TOPIC_AUTHORIZATION_FAILED", seconds);
+        // The first send meets the outage up to an interval late, and the first success its end.
+        assert_near(&run(&case, seed), Figure::WriteOutage, seconds, 2, &case);
+    }
+}
+
+#[test]
+fn commits_that_fail_show_their_time_their_number_and_the_lag_that_they_leave() {
+    for (seed, mut rng) in cases(2, 30) {
+        let (seconds, rate) = (rng.random_range(30..130), rng.random_range(1..4));
+        let case = topic(1)
+            + &producer((seconds + 30) * rate, rate, "")
+            + &member("", "")
+            + &rejection("consumer-1", "OffsetCommit", "REQUEST_TIMED_OUT", seconds);
+        let report = run(&case, seed);
+        // The consumer commits every five seconds.
+        assert_near(&report, Figure::CommitOutage, seconds, 6, &case);
+        assert!(report.shown(Figure::FailedCommits) >= seconds / 5 - 1, "{case}");
+        let lag = report.shown(Figure::CommittedLag);
+        assert!((seconds * rate..=(seconds + 11) * rate).contains(&lag), "{lag}:\n{case}");
+        assert_eq!(report.harms[0].kind, Harm::CommitOutage, "{case}");
+        assert_eq!(report.first_story().map(|story| &story.root[..]), Some(&[1][..]), "{case}");
+    }
+}
+
+/// A synchronous commit is retried for a minute before it fails.
+#[test]
+fn a_synchronous_commit_that_is_retried_is_an_outage_too() {
+    for (seed, mut rng) in cases(2, 20) {
+        let seconds = rng.random_range(5..130);
+        let case = topic(1)
+            + &producer(seconds + 30, 1, "")
+            + &member("commit = 'after'", "")
+            + &rejection("consumer-1", "OffsetCommit", "REQUEST_TIMED_OUT", seconds);
+        assert_near(&run(&case, seed), Figure::CommitOutage, seconds, 3, &case);
+    }
+}
+
+#[test]
+fn automatic_commits_that_hang_are_an_outage_too() {
+    for (seed, mut rng) in cases(2, 20) {
+        let seconds = rng.random_range(12..28);
+        let case = topic(1)
+            + &producer(seconds + 40, 1, "")
+            + &member("", "")
+            + &format!(
+                "[[fault]]\nat = '10s'\ndo = 'delay-message'\nrequest = 'OffsetCommit'\n\
+                 direction = 'request'\nby = '{seconds}s'\nfor = '{seconds}s'"
+            );
+        assert_near(&run(&case, seed), Figure::CommitOutage, seconds, 6, &case);
+    }
+}
+
+#[test]
+fn two_write_outages_do_not_include_the_time_between_them() {
+    let first = rejection("producer-1", "Produce", "TOPIC_AUTHORIZATION_FAILED", 2);
+    let case = topic(20) + &producer(600, 10, "") + &first + &first.replace("'10s'", "'40s'");
+    for (seed, _) in cases(2, 60) {
+        assert_near(&run(&case, seed), Figure::WriteOutage, 3, 2, &case);
+    }
+}
+
+#[test]
+fn the_rto_lasts_until_the_target_serves_every_partition() {
+    for (seed, mut rng) in cases(1, 8) {
+        let seconds = rng.random_range(30..70);
+        let case = MIRROR.to_owned()
+            + "config = { 'sync.group.offsets.enabled' = true, 'replication.factor' = 1 }\n"
+            + &topic(3)
+            + &producer(400, 2, "keys = 20")
+            + &member("", "")
+            + &format!(
+                "[[fault]]\nat = '75s'\ndo = 'crash'\ntarget = 'remote(leader(east.t-1))'\n\
+                 for = '{}s'\n[[fault]]\nat = '90s'\ndo = 'failover'\n",
+                seconds + 15
+            );
+        assert_near(&run(&case, seed), Figure::Rto, seconds, 4, &case);
+    }
+}
+
+#[test]
+fn the_marker_of_the_last_transaction_stays_as_lag() {
+    // This client commits the offset after its last record, and not its position.
+    let (after, committed) = ("client = 'sarama'", ", 'isolation.level' = 'read_committed'");
+    for (keys, lag) in [("", 0), ("config = { 'transactional.id' = 'payer' }", 1)] {
+        let case = "duration = '20s'\n".to_owned()
+            + &topic(1)
+            + &producer(30, 10, keys)
+            + &member(after, committed);
+        assert_eq!(run(&case, 1).figure(Figure::FinalLag), Some(lag), "{case}");
+    }
+}
+
+/// A rebalance of a classic group waits until every member has polled again.
+#[test]
+fn a_rebalance_lasts_as_long_as_a_member_holds_it_up() {
+    for (seed, mut rng) in cases(2, 20) {
+        let seconds = rng.random_range(20..140);
+        let busy = format!("processing = '{}s'", seconds + 7);
+        let case = format!("duration = '{}s'\n", seconds + 30)
+            + &topic(2)
+            + &producer(1, 1, "")
+            + &member(&busy, "")
+            + &member("start = '10s'", "");
+        // The first rebalance takes three seconds, and the work begins after it.
+        assert_near(&run(&case, seed), Figure::Rebalancing, 3 + seconds, 4, &case);
+    }
+}
+
+#[test]
+fn the_rto_is_the_outage_and_the_cutover_for_a_quick_a_slow_and_an_idle_group() {
+    let outages = ["crash", "power-loss", "pause", "isolate"];
+    for (seed, mut rng) in cases(2, 24) {
+        let (seconds, outage) = (rng.random_range(0..30), outages.choose(&mut rng).unwrap());
+        for (records, work) in [(150, ""), (150, "processing = '9s'"), (5, "")] {
+            let case = format!("duration = '120s'\n{MIRROR}")
+                + &topic(2)
+                + &producer(records, 2, "")
+                + &member(work, "")
+                + &format!(
+                    "[[fault]]\nat = '40s'\ndo = '{outage}'\ntarget = 'brokers'\n\
+                     [[fault]]\nat = '{}s'\ndo = 'failover'\n",
+                    40 + seconds
+                );
+            // A new group waits for `group.initial.rebalance.delay.ms`.
+            assert_near(&run(&case, seed), Figure::Rto, seconds + 3, 1, &case);
+        }
+    }
+}
+
+#[test]
+fn a_longer_duration_never_lowers_a_loss() {
+    let retention = "[cluster.config]\n'log.retention.check.interval.ms' = 1000\n\
+        'log.initial.task.delay.ms' = 1000\n'log.retention.ms' = 60000\n'log.roll.ms' = 10000\n";
+    for (seed, mut rng) in cases(2, 60) {
+        let acks = ["'0'", "'1'"].choose(&mut rng).unwrap();
+        let fault = ["power-loss", "isolate", "crash"].choose(&mut rng).unwrap();
+        let case = topic(rng.random_range(1..3))
+            + &producer(200, 20, "").replace("'all'", acks)
+            + &format!(
+                "[[fault]]\nat = '{}ms'\ndo = '{fault}'\ntarget = 'leader(t-0)'\nfor = '15s'\n",
+                rng.random_range(1_000..9_000)
+            )
+            + ["", retention].choose(&mut rng).unwrap();
+        let [short, long] = [30, 200].map(|end| run(&format!("duration = '{end}s'\n{case}"), seed));
+        let counts = long.counts;
+        assert!(short.counts.lost <= counts.lost, "seed {seed}, {counts:?}:\n{case}");
+        // Each record has one fate, and the story of a loss is not about a deleted record.
+        let known = counts.read + counts.lost + counts.deleted + counts.failed_or_unconfirmed();
+        assert_eq!(known, counts.sent, "seed {seed}, {counts:?}:\n{case}");
+        let excuse = long.first_story().and_then(|story| story.ruling.as_ref()?.excuse());
+        assert!(counts.lost == 0 || excuse.is_none(), "seed {seed}:\n{case}");
+    }
+}
+
+#[test]
+fn a_record_is_lost_whether_or_not_its_producer_waited() {
+    let case = topic(1)
+        + &producer(100, 20, "").replace("'all'", "'0'")
+        + "[[fault]]\nat = '2s'\ndo = 'power-loss'\ntarget = 'leader(t-0)'\nfor = '20s'\n\
+           [expect]\n'*' = { lost = 0 }";
+    let report = run(&case, 1);
+    assert_eq!((report.verdict, report.harms[0].kind), (Verdict::Unexpected, Harm::Lost));
+    assert_eq!(report.expectations[0].actual, 100 - report.counts.read);
+}
+
+#[test]
+fn deleted_records_are_not_lost_and_a_note_says_so() {
+    let case = topic(1)
+        + &producer(10, 10, "")
+        + "[[fault]]\nat = '5s'\ndo = 'delete-records'\ntarget = 't'\n";
+    let report = run(&format!("{case}[expect]\n'*' = {{ lost = 0 }}"), 1);
+    assert_eq!((report.verdict, report.counts.deleted), (Verdict::AsExpected, 10));
+    assert!(report.note.unwrap().contains("10 records"));
+    assert_eq!(run(&case, 1).note, None);
+}
+
+#[test]
+fn an_expectation_that_was_not_checked_fails_the_run() {
+    let late = "[[fault]]\nat = '30s'\ndo = 'crash'\ntarget = 'leader(t-0)'\nfor = '5s'\n";
+    let deletion = "[[fault]]\nat = '5s'\ndo = 'delete-records'\ntarget = 't'\n";
+    let cases = [
+        ("'0'", "", "write-outage = '< 5s'", Some(Obstacle::NoProducerWaits)),
+        ("'1'", "", "skipped = 0", Some(Obstacle::NoGroup)),
+        ("'1'", late, "write-outage = '< 5s'", Some(Obstacle::FaultsTooLate)),
+        ("'1'", deletion, "duplicated = 0", Some(Obstacle::Unreadable(10))),
+        ("'1'", late, "lost = 0, duplicated = 0", None),
+        ("'1'", "", "write-outage = '< 5s'", None),
+    ];
+    for (acks, fault, expected, obstacle) in cases {
+        let case = topic(1)
+            + &producer(10, 10, "").replace("'all'", acks)
+            + &format!("{fault}[expect]\n'*' = {{ {expected} }}");
+        let report = run(&case, 1);
+        assert_eq!(report.expectations[0].check, obstacle.map_or(Check::Met, Check::Unchecked));
+        assert_eq!(report.verdict == Verdict::Unexpected, obstacle.is_some(), "{case}");
+        // The fuzzer draws faults at any time.
+        let is_found = obstacle.is_some_and(|it| it != Obstacle::FaultsTooLate);
+        assert_eq!(faultline_fuzz::shrink::failure_of(&report).is_some(), is_found, "{case}");
+        assert_eq!(junit(&[report]).unwrap().contains("<failure"), obstacle.is_some(), "{case}");
+    }
+}
+
+#[test]
+fn records_that_cannot_be_read_leave_a_loss_unchecked() {
+    let text = include_str!("../fixtures/group-at-corrupt-batch.toml");
+    let text = text.split("[expect]").next().unwrap();
+    let report = run(&format!("{text}[expect]\n'*' = {{ lost = 0, unreadable = '> 0' }}"), 1);
+    let (unreadable, lost) = (report.counts.unreadable, report.counts.lost);
+    assert!(unreadable > 0 && lost == 0, "{:?}", report.counts);
+    assert_eq!(report.expectations[0].check, Check::Unchecked(Obstacle::Unreadable(unreadable)));
+}
+
+#[test]
+fn the_usual_expectations_count_on_either_cluster() {
+    let case = MIRROR.to_owned()
+        + &topic(1)
+        + &producer(60, 2, "")
+        + &member("", "")
+        + "[[fault]]\nat = '10200ms'\ndo = 'isolate'\ntarget = 'mirror'\n\
+           [[fault]]\nat = '20200ms'\ndo = 'failover'\n\
+           [expect]\n'*' = { lost = 20, skipped = 0, reprocessed = 21, duplicated = 0 }\n\
+           'cluster=source' = { lost = 0, reprocessed = 0, write-outage = 0 }";
+    let report = run(&case, 1);
+    assert_eq!((report.verdict, &report.problems), (Verdict::AsExpected, &Vec::new()));
+    assert_eq!(
+        Vec::from_iter(report.harms.iter().map(|it| it.kind.name())),
+        ["lost", "reprocessed"]
+    );
+}
+
+#[test]
+fn a_former_name_means_the_present_one_and_gets_a_note() {
+    let scenario = read(&(topic(1) + &producer(1, 1, "") + "[expect]\n'*' = { unavailable = 0 }"));
+    assert_eq!(scenario.variants[0].expect[0].metric, "write-outage");
+    assert_eq!(scenario.notes, ["`unavailable` in [expect] is now called `write-outage`"]);
+}
