@@ -160,8 +160,13 @@ fn open_alarms_are_still_raised() {
         examine(&outcome).or_else(disputed).expect("the alarm is raised").signature.to_string()
     };
     let files = find_files(&["tests/fixtures/open-alarms".into()]).expect("fixtures exist");
-    let expected =
-        ["second-opinion (causes)", "second-opinion (causes)", "unowned-too-long", "aborted-read"];
+    let expected = [
+        "second-opinion (causes)",
+        "second-opinion (causes)",
+        "unowned-too-long",
+        "aborted-read",
+        "stuck-group",
+    ];
     assert_eq!(Vec::from_iter(files.iter().map(alarm)), expected);
 }
 
