@@ -224,7 +224,8 @@ impl Timeline {
     pub fn skipped(&self, is_replaced: impl Fn(Name, i64) -> bool) -> Vec<Skipped> {
         // An unclean election can give an offset to a second record. Those that stayed in the log
         // count, and the first if none did.
-        let mut due: FxHashMap<(Name, i64), (u64, SmallVec<[u64; 1]>)> = FxHashMap::default();
+        type Values = (u64, SmallVec<[u64; 1]>);
+        let mut due: FxHashMap<(Name, i64), Values> = FxHashMap::default();
         for record in self.records().take_while(|_| !self.groups.is_empty()) {
             if let Some((offset, value)) = record.due_offset().zip(record.value) {
                 let own = due.entry((record.partition, offset)).or_insert((value, SmallVec::new()));

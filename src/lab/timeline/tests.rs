@@ -36,7 +36,9 @@ fn after(script: &str) -> Timeline {
             (operation["process"], operation["time"]) = (json!(0), json!(at.as_nanos()));
             let mut operation: HistoryEvent = serde_json::from_value(operation).unwrap();
             operation.after_event = timeline.now.event;
-            History::from_iter([operation]).iter().for_each(|it| timeline.apply_operation(it));
+            for operation in History::from_iter([operation]).iter() {
+                timeline.apply_operation(operation);
+            }
         }
     }
     timeline

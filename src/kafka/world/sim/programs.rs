@@ -124,7 +124,7 @@ impl Running {
             let Endpoint::Sim(endpoint) = net else { unreachable!("a simulated machine") };
             match ready!(endpoint.poll_next(deadline)) {
                 None => {
-                    for client in clients.iter() {
+                    for client in &clients {
                         client.borrow_mut().on_timer(net);
                     }
                 }
@@ -143,7 +143,7 @@ impl Running {
                             &frame.clone().into_bytes(),
                         );
                     }
-                    for client in clients.iter() {
+                    for client in &clients {
                         client.borrow_mut().on_event(event.clone(), net);
                     }
                 }

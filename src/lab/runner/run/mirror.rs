@@ -2,7 +2,7 @@
 //!
 //! The target shares the simulation and the schedule of faults with the source. It has its own
 //! supervisor, recorder and judge, which know its machines by their plain names. Only
-//! [`MirrorEvent`]s reach the trace of the run.
+//! [`MirrorEvent`]s and processed records reach the trace of the run.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
