@@ -294,6 +294,18 @@ pub const SUITES: &[Suite] = &[
         ],
     },
     Suite {
+        name: "asserted-runs",
+        about: "all scenarios and 1,000 fuzzed seeds in the same build as `assertions`",
+        schedule: Rotation(&[PROGRAM, "scenarios"]),
+        needs: &[],
+        steps: &[
+            "RUSTFLAGS='-C debug-assertions=on' cargo build --release --quiet --bin faultline \
+             --lib --target-dir target/assertions",
+            "target/assertions/release/faultline run scenarios --out target/assertions/reports",
+            "target/assertions/release/faultline fuzz --seeds 1000 --explain-all --no-shrink",
+        ],
+    },
+    Suite {
         name: "web",
         about: "the same digests in a WebAssembly module",
         schedule: Rotation(&[PROGRAM, "scenarios tests/suites/web"]),
