@@ -7,8 +7,9 @@ use std::path::Path;
 use anyhow::{Context as _, bail};
 use clap::{Args, CommandFactory};
 use faultline_config::nearest;
+use faultline_protocol::defect::Defect;
 use faultline_report::player::chinese_term;
-use faultline_report::{Language, Look, Mode, glossary, wrap};
+use faultline_report::{Confirmed, Language, Look, Mode, glossary, wrap};
 use itertools::Itertools as _;
 
 use super::{Cli, Exit, print, stdout_look};
@@ -156,6 +157,7 @@ fn document(wanted: &str) -> anyhow::Result<&'static str> {
 
 fn term(wanted: &str) -> anyhow::Result<String> {
     let mode = wanted.replace(' ', "-").parse().ok().map(failure_mode);
+    let mode = mode.or_else(|| Defect::named(wanted).map(defect));
     let Some(concept) = glossary::find(wanted) else {
         if let Some(text) = mode {
             return Ok(text);
@@ -198,6 +200,21 @@ fn failure_mode(mode: Mode) -> String {
     text
 }
 
+/// The entry of a defect that a scenario can switch on.
+fn defect(defect: Defect) -> String {
+    let releases = match defect.releases() {
+        releases if releases.any() => format!("Real Kafka has it ({releases})."),
+        _ => "No release of Kafka has it.".to_owned(),
+    };
+    let mut text = format!("Defect: {}\n", defect.name());
+    for paragraph in [defect.sentence(), &releases, &format!("Source: {}.", defect.source())] {
+        wrap(&mut text, paragraph, "  ", stdout_look());
+    }
+    text.extend(defect.page().map(|page| format!("\nMore: faultline help {page}.md")));
+    text.extend(defect.scenario().map(|it| format!("\nTo see it: faultline run {it}\n")));
+    text
+}
+
 /// The entry of a mode in the catalogue, as paragraphs.
 fn describe(mode: Mode) -> Vec<String> {
     let list = |label: &str, items: &[&str]| {
@@ -205,7 +222,17 @@ fn describe(mode: Mode) -> Vec<String> {
     };
     let parts = [
         Some(Language::English.mode_rule(mode)),
-        Some(format!("Fix: {}", Language::English.mode_fix(mode))),
+        Language::English.mode_fix(mode).map(|fix| format!("Fix: {fix}")),
+        mode.defect().map(|confirmed| match confirmed {
+            Confirmed::On(releases) => format!(
+                "A known defect of Kafka, seen on {releases}. More: `faultline help {}.md`.",
+                mode.name()
+            ),
+            Confirmed::Nowhere => {
+                "A defect of Kafka that is not confirmed. More: `faultline help unconfirmed.md`."
+                    .to_owned()
+            }
+        }),
         list("Does not help", mode.false_remedies()),
         list("Also known by", mode.search_words()),
     ];
@@ -274,7 +301,12 @@ mod tests {
     #[test]
     fn every_failure_mode_is_explained() {
         for mode in Mode::ALL {
-            assert!(term(mode.name()).unwrap().contains("\n  Fix: "), "{mode:?}");
+            let text = term(mode.name()).unwrap();
+            assert!(text.contains("\n  Fix: ") || text.contains("not confirmed"), "{mode:?}");
+        }
+        for defect in Defect::ALL {
+            assert!(term(defect.name()).unwrap().contains("\n  Source: "), "{defect:?}");
+            assert!(defect.page().is_none_or(|page| document(&format!("{page}.md")).is_ok()));
         }
     }
 

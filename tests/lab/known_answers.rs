@@ -509,6 +509,39 @@ fn records_that_cannot_be_read_leave_a_loss_unchecked() {
     }
 }
 
+/// The group reads both copies on the source, and has nothing left to read on the target.
+#[test]
+fn a_duplicate_does_not_count_as_reprocessed_after_a_failover() {
+    for (seed, mut rng) in cases(2, 20) {
+        let sends = "config = { 'enable.idempotence' = false, 'request.timeout.ms' = 1000 }";
+        let case = MIRROR.to_owned()
+            + &topic(1)
+            + &producer(20, 2, sends)
+            + &member("", "").replace("earliest", "latest")
+            + &format!(
+                "[[fault]]\nat = '{}s'\ndo = 'drop-message'\nrequest = 'Produce'\ncount = 1\n\
+                 direction = 'response'\nto = 'client(producer-1)'\n\
+                 [[fault]]\nat = '20s'\ndo = 'failover'\n",
+                rng.random_range(5..9)
+            );
+        let failover = run(&case, seed).failover.unwrap();
+        assert!(failover.held_again > 0 && failover.reprocessed == Some(0), "{failover:?}");
+    }
+}
+
+#[test]
+fn records_above_a_high_watermark_that_is_stuck_are_unreadable() {
+    let case = "[cluster.config]\n'min.insync.replicas' = 3\n".to_owned()
+        + &topic(1)
+        + &producer(50, 10, "").replace("'all'", "'1'")
+        + "[[fault]]\nwhen = 'acked(t) >= 20'\ndo = 'crash'\ntarget = 'broker(3)'\n\
+           [[fault]]\nwhen = 'acked(t) >= 50'\ndo = 'unregister-broker'\ntarget = 'broker(3)'\n";
+    // In some runs the broker registers again, and nothing stays unreadable.
+    let counts = Vec::from_iter((1..=20).map(|seed| run(&case, seed).counts));
+    assert!(counts.iter().all(|it| it.lost == 0 && it.read + it.unreadable == 50), "{counts:?}");
+    assert!(counts.iter().any(|it| it.unreadable == 30));
+}
+
 #[test]
 fn the_usual_expectations_count_on_either_cluster() {
     let case = MIRROR.to_owned()

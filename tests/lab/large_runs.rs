@@ -54,6 +54,28 @@ fn a_run_that_drops_its_events_has_the_same_report() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
+/// Time is noisy, so the limit is generous. With a scan for each record, the ratio is above 50.
+#[test]
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it measures the host")]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+fn the_report_on_deleted_records_costs_no_more_than_a_few_runs() {
+    let text = "# Retention deletes nearly all records.\nduration = '60s'\n\
+        [cluster.config]\n'log.retention.check.interval.ms' = 1000\n\
+        [[topic]]\nname = 't'\nreplication-factor = 3\n\
+        config = { 'retention.ms' = 5000, 'segment.ms' = 2000 }\n\
+        [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 40000\nrate = 2000\nacks = 'all'\n";
+    let scenario = faultline_scenario::parse("deleted", "", text).unwrap();
+    let ratio = |_| {
+        let began = std::time::Instant::now();
+        let outcome = run_one(&scenario, 0, 1);
+        let run = began.elapsed();
+        assert!(RunReport::of(&scenario, 0, &outcome).counts.deleted > 30_000);
+        began.elapsed().div_duration_f64(run)
+    };
+    let least = (0..3).map(ratio).fold(f64::INFINITY, f64::min);
+    assert!(least < 10.0, "{least}");
+}
+
 /// Each of these reads events for a reason of its own. Everything else asks the timeline.
 #[test]
 fn only_the_known_parts_read_events() {

@@ -17,49 +17,14 @@ const SEEDS: usize = 3;
 
 /// No setting closes these windows, or their preventions cover only some of their causes. So a
 /// prevention has to halve them in their own scenario, and need not help in a generated run.
-const EASED: [Mode; 8] = {
+const EASED: [Mode; 5] = {
     use Mode::*;
     [
         ProcessedNotCommitted,
         RebalanceBeforeCommit,
-        TransactionEndedByOthers,
-        ProducerStateLost,
         CommittedOffsetGone,
-        CorruptRecord,
         ProducerBacklog,
         OffsetTranslation,
-    ]
-};
-
-/// The scenario of these modes has a cause that their preventions do not reach, so only their false
-/// remedies are tested there.
-const NOT_PREVENTED: [Mode; 8] = {
-    use Mode::*;
-    [
-        CorruptRecord,
-        LogReplaced,
-        RebalanceBeforeCommit,
-        TransactionEndedByOthers,
-        NoController,
-        ClientCutOff,
-        Rebalance,
-        NotYetMirrored,
-    ]
-};
-
-/// No shipped scenario has these modes as harm.
-const WITHOUT_SCENARIO: [Mode; 9] = {
-    use Mode::*;
-    [
-        DeletedByOperator,
-        CompactedBeforeRead,
-        TransactionStillCompleting,
-        OpenTransaction,
-        NoResetPolicy,
-        NewPartitionUnseen,
-        AllowedBySettings,
-        KnownDefect,
-        Bug,
     ]
 };
 
@@ -151,13 +116,21 @@ fn is_real(harm: Harm) -> bool {
     harm != Harm::Overtaken
 }
 
-/// The first variant of a shipped scenario that has a mode.
-fn shipped(name: &str, mode: Mode) -> Option<(Scenario, String, Gauge)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../scenarios");
-    let files = find_files(&[folder]).unwrap();
+const SHIPPED: &str = "scenarios";
+/// A mode has a file here if no shipped scenario has a cause that its preventions reach.
+const PREVENTABLE: &str = "tests/fixtures/modes";
+
+/// The text of a scenario in a folder of the repository.
+fn text_of(folder: &str, name: &str) -> Option<String> {
+    let files =
+        find_files(&[Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").join(folder)]).unwrap();
     let file = files.iter().find(|it| it.file_stem().unwrap() == name)?;
-    let text = std::fs::read_to_string(file).unwrap();
-    let all = parse(name, "", &text).unwrap();
+    Some(std::fs::read_to_string(file).unwrap())
+}
+
+/// The first variant of a scenario that has a mode.
+fn variant_with(text: &str, mode: Mode) -> Option<(Scenario, Gauge)> {
+    let all = parse(mode.name(), "", text).unwrap();
     all.variants.iter().find_map(|variant| {
         let variants = vec![Variant { expect: Vec::new(), ..variant.clone() }];
         let scenario = Scenario { variants, ..all.clone() };
@@ -171,14 +144,15 @@ fn shipped(name: &str, mode: Mode) -> Option<(Scenario, String, Gauge)> {
                 .iter()
                 .find(|it| it.mode == Some(mode) && (it.amount > 1_000 || !it.harm.is_time()))?,
         };
-        Some((scenario, text.clone(), Gauge { harm: own.harm, mode: own.mode, with: Some(mode) }))
+        Some((scenario, Gauge { harm: own.harm, mode: own.mode, with: Some(mode) }))
     })
 }
 
 #[test]
 fn the_example_of_the_readme_is_not_about_page_caches() {
     let right = Mode::AcknowledgedBeforeReplication;
-    let (scenario, text, gauge) = shipped("leader-power-loss", right).expect("it has that mode");
+    let text = text_of(SHIPPED, "leader-power-loss").unwrap();
+    let (scenario, gauge) = variant_with(&text, right).expect("it has that mode");
     let objections = |mode| {
         outcomes(&scenario, &text, gauge, mode).unwrap().objections(mode, gauge.harm, is_real)
     };
@@ -187,45 +161,52 @@ fn the_example_of_the_readme_is_not_about_page_caches() {
     assert!(wrong[0].starts_with("no prevention removes it"), "{wrong:?}");
 }
 
-#[test]
-#[ignore = "long; `cargo xtask test experiments` runs it"]
-fn the_scenario_of_each_mode_agrees_with_the_catalogue() {
-    let mut all = Vec::new();
-    for (mode, name) in Mode::ALL.iter().filter_map(|it| Some((*it, it.scenario()?))) {
-        let mut object = |text: &str| all.push(format!("{} in {name}: {text}", mode.name()));
-        let Some((scenario, text, gauge)) = shipped(name, mode) else {
-            object("the answer lacks it");
-            continue;
-        };
-        let Some(mut outcomes) = outcomes(&scenario, &text, gauge, mode) else {
-            object("it is too rare");
-            continue;
-        };
-        outcomes.preventions.retain(|_| !NOT_PREVENTED.contains(&mode));
-        for objection in outcomes.objections(mode, gauge.harm, is_real) {
-            object(&objection);
-        }
-        if outcomes.preventions.is_empty()
-            != (mode.preventions().is_empty() || NOT_PREVENTED.contains(&mode))
-        {
-            object("no prevention applies");
-        }
-        if outcomes.preventions.is_empty() {
-            continue;
-        }
+/// What contradicts the entry of a mode in a scenario. Unless it `is_preventable` there, only the
+/// false remedies are tried.
+fn objections_in(text: &str, mode: Mode, is_preventable: bool) -> Vec<String> {
+    let Some((scenario, gauge)) = variant_with(text, mode) else {
+        return vec!["the answer lacks it".to_owned()];
+    };
+    let has_preventions = is_preventable && !mode.preventions().is_empty();
+    if !has_preventions && mode.false_remedies().is_empty() {
+        return Vec::new();
+    }
+    let Some(mut outcomes) = outcomes(&scenario, text, gauge, mode) else {
+        return vec!["it is too rare".to_owned()];
+    };
+    outcomes.preventions.retain(|_| is_preventable);
+    let mut all = outcomes.objections(mode, gauge.harm, is_real);
+    if has_preventions {
+        all.extend(outcomes.preventions.is_empty().then(|| "no prevention applies".to_owned()));
         let mut report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed));
-        investigate(&scenario, 0, &text, &mut report, Budget::RUN);
+        investigate(&scenario, 0, text, &mut report, Budget::RUN);
         let is_own = |it: &&Remedy| (it.effect.damage, it.mode) == (gauge.harm, gauge.mode);
         let ends = |it: &Remedy| it.rest == 0 || gauge.harm.is_time() || EASED.contains(&mode);
         let has_line = report.answered().any(|it| (it.harm, it.mode) == (gauge.harm, gauge.mode));
         if has_line && !report.remedies.iter().filter(is_own).any(ends) {
-            object("no chain of preventions ends without the harm");
+            all.push("no chain of preventions ends without the harm".to_owned());
         }
     }
-    assert_eq!(
-        Vec::from_iter(Mode::ALL.iter().copied().filter(|it| it.scenario().is_none())),
-        WITHOUT_SCENARIO
-    );
+    all
+}
+
+#[test]
+#[ignore = "long; `cargo xtask test experiments` runs it"]
+fn the_scenario_of_each_mode_agrees_with_the_catalogue() {
+    let mut all = Vec::new();
+    // The suite `defects` is about bugs.
+    for &mode in Mode::ALL.iter().filter(|it| **it != Mode::Bug) {
+        let shipped = mode.scenario().map(|name| text_of(SHIPPED, name).expect(name));
+        let preventable = text_of(PREVENTABLE, mode.name());
+        let mut found = Vec::new();
+        found.extend(shipped.iter().flat_map(|it| objections_in(it, mode, preventable.is_none())));
+        found.extend(preventable.iter().flat_map(|it| objections_in(it, mode, true)));
+        let has_claims = mode.preventions().len() + mode.false_remedies().len() > 0;
+        if has_claims && shipped.or(preventable).is_none() {
+            found.push("no scenario tests its claims".to_owned());
+        }
+        all.extend(found.iter().map(|it| format!("{}: {it}", mode.name())));
+    }
     assert!(all.is_empty(), "{}", all.join("\n"));
 }
 

@@ -314,6 +314,7 @@ pub fn investigate(
         enlarged: None,
         false_remedy: None,
         in_vain: Vec::new(),
+        refutes_advice: false,
         others_in_vain: 0,
         is_cut_short: true,
     };

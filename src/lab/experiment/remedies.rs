@@ -51,6 +51,8 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
         last.clone(),
         last_pairs,
     ]);
+    let advised = Vec::from_iter(survey.gauge.mode.and_then(Mode::advised));
+    let advised = candidates::named(lab, survey, &advised);
     let (mut found, mut tried) = (Vec::<Remedy>::new(), Vec::new());
     while !found.iter().any(|it| is_enough(it, survey))
         && let Some(stage) = stages.pop_front()
@@ -69,7 +71,10 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
                 }
                 Ok(Tested::Helps(remedy)) => found.push(*remedy),
                 Ok(Tested::InVain) if change.is_combined() => experiment.others_in_vain += 1,
-                Ok(Tested::InVain) => experiment.in_vain.push(change.name(lab.variant())),
+                Ok(Tested::InVain) => {
+                    experiment.in_vain.push(change.name(lab.variant()));
+                    experiment.refutes_advice |= advised.iter().any(|(_, it)| *it == change);
+                }
                 Ok(Tested::NotPossible) => {}
                 Err(Spent) => experiment.is_cut_short = true,
             }

@@ -14,6 +14,79 @@ use crate::{Explanation, Harm, Run};
 /// faults.
 const CHANGES_MAX: usize = 4;
 
+/// The failure mode behind a ruling of the judge. `None` if several mechanisms have that ruling, so
+/// that only the facts of a case can tell.
+pub fn mode_of(cause: Cause) -> Option<Mode> {
+    use Mode::*;
+    Some(match cause {
+        Cause::NotAcknowledged
+        | Cause::Expired
+        | Cause::OwnCode
+        | Cause::BeganAtEnd
+        | Cause::Aborted => return None,
+        Cause::Rebalanced => ResumedAfterRebalance,
+        Cause::TopicRecreated => TopicRecreated,
+        Cause::MemberRejected => MemberRejected,
+        Cause::NothingPromised => FireAndForget,
+        Cause::LeadershipMoved => AcknowledgedBeforeReplication,
+        Cause::UncleanElection => UncleanElection,
+        Cause::UntrustedDisk | Cause::DiskReplaced => DiskLostItsData,
+        Cause::MinIsrAboveReplicas => BelowMinIsr,
+        Cause::NoOffsetsTopic | Cause::NoTransactionTopic => InternalTopicMissing,
+        Cause::Compacted => CompactedBeforeRead,
+        Cause::RetryAppendedTwice => RetryWithoutIdempotence,
+        Cause::RetryOvertaken => RetryOvertaken,
+        Cause::Resent | Cause::Resumed => ApplicationSentAgain,
+        Cause::ProducerForgotten => ProducerStateLost,
+        Cause::Sought | Cause::OffsetsReset => OffsetsMoved,
+        Cause::OffsetsExpired => CommittedOffsetGone,
+        Cause::OffsetsOutsideTransaction => ProcessedNotCommitted,
+        Cause::ReadUncommitted => AbortedRecordsRead,
+        Cause::BatchTooLarge => RecordTooLarge,
+        Cause::RequestRejected => RequestRejected,
+        Cause::TopicDeleted => DeletedByOperator,
+        Cause::LastReplicaLostPower | Cause::InSyncReplicaLostPower => ReplicaLostPower,
+        Cause::NewProducerEpoch => NewProducerEpoch,
+        Cause::SequenceNotReset => OutOfOrderSequence,
+        Cause::TransactionalIdExpired => TransactionalIdUnknown,
+        Cause::EndedByLateRequest | Cause::JoinedNextTransaction => LateRequestInNextTransaction,
+        Cause::NotVerified => HangingTransaction,
+        Cause::NotIsolated => TransactionsNotIsolated,
+        Cause::AbortedNotDropped => ClientReturnsAborted,
+        Cause::BelievedDeposed => DeposedLeaderBelieved,
+        Cause::ClientTimeouts | Cause::FetcherTimeouts => TimeoutsTooShort,
+        Cause::CoordinatorLimits => CoordinatorLimits,
+        Cause::CoordinatorClockBehind | Cause::BeganInFuture => CoordinatorClockBehind,
+        Cause::Unregistered | Cause::IdChanged => BrokerRetired,
+        Cause::MissedDeposition => MissedReplacement,
+        Cause::EligibleButMoved => EligibleButMoved,
+        Cause::MinIsrUnheard => RaisedMinIsrUnheard,
+        Cause::EpochHidden => HiddenEpochStart,
+        Cause::ElrCleared => MinIsrChangeWhileDown,
+        Cause::ElrEnabledLate => ElrEnabledWhileDown,
+        Cause::HandoverForgotten => StaticCrashInHandover,
+        Cause::RebalanceForgotten => DowngradeForgetsRebalance,
+        Cause::EpochForgotten => RebootstrapRewinds,
+        Cause::LateResponse => LateOutOfRange,
+        Cause::LockedOut => LateRegistrationFenced,
+        Cause::NotLetGo => LostRevocation,
+        Cause::BeginsEarlier => DeletedRecordsReturn,
+        Cause::ReturningLeader => StaticLeaderMissesGrowth,
+        Cause::GrownByCleaning => CleanedSegmentGrows,
+        Cause::BegunAnew => FollowerLogStartsTooLate,
+        Cause::BeginsWithinBatch => LogStartsWithinBatch,
+        Cause::GrantedLate => LateIsrChange,
+        Cause::StaleCoordinator => DeposedTransactionCoordinator,
+        Cause::EpochBumpForgotten => EpochBumpForgotten,
+        Cause::MemberIdForgotten => MemberIdForgotten,
+        Cause::RetriedTooLate => RetriedTooLate,
+        Cause::ExpiredInFlight => ExpiredInFlight,
+        Cause::MarkerMissed => MarkerMissed,
+        Cause::VerifiedUncommitted => VerifiedUncommitted,
+        Cause::RemovedLeaderNeeded => RemovedLeaderNeeded,
+    })
+}
+
 impl Run<'_> {
     /// Tells one case of an anomaly other than a loss.
     pub(crate) fn tell_anomaly(&self, anomaly: Anomaly, case: &Evidence) -> Explanation {
@@ -90,14 +163,7 @@ impl Story<'_, '_> {
             self.run.state(self.partition, at + 1).is_some_and(|it| it.from.event == *at)
         };
         self.follow_all(event.filter(is_change));
-        let allowed = ruling.cause().map(|cause| match cause {
-            Cause::NoOffsetsTopic | Cause::NoTransactionTopic => Mode::InternalTopicMissing,
-            Cause::ReadUncommitted => Mode::AbortedRecordsRead,
-            Cause::RequestRejected => Mode::RequestRejected,
-            Cause::UncleanElection => Mode::UncleanElection,
-            Cause::MinIsrAboveReplicas => Mode::BelowMinIsr,
-            _ => Mode::AllowedBySettings,
-        });
+        let allowed = ruling.cause().and_then(mode_of);
         self.ruled(ruling, mode.or(allowed))
     }
 

@@ -114,7 +114,8 @@ impl Run<'_> {
         let (.., session) = self.session(member)?;
         let since = self.during(Period::before(self.trace[expiry].at, session + ROUND_TRIP)).start;
         let (ended, _) = self.life(member, 0..before).rfind(|(_, it)| is_end(it))?;
-        // A new coordinator begins the session of a dead member anew, so its end can be older.
+        // A new coordinator gives a dead member a whole session, so the member may have ended
+        // earlier.
         let works = |it: &TraceKind| {
             matches!(it, TraceKind::Processed { .. } | TraceKind::Committed { .. })
         };
@@ -194,6 +195,9 @@ impl Story<'_, '_> {
         if let Some(failure) = work.failure(offset, |then| then == Handling::Skip) {
             self.follow(failure);
             return Some(Mode::HandlerGaveUp);
+        }
+        if let Some(failure) = work.failure(offset, |then| then == Handling::RetryTopic) {
+            return self.decide(failure, Mode::WaitingInRetryTopic);
         }
         if let Some((Some(other), at)) = work.first_processing(offset) {
             _ = run.copy(partition, other, Some(offset)).map(|copy| self.copies(&copy));
@@ -312,7 +316,7 @@ impl Story<'_, '_> {
                     }
                     Placement::Latest => {
                         self.set_by(Owner::Client(member), "auto.offset.reset", placed);
-                        // A member that lost the partition before its first commit starts anew.
+                        // Without a commit, each new owner begins at the end again.
                         let first = work.placements.first().map_or(placed, |it| it.0);
                         let (owner, mut life) =
                             (run.machine(first), run.life(run.machine(first), first..placed));
@@ -517,6 +521,38 @@ impl Story<'_, '_> {
     /// Decides why a group did not process the next record of the story's partition, at one moment
     /// of a `period`.
     pub fn group_wait(&mut self, group: Name, period: Period, now: Time) -> Option<Mode> {
+        // A record in a retry topic holds up no other, so it decides only if the members are free.
+        self.wait_of_members(group, period, now).or_else(|| {
+            self.unfinished_failure(group, self.run.after(now), |then| then == Handling::RetryTopic)
+                .then_some(Mode::WaitingInRetryTopic)
+        })
+    }
+
+    /// Adds the group's last failure before an event, if its handling `counts`, and if the record
+    /// is neither done nor going to be skipped. Returns whether it has.
+    fn unfinished_failure(
+        &mut self,
+        group: Name,
+        before: usize,
+        counts: fn(Handling) -> bool,
+    ) -> bool {
+        let work = self.run.work(group, self.partition);
+        let failed = work.failures[..work.failures.partition_point(|it| it.0 < before)].last();
+        let is_unfinished = |&&(_, offset, then): &&(usize, i64, Handling)| {
+            counts(then)
+                && work.first_processing(offset).is_none_or(|(_, done)| done >= before)
+                && work
+                    .failure(offset, |then| matches!(then, Handling::Skip | Handling::DeadLetter))
+                    .is_none()
+        };
+        let Some(&(last, offset, _)) = failed.filter(is_unfinished) else { return false };
+        let first = work.failure(offset, |_| true).unwrap_or(last);
+        self.follow_all([last, first]);
+        self.told.decisive = Some(first + 1);
+        true
+    }
+
+    fn wait_of_members(&mut self, group: Name, period: Period, now: Time) -> Option<Mode> {
         let (run, partition, at) = (self.run, self.partition, self.run.after(now));
         let members = run.members(group);
         let readers = members
@@ -546,19 +582,10 @@ impl Story<'_, '_> {
             .filter(blocks)
             .min_by_key(order)
             .or(own);
-        let work = run.work(group, partition);
-        let failed = work.failures[..work.failures.partition_point(|it| it.0 < at)].last();
-        // The record is still not done, and it will not be skipped.
-        let is_blocked = |&&(_, offset, then): &&(usize, i64, Handling)| {
-            matches!(then, Handling::Crash | Handling::Retry | Handling::RetryTopic)
-                && work.first_processing(offset).is_none_or(|(_, done)| done >= at)
-                && work
-                    .failure(offset, |then| matches!(then, Handling::Skip | Handling::DeadLetter))
-                    .is_none()
-        };
-        if let Some(&(failure, offset, _)) = failed.filter(is_blocked) {
-            self.follow(failure);
-            return self.decide(work.failure(offset, |_| true)?, Mode::RecordBlocksPartition);
+        if self
+            .unfinished_failure(group, at, |then| matches!(then, Handling::Crash | Handling::Retry))
+        {
+            return Some(Mode::RecordBlocksPartition);
         }
         if own.is_none()
             && wait.is_none_or(|it| it.awaited != Awaited::Coordinator)
@@ -625,10 +652,14 @@ impl Story<'_, '_> {
             Awaited::Commit | Awaited::Transaction => {
                 self.client_wait(wait, true, now).or_else(|| {
                     // A member that commits after every few records spends most of its time on
-                    // that.
-                    let mut lately = run.life(member, run.during(Period::before(now, ROUND_TRIP)));
-                    lately.find(|(_, it)| matches!(it, TraceKind::Processed { .. }))?;
-                    Some(Mode::ConsumerBacklog)
+                    // that. Each commit is then short, and earlier records are processed meanwhile.
+                    let events = run.during(Period { until: now, ..period });
+                    let is_earlier = |(at, it): (usize, &TraceKind)| {
+                        matches!(it, TraceKind::Processed { .. }) && run.machine(at) == member
+                    };
+                    let is_busy = wait.period.length() < ROUND_TRIP
+                        && run.own(partition, events).rev().any(is_earlier);
+                    is_busy.then_some(Mode::ConsumerBacklog)
                 })
             }
             _ => self.client_wait(wait, true, now).or_else(|| self.fetch(wait, now)),
@@ -701,6 +732,9 @@ impl Story<'_, '_> {
                 TraceKind::ReadFailed { lacks_position: true, .. } => Mode::NoResetPolicy,
                 TraceKind::ReadFailed { is_corrupt: true, .. } if hit.is_none() => {
                     Mode::CorruptRecord
+                }
+                TraceKind::ReadFailed { partition: None, .. } if hit.is_none() => {
+                    Mode::MemberRejected
                 }
                 // Any other error is the one that a broker has returned.
                 _ => Mode::RequestRejected,

@@ -27,6 +27,7 @@ pub mod verify;
 mod waiting;
 
 pub use cases::{Case, Unknown, Wanted, explain, first_of_each, subject_of_stories};
+pub use checks::mode_of;
 use faultline_judge::{Cause, Class, Ruling};
 use faultline_statement::{Mode, Role, Statement};
 pub use harm::Harm;

@@ -48,6 +48,15 @@ impl Run<'_> {
         }
     }
 
+    /// The producer of the record that was acknowledged or read at an offset.
+    fn producer_at(&self, partition: Name, offset: i64) -> Option<Name> {
+        let all = self.producers.get_or_init(|| {
+            let records = self.outcome.timeline.records();
+            records.filter_map(|it| Some(((it.partition, it.offset?), it.sent?.producer))).collect()
+        });
+        all.get(&(partition, offset)).copied()
+    }
+
     pub(crate) fn fate(&self, partition: Name, copy: &Stored) -> Fate {
         let (all, appended) = (self.holdings(partition), copy.event.0);
         let (holdings, appender) =
@@ -182,7 +191,9 @@ impl Story<'_, '_> {
             (Some(Excuse::Deleted), _, Some(copy)) => self.deletion(copy.offset.0),
             (_, Some(&ended), _) => self.ignored_error(ended),
             (_, _, Some(copy)) if has_left => self.loss(&copy, producer, record.acked().is_some()),
-            (_, _, Some(copy)) => self.unread(&copy, record.sent?.placed.event),
+            (_, _, Some(copy)) => self
+                .unread(&copy, record.sent?.placed.event)
+                .or(ruling.cause().and_then(crate::mode_of)),
             (_, _, None) if record.acked().is_none() => self.never_appended(value, producer),
             (_, _, None) => None,
         };
@@ -296,7 +307,7 @@ impl Story<'_, '_> {
         let (run, partition) = (self.run, self.partition);
         if run.judge().is_aborted(&partition, copy.offset) {
             self.transaction_of(sent);
-            return Some(Mode::TransactionEndedByOthers);
+            return Some(self.transaction_end(sent));
         }
         let fails = |(at, what): &(usize, &TraceKind)| {
             matches!(what, TraceKind::ReadFailed { is_corrupt: true, .. })
@@ -332,12 +343,7 @@ impl Story<'_, '_> {
             self.set_by(Owner::Topic(partition), "cleanup.policy", at);
         }
         let topic = run.topic(partition).filter(|_| reason == LogStartReason::RetentionTime);
-        let record = run
-            .outcome
-            .timeline
-            .records()
-            .find(|it| (it.partition, it.offset) == (partition, Some(offset)));
-        let producer = record.and_then(|it| run.workload(it.sent?.producer));
+        let producer = run.producer_at(partition, offset).and_then(|it| run.workload(it));
         let is_too_old = |producer: &&faultline_scenario::Workload| {
             topic.zip(backdating(producer)).is_some_and(|(topic, age)| {
                 age.as_millis() as i64

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use faultline_judge::check::Anomalies;
 use faultline_judge::{Judge, RunOutcome};
-use faultline_protocol::observe::{BrokerEvent, Observation};
+use faultline_protocol::observe::{BrokerEvent, Observation, ReplicaEvent};
 use faultline_protocol::{BrokerId, machine_of};
 use faultline_scenario::{Action, Variant, Workload};
 use faultline_timeline::leaders::Leadership;
@@ -84,6 +84,8 @@ pub struct Run<'a> {
     pub(crate) lives: FxHashMap<Name, Vec<usize>>,
     /// The waits of each client in each partition, or as a whole. They do not overlap.
     pub(crate) waits: FxHashMap<(Name, Option<Name>), Vec<Wait>>,
+    /// The maximal ISRs that each machine has had as the leader of each partition.
+    pub(crate) isr_views: FxHashMap<(Name, Name), Vec<(usize, &'a [BrokerId])>>,
     /// The messages that faults have hit.
     pub(crate) hits: Vec<usize>,
     /// The last send of each record that ended with an error.
@@ -91,6 +93,8 @@ pub struct Run<'a> {
     /// By group and partition.
     pub(crate) works: RefCell<FxHashMap<(Name, Name), Rc<Work>>>,
     pub(crate) polls: OnceCell<Polls>,
+    /// By partition and offset.
+    pub(crate) producers: OnceCell<FxHashMap<(Name, i64), Name>>,
     pub(crate) transactions: OnceCell<Transactions>,
 }
 
@@ -103,8 +107,9 @@ impl<'a> Run<'a> {
         anomalies: &'a Anomalies,
         judge: &'a dyn Fn() -> &'a Judge<'a>,
     ) -> Run<'a> {
-        let (by_partition, by_machine, leaderships, holdings) = Default::default();
-        let (lives, waits, hits, errors, works, polls, transactions) = Default::default();
+        let (by_partition, by_machine, leaderships, holdings, isr_views) = Default::default();
+        let (lives, waits, hits, errors, works, polls, producers, transactions) =
+            Default::default();
         let verifier = Verifier::new(variant, outcome, trace);
         let mut run = Run {
             variant,
@@ -114,10 +119,12 @@ impl<'a> Run<'a> {
             anomalies,
             lives,
             waits,
+            isr_views,
             hits,
             errors,
             works,
             polls,
+            producers,
             transactions,
             verifier,
             judge,
@@ -144,7 +151,7 @@ impl<'a> Run<'a> {
         run
     }
 
-    fn index(&mut self, at: usize, event: &TraceEvent) {
+    fn index(&mut self, at: usize, event: &'a TraceEvent) {
         use BrokerEvent::{CleanShutdown, LogDirFailed};
         match event.what {
             TraceKind::Started
@@ -163,6 +170,14 @@ impl<'a> Run<'a> {
                     period,
                 });
             }
+            TraceKind::Observed(Observation::Replica(
+                partition,
+                ReplicaEvent::IsrView { ref maximal_isr, .. },
+            )) => self
+                .isr_views
+                .entry((partition.name, event.machine))
+                .or_default()
+                .push((at, maximal_isr)),
             TraceKind::FaultHit { .. } => self.hits.push(at),
             TraceKind::Failed { partition, value, error }
             | TraceKind::Unknown { partition, value, error }

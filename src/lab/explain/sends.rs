@@ -131,8 +131,8 @@ impl Story<'_, '_> {
     /// Decides the mode of an error that says by itself why a send ended.
     pub fn error(&mut self, ended: usize, sent: usize) -> Option<Mode> {
         let (run, producer) = (self.run, self.run.machine(ended));
-        let (TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. }) =
-            run.trace[ended].what
+        let (TraceKind::Failed { partition, value, error }
+        | TraceKind::Unknown { partition, value, error }) = run.trace[ended].what
         else {
             return None;
         };
@@ -156,7 +156,11 @@ impl Story<'_, '_> {
         }
         let mode = self.invalid(error, producer, ended)?;
         self.show(Role::Cause, ended);
-        Some(mode)
+        if mode != Mode::TransactionEndedByOthers {
+            return Some(mode);
+        }
+        // The last error of a wait can belong to a send from before that wait.
+        Some(self.transaction_end(run.judge().sent(&partition, value, ended)?.0))
     }
 
     fn invalid(&mut self, error: OperationError, producer: Name, at: usize) -> Option<Mode> {
@@ -177,11 +181,10 @@ impl Story<'_, '_> {
             (_, Some(MessageTooLarge), _) => (Owner::Topic(self.partition), "max.message.bytes"),
             (_, Some(RecordListTooLarge), _) => (Owner::Topic(self.partition), "segment.bytes"),
             (_, Some(InvalidTimestamp | InvalidRecord), _) => return Some(Mode::InvalidRecord),
-            (
-                _,
-                Some(OutOfOrderSequenceNumber | UnknownProducerId | InvalidProducerIdMapping),
-                _,
-            ) => return Some(Mode::ProducerStateLost),
+            (_, Some(OutOfOrderSequenceNumber | UnknownProducerId), _) => {
+                return Some(Mode::OutOfOrderSequence);
+            }
+            (_, Some(InvalidProducerIdMapping), _) => return Some(Mode::TransactionalIdUnknown),
             (
                 _,
                 Some(
@@ -282,6 +285,7 @@ impl Story<'_, '_> {
             run.workload(producer),
             Some(Workload::Produce { config, .. }) if config.enable_idempotence
         );
-        Some(if is_idempotent { Mode::ProducerStateLost } else { of_retry })
+        // The retry does not show why idempotence has failed. The judge's ruling may.
+        (!is_idempotent).then_some(of_retry)
     }
 }

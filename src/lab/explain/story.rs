@@ -119,7 +119,9 @@ impl<'r, 'a> Story<'r, 'a> {
         let (verdict, broken) = match ruling.class() {
             Some(Class::Settings) => (Verdict::Settings, None),
             Some(Class::Operator) => (Verdict::Operator, None),
-            Some(Class::KnownDefect) => (Verdict::KnownDefect, Some(Mode::KnownDefect)),
+            Some(Class::KnownDefect) => {
+                (Verdict::KnownDefect, ruling.cause().and_then(crate::mode_of))
+            }
             Some(Class::Bug) => (Verdict::Bug, Some(Mode::Bug)),
             None => (Verdict::Unknown, None),
         };
@@ -136,9 +138,8 @@ impl<'r, 'a> Story<'r, 'a> {
                 .map(|it| it.to_string());
             let (allowed_by, help) =
                 (ruling.cause().map(saved_name), ruling.cause().and_then(Cause::help));
-            let is_cause = broken.is_some() || mode == Some(Mode::AllowedBySettings);
             self.say(
-                if is_cause { Role::Cause } else { Role::Note },
+                if broken.is_some() { Role::Cause } else { Role::Note },
                 Fact::Ruled { verdict, allowed_by, help, release },
             );
         }

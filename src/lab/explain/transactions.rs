@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_protocol::observe::{EndedBy, LogEvent, Observation, TransactionEvent};
-use faultline_statement::{Fact, Role};
+use faultline_statement::{Fact, Mode, Role};
 use faultline_trace::{OperationError, TraceKind, TransactionCall};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -39,6 +39,13 @@ pub(crate) type Transactions = (Vec<Transaction>, Vec<Open>);
 impl Run<'_> {
     fn transactions(&self) -> &Transactions {
         self.transactions.get_or_init(|| self.collect_transactions())
+    }
+
+    /// The latest transaction that the machine of an event has begun before it.
+    fn transaction_at(&self, at: usize) -> Option<&Transaction> {
+        let (all, _) = self.transactions();
+        let earlier = &all[..all.partition_point(|it| it.calls[0] < at)];
+        earlier.iter().rfind(|it| self.machine(it.calls[0]) == self.machine(at))
     }
 
     fn collect_transactions(&self) -> Transactions {
@@ -156,15 +163,31 @@ impl Story<'_, '_> {
 
     /// Tells the transaction in which a record was sent at this event, if there is one.
     pub fn transaction_of(&mut self, sent: usize) {
-        if self.is_quiet {
-            return;
-        }
-        let (run, (all, _)) = (self.run, self.run.transactions());
-        if let Some(one) = all
-            .iter()
-            .rfind(|it| it.calls[0] < sent && run.machine(it.calls[0]) == run.machine(sent))
+        if !self.is_quiet
+            && let Some(one) = self.run.transaction_at(sent)
         {
             self.transaction(one);
+        }
+    }
+
+    /// Decides who took the transaction of a send from its application.
+    pub fn transaction_end(&self, sent: usize) -> Mode {
+        let run = self.run;
+        let ends_unasked = |it: &Transaction| {
+            let is_own = |at: &usize| {
+                matches!(
+                    run.fact(*at),
+                    Some(Fact::TransactionDecided { by: EndedBy::Producer, .. })
+                )
+            };
+            // The first call begins the transaction, and the second one ends it.
+            it.decided
+                .filter(is_own)
+                .is_some_and(|at| it.calls.get(1).is_none_or(|call| at < *call))
+        };
+        match run.transaction_at(sent).is_some_and(ends_unasked) {
+            true => Mode::LateRequestInNextTransaction,
+            false => Mode::TransactionEndedByOthers,
         }
     }
 

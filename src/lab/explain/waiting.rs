@@ -88,6 +88,13 @@ impl Run<'_> {
         })
     }
 
+    /// The replicas for which a leader waits, by its own last word before an event. Until an ISR
+    /// change is confirmed, they include the replica that joins or leaves (KIP-497).
+    fn maximal_isr(&self, state: &Leadership, before: usize) -> Option<&[BrokerId]> {
+        let views = self.isr_views.get(&(state.partition.name, host(state.leader?)))?;
+        Some(views[..views.partition_point(|(at, _)| *at < before)].last()?.1)
+    }
+
     pub(crate) fn is_below_min_isr(&self, state: &Leadership, before: usize) -> bool {
         let (partition, brokers) = (state.partition.name, &self.variant.cluster.config);
         let changed = self
@@ -105,11 +112,16 @@ fn is_recovery(what: &TraceKind) -> bool {
     matches!(what, TraceKind::Observed(Observation::Broker(BrokerEvent::Recovering { .. })))
 }
 
-/// The partitions of a topic, unless they are too many to keep the events of all.
+/// The partitions of a topic and those that faults add, unless they are too many to keep the events
+/// of all.
 pub(crate) fn siblings(variant: &Variant, partition: Name) -> Vec<Name> {
     let topic = variant.topics.iter().find(|it| it.name == topic_of(&partition));
     let Some(topic) = topic.filter(|it| it.partitions <= SIBLINGS_MAX) else { return Vec::new() };
-    (0..topic.partitions).map(|index| Name::from(format!("{}-{index}", topic.name))).collect()
+    let names = (0..).map(|index| (index, Name::from(format!("{}-{index}", topic.name))));
+    let exists = |(index, name): &(i32, Name)| {
+        *index < topic.partitions || variant.fault_that_adds(name).is_some()
+    };
+    names.take_while(exists).map(|(_, name)| name).collect()
 }
 
 /// Says whether the disk was full, if the event is the failure of a log directory.
@@ -215,7 +227,7 @@ impl Story<'_, '_> {
             }
         }
         match wait.error.and_then(OperationError::code) {
-            Some(ErrorCode::OutOfOrderSequenceNumber) => Some(Mode::ProducerStateLost),
+            Some(ErrorCode::OutOfOrderSequenceNumber) => Some(Mode::OutOfOrderSequence),
             Some(ErrorCode::ConcurrentTransactions) => Some(Mode::TransactionStillCompleting),
             _ if wait.awaited == Awaited::ProducerId && self.no_controller(now) => {
                 Some(Mode::NoController)
@@ -472,14 +484,9 @@ impl Story<'_, '_> {
             .find(|it| !holders.contains(it))
             .or(followers.clone().find(is_silent))
             .or(followers.clone().find(|it| run.stop(Some(*it), at) > Some(appended)))
-            // Until an ISR change is confirmed, the leader also waits for the replica that joins or
-            // leaves.
-            .or(state
-                .replicas
-                .iter()
-                .copied()
-                .find(|it| !holders.contains(it))
-                .filter(|_| run.trace[appended].at + ROUND_TRIP < now))?;
+            .or_else(|| {
+                run.maximal_isr(state, at)?.iter().copied().find(|it| !holders.contains(it))
+            })?;
         if self.no_controller(now) {
             return Some(Mode::NoController);
         }

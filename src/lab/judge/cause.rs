@@ -1,7 +1,7 @@
 //! The settings that grant no guarantee and the events that suspend one, under the names that
 //! reports use.
 //!
-//! Their sentences are in the tables of `faultline-statement`, as `allowed_by`.
+//! `faultline_explain::mode_of` gives each the failure mode that explains it.
 
 use serde::{Deserialize, Serialize};
 

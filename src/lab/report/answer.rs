@@ -4,7 +4,7 @@
 use faultline_explain::Explanation;
 use faultline_protocol::defect::Defect;
 use faultline_statement::words::Language;
-use faultline_statement::{Fact, Role, Statement};
+use faultline_statement::{Confirmed, Fact, Role, Statement};
 use faultline_timeline::Figure;
 use serde::Serialize;
 use serde_json::json;
@@ -270,11 +270,18 @@ impl RunReport {
         }
         let name = match it.mode {
             None => language.say("no-mode", json!({})),
+            Some(mode) if let Some(confirmed) = mode.defect() => {
+                let message = match confirmed {
+                    Confirmed::On(_) => "known-defect",
+                    Confirmed::Nowhere => "suspected-defect",
+                };
+                language.say(message, json!({ "name": language.mode_name(mode) }))
+            }
             Some(mode) if it.name == mode.name() => language.mode_name(mode),
             Some(_) if Defect::named(&it.name).is_some_and(|it| !it.releases().any()) => {
                 language.say("planted-defect", json!({ "name": it.name }))
             }
-            Some(_) => format!("{} ({})", language.mode_name(crate::Mode::KnownDefect), it.name),
+            Some(_) => language.say("known-defect", json!({ "name": it.name })),
         };
         // It is no news that a scenario without faults needs none.
         let without_faults = it.without_faults == Some(true)

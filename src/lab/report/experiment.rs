@@ -3,7 +3,7 @@
 
 use faultline_explain::{Explanation, Harm};
 use faultline_protocol::defect::Defect;
-use faultline_statement::{Amounts, Fact, Need, Role, Statement, Suspect};
+use faultline_statement::{Amounts, Fact, Need, Role, Statement, Suspect, Verdict};
 use faultline_timeline::groups::LATE;
 use faultline_timeline::writes::OUTAGE_BEYOND;
 use faultline_world::name::Name;
@@ -35,7 +35,8 @@ impl Effect {
     }
 }
 
-/// A change of the scenario that at least halved some damage on every seed on which it was tried.
+/// A change of the scenario that at least halved a failure mode on every seed on which it was
+/// tried.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Remedy {
     /// `replication.factor=3`, or `acks=all and min.insync.replicas=2`
@@ -146,6 +147,9 @@ pub struct Experiment {
     pub false_remedy: Option<String>,
     /// The single changes that did not halve the damage on every seed.
     pub in_vain: Vec<String>,
+    /// The change that the mode's general advice recommends is among them.
+    #[serde(skip)]
+    pub refutes_advice: bool,
     /// The number of combinations that did not either.
     pub others_in_vain: usize,
     /// The budget ended before all was tried.
@@ -206,10 +210,8 @@ impl RunReport {
         mode: Option<Mode>,
         language: Language,
     ) -> Vec<String> {
-        let advice = mode
-            .filter(|it| !matches!(it, Mode::Bug | Mode::KnownDefect | Mode::AllowedBySettings));
-        let advice =
-            advice.map(|mode| language.say("untested", json!({ "text": language.mode_fix(mode) })));
+        let advice = mode.filter(|it| *it != Mode::Bug).and_then(|it| language.mode_fix(it));
+        let advice = advice.map(|text| language.say("untested", json!({ "text": text })));
         let Some(experiment) =
             of.and_then(|it| self.experiment_for(it)).filter(|it| it.is_testable)
         else {
@@ -219,8 +221,7 @@ impl RunReport {
             .false_remedy
             .as_ref()
             .map(|it| language.say("in-vain", json!({ "change": it })));
-        // The general advice may be just what these runs have refuted.
-        let advice = advice.filter(|text| experiment.in_vain.iter().all(|it| !text.contains(it)));
+        let advice = advice.filter(|_| !experiment.refutes_advice);
         let best = self.remedy_facts(experiment).into_iter().next();
         let best = match (best, advice) {
             (Some(remedy @ Fact::Remedy { .. }), _) | (Some(remedy), None) => {
@@ -250,14 +251,23 @@ impl RunReport {
         let needed = Defect::ALL
             .iter()
             .filter(|it| sets.iter().flatten().contains(&Factor::Defect(it.name())));
-        let defects = Vec::from_iter(needed.map(|defect| {
+        let defects = Vec::from_iter(needed.flat_map(|defect| {
             let factors = vec![self.suspect(Factor::Defect(defect.name()))];
             let (release, does) = (
                 defect.releases().any().then(|| defect.releases().to_string()),
                 Some(defect.sentence().to_owned()),
             );
             let fact = Fact::Needed { need: Need::Defect, factors, alone: None, release, does };
-            Statement { fact, role: Role::Cause, anchor: None }
+            // The judge has ruled it a bug, because it does not know which defects are on.
+            let help = Some(format!("faultline help {}", defect.name()));
+            let ruled = Fact::Ruled {
+                verdict: Verdict::KnownDefect,
+                allowed_by: None,
+                help,
+                release: None,
+            };
+            let facts = [fact].into_iter().chain(defect.releases().any().then_some(ruled));
+            facts.map(|fact| Statement { fact, role: Role::Cause, anchor: None })
         }));
         if !defects.is_empty() {
             let is_replaced = |it: &Fact| {

@@ -13,13 +13,14 @@ use crate::{Harm, Mode, RunReport, TopicReport, Verdict};
 
 /// The fixed order of harms, after failed expectations and checks: lost records, skipped records,
 /// failed sends, waits and repeats. The longest wait comes first.
-const ORDER: [&[Harm]; 18] = {
+const ORDER: [&[Harm]; 19] = {
     use Harm::*;
     [
         &[Lost],
         &[MirrorMissing],
         &[UnreadableRecords],
         &[Skipped],
+        &[TOMBSTONE_MISSED],
         &[Unprocessed],
         &[DeadLettered],
         &[Deleted],
@@ -38,6 +39,8 @@ const ORDER: [&[Harm]; 18] = {
 };
 
 const ABORTED_READ: Harm = Harm::Rule(Damage::Anomaly(Anomaly::AbortedRead), None);
+pub(crate) const TOMBSTONE_MISSED: Harm =
+    Harm::Rule(Damage::Anomaly(Anomaly::TombstoneMissed), None);
 
 /// One kind of harm that a run has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -141,7 +144,7 @@ impl RunReport {
         let counts = |kind: &Harm| match *kind {
             Harm::Deleted => is_on_source && self.is_deletion_harmful(variant),
             Harm::Overtaken => is_on_source && self.is_about_order(),
-            Harm::CommitOutage => is_on_source,
+            Harm::CommitOutage | TOMBSTONE_MISSED => is_on_source,
             // An abort is how a user's program recovers. Its output shows whether that has worked.
             Harm::Aborted => {
                 is_on_source

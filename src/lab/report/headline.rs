@@ -7,6 +7,7 @@ use faultline_timeline::Figure;
 use itertools::Itertools as _;
 
 use super::model::{RunReport, Verdict};
+use crate::harms::TOMBSTONE_MISSED;
 use crate::{Bug, Column, Expectations, Harm, Harmed, count, list};
 
 impl RunReport {
@@ -101,6 +102,7 @@ impl RunReport {
             && self.harm().is_none()
             && self.shown(Figure::WrongResults) == 0
             && self.broken_rule().is_none()
+            && self.amount(TOMBSTONE_MISSED) == 0
             && self.consumers.stalled().is_none()
     }
 
@@ -143,6 +145,7 @@ impl RunReport {
             {
                 Some(format!("{} read", count(amount, "aborted record")))
             }
+            TOMBSTONE_MISSED => Some(format!("{} missed", count(amount, "tombstone"))),
             Harm::WriteOutage => Some(format!("write outage of {seconds} s")),
             Harm::CommitOutage => Some(format!("commits failed for {seconds} s")),
             Harm::Stall => {

@@ -22,7 +22,7 @@ use super::share::Outcome;
 use super::topics::TopicReport;
 use crate::experiment::{Experiment, Remedy};
 use crate::page::quote;
-use crate::{Answer, Harm, Language, Settings, rule_of};
+use crate::{Answer, Harm, Language, Settings};
 
 /// Version of the JSON.
 pub const SCHEMA: u32 = 1;
@@ -457,16 +457,12 @@ impl RunReport {
     pub fn ruling_text(&self, name: Damage) -> String {
         let rulings = self.findings.iter().filter(|finding| finding.rule == name);
         let texts = rulings.map(|Finding { ruling, event, .. }| {
-            let class = match ruling.class() {
-                Some(Class::Settings) => "expected with these settings".to_owned(),
-                _ => ruling.to_string(),
-            };
             let after = event
                 .map(|event| format!(", after event {event} of the trace"))
                 .unwrap_or_default();
-            format!("{class}{after}. {}", ruling.cause().map(rule_of).unwrap_or_default())
-                .trim_end()
-                .to_owned()
+            let mode = ruling.cause().and_then(faultline_explain::mode_of);
+            let rule = mode.map(|it| format!(" {}", Language::English.mode_rule(it)));
+            format!("{ruling}{after}.{}", rule.unwrap_or_default())
         });
         texts.collect::<Vec<_>>().join(" Also ")
     }

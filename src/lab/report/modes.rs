@@ -23,7 +23,7 @@ const NOT_KNOWN: &str = "not-known";
 /// The part of one harm that has one failure mode.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Occurrence {
-    /// The name of the mode. A known defect has that of its page, or of its switch.
+    /// The name of the mode. A bug that needs a switch of `defects` has the name of that.
     #[serde(rename = "mode")]
     pub name: String,
     /// `None` if no mode fits.
@@ -43,12 +43,7 @@ pub struct Occurrence {
 
 impl Occurrence {
     fn new(harm: Harm, mode: Option<Mode>, amount: u64, story: Option<Explanation>) -> Occurrence {
-        let page = story
-            .as_ref()
-            .and_then(|it| it.cause()?.page())
-            .filter(|it| !it.contains("unconfirmed"));
-        let page = page.as_ref().and_then(|it| it.rsplit('/').next()?.strip_suffix(".md"));
-        let name = page.unwrap_or(mode.map_or(NOT_KNOWN, Mode::name)).to_owned();
+        let name = mode.map_or(NOT_KNOWN, Mode::name).to_owned();
         Occurrence { name, mode, harm, amount, without_faults: None, needs: None, story }
     }
 }
@@ -123,7 +118,7 @@ impl RunReport {
                     && Harm::ALL.iter().all(|it| self.amount(*it) == 0)))
     }
 
-    /// Gives all harm its modes. With `has_stories`, the largest case of each is told.
+    /// Gives all harm its modes. With `has_stories`, each gets the story of its largest case.
     pub(crate) fn add_modes(&mut self, variant: &Variant, run: &Run<'_>, has_stories: bool) {
         for Harmed { kind, amount } in self.harms.clone() {
             let mut modes: IndexMap<Option<Mode>, Occurrence> = IndexMap::new();

@@ -6,7 +6,7 @@ use faultline_explain::{Explanation, SameFate};
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Ruling};
 use faultline_statement::words::Language;
-use faultline_statement::{Fact, Mode, Role, Statement};
+use faultline_statement::{Confirmed, Fact, Mode, Role, Statement};
 use faultline_timeline::records::Fate;
 use faultline_timeline::seconds;
 use itertools::Itertools as _;
@@ -50,10 +50,12 @@ pub(crate) fn life(story: &Explanation, most: usize) -> Vec<(u64, &Statement)> {
     life
 }
 
-/// The general rule behind a ruling, as a sentence in English.
+/// The general rule behind a ruling, in English.
 pub fn rule_of(cause: Cause) -> String {
-    let rule = json!(cause).as_str().and_then(|name| Language::English.listed("allowed_by", name));
-    rule.expect("the table of words has a rule for every cause")
+    match faultline_explain::mode_of(cause) {
+        Some(mode) => Language::English.mode_rule(mode),
+        None => format!("This is expected with {}.", cause.setting()),
+    }
 }
 
 impl Worded<'_> {
@@ -92,6 +94,7 @@ impl Worded<'_> {
         }
         let seen = story.mode.and_then(|mode| language.mode_seen(mode, &story.statements, place));
         let adds = |it: &&Statement| match it.fact {
+            Fact::Ruled { .. } => false,
             Fact::HotKey { .. } | Fact::Needed { .. } | Fact::Recovering { .. } => true,
             Fact::ReadFailed { .. } if story.mode == Some(Mode::ConsumerBacklog) => true,
             Fact::Saturated { .. } => story.mode != Some(Mode::SaturatedLink),
@@ -105,9 +108,8 @@ impl Worded<'_> {
         {
             facts.remove(facts.len() / 2);
         }
-        // The judge's ruling has already said why a failed check counts.
-        let has_rule =
-            |mode: &Mode| !matches!(mode, Mode::Bug | Mode::KnownDefect | Mode::AllowedBySettings);
+        // The judge's ruling says why a bug counts.
+        let has_rule = |mode: &Mode| *mode != Mode::Bug;
         let with = story.with.filter(|with| {
             story.mode != Some(Mode::ProducerBacklog) || *with != Mode::ProducerGaveUp
         });
@@ -121,7 +123,16 @@ impl Worded<'_> {
             .map(|mode| language.mode_rule(mode))
             .into_iter()
             .chain(with);
-        Some(language.paragraph(seen.into_iter().chain(facts).chain(rules)))
+        let ruling =
+            story.with_role(Role::Cause).filter(|it| matches!(it.fact, Fact::Ruled { .. }));
+        let releases = match story.mode.and_then(Mode::defect) {
+            Some(Confirmed::On(releases)) => {
+                Some(language.say("confirmed-on", json!({ "releases": releases })))
+            }
+            Some(Confirmed::Nowhere) | None => None,
+        };
+        let ending = releases.into_iter().chain(ruling.map(|it| language.sentence(it)));
+        Some(language.paragraph(seen.into_iter().chain(facts).chain(rules).chain(ending)))
             .filter(|it| !it.is_empty())
     }
 

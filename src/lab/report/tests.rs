@@ -686,13 +686,20 @@ fn without_player(page: &str) -> String {
 }
 
 #[test]
-fn every_cause_of_the_judge_has_a_rule_in_every_language() {
-    for (cause, language) in itertools::iproduct!(faultline_judge::Cause::ALL, crate::Language::ALL)
-    {
-        let rule = language.listed("allowed_by", serde_json::json!(cause).as_str().unwrap());
-        let rule = rule.unwrap_or_else(|| panic!("{language:?} lacks {cause:?}"));
-        assert!(![" had ", " did ", " were "].iter().any(|past| rule.contains(past)), "{rule}");
+fn each_known_defect_of_the_judge_is_a_mode_of_its_own_under_the_name_of_its_page() {
+    use faultline_statement::Confirmed;
+    let mut modes = Vec::new();
+    for cause in faultline_judge::Cause::ALL {
+        let mode = faultline_explain::mode_of(*cause);
+        let page = mode.and_then(|mode| match mode.defect()? {
+            Confirmed::On(_) => Some(format!("docs/findings/{}.md", mode.name())),
+            Confirmed::Nowhere => Some("docs/findings/unconfirmed.md".to_owned()),
+        });
+        assert_eq!(page, cause.page());
+        modes.extend(page.and(mode));
     }
+    modes.sort();
+    assert!(crate::Mode::ALL.iter().filter(|it| it.defect().is_some()).eq(&modes));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use faultline_protocol::observe::{EndedBy, LogStartReason, RebalanceReason};
 use faultline_protocol::reasons::{Awaited, DecisionReason, Handling};
 use faultline_protocol::{BrokerId, Placement, ResetReason};
 use faultline_world::name::Name;
-pub use mode::Mode;
+pub use mode::{Confirmed, Mode};
 use serde::{Deserialize, Serialize};
 pub use terms::{Act, Call, Loss, MessageEffect, MirrorAct, Need, SendOutcome, Stop, Verdict};
 

@@ -5,9 +5,19 @@
 
 use serde::Serialize;
 
+/// The releases of real Kafka that have shown a known defect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Confirmed {
+    On(&'static str),
+    /// It is known only from the simulation and from Kafka's source.
+    Nowhere,
+}
+
 macro_rules! modes {
     ($($mode:ident {
         $(scenario: $scenario:literal,)?
+        $(defect: $confirmed:expr,)?
+        $(advises: $advises:literal,)?
         $(prevents: [$($prevents:literal),* $(,)?],)?
         $(does_not: [$($does_not:literal),* $(,)?],)?
         $(costs: [$($costs:ident),* $(,)?],)?
@@ -26,6 +36,16 @@ macro_rules! modes {
             /// The shipped scenario that shows it.
             pub fn scenario(self) -> Option<&'static str> {
                 match self { $(Mode::$mode => None$(.or(Some($scenario)))?),* }
+            }
+
+            /// `None` unless it is a known defect of Kafka.
+            pub fn defect(self) -> Option<Confirmed> {
+                match self { $(Mode::$mode => None$(.or(Some($confirmed)))?),* }
+            }
+
+            /// The prevention that its general advice recommends, if that is a single one.
+            pub fn advised(self) -> Option<&'static str> {
+                match self { $(Mode::$mode => None$(.or(Some($advises)))?),* }
             }
 
             /// The changes that are tried as remedies, the most natural first. ` and ` joins the
@@ -75,6 +95,7 @@ modes! {
     }
     FireAndForget {
         scenario: "isolated-leader",
+        advises: "acks=all",
         prevents: ["acks=all"],
         does_not: ["more retries", "flush.messages=1"],
         costs: [
@@ -85,6 +106,7 @@ modes! {
     }
     AcknowledgedBeforeReplication {
         scenario: "leader-power-loss",
+        advises: "acks=all",
         prevents: ["acks=all"],
         does_not: ["flush.messages=1", "min.insync.replicas=2"],
         costs: [RetryWithoutIdempotence, RetryOvertaken, OnlyOneCopy, OnlyInPageCaches],
@@ -94,15 +116,18 @@ modes! {
     }
     UncleanElection {
         scenario: "unclean-election",
+        advises: "unclean.leader.election.enable=false",
         prevents: ["unclean.leader.election.enable=false", "min.insync.replicas=2"],
         does_not: ["flush.messages=1"],
         costs: [
-            OfflinePartition, OnlyOneCopy, BelowMinIsr, AcknowledgedBeforeReplication, KnownDefect,
+            OfflinePartition, OnlyOneCopy, BelowMinIsr, AcknowledgedBeforeReplication,
+            EligibleButMoved,
         ],
         words: ["unclean.leader.election.enable", "data loss", "truncating", "out of sync"],
     }
     LastReplicaStanding {
         scenario: "last-replica-power-loss",
+        advises: "min.insync.replicas=2",
         prevents: ["Kafka 4.4", "min.insync.replicas=2", "flush.messages=1"],
         costs: [OfflinePartition, BelowMinIsr],
         words: ["KIP-966", "ELR", "eligible leader replicas", "power outage", "data loss"],
@@ -118,6 +143,7 @@ modes! {
     }
     OnlyOneCopy {
         scenario: "min-isr-1",
+        advises: "min.insync.replicas=2",
         prevents: [
             "replication.factor=3", "min.insync.replicas=2", "acks=all and min.insync.replicas=2",
             "acks=all and replication.factor=3 and min.insync.replicas=2", "flush.messages=1",
@@ -135,7 +161,7 @@ modes! {
     }
     CorruptRecord {
         scenario: "follower-copies-corruption",
-        prevents: ["replication.factor=3"],
+        does_not: ["replication.factor=3"],
         words: [
             "CorruptRecordException", "CORRUPT_MESSAGE", "bit rot", "checksum", "consumer stuck",
         ],
@@ -164,6 +190,7 @@ modes! {
         words: ["DeleteRecords", "topic deleted", "topic recreated", "purge"],
     }
     CompactedBeforeRead {
+        scenario: "consumer-misses-deletes",
         prevents: ["longer delete.retention.ms"],
         words: ["tombstone", "compaction", "missed delete", "delete.retention.ms"],
     }
@@ -179,6 +206,7 @@ modes! {
     }
     StartedAtLatest {
         scenario: "latest-skips-early-records",
+        advises: "auto.offset.reset=earliest",
         prevents: ["auto.offset.reset=earliest", "shorter metadata.max.age.ms of consumers"],
         does_not: ["longer retention.ms"],
         costs: [ConsumerBacklog, ConsumerNotRunning, NewPartitionUnseen],
@@ -224,6 +252,7 @@ modes! {
     }
     ResetJumped {
         scenario: "lag-beyond-retention",
+        advises: "auto.offset.reset=earliest",
         prevents: ["auto.offset.reset=earliest", "longer retention.ms", "retention.bytes=-1"],
         does_not: ["commit after processing"],
         costs: [DeletedByRetention, ConsumerBacklog, ConsumerNotRunning],
@@ -236,6 +265,7 @@ modes! {
     // Duplicated, reprocessed and reordered records.
     RetryWithoutIdempotence {
         scenario: "lost-acknowledgement",
+        advises: "enable.idempotence=true",
         prevents: [
             "enable.idempotence=true", "acks=all", "acks=all and enable.idempotence=true",
             "an exactly-once mirror",
@@ -259,15 +289,13 @@ modes! {
     }
     ProducerStateLost {
         scenario: "expired-producer-id",
-        prevents: ["default producer.id.expiration.ms", "longer delivery.timeout.ms"],
+        prevents: ["default producer.id.expiration.ms"],
         does_not: ["acks=all"],
-        words: [
-            "UNKNOWN_PRODUCER_ID", "OutOfOrderSequenceException", "producer.id.expiration.ms",
-            "epoch bump",
-        ],
+        words: ["producer.id.expiration.ms", "duplicates despite idempotence"],
     }
     AbortedRecordsRead {
         scenario: "mirror-copies-aborted",
+        advises: "isolation.level=read_committed",
         prevents: ["isolation.level=read_committed"],
         costs: [OpenTransaction],
         words: [
@@ -313,6 +341,7 @@ modes! {
     }
     RetryOvertaken {
         scenario: "reordered-retries",
+        advises: "enable.idempotence=true",
         prevents: [
             "enable.idempotence=true", "acks=all", "max.in.flight.requests.per.connection=1",
         ],
@@ -367,7 +396,6 @@ modes! {
         words: [
             "TopicAuthorizationException", "GroupAuthorizationException",
             "SaslAuthenticationException", "TOPIC_AUTHORIZATION_FAILED", "ACL", "credentials",
-            "INCONSISTENT_GROUP_PROTOCOL",
         ],
     }
     ProducerGaveUp {
@@ -426,6 +454,7 @@ modes! {
     }
     NoController {
         scenario: "combined-nodes",
+        advises: "3 controllers",
         prevents: ["3 controllers"],
         costs: [LeaderFailover, WaitingForFollower],
         words: ["quorum", "KRaft", "controller down", "no active controller", "leader not elected"],
@@ -581,6 +610,7 @@ modes! {
     }
     RecordBlocksPartition {
         scenario: "poison-record-crashes",
+        advises: "a dead letter topic",
         prevents: ["a dead letter topic"],
         does_not: ["more members"],
         costs: [HandlerGaveUp],
@@ -588,6 +618,13 @@ modes! {
             "poison pill", "poison message", "crash loop", "SerializationException",
             "consumer stuck", "same message again",
         ],
+    }
+    WaitingInRetryTopic {
+        advises: "a dead letter topic",
+        prevents: ["a dead letter topic"],
+        does_not: ["more members"],
+        costs: [HandlerGaveUp],
+        words: ["RetryableTopic", "non-blocking retries", "retry loop", "poison pill"],
     }
     DeadMember {
         scenario: "crash-versus-close",
@@ -610,6 +647,7 @@ modes! {
     OpenTransaction {
         prevents: ["shorter transaction.timeout.ms"],
         does_not: ["more members"],
+        costs: [TransactionEndedByOthers],
         words: [
             "LSO", "last stable offset", "hanging transaction", "read_committed", "consumer stuck",
             "lag grows",
@@ -671,13 +709,157 @@ modes! {
     }
 
     // Failed checks.
-    AllowedBySettings {
+    ReplicaLostPower {
+        words: ["power outage", "flush.messages"],
     }
-    KnownDefect {
-        prevents: ["Kafka 4.4"],
-        words: ["KAFKA", "JIRA", "Kafka bug"],
+    NewProducerEpoch {
+        words: ["KIP-360", "epoch bump", "duplicates despite idempotence"],
+    }
+    OutOfOrderSequence {
+        words: [
+            "OutOfOrderSequenceException", "OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID",
+        ],
+    }
+    TransactionalIdUnknown {
+        words: [
+            "InvalidPidMappingException", "INVALID_PRODUCER_ID_MAPPING",
+            "transactional.id.expiration.ms",
+        ],
+    }
+    MemberRejected {
+        words: ["INVALID_SESSION_TIMEOUT", "INCONSISTENT_GROUP_PROTOCOL", "UNSUPPORTED_ASSIGNOR"],
+    }
+    TopicRecreated {
+        words: ["topic recreated"],
+    }
+    ResumedAfterRebalance {
+    }
+    LateRequestInNextTransaction {
+        scenario: "late-commit-request",
+        words: ["KAFKA-17754", "KIP-890", "torn transaction", "transaction.version"],
+    }
+    HangingTransaction {
+        words: ["KAFKA-14402", "hanging transaction", "LSO stuck"],
+    }
+    TransactionsNotIsolated {
+        words: ["G0", "G1c", "write cycle", "serializable"],
+    }
+    ClientReturnsAborted {
+        words: ["kafka-go", "read_committed"],
+    }
+    DeposedLeaderBelieved {
+        words: ["KIP-320", "OFFSET_OUT_OF_RANGE"],
+    }
+    TimeoutsTooShort {
+        words: ["request.timeout.ms", "replica.socket.timeout.ms"],
+    }
+    CoordinatorLimits {
+        words: ["offsets.commit.timeout.ms", "group never stable"],
+    }
+    CoordinatorClockBehind {
+        words: ["NTP", "clock skew", "group.consumer.assignment.interval.ms"],
+    }
+    BrokerRetired {
+        words: ["decommission", "unregister", "broker.id"],
     }
     Bug {
         prevents: ["Kafka 4.4"],
+    }
+
+    // Known defects of Kafka. Those that a scenario can switch on are in `Defect`.
+    MissedReplacement {
+        scenario: "missed-replacement",
+        defect: Confirmed::On("4.0–4.4"),
+    }
+    EligibleButMoved {
+        scenario: "eligible-but-moved",
+        defect: Confirmed::On("4.3, 4.4"),
+    }
+    RaisedMinIsrUnheard {
+        defect: Confirmed::On("4.0, 4.1, 4.4"),
+    }
+    HiddenEpochStart {
+        scenario: "hidden-epoch-start",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    MinIsrChangeWhileDown {
+        scenario: "min-isr-change-while-down",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    ElrEnabledWhileDown {
+        scenario: "elr-enabled-while-down",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    StaticCrashInHandover {
+        scenario: "static-crash-in-handover",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    DowngradeForgetsRebalance {
+        scenario: "downgrade-forgets-rebalance",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    RebootstrapRewinds {
+        scenario: "rebootstrap-rewinds",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    LateOutOfRange {
+        scenario: "late-out-of-range",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    LateRegistrationFenced {
+        scenario: "late-registration-fenced",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    LostRevocation {
+        scenario: "lost-revocation",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    DeletedRecordsReturn {
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    StaticLeaderMissesGrowth {
+        scenario: "static-leader-misses-growth",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    CleanedSegmentGrows {
+        scenario: "cleaned-segment-grows",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    FollowerLogStartsTooLate {
+        scenario: "follower-log-starts-too-late",
+        defect: Confirmed::On("4.0, 4.4"),
+    }
+    LogStartsWithinBatch {
+        defect: Confirmed::Nowhere,
+    }
+    LateIsrChange {
+        defect: Confirmed::Nowhere,
+    }
+    DeposedTransactionCoordinator {
+        defect: Confirmed::Nowhere,
+    }
+    EpochBumpForgotten {
+        scenario: "epoch-bump-forgotten",
+        defect: Confirmed::Nowhere,
+    }
+    MemberIdForgotten {
+        scenario: "member-id-forgotten",
+        defect: Confirmed::Nowhere,
+    }
+    RetriedTooLate {
+        scenario: "retried-too-late",
+        defect: Confirmed::Nowhere,
+    }
+    ExpiredInFlight {
+        defect: Confirmed::Nowhere,
+    }
+    MarkerMissed {
+        defect: Confirmed::Nowhere,
+    }
+    VerifiedUncommitted {
+        defect: Confirmed::Nowhere,
+    }
+    RemovedLeaderNeeded {
+        defect: Confirmed::Nowhere,
     }
 }

@@ -86,9 +86,9 @@ impl Language {
         self.listed(&format!("mode-{}", mode.name()), "rule").expect("every mode has a rule")
     }
 
-    /// General advice against a mode.
-    pub fn mode_fix(self, mode: Mode) -> String {
-        self.listed(&format!("mode-{}", mode.name()), "fix").expect("every mode has advice")
+    /// General advice against a mode. A defect that real Kafka has not shown has none.
+    pub fn mode_fix(self, mode: Mode) -> Option<String> {
+        self.listed(&format!("mode-{}", mode.name()), "fix")
     }
 
     /// Says how a mode occurred in one story. The slots are the fields of its `statements`, of

@@ -28,6 +28,15 @@ pub struct Delivery {
     previous: Option<u32>,
 }
 
+impl Delivery {
+    /// Whether it repeats an earlier delivery of the same record. A second copy in the same cluster
+    /// is a duplicate, and no repetition by its reader.
+    pub(crate) fn repeats(&self, earlier: &Delivery) -> bool {
+        (self.partition, self.offset) == (earlier.partition, earlier.offset)
+            || on_target(&self.partition).is_some() != on_target(&earlier.partition).is_some()
+    }
+}
+
 impl Timeline {
     /// All deliveries, in the order of time.
     pub fn deliveries(&self) -> &[Delivery] {

@@ -335,9 +335,9 @@ impl Timeline {
         all
     }
 
-    /// The delivery that this one repeats. A second copy in the log is no repetition by a group.
+    /// The delivery that this one repeats.
     fn repeated_by(&self, delivery: &Delivery) -> Option<&Delivery> {
-        self.earlier(delivery).find(|it| it.offset == delivery.offset)
+        self.earlier(delivery).find(|it| delivery.repeats(it))
     }
 
     /// The first time that each group finished each record: the group, the partition and the
@@ -519,28 +519,17 @@ impl Groups {
 
 impl Group {
     fn new(name: Name) -> Group {
-        let (
-            topics,
-            has_members,
-            started,
-            processing,
-            running,
-            ownerships,
-            assigned,
-            changed,
-            partitions,
-        ) = Default::default();
         Group {
             name,
-            topics,
-            has_members,
-            started,
-            processing,
-            running,
-            ownerships,
-            assigned,
-            changed,
-            partitions,
+            topics: Vec::new(),
+            has_members: false,
+            started: None,
+            processing: Duration::ZERO,
+            running: FxHashMap::default(),
+            ownerships: Vec::new(),
+            assigned: FxHashSet::default(),
+            changed: Moment::default(),
+            partitions: FxHashMap::default(),
         }
     }
 

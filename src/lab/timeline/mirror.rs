@@ -257,8 +257,17 @@ impl Mirrored {
         let own = deliveries
             .iter()
             .filter(|it| it.finished.is_some() && self.members.get(&it.machine) == Some(&name));
+        let mut by_value: BTreeMap<u64, Vec<&Delivery>> = BTreeMap::new();
         for (value, it) in own.clone().filter_map(|it| Some((it.value?, it))) {
-            times.entry(value).or_default().push(it.at.event);
+            by_value.entry(value).or_default().push(it);
+        }
+        for (value, all) in by_value {
+            let counts =
+                |nth: &usize| *nth == 0 || all[..*nth].iter().any(|it| all[*nth].repeats(it));
+            times.insert(
+                value,
+                (0..all.len()).filter(counts).map(|nth| all[nth].at.event).collect(),
+            );
         }
         let work = Work::of(times, |value| group.reached.get(&due[value].0) > Some(&due[value].1));
         let first = own.clone().find(|it| on_target(&it.machine).is_some());

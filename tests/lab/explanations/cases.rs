@@ -27,6 +27,8 @@ pub struct Case {
     /// The kind of the planted fault, or `no fault`.
     pub cause: String,
     pub setup: &'static str,
+    /// The kinds of the faults that are not harmless.
+    kinds: Vec<String>,
     settings: String,
     faults: Vec<(Part, String)>,
 }
@@ -53,6 +55,7 @@ impl Case {
             planted.extend(lasts.map(|time| ("for", time)));
             faults.push((Part::Planted, planted));
         }
+        let kinds = faults.iter().map(|(_, it)| it["do"].as_str().unwrap().to_owned()).collect();
         let has_coordinator = setup.contains("group") || setup.contains("transactions");
         for _ in 0..rng.random_range(1..=3) {
             let harmless = tables(&PARTS, "harmless")
@@ -66,7 +69,14 @@ impl Case {
         let faults = faults
             .into_iter()
             .map(|(part, fault)| (part, section("[[fault]]", &pinned(fault, rng))));
-        Case { seed, cause: kind, setup, faults: faults.collect(), settings: settings(setup, rng) }
+        Case {
+            seed,
+            cause: kind,
+            setup,
+            kinds,
+            faults: faults.collect(),
+            settings: settings(setup, rng),
+        }
     }
 
     /// The numbers of the faults with this part, from 1.
@@ -78,15 +88,24 @@ impl Case {
             .collect()
     }
 
-    /// The setting that is the cause, in a case without a planted fault.
-    pub fn setting(&self) -> Option<&'static str> {
-        layers(self.setup)
-            .find_map(|layer| layer.get("names")?.as_str())
-            .filter(|_| self.numbers(Part::Planted).is_empty())
+    /// A key of the last setup that has it, in a case without a planted fault.
+    pub fn expects(&self, key: &str) -> Option<&'static str> {
+        let values = layers(self.setup).filter_map(|layer| layer.get(key)?.as_str());
+        values.last().filter(|_| self.numbers(Part::Planted).is_empty())
+    }
+
+    /// Whether anything in the case can bring a failure mode about.
+    pub fn allows(&self, mode: &str) -> bool {
+        let sources = PARTS["modes"].as_inline_table().unwrap().get(mode).and_then(Value::as_str);
+        sources.into_iter().flat_map(|it| it.split(' ')).any(|source| {
+            self.setup.split(' ').any(|it| it == source)
+                || self.kinds.iter().any(|it| it == source)
+                || (source.starts_with('@') && self.allows(source))
+        })
     }
 
     pub fn text(&self, without: Option<Part>) -> String {
-        let Case { seed, cause, setup, settings, faults } = self;
+        let Case { seed, cause, setup, settings, faults, .. } = self;
         let faults: String =
             faults.iter().filter(|it| Some(it.0) != without).map(|it| it.1.as_str()).collect();
         let planted = self.numbers(Part::Planted);

@@ -1,5 +1,5 @@
 //! The answer must give a harm a mode, and must name the fault that was planted and no harmless
-//! one.
+//! one. It must name no mode that nothing in the case can bring about.
 //!
 //! Two more runs establish the truth of each case. The harm must disappear without the planted
 //! fault, and must stay without the harmless ones. `FAULTLINE_CASES` sets the number of cases, and
@@ -72,7 +72,7 @@ fn grade(case: &Case, modes: &[&Occurrence]) -> Grade {
     };
     match modes[0].mode {
         _ if blames_another || stories().any(|it| !it.rejected.is_empty()) => Grade::Wrong,
-        Some(_) if has_planted && case.setting().is_none_or(names) => Grade::Right,
+        Some(_) if has_planted && case.expects("names").is_none_or(names) => Grade::Right,
         // Where experiments show nothing, the answer names no cause.
         Some(_) if !has_planted && needs().next().is_none() && modes[0].needs.is_none() => {
             Grade::NotKnown
@@ -82,12 +82,33 @@ fn grade(case: &Case, modes: &[&Occurrence]) -> Grade {
     }
 }
 
+/// Says how the modes of a report contradict the way in which its case was built.
+fn objection(case: &Case, report: &RunReport) -> Option<String> {
+    let mut named = report.answered().filter_map(|it| it.mode);
+    if let Some(mode) = named.find(|it| !case.allows(it.name())) {
+        return Some(format!("Nothing in it can cause {}.", mode.name()));
+    }
+    if let Some(mode) = case.expects("shows")
+        && report.answered().all(|it| it.name != mode)
+    {
+        return Some(format!("The answer lacks {mode}."));
+    }
+    let figure = case.expects("spares").filter(|it| report.measured(it) != Some(0))?;
+    Some(format!("No record is {figure}."))
+}
+
 /// Grades the story of each harm that the planted cause has done, and saves the case unless that
 /// story is right.
 fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
     let case = Case::of(seed);
     let scenario = case.scenario(None);
     let mut report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, seed));
+    if let Some(objection) = objection(&case, &report) {
+        let text = case.text(None).replacen('\n', &format!(" {objection}\n"), 1);
+        fs::write(folder.join(format!("wrong-mode-{seed}.toml")), text).unwrap();
+        let harm = report.harms.first().map_or(Harm::Lost, |it| it.kind);
+        return vec![Answer { harm, cause: case.cause, grade: Grade::Wrong }];
+    }
     if harms().all(|harm| report.amount(harm) == 0) {
         return Vec::new();
     }

@@ -136,8 +136,11 @@ impl CommitRequestManager {
         retry_until: Option<Time>,
     ) -> Option<CommitId> {
         if offsets.is_empty() {
-            // A position that awaits its validation still needs its commit.
-            self.overdue_since.take_if(|_| cx.config.stores() != Stores::Position);
+            // A position that awaits its validation still needs its commit. A member without
+            // partitions has nothing to commit.
+            let is_validating =
+                cx.config.stores() == Stores::Position && !step.partitions.is_empty();
+            self.overdue_since.take_if(|_| !is_validating);
             return None;
         }
         let began_at = self.overdue_since.take().unwrap_or(step.now);

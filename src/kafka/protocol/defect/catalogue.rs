@@ -49,6 +49,16 @@ macro_rules! catalogue {
     };
 }
 
+impl Defect {
+    /// The name of its page in `docs/findings`, if we found it ourselves.
+    pub const fn page(self) -> Option<&'static str> {
+        match self {
+            Defect::EqualEpochDropsPending => Some("forgotten-isr-proposal"),
+            _ => None,
+        }
+    }
+}
+
 catalogue! {
     TruncateToHw = "truncate-to-hw" {
         sentence: "A follower of a new leader cuts its log at its own high watermark instead of \

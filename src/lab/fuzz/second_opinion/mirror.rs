@@ -9,7 +9,7 @@ use faultline_protocol::topic_of;
 use faultline_report::RunReport;
 use faultline_scenario::{Mirror, Workload};
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
-use faultline_trace::{MemberEvent, MirrorEvent, OperationError, TraceEvent, TraceKind};
+use faultline_trace::{MemberEvent, MirrorEvent, OperationError, TraceEvent, TraceKind, on_target};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -323,12 +323,13 @@ impl<'a> Both<'a> {
             TraceKind::Mirror(MirrorEvent::OutOfService { ms }) => Some(ms),
             _ => None,
         });
+        let on_source = Values::from_iter(before.iter().map(|(value, ..)| *value));
+        let places = by_key(after.iter().map(|it| (*it, 1)), |one, other| one + other);
+        let is_repeated = |it: &&(u64, Place)| on_source.contains(&it.0) || places[*it] > 1;
         Group {
             name: name.to_owned(),
             skipped: skipped.len() as u64,
-            repeated: size(
-                &after.iter().map(|(value, ..)| *value).filter(|value| times[value] > 1).collect(),
-            ),
+            repeated: size(&after.iter().filter(is_repeated).map(|(value, ..)| *value).collect()),
             unprocessed: unprocessed.len() as u64,
             rto_ms: resumed
                 .filter(|_| !after.is_empty() || unprocessed.is_empty())
@@ -343,12 +344,17 @@ impl<'a> Both<'a> {
             [Name::of(name), self.mirror.host(name).into()].map(|machine| (machine, &it.group))
         }));
         let processed = self.run.trace.iter().filter_map(|event| match event.what {
-            TraceKind::Processed { value: Some(value), .. } => {
-                Some((*groups.get(&event.machine)?, value))
+            TraceKind::Processed { value: Some(value), partition, offset } => {
+                Some(((*groups.get(&event.machine)?, value), (partition, offset)))
             }
             _ => None,
         });
-        self.failed_over.filter(|_| !groups.is_empty()).map(|_| more_than_once(processed))
+        let is_repeated = |places: &&Vec<Place>| {
+            BTreeSet::from_iter(*places).len() < places.len()
+                || !places.iter().map(|it| on_target(&it.0).is_some()).all_equal()
+        };
+        let count = super::grouped(processed).values().filter(is_repeated).count() as u64;
+        self.failed_over.filter(|_| !groups.is_empty()).map(|_| count)
     }
 
     /// The records that are below all of these places in their partitions of the source.

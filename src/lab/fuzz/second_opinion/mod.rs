@@ -17,7 +17,7 @@ use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use faultline_judge::{Broken, Failure, Rule, RunOutcome};
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
+use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::topic_of;
 use faultline_report::{Figure, RunReport};
 use faultline_scenario::Variant;
@@ -39,9 +39,12 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Opt
         return None;
     }
     let (trace, history) = (outcome.all_events(), outcome.history.to_events());
-    let unreadable = outcome.violations.iter().filter(|it| it.rule == Rule::Unreadable);
-    let unreadable = unreadable.filter_map(|it| Some(it.subject.partition()?.name)).collect();
-    let run = Run { unreadable, ..Run::of(variant, trace.kept(), &history) };
+    let partitions = |rule| {
+        let violations = outcome.violations.iter().filter(|it| it.rule == rule);
+        violations.filter_map(|it| Some(it.subject.partition()?.name)).collect()
+    };
+    let (unreadable, not_whole) = (partitions(Rule::Unreadable), partitions(Rule::Liveness));
+    let run = Run { unreadable, not_whole, ..Run::of(variant, trace.kept(), &history) };
     let (counts, own, sends) = (report.counts, run.counts(), writes::Sends::of(&run));
     let (reads, readings) = (reads::Reads::of(&run, &sends), &report.consumers.partitions);
     let latency = report.produce_latency_ms.map(|of| [of.p50, of.p99, of.max].map(|ms| ms as u64));
@@ -182,6 +185,8 @@ struct Run<'a> {
     read_back: FxHashSet<RecordId>,
     /// The partitions that the final read could not finish.
     unreadable: Vec<Name>,
+    /// The partitions that did not recover after all faults had ended.
+    not_whole: Vec<Name>,
 }
 
 #[derive(Default)]
@@ -224,6 +229,7 @@ impl<'a> Run<'a> {
             final_read,
             read_back,
             unreadable: Vec::new(),
+            not_whole: Vec::new(),
         }
     }
 
@@ -240,7 +246,7 @@ impl<'a> Run<'a> {
             }
         }
         let mut counts = Counts { sent: records.len() as u64, ..Counts::default() };
-        let cleaned = self.cleaned_partitions();
+        let (cleaned, uncommitted) = (self.cleaned_partitions(), self.uncommitted());
         for (record, operations) in records {
             let is_missing = u64::from(!self.read_back.contains(&record));
             let (aborts, others): (Vec<_>, Vec<_>) =
@@ -248,8 +254,19 @@ impl<'a> Run<'a> {
             if others.iter().any(|it| it.kind == EventType::Ok || is_assumed(it)) {
                 counts.done_and_missing += is_missing;
                 counts.gone += is_missing * u64::from(!cleaned.contains(&record.0));
-                counts.missing_in_unreadable +=
-                    is_missing * u64::from(self.unreadable.contains(&record.0));
+                let is_uncommitted = |held: &Range<i64>| {
+                    let sends = others.iter().flat_map(|it| it.ops());
+                    let mut offsets = sends.filter_map(|op| match op {
+                        MicroOp::Send { offset, value, .. } if value.as_u64() == Some(record.1) => {
+                            *offset
+                        }
+                        _ => None,
+                    });
+                    !held.is_empty() && offsets.all(|offset| held.contains(&offset))
+                };
+                let is_unreadable = self.unreadable.contains(&record.0)
+                    || uncommitted.get(&record.0).is_some_and(is_uncommitted);
+                counts.missing_in_unreadable += is_missing * u64::from(is_unreadable);
             }
             let is_in_doubt =
                 others.iter().any(|it| it.kind == EventType::Info && it.f == Function::Send);
@@ -288,6 +305,31 @@ impl<'a> Run<'a> {
         let later =
             copies.filter(|&(record, offset)| *first.entry(record).or_insert(offset) != offset);
         later.map(|(record, _)| record).collect()
+    }
+
+    /// The offsets above the last high watermark of each partition that did not recover.
+    fn uncommitted(&self) -> FxHashMap<Name, Range<i64>> {
+        let mut all = FxHashMap::from_iter(self.not_whole.iter().map(|it| (*it, 0..0)));
+        for event in self.trace {
+            let TraceKind::Observed(observation) = &event.what else { continue };
+            let Some(held) = observation.partition().and_then(|it| all.get_mut(&it.name)) else {
+                continue;
+            };
+            match observation {
+                Observation::Replica(
+                    _,
+                    ReplicaEvent::HighWatermark { offset, as_leader: true, .. },
+                ) => held.start = offset.0,
+                Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
+                    held.end = log_end.0
+                }
+                Observation::Log(_, LogEvent::Appended { as_leader: true, batches, .. }) => {
+                    held.end = batches.last().map_or(held.end, |it| it.last_offset.0 + 1)
+                }
+                _ => {}
+            }
+        }
+        all
     }
 
     fn cleaned_partitions(&self) -> FxHashSet<Name> {

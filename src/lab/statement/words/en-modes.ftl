@@ -144,9 +144,9 @@ mode-application-sent-again = the application sent it again
     .fix = Let the producer retry by itself, use transactions, or remove duplicates by a key.
 
 mode-producer-state-lost = producer state lost
-    .rule = Idempotence works only while the broker remembers the producer, and only within one epoch of it. That
-        state can expire, or be lost with the records that held it.
-    .fix = Prevent the loss of committed records, avoid expired sends, and let no id of a running producer expire.
+    .rule = Idempotence works only while the leader remembers the producer. After producer.id.expiration.ms, or without
+        its records, a retry looks new.
+    .fix = Keep producer ids for longer than a send can last, and prevent the loss of committed records.
 
 mode-aborted-records-read = aborted records read
     .rule = The records of an aborted transaction stay in the log. Only a reader with isolation.level=read_committed
@@ -269,7 +269,8 @@ mode-leader-failover = leader failover
 
 mode-below-min-isr = below min.insync.replicas
     .seen = The ISR of {$isr-partition} was {$isr-isr}, which is too small for {$settings}.
-    .rule = The leader then rejects acks=all. Since Kafka 3.7, consumers also get no new records, whatever acks is.
+    .rule = A leader with too small an ISR rejects acks=all. Since Kafka 3.7, consumers also get no new records,
+        whatever acks is.
     .fix = Keep min.insync.replicas below the number of replicas, and wait for the ISR between restarts.
 
 mode-waiting-for-follower = waiting for a follower
@@ -331,7 +332,7 @@ mode-client-timer = the client's own timer
 mode-internal-topic-missing = internal topic missing
     .seen = {$topic-rejected-topic} could not be created, because {$settings} needs more brokers than the
         {$topic-rejected-brokers} that the cluster has.
-    .rule = Without that topic there is no coordinator, so clients wait forever.
+    .rule = Without its internal topic, a group or a transaction has no coordinator, so clients wait forever.
     .fix = Lower that replication factor, or add brokers.
 
 mode-no-coordinator = no coordinator
@@ -344,6 +345,13 @@ mode-record-blocks-partition = a record blocks its partition
         {$processing-failed-partition}, and did not move past it.
     .rule = A partition is read in order, so a retry or a restart meets the same record again.
     .fix = Move such a record to a dead letter topic.
+
+mode-waiting-in-retry-topic = waiting in a retry topic
+    .seen = {$processing-failed-machine} could not process offset {$processing-failed-offset} of
+        {$processing-failed-partition}, and moved it to a retry topic.
+    .rule = The group commits past such a record, so its lag does not show it. The record comes again until an attempt
+        succeeds.
+    .fix = Limit the attempts, and then move the record to a dead letter topic.
 
 mode-dead-member = waiting for a dead member
     .seen = {$member-ended-machine} ended without leaving its group, and the coordinator waited for its session to
@@ -408,14 +416,177 @@ mode-cutover = cutover
 
 ## Failed checks
 
-mode-allowed-by-settings = allowed by the settings
-    .rule = Kafka gives no guarantee against this with these settings.
-    .fix = Choose the settings that grant the guarantee.
+mode-replica-lost-power = a replica lost its unflushed records
+    .rule = A replica that loses power can return without its unflushed records, and still count as complete.
+    .fix = Keep two replicas in sync on independent power supplies, or flush every record.
 
-mode-known-defect = a known defect of Kafka
-    .rule = Real Kafka breaks its own guarantee here.
-    .fix = Its page says which releases have it, and how to avoid it.
+mode-new-producer-epoch = resent in a new producer epoch
+    .rule = After a failed batch, an idempotent producer resends unfinished batches in a new epoch. Its guarantees hold
+        only within an epoch.
+    .fix = Let no batch fail: give the producer time for a whole outage, or use transactions.
+
+mode-out-of-order-sequence = sequence out of order
+    .rule = A leader accepts only the next sequence number of a producer. A batch that has failed, or that the log has
+        lost, leaves a gap.
+    .fix = Prevent the loss of committed records, and let no batch expire.
+
+mode-transactional-id-unknown = the coordinator no longer knew the producer
+    .rule = A coordinator forgets a transactional id after transactional.id.expiration.ms, or when __transaction_state
+        loses its records.
+    .fix = Create a new producer after this error.
+
+mode-member-rejected = member rejected
+    .seen = {$read-failed-machine} stopped reading: {$read-failed-error}.
+    .rule = A coordinator rejects a member whose settings do not fit the limits of the brokers or the rest of its group.
+    .fix = Correct the setting that the error names, such as the session timeout, the assignor or the instance id.
+
+mode-topic-recreated = topic deleted and created again
+    .rule = A client can keep its old position when a topic is deleted and created again.
+    .fix = Stop the clients of a topic before you create it again.
+
+mode-resumed-after-rebalance = resumed after a rebalance
+    .rule = After a rebalance, the owner of a partition resumes from the committed offset, and not from its own last
+        record.
+    .fix = Commit when partitions are revoked.
+
+mode-late-request-in-next-transaction = a late request met the next transaction
+    .rule = With transaction.version=0, all transactions of a producer have one epoch. So a late batch can join the next
+        one, and a late commit or abort can end it.
+    .fix = Use transaction.version=2, with brokers and clients from Kafka 4.0 on (KIP-890).
+
+mode-hanging-transaction = hanging transaction
+    .rule = With transaction.partition.verification.enable=false, a late batch can open a transaction that no
+        coordinator ends.
+    .fix = Turn the verification on, and abort such a transaction with kafka-transactions.sh.
+
+mode-transactions-not-isolated = transactions are not isolated
+    .rule = A transaction is atomic, but the writes of several producers can interleave.
+    .fix = Let one producer write all records whose order matters.
+
+mode-client-returns-aborted = the client returns aborted records
+    .rule = kafka-go returns aborted records even with read_committed.
+    .fix = Read transactional topics with another client.
+
+mode-deposed-leader-believed = the consumer believed a deposed leader
+    .rule = A client without leader epochs (KIP-320) believes a deposed leader that calls its position out of range.
+    .fix = Use a client that keeps leader epochs.
+
+mode-timeouts-too-short = requests time out too early
+    .rule = A client or a follower makes no progress while its requests time out before their responses, or while it
+        waits to reconnect.
+    .fix = Make each timeout longer than the slowest response, including the wait of a fetch.
+
+mode-coordinator-limits = the group exceeds a limit of its coordinator
+    .rule = A group forms only if its coordinator can store it within offsets.commit.timeout.ms and message.max.bytes,
+        before its members time out.
+    .fix = Raise these limits.
+
+mode-coordinator-clock-behind = the coordinator's clock is behind
+    .rule = A coordinator goes by its wall clock. While that is behind an earlier reading, new assignments and the
+        timeouts of transactions wait.
+    .fix = Never set the clock of a broker back. Let it run slowly instead.
+
+mode-broker-retired = replicas on a retired broker
+    .rule = Replicas stay assigned to a broker that was unregistered or has changed its id.
+    .fix = Reassign its replicas first. An unregistered broker registers again when it restarts.
 
 mode-bug = a broken guarantee
     .rule = Nothing in the settings or the faults allows this.
     .fix = Experiments show whether a known defect is behind it.
+
+## Known defects of Kafka
+
+mode-missed-replacement = a leader missed its own replacement
+    .rule = A re-elected leader can miss that it was deposed in between, and that its followers have truncated.
+    .fix = Set min.insync.replicas to the number of replicas. One missing broker then stops all writes.
+
+mode-eligible-but-moved = a replica that moved away stayed eligible
+    .rule = A broker can stay eligible to lead after a reassignment removes its replica.
+    .fix = Move a partition only while all of its replicas are in sync.
+
+mode-raised-min-isr-unheard = a leader heard late of a raised min.insync.replicas
+    .rule = A leader can commit by the old min.insync.replicas while the controller already applies the new one.
+    .fix = Set min.insync.replicas when you create a topic.
+
+mode-hidden-epoch-start = compaction hid where an epoch began
+    .rule = Compaction can remove the records that show where an epoch begins.
+    .fix = Set min.compaction.lag.ms above the longest outage of a broker.
+
+mode-min-isr-change-while-down = min.insync.replicas changed during an outage
+    .rule = If min.insync.replicas changes while the ISR is empty, the controller forgets which replicas may lead.
+    .fix = Do not change min.insync.replicas while a partition has no leader.
+
+mode-elr-enabled-while-down = eligible leader replicas enabled during an outage
+    .rule = If eligible leader replicas are enabled while a partition is offline, the controller does not know its last
+        leader.
+    .fix = Enable the feature only while every partition has a leader.
+
+mode-static-crash-in-handover = a static member crashed in a cooperative rebalance
+    .rule = If a static member revokes a partition and restarts before it rejoins, the partition stays unassigned.
+    .fix = Start one more member, which causes a rebalance.
+
+mode-downgrade-forgets-rebalance = a downgraded group forgot its rebalance
+    .rule = When a group returns to the classic protocol, its next coordinator can miss that a rebalance is due.
+    .fix = Do not restart brokers while a group returns to the classic protocol.
+
+mode-rebootstrap-rewinds = a new bootstrap forgot the leader epochs
+    .rule = A client forgets leader epochs when it bootstraps again, and can then believe a deposed leader.
+    .fix = Use auto.offset.reset=none, so that the application can decide.
+
+mode-late-out-of-range = a follower's late error counted as the leader's
+    .rule = A consumer can treat a follower's late OFFSET_OUT_OF_RANGE as the leader's.
+    .fix = Read from leaders only, or use auto.offset.reset=none.
+
+mode-late-registration-fenced = a late registration locked a broker out
+    .rule = A late registration of a broker's dead process can replace that of the running one.
+    .fix = Restart a broker that runs and stays fenced.
+
+mode-lost-revocation = a partition moved before its owner let go
+    .rule = A group can reassign a partition before its old owner confirms giving it up.
+    .fix = Keep polls short with max.poll.records, and do not treat an assignment as a lock.
+
+mode-deleted-records-return = deleted records returned
+    .rule = A new leader's log can begin earlier than the old leader's.
+    .fix = After a crash, compare the first offsets, and delete again if necessary.
+
+mode-static-leader-misses-growth = a restarted static leader missed new partitions
+    .rule = A restarted static group leader treats new partitions as assigned until the next rebalance.
+    .fix = Start one more member, which causes a rebalance.
+
+mode-cleaned-segment-grows = compaction enlarged a segment
+    .rule = Cleaning can make a leader's segment larger than segment.bytes, and followers then reject it.
+    .fix = Keep segment.bytes well above replica.fetch.max.bytes and max.message.bytes.
+
+mode-follower-log-starts-too-late = a follower's log started too late
+    .rule = A follower whose log begins after its leader's end never fetches the earlier records.
+    .fix = Use replicas that do not lose power together.
+
+mode-log-starts-within-batch = the leader's log started within a batch
+    .rule = If a leader's log begins within a batch, a follower cannot detect an earlier divergence.
+
+mode-late-isr-change = an abandoned ISR change succeeded late
+    .rule = The controller can accept a late copy of an ISR change that the leader has abandoned.
+
+mode-deposed-transaction-coordinator = a deposed transaction coordinator rejected a producer
+    .rule = A deposed transaction coordinator can reject a request for a transaction that it does not know.
+
+mode-epoch-bump-forgotten = a new coordinator took a retry for a rival
+    .rule = A new coordinator can treat a retried request for a new epoch as that of a rival producer.
+
+mode-member-id-forgotten = a new coordinator fenced a static member
+    .rule = A new coordinator may know only the old id of a static member.
+
+mode-retried-too-late = a leader no longer knew a retried batch
+    .rule = A leader remembers five batches of a producer, and does not recognize the retry of an older one.
+
+mode-expired-in-flight = a batch expired in its first attempt
+    .rule = If a batch expires in its first attempt, the producer does not notice the gap in its sequences.
+
+mode-marker-missed = compaction removed a marker too early
+    .rule = Compaction can remove the marker of a transaction before a follower has fetched it.
+
+mode-verified-uncommitted = a coordinator acted on an uncommitted state
+    .rule = A transaction coordinator can act on a state that its successor does not have.
+
+mode-removed-leader-needed = a controller removed itself, and nobody was elected
+    .rule = If the active controller loses its role while it removes itself, the others can be unable to elect one.

@@ -275,9 +275,6 @@ ruled = {$verdict ->
     [known-defect] This is a known defect of Kafka.
     [bug] This is a bug{or-known}.
    *[unknown] The run does not show whether Kafka allows this.
-    }{$allowed_by ->
-    [null] {""}
-   *[other] {" "}{$allowed_by}
     }{$help ->
     [null] {""}
    *[other] {" "}See `{$help}`.
@@ -323,7 +320,9 @@ damage = {$harm ->
     [failed] {records} not written
     [aborted] {records} aborted
     [reordered] {records} reordered
-        [overtaken] {records} overtaken
+    [overtaken] {records} overtaken
+    [tombstone-missed] Consumers missed the deletion of a key {times}
+    [aborted-read] Consumers read an aborted record {times}
     [deleted] {records} deleted
     [write-outage] A write outage of {SECONDS($amount)}
     [stall] A stall of {SECONDS($amount)}
@@ -343,8 +342,8 @@ times = {$amount ->
 needed = {$need ->
         [all] {$factors}.
         [nothing] No fault. The settings and the load are enough.
-        [either] Either is enough: {$factors}.
-        [enough] One set that is enough is {$factors}.
+        [either] Either is enough for this harm: {$factors}.
+        [enough] One set that is enough for this harm is {$factors}.
         [worsens] {$alone ->
             [null] The harm is more than twice as large with {$factors}.
            *[other] With {$factors}, it grows {$alone}.
@@ -407,6 +406,7 @@ measure = {$harm ->
     [mirror-extra] records only on the target
     [mirror-duplicated] records copied twice
     [rto] the RTO
+    [tombstone-missed] missed tombstones
    *[other] cases of {$harm}
     }
 gain = {measure} {$floor_ms ->
@@ -447,6 +447,9 @@ with-mode = {$harm}: {$mode}{$without_faults ->
         [true] , also without any fault
        *[other] {""}
     }.
+known-defect = {$name}, a known defect of Kafka
+suspected-defect = {$name}, a suspected defect of Kafka
+confirmed-on = Real Kafka shows it ({$releases}).
 planted-defect = the planted defect {$name}
 short-fix = Fix: {$change}.
 no-mode = mechanism not known
@@ -544,6 +547,7 @@ title =
     .lost = the first lost record
     .deleted = the first deleted record
     .unreadable = the first unreadable record
+    .tombstone-missed = missed tombstones
     .aborted-read = aborted records that were read
     .sent-and-missing = the first missing record
     .duplicate = duplicated records
@@ -568,107 +572,6 @@ title =
     .mirror-extra = records only on the target
     .mirror-duplicated = records copied twice
     .rto = the time until the group could read again
-
-## The rules behind the rulings of the judge
-
-allowed_by =
-    .nothing-promised = With acks=0, a producer does not wait for any broker.
-    .not-acknowledged = A record has no guarantee until it is acknowledged.
-    .leadership-moved = With acks=1, a leader does not wait for its followers.
-    .unclean-election = An unclean election (unclean.leader.election.enable) can choose a leader that lacks committed
-        records.
-    .last-replica-lost-power = Unflushed records can be lost when the last replica that may lead loses power
-        (flush.messages).
-    .in-sync-replica-lost-power = A replica that loses power can stay in the ISR without its unflushed records until it
-        is fenced.
-    .untrusted-disk = A broker relies on its disk to keep flushed data intact.
-    .min-isr-above-replicas = Before 3.7, Kafka rejects every write with acks=all if min.insync.replicas exceeds the
-        number of replicas.
-    .no-offsets-topic = Groups need __consumer_offsets, whose creation needs as many brokers as
-        offsets.topic.replication.factor.
-    .no-transaction-topic = Transactions need __transaction_state, whose creation needs as many brokers as
-        transaction.state.log.replication.factor.
-    .coordinator-limits = A group forms only if its coordinator can store it within offsets.commit.timeout.ms and
-        message.max.bytes, before its members time out.
-    .client-timeouts = A client makes no progress if its requests time out too early, or while it waits to reconnect.
-    .fetcher-timeouts = A follower whose fetches time out (replica.socket.timeout.ms) cannot tell its consumers what is
-        committed.
-    .coordinator-clock-behind = A coordinator makes no new assignment while its clock is behind the last one
-        (group.consumer.assignment.interval.ms).
-    .began-in-future = A transaction times out later if its coordinator's clock is behind the transaction's start.
-    .expired = Retention and DeleteRecords remove records, whether or not they have been read.
-    .compacted = With cleanup.policy=compact, Kafka removes older values of a key, and old tombstones.
-    .retry-appended-twice = Without idempotence, a retry can append a batch again.
-    .retry-overtaken = Without idempotence, a retried or delayed batch can land behind later ones.
-    .new-producer-epoch = After a failed batch, an idempotent producer resends unfinished batches in a new epoch. Its
-        guarantees hold only within an epoch.
-    .resent = Idempotence covers the producer's own retries, and not a second send() by the application.
-    .producer-forgotten = A leader accepts any sequence from a producer that it has forgotten
-        (producer.id.expiration.ms).
-    .rebalanced = After a rebalance, the owner of a partition resumes from the committed offset.
-    .sought = An application can move its position with seek().
-    .own-code = The application and its client library decide what is processed and committed.
-    .began-at-end = With auto.offset.reset=latest, a consumer without a valid position begins at the end of the log.
-    .not-isolated = The writes of several producers can interleave.
-    .offsets-expired = The offsets of a group without members expire after offsets.retention.minutes.
-    .offsets-outside-transaction = Outputs can be repeated if the offsets of their inputs are committed outside the
-        transaction.
-    .aborted = With isolation.level=read_committed, consumers skip aborted records.
-    .read-uncommitted = With isolation.level=read_uncommitted, consumers also read open and aborted transactions.
-    .aborted-not-dropped = kafka-go returns aborted records even with read_committed.
-    .ended-by-late-request = With transaction.version=0, a late request to end one transaction can end the next one.
-    .joined-next-transaction = With transaction.version=0, a late batch of an aborted transaction can join the next one.
-    .sequence-not-reset = With transaction.version=0, a producer keeps its epoch if a batch fails during a commit or an
-        abort. Later batches can be out of sequence, or count as duplicates.
-    .not-verified = With transaction.partition.verification.enable=false, a late batch can open a transaction that no
-        coordinator ends.
-    .transactional-id-expired = A coordinator rejects a producer whose transactional id has expired
-        (transactional.id.expiration.ms).
-    .batch-too-large = A leader rejects a batch above segment.bytes in every attempt.
-    .member-rejected = Brokers reject a member whose assignor or session timeout they do not allow.
-    .offsets-reset = After a reset of its offsets, a group continues from the new ones.
-    .resumed = A restarted source sends everything after its stored position again. Idempotence does not cover that.
-    .id-changed = Replicas stay assigned to the old id of a broker until they are reassigned.
-    .request-rejected = A client cannot continue while brokers reject its requests.
-    .believed-deposed = A client without leader epochs (KIP-320) believes a deposed leader that calls its position out
-        of range.
-    .disk-replaced = Records can be lost when the last replica that may lead restarts with an empty disk.
-    .unregistered = An unregistered broker registers again only when it restarts.
-    .topic-deleted = Deleting a topic deletes its records.
-    .topic-recreated = A client can keep its old position when a topic is deleted and created again.
-    .locked-out = A late registration of a broker's dead process can replace that of the running one.
-    .missed-deposition = A re-elected leader can miss that it was deposed in between, and that its followers have
-        truncated.
-    .elr-cleared = If min.insync.replicas changes while the ISR is empty, the controller forgets which replicas may
-        lead.
-    .elr-enabled-late = If eligible leader replicas are enabled while a partition is offline, the controller does not
-        know its last leader.
-    .eligible-but-moved = A broker can stay eligible to lead after a reassignment removes its replica.
-    .returning-leader = A restarted static group leader treats new partitions as assigned until the next rebalance.
-    .rebalance-forgotten = When a group returns to the classic protocol, its next coordinator can miss that a rebalance
-        is due.
-    .handover-forgotten = If a static member revokes a partition and restarts before it rejoins, the partition stays
-        unassigned.
-    .not-let-go = A group can reassign a partition before its old owner confirms giving it up.
-    .grown-by-cleaning = Cleaning can make a leader's segment larger than segment.bytes, and followers then reject it.
-    .begun-anew = A follower whose log begins after its leader's end never fetches the earlier records.
-    .epoch-hidden = Compaction can remove the records that show where an epoch begins.
-    .begins-earlier = A new leader's log can begin earlier than the old leader's.
-    .late-response = A consumer can treat a follower's late OFFSET_OUT_OF_RANGE as the leader's.
-    .epoch-forgotten = A client forgets leader epochs when it bootstraps again, and can then believe a deposed leader.
-    .begins-within-batch = If a leader's log begins within a batch, a follower cannot detect an earlier divergence.
-    .granted-late = The controller can accept a late copy of an ISR change that the leader has abandoned.
-    .min-isr-unheard = A leader can commit by the old min.insync.replicas while the controller already applies the new
-        one.
-    .stale-coordinator = A deposed transaction coordinator can reject a request for a transaction that it does not know.
-    .epoch-bump-forgotten = A new coordinator can treat a retried request for a new epoch as that of a rival producer.
-    .member-id-forgotten = A new coordinator may know only the old id of a static member.
-    .retried-too-late = A leader remembers five batches of a producer, and does not recognize the retry of an older one.
-    .marker-missed = Compaction can remove the marker of a transaction before a follower has fetched it.
-    .verified-uncommitted = A transaction coordinator can act on a state that its successor does not have.
-    .expired-in-flight = If a batch expires in its first attempt, the producer does not notice the gap in its sequences.
-    .removed-leader-needed = If the active controller loses its role while it removes itself, the others can be unable
-        to elect one.
 
 ## The known prices of remedies
 

@@ -109,7 +109,11 @@ fn every_mode_has_words_whose_slots_are_fields_of_statements() {
         let all = messages(language);
         for mode in Mode::ALL {
             let text = &all[format!("mode-{}", mode.name()).as_str()];
-            assert!(text.contains(".rule = ") && text.contains(".fix = "), "{mode:?}");
+            let needs_advice = mode.defect() != Some(crate::Confirmed::Nowhere);
+            assert!(
+                text.contains(".rule = ") && text.contains(".fix = ") == needs_advice,
+                "{mode:?}"
+            );
             for slot in words_after(text, "$") {
                 let is_field = |(kind, name): (&str, &str)| {
                     Fact::VARIANTS.contains(&kind)

@@ -117,8 +117,8 @@ mode-application-sent-again = 应用再次发送
     .fix = 让生产者自行重试，或使用事务，或按业务键去重。
 
 mode-producer-state-lost = 生产者状态丢失
-    .rule = 只有 Broker 还记得该生产者、并且 epoch 未变时，幂等才有效。这些状态可能过期，也可能随所在的消息一起丢失。
-    .fix = 避免已提交的消息丢失，避免发送超时，也不要让运行中的生产者的 id 过期。
+    .rule = 幂等只在 Leader 还记得该生产者时有效。超过 producer.id.expiration.ms 或其消息不复存在后，重试会被当作新消息。
+    .fix = 让生产者 ID 的保留时间长于一次发送可能持续的时间，并避免丢失已提交的消息。
 
 mode-aborted-records-read = 读到已中止的消息
     .rule = 已中止事务的消息仍留在日志里，只有 isolation.level=read_committed 的读取方才会跳过它们。
@@ -223,7 +223,7 @@ mode-leader-failover = Leader 切换
 
 mode-below-min-isr = 低于 min.insync.replicas
     .seen = {$isr-partition} 的 ISR 为 {$isr-isr}，不满足 {$settings}。
-    .rule = 此时 Leader 会拒绝 acks=all，而且从 Kafka 3.7 起，无论 acks 取何值，消费者都收不到新消息。
+    .rule = ISR 过小时 Leader 会拒绝 acks=all，而且从 Kafka 3.7 起，无论 acks 取何值，消费者都收不到新消息。
     .fix = 让 min.insync.replicas 小于副本数，并在两次重启之间等待 ISR 恢复。
 
 mode-waiting-for-follower = 等待 Follower
@@ -277,7 +277,7 @@ mode-client-timer = 客户端自己的定时器
 
 mode-internal-topic-missing = 内部 Topic 缺失
     .seen = {$topic-rejected-topic} 无法创建，因为 {$settings} 需要的 Broker 多于集群现有的 {$topic-rejected-brokers} 个。
-    .rule = 没有这个 Topic 就没有 Coordinator，客户端会一直等下去。
+    .rule = 没有内部 Topic，消费组或事务就没有 Coordinator，客户端会一直等下去。
     .fix = 调低该副本数，或增加 Broker。
 
 mode-no-coordinator = 没有 Coordinator
@@ -288,6 +288,11 @@ mode-record-blocks-partition = 一条消息阻塞分区
     .seen = {$processing-failed-machine} 无法处理 {$processing-failed-partition} 的 offset {$processing-failed-offset}，也没有越过它。
     .rule = 分区按顺序读取，所以重试或重启之后还会遇到同一条消息。
     .fix = 把这样的消息转入死信 Topic。
+
+mode-waiting-in-retry-topic = 滞留在重试 Topic 中
+    .seen = {$processing-failed-machine} 无法处理 {$processing-failed-partition} 的 offset {$processing-failed-offset}，把它转入了重试 Topic。
+    .rule = 消费组的提交会越过这样的消息，因此 Lag 反映不出它。该消息会反复投递，直到处理成功。
+    .fix = 限制重试次数，之后把消息转入死信 Topic。
 
 mode-dead-member = 等待已死的成员
     .seen = {$member-ended-machine} 没有退出消费组就结束了，Coordinator 一直等到它的会话过期（{$settings}）。
@@ -343,14 +348,167 @@ mode-cutover = 集群切换
 
 ## Failed checks
 
-mode-allowed-by-settings = 配置允许
-    .rule = 在这些配置下，Kafka 不对此提供保证。
-    .fix = 选择能提供该保证的配置。
+mode-replica-lost-power = 副本丢失了未刷盘的消息
+    .rule = 副本断电后可能丢掉未刷盘的消息，却仍被视为完整的副本。
+    .fix = 让两个同步副本使用相互独立的电源，或每条消息都刷盘。
 
-mode-known-defect = Kafka 的已知缺陷
-    .rule = 真实的 Kafka 在这里也违反了自己的保证。
-    .fix = 对应页面说明了受影响的版本和规避方法。
+mode-new-producer-epoch = 在新的生产者 epoch 中重发
+    .rule = 批次失败后，幂等生产者会用新的 epoch 重发未完成的批次，而幂等保证只在同一 epoch 内有效。
+    .fix = 不要让批次失败：给生产者足够撑过整个故障的时间，或使用事务。
+
+mode-out-of-order-sequence = 序列号错乱
+    .rule = Leader 只接受生产者的下一个序列号。批次失败或从日志中丢失，都会留下空洞。
+    .fix = 避免丢失已提交的消息，也不要让批次过期。
+
+mode-transactional-id-unknown = 协调器已不认得该生产者
+    .rule = 超过 transactional.id.expiration.ms，或 __transaction_state 丢失消息之后，协调器会忘记该事务 ID。
+    .fix = 遇到该错误后重新创建生产者。
+
+mode-member-rejected = 成员被拒绝
+    .seen = {$read-failed-machine} 停止了消费：{$read-failed-error}。
+    .rule = 成员的配置不符合 Broker 的限制或与组内其他成员冲突时，协调器会拒绝它。
+    .fix = 修正错误所指的配置，例如会话超时、分配器或实例 ID。
+
+mode-topic-recreated = Topic 被删除后重建
+    .rule = Topic 删除后重建时，客户端可能沿用旧的位置。
+    .fix = 重建 Topic 之前先停止它的客户端。
+
+mode-resumed-after-rebalance = 再均衡后继续消费
+    .rule = 再均衡后，分区的持有者从已提交的 offset 继续消费，而不是从自己上次读到的位置。
+    .fix = 在分区被收回时提交。
+
+mode-late-request-in-next-transaction = 迟到的请求落入下一个事务
+    .rule = transaction.version=0 时，同一生产者的所有事务共用一个 epoch。因此迟到的批次可能混入下一个事务，迟到的提交或中止也可能结束它。
+    .fix = 使用 transaction.version=2，Broker 和客户端都需要 Kafka 4.0 或更高版本（KIP-890）。
+
+mode-hanging-transaction = 悬挂事务
+    .rule = transaction.partition.verification.enable=false 时，迟到的批次可能形成悬挂事务。
+    .fix = 开启该校验，并用 kafka-transactions.sh 中止此类事务。
+
+mode-transactions-not-isolated = 事务之间没有隔离
+    .rule = 事务是原子的，但多个生产者的写入可能相互交错。
+    .fix = 让同一个生产者写入所有对顺序有要求的消息。
+
+mode-client-returns-aborted = 客户端返回了已中止的消息
+    .rule = 即使设置了 read_committed，kafka-go 也会返回已中止的消息。
+    .fix = 改用其他客户端读取事务性 Topic。
+
+mode-deposed-leader-believed = 消费者误信了旧 Leader
+    .rule = 不记录 Leader epoch（KIP-320）的客户端会相信旧 Leader 返回的越界错误。
+    .fix = 使用会记录 Leader epoch 的客户端。
+
+mode-timeouts-too-short = 请求过早超时
+    .rule = 请求在响应到达前就超时，或在等待重连期间，客户端和 Follower 都无法继续工作。
+    .fix = 让每个超时都长于最慢的响应，包括拉取请求的等待时间。
+
+mode-coordinator-limits = 消费组超出了协调器的限制
+    .rule = 协调器必须在成员超时前写入组元数据，且不超过 offsets.commit.timeout.ms 和 message.max.bytes。
+    .fix = 提高这些限制。
+
+mode-coordinator-clock-behind = 协调器的时钟落后
+    .rule = 协调器依据的是墙上时钟。时钟早于先前的读数时，新的分配和事务超时都会推迟。
+    .fix = 不要回拨 Broker 的时钟，应让它缓慢校正。
+
+mode-broker-retired = 副本仍在已退役的 Broker 上
+    .rule = Broker 被注销或更换 id 之后，副本仍然分配给它。
+    .fix = 先重新分配它的副本。被注销的 Broker 重启后会重新注册。
 
 mode-bug = 保证被破坏
     .rule = 配置和故障都不允许出现这种情况。
     .fix = 实验会表明背后是否有已知缺陷。
+
+## Known defects of Kafka
+
+mode-missed-replacement = Leader 不知道自己曾被替换
+    .rule = 再次当选的 Leader 可能不知道自己曾被替换，也不知道 Follower 已截断日志。
+    .fix = 把 min.insync.replicas 设为副本数。这样只要缺少一个 Broker，写入就会停止。
+
+mode-eligible-but-moved = 已迁走的副本仍有当选资格
+    .rule = 副本被重分配移走后，Broker 可能仍留在 ELR 中。
+    .fix = 只在分区的所有副本都同步时才迁移它。
+
+mode-raised-min-isr-unheard = Leader 未及时得知 min.insync.replicas 已调高
+    .rule = Controller 已采用新的 min.insync.replicas 时，Leader 可能仍按旧值提交。
+    .fix = 在创建 Topic 时就设置好 min.insync.replicas。
+
+mode-hidden-epoch-start = 日志压缩掩盖了 epoch 的起点
+    .rule = 日志压缩可能清除标志 epoch 起点的消息。
+    .fix = 让 min.compaction.lag.ms 大于 Broker 最长的停机时间。
+
+mode-min-isr-change-while-down = 停机期间修改了 min.insync.replicas
+    .rule = ISR 为空时修改 min.insync.replicas，Controller 会忘记哪些副本有资格当选。
+    .fix = 分区没有 Leader 时不要修改 min.insync.replicas。
+
+mode-elr-enabled-while-down = 停机期间启用了 ELR
+    .rule = 分区离线期间启用 ELR，Controller 不会记下它的上一任 Leader。
+    .fix = 只在所有分区都有 Leader 时才启用该特性。
+
+mode-static-crash-in-handover = 静态成员在协作式再均衡中崩溃
+    .rule = 静态成员交出分区后、重新加入前重启，该分区会无人接手。
+    .fix = 再启动一个成员以触发再均衡。
+
+mode-downgrade-forgets-rebalance = 降级后的消费组遗漏了再均衡
+    .rule = 消费组降级到 classic 协议后，下一任协调器可能不知道还需要再均衡。
+    .fix = 消费组回退到 classic 协议期间不要重启 Broker。
+
+mode-rebootstrap-rewinds = 重新 bootstrap 后忘记了 Leader epoch
+    .rule = 客户端重新 bootstrap 时会忘记 Leader epoch，之后可能误信旧 Leader。
+    .fix = 使用 auto.offset.reset=none，由应用自行决定。
+
+mode-late-out-of-range = Follower 迟到的错误被当作 Leader 的响应
+    .rule = 消费者可能把 Follower 迟到的 OFFSET_OUT_OF_RANGE 当作 Leader 的响应。
+    .fix = 只从 Leader 读取，或使用 auto.offset.reset=none。
+
+mode-late-registration-fenced = 迟到的注册请求把 Broker 挡在集群之外
+    .rule = Broker 旧进程迟到的注册请求可能顶替当前进程的注册。
+    .fix = 重启仍在运行却一直被隔离的 Broker。
+
+mode-lost-revocation = 持有者尚未交出，分区就被重新分配
+    .rule = 消费组可能在原持有者确认交出之前就重新分配分区。
+    .fix = 用 max.poll.records 缩短每次 poll，并且不要把分区分配当作锁。
+
+mode-deleted-records-return = 已删除的消息重新出现
+    .rule = 新 Leader 的日志起点可能早于旧 Leader。
+    .fix = 崩溃后核对起始 offset，必要时再删除一次。
+
+mode-static-leader-misses-growth = 重启后的静态组 Leader 遗漏了新分区
+    .rule = 作为组 Leader 的静态成员重启后，会把新分区当作已分配，直到下次再均衡。
+    .fix = 再启动一个成员以触发再均衡。
+
+mode-cleaned-segment-grows = 日志压缩使日志段变大
+    .rule = 日志清理可能使 Leader 的日志段超过 segment.bytes，Follower 会拒绝复制它。
+    .fix = 让 segment.bytes 远大于 replica.fetch.max.bytes 和 max.message.bytes。
+
+mode-follower-log-starts-too-late = Follower 的日志起点过晚
+    .rule = Follower 的日志起点超过 Leader 的日志末尾时，它不会再拉取更早的消息。
+    .fix = 不要让各副本同时断电。
+
+mode-log-starts-within-batch = Leader 的日志起点落在批次中间
+    .rule = Leader 的日志起点落在批次中间时，Follower 无法发现更早的日志分叉。
+
+mode-late-isr-change = 已放弃的 ISR 变更后来生效
+    .rule = Leader 已放弃的 ISR 变更请求迟到后，仍可能被 Controller 接受。
+
+mode-deposed-transaction-coordinator = 已被替换的事务协调器拒绝了生产者
+    .rule = 已被替换的事务协调器可能拒绝它不知道的事务的请求。
+
+mode-epoch-bump-forgotten = 新协调器把重试当成了另一个生产者
+    .rule = 新协调器可能把重试的 epoch 递增请求当作来自另一个生产者。
+
+mode-member-id-forgotten = 新协调器隔离了静态成员
+    .rule = 新协调器可能只知道静态成员的旧 ID。
+
+mode-retried-too-late = Leader 已不认得重试的批次
+    .rule = Leader 只记住每个生产者最近五个批次，无法识别更早批次的重试。
+
+mode-expired-in-flight = 批次在首次发送中过期
+    .rule = 批次在首次发送中过期时，生产者不会发现序列号的空洞。
+
+mode-marker-missed = 日志压缩过早清除了事务标记
+    .rule = 日志压缩可能在 Follower 拉取之前就清除了事务标记。
+
+mode-verified-uncommitted = 协调器依据未提交的状态行事
+    .rule = 事务协调器可能依据尚未提交的状态行事，而继任的协调器没有该状态。
+
+mode-removed-leader-needed = Controller 移除自身后无人当选
+    .rule = Active Controller 在移除自身的过程中失去角色时，其余节点可能选不出新的 Leader。

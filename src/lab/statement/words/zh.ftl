@@ -262,9 +262,6 @@ ruled = {$verdict ->
     [known-defect] 这是 Kafka 的已知缺陷。
     [bug] 这是一个 bug{or-known}。
    *[unknown] 从这次运行无法判断 Kafka 是否允许这种情况。
-    }{$allowed_by ->
-    [null] {""}
-   *[other] {$allowed_by}
     }{$help ->
     [null] {""}
    *[other] 详见 `{$help}`。
@@ -299,7 +296,9 @@ records = {$amount} 条消息
 damage = {$harm ->
     [lost] {records}丢失
     [unreadable] {records}无法读回
-        [overtaken] {records}被后发的消息超越
+    [overtaken] {records}被后发的消息超越
+    [tombstone-missed] 消费者有 {times}错过了 key 的删除
+    [aborted-read] 消费者有 {times}读到了已中止的消息
     [skipped] {records}被跳过
     [unprocessed] {records}未被处理
     [duplicated] {records}被重复写入
@@ -324,7 +323,7 @@ times = {$amount} 次
 needed = {$need ->
         [all] {$factors}。
         [nothing] 不需要任何故障，现有配置和负载就足够。
-        [either] 任意一个就足够：{$factors}。
+        [either] 任意一个就足以造成这种损害：{$factors}。
         [enough] 足以造成损害的一组是：{$factors}。
         [worsens] {$alone ->
             [null] {$factors}会让损害扩大到两倍以上。
@@ -372,6 +371,7 @@ measure = {$harm ->
     [duplicated] 重复写入的消息数
     [reprocessed] 重复处理的消息数
     [dead-lettered] 死信数
+    [tombstone-missed] 错过的墓碑消息数
     [failed] 未写入的消息数
     [aborted] 中止的消息数
     [reordered] 乱序的消息数
@@ -425,6 +425,9 @@ with-mode = {$harm}：{$mode}{$without_faults ->
         [true] ，没有故障时也会发生
        *[other] {""}
     }。
+known-defect = {$name}（Kafka 的已知缺陷）
+suspected-defect = {$name}（疑似 Kafka 的缺陷）
+confirmed-on = 真实的 Kafka 也会如此（{$releases}）。
 planted-defect = 人为植入的缺陷 {$name}
 short-fix = 对策：{$change}。
 no-mode = 机制不明
@@ -499,6 +502,7 @@ title =
     .lost = 第一条丢失的消息
     .deleted = 第一条被删除的消息
     .unreadable = 第一条无法读回的消息
+    .tombstone-missed = 错过的墓碑消息
     .aborted-read = 被读到的已中止消息
     .sent-and-missing = 第一条缺失的消息
     .duplicate = 重复写入的消息
@@ -523,85 +527,6 @@ title =
     .mirror-extra = 只存在于目标集群的消息
     .mirror-duplicated = 被重复复制的消息
     .rto = 消费恢复所需的时间
-
-## General rules. They are in the present tense, and name no setting that some clients lack.
-
-allowed_by =
-    .nothing-promised = acks=0 时，生产者不等待任何 Broker。
-    .not-acknowledged = 消息在得到确认之前没有任何保证。
-    .leadership-moved = acks=1 时，Leader 不等 Follower 复制就确认。
-    .unclean-election = unclean 选举（unclean.leader.election.enable）可能选出缺少已提交消息的 Leader。
-    .last-replica-lost-power = 最后一个有资格当选的副本断电时，未刷盘的消息可能丢失（flush.messages）。
-    .in-sync-replica-lost-power = 副本断电会丢掉未刷盘的消息，但在被隔离之前仍可能留在 ISR 中。
-    .untrusted-disk = Broker 依赖磁盘完好地保存已刷盘的数据。
-    .min-isr-above-replicas = 3.7 之前，min.insync.replicas 大于副本数时，所有 acks=all 的写入都会被拒绝。
-    .no-offsets-topic = 消费组依赖 __consumer_offsets，创建它要求 Broker 数不少于 offsets.topic.replication.factor。
-    .no-transaction-topic = 事务依赖 __transaction_state，
-        创建它要求 Broker 数不少于 transaction.state.log.replication.factor。
-    .coordinator-limits = 协调器必须在成员超时前写入组元数据，且不超过 offsets.commit.timeout.ms 和 message.max.bytes。
-    .client-timeouts = 请求过早超时或等待重连期间，客户端无法继续工作。
-    .fetcher-timeouts = Follower 拉取超时（replica.socket.timeout.ms）后，从它读取的消费者无法得知最新的高水位。
-    .coordinator-clock-behind = 协调器的时钟早于上次分配时间时，不会重新分配（group.consumer.assignment.interval.ms）。
-    .began-in-future = 协调器的时钟早于事务开始时间时，事务超时会推迟。
-    .expired = 保留策略和 DeleteRecords 删除消息时，不管它是否已被消费。
-    .compacted = cleanup.policy=compact 会清除同一 key 的旧值和过期的墓碑消息。
-    .retry-appended-twice = 未开启幂等时，重试可能重复写入同一批次。
-    .retry-overtaken = 未开启幂等时，重试或延迟的批次可能排到后发的批次之后。
-    .new-producer-epoch = 批次失败后，幂等生产者会用新的 epoch 重发未完成的批次，而幂等保证只在同一 epoch 内有效。
-    .resent = 幂等只覆盖生产者自身的重试，不覆盖应用再次调用 send()。
-    .producer-forgotten = 生产者状态被清除后（producer.id.expiration.ms），Leader 会接受它的任意序列号。
-    .rebalanced = 再均衡后，分区的持有者从已提交的 offset 继续消费。
-    .sought = 应用可以用 seek() 改变消费位置。
-    .own-code = 处理和提交哪些消息由应用及其客户端库决定。
-    .began-at-end = auto.offset.reset=latest 时，没有有效位置的消费者从日志末尾开始消费。
-    .not-isolated = 多个生产者的写入可能相互交错。
-    .offsets-expired = 消费组没有成员时，offset 会在 offsets.retention.minutes 之后过期。
-    .offsets-outside-transaction = 在事务之外提交输入的 offset 时，输出可能重复。
-    .aborted = isolation.level=read_committed 时，消费者会跳过已中止的消息。
-    .read-uncommitted = isolation.level=read_uncommitted 时，消费者也会读到未结束和已中止的事务。
-    .aborted-not-dropped = 即使设置了 read_committed，kafka-go 也会返回已中止的消息。
-    .ended-by-late-request = transaction.version=0 时，迟到的 EndTxn 请求可能结束下一个事务。
-    .joined-next-transaction = transaction.version=0 时，已中止事务的迟到批次可能混入下一个事务。
-    .sequence-not-reset = transaction.version=0 时，若批次在提交或中止期间失败，生产者会沿用原 epoch，后续批次可能序列号错乱或被当作重复。
-    .not-verified = transaction.partition.verification.enable=false 时，迟到的批次可能形成悬挂事务。
-    .transactional-id-expired = 事务 ID 过期后（transactional.id.expiration.ms），协调器会拒绝该生产者。
-    .batch-too-large = 超过 segment.bytes 的批次每次都会被 Leader 拒绝。
-    .member-rejected = 成员的分配器或会话超时不在允许范围内时，Broker 会拒绝它。
-    .offsets-reset = offset 被重置后，消费组从新的位置继续消费。
-    .resumed = 数据源重启后会重发保存位置之后的所有消息，幂等性无法避免这种重复。
-    .id-changed = 重新分配之前，副本仍然属于 Broker 的旧 id。
-    .request-rejected = 请求被 Broker 拒绝期间，客户端无法继续工作。
-    .believed-deposed = 不记录 Leader epoch（KIP-320）的客户端会相信旧 Leader 返回的越界错误。
-    .disk-replaced = 最后一个有资格当选的副本以空盘重启时，消息可能丢失。
-    .unregistered = 被注销的 Broker 只有重启后才会重新注册。
-    .topic-deleted = 删除 Topic 会同时删除其中的消息。
-    .topic-recreated = Topic 删除后重建时，客户端可能沿用旧的位置。
-    .locked-out = Broker 旧进程迟到的注册请求可能顶替当前进程的注册。
-    .missed-deposition = 再次当选的 Leader 可能不知道自己曾被替换，也不知道 Follower 已截断日志。
-    .elr-cleared = ISR 为空时修改 min.insync.replicas，Controller 会忘记哪些副本有资格当选。
-    .elr-enabled-late = 分区离线期间启用 ELR，Controller 不会记下它的上一任 Leader。
-    .eligible-but-moved = 副本被重分配移走后，Broker 可能仍留在 ELR 中。
-    .returning-leader = 作为组 Leader 的静态成员重启后，会把新分区当作已分配，直到下次再均衡。
-    .rebalance-forgotten = 消费组降级到 classic 协议后，下一任协调器可能不知道还需要再均衡。
-    .handover-forgotten = 静态成员交出分区后、重新加入前重启，该分区会无人接手。
-    .not-let-go = 消费组可能在原持有者确认交出之前就重新分配分区。
-    .grown-by-cleaning = 日志清理可能使 Leader 的日志段超过 segment.bytes，Follower 会拒绝复制它。
-    .begun-anew = Follower 的日志起点超过 Leader 的日志末尾时，它不会再拉取更早的消息。
-    .epoch-hidden = 日志压缩可能清除标志 epoch 起点的消息。
-    .begins-earlier = 新 Leader 的日志起点可能早于旧 Leader。
-    .late-response = 消费者可能把 Follower 迟到的 OFFSET_OUT_OF_RANGE 当作 Leader 的响应。
-    .epoch-forgotten = 客户端重新 bootstrap 时会忘记 Leader epoch，之后可能误信旧 Leader。
-    .begins-within-batch = Leader 的日志起点落在批次中间时，Follower 无法发现更早的日志分叉。
-    .granted-late = Leader 已放弃的 ISR 变更请求迟到后，仍可能被 Controller 接受。
-    .min-isr-unheard = Controller 已采用新的 min.insync.replicas 时，Leader 可能仍按旧值提交。
-    .stale-coordinator = 已被替换的事务协调器可能拒绝它不知道的事务的请求。
-    .epoch-bump-forgotten = 新协调器可能把重试的 epoch 递增请求当作来自另一个生产者。
-    .member-id-forgotten = 新协调器可能只知道静态成员的旧 ID。
-    .retried-too-late = Leader 只记住每个生产者最近五个批次，无法识别更早批次的重试。
-    .marker-missed = 日志压缩可能在 Follower 拉取之前就清除了事务标记。
-    .verified-uncommitted = 事务协调器可能依据尚未提交的状态行事，而继任的协调器没有该状态。
-    .expired-in-flight = 批次在首次发送中过期时，生产者不会发现序列号的空洞。
-    .removed-leader-needed = Active Controller 在移除自身的过程中失去角色时，其余节点可能选不出新的 Leader。
 
 ## The known prices of remedies
 
