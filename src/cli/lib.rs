@@ -196,11 +196,6 @@ pub struct RunArgs {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub real: tools::real::RealArgs,
-    /// With --on: run the real processes on simulated time, so that the same command gives the same
-    /// bytes however busy the machine is. Latencies are then not compared. This needs Linux on
-    /// x86-64.
-    #[arg(long, requires = "on")]
-    pub repeatable: bool,
     /// Run one part of the scenarios, to share them between machines: 3/8 is the third of eight. A
     /// part that was killed continues after the last scenario that it completed. `faultline merge`
     /// joins all parts.
@@ -424,7 +419,7 @@ pub fn main(execute: fn(Command) -> anyhow::Result<Exit>) -> ExitCode {
     let Cli { command, lang } = cli.unwrap_or_else(|error| error.exit());
     LANGUAGE.get_or_init(|| Language::of_locale(&lang.or_else(locale).unwrap_or_default()));
     // A server must return unused memory to the system.
-    if !matches!(command, Command::Tool(Tool::Serve(_) | Tool::ServeNode(_))) {
+    if !matches!(command, Command::Tool(Tool::Serve(_))) {
         faultline_allocator::keep_memory();
     }
     let exit = execute(command).unwrap_or_else(|error| {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::{Context as _, anyhow, ensure};
-use faultline_real::agreement::{self, Agreement, Seen};
+use faultline_real::agreement::{self, Agreement, Seen, Tolerance};
 use faultline_real::comparison::SEEDS;
 use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
@@ -15,6 +15,10 @@ use faultline_scenario::Scenario;
 use minijinja::{Environment, Value};
 
 use crate::root;
+
+/// The simulated mirror has none of Kafka Connect's own steps, so it is only held to a factor of
+/// two.
+const TOLERANCE: Tolerance = Tolerance { counts: ([50, 100], 5), times: (25, 2_000) };
 
 const CASES: &str = "tests/suites/kafka/mirror";
 /// Receives the scenarios, so that `faultline run` can repeat each of them.
@@ -82,7 +86,7 @@ fn agreement_of(mut case: Case<'_>) -> anyhow::Result<Agreement> {
     let mut real = Vec::new();
     loop {
         real.push(seen(&original, real.len() + 1)?);
-        let figures = agreement::figures(&model, 0, &simulated, &real);
+        let figures = agreement::figures(&model, 0, &simulated, &real, TOLERANCE);
         let Some(agreement) = Agreement::of(&figures) else { continue };
         println!("{name} {agreement}\n  {:22}{:22}MirrorMaker", "", format!("{SEEDS} seeds"));
         for figure in &figures {

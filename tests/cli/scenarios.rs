@@ -65,7 +65,11 @@ fn every_scenario_says_how_its_claim_was_checked() {
         let (Some(how), None) = (lines.next(), lines.next()) else {
             panic!("{folder}/{name} needs one `# Checked: ` line")
         };
-        if let Some(by) = how.strip_prefix("on Apache Kafka 4.4, by `") {
+        if how == "on Apache Kafka 4.4, with `--on kafka`." {
+            let tested = include_str!("../tools/on_kafka.rs").contains(&format!("\"{name}\""));
+            assert!(tested, "{folder}/{name} is not in tests/tools/on_kafka.rs");
+            continue;
+        } else if let Some(by) = how.strip_prefix("on Apache Kafka 4.4, by `") {
             let claim = by
                 .strip_suffix("` in tests/suites/kafka/claims.")
                 .unwrap_or_else(|| panic!("{folder}/{name}: {how}"));

@@ -263,9 +263,15 @@ fn check(scenario: &Scenario, seed: u64) {
             let may_be_unknown = ["deleted-records-return", "response-before-fsync"]
                 .contains(&scenario.name.as_str());
             // The trace does not say which cleaning removed which record of a batch.
-            let is_decided = loss.decisive.is_some() || loss.is(Harm::Compacted);
+            let is_decided = loss.decisive.is_some()
+                || loss.is(Harm::Compacted)
+                // No event decides the fate of a record that was acknowledged and never appended.
+                || (cluster.defects.contains(Defect::AckBeforeAppend) && has(loss, |it| matches!(
+                    it,
+                    Fact::NeverAppended { .. }
+                )));
             assert!(
-                is_decided || (may_be_unknown && loss.mode.is_none()),
+                is_decided || (may_be_unknown && (loss.mode.is_none() || loss.is_bug())),
                 "{place}: no event decides it"
             );
         }

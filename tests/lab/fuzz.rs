@@ -129,7 +129,7 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
     }
 }
 
-/// The judge once reported each of these scenarios as a bug.
+/// The judge or the second opinion once reported each of these scenarios as a bug.
 #[test]
 fn former_false_alarms_stay_silent() {
     for file in find_files(&["tests/fixtures/no-bugs".into()])
@@ -140,6 +140,9 @@ fn former_false_alarms_stay_silent() {
         let scenario = load(&file).expect("fixtures are valid");
         let outcome = run_one(&scenario, 0, scenario.seed);
         assert_eq!(examine(&outcome), None, "{}", file.display());
+        let report = RunReport::of(&scenario, 0, &outcome);
+        let dispute = second_opinion::check(&scenario.variants[0], &outcome, &report);
+        assert_eq!(dispute, None, "{}", file.display());
     }
 }
 
@@ -160,13 +163,7 @@ fn open_alarms_are_still_raised() {
         examine(&outcome).or_else(disputed).expect("the alarm is raised").signature.to_string()
     };
     let files = find_files(&["tests/fixtures/open-alarms".into()]).expect("fixtures exist");
-    let expected = [
-        "second-opinion (causes)",
-        "second-opinion (causes)",
-        "unowned-too-long",
-        "aborted-read",
-        "stuck-group",
-    ];
+    let expected = ["unowned-too-long", "aborted-read", "stuck-group"];
     assert_eq!(Vec::from_iter(files.iter().map(alarm)), expected);
 }
 
@@ -178,14 +175,13 @@ fn the_fixtures_of_known_defects_show_them() {
         ExpiredInFlight, MarkerMissed, MinIsrUnheard, RemovedLeaderNeeded, VerifiedUncommitted,
     };
     for (name, cause) in [
-        ("expired-in-flight", ExpiredInFlight),
-        ("marker-missed", MarkerMissed),
-        ("verified-uncommitted", VerifiedUncommitted),
-        ("raised-min-isr-unheard", MinIsrUnheard),
-        ("removed-leader-needed", RemovedLeaderNeeded),
+        ("tests/fixtures/expired-in-flight", ExpiredInFlight),
+        ("tests/fixtures/marker-missed", MarkerMissed),
+        ("tests/fixtures/verified-uncommitted", VerifiedUncommitted),
+        ("scenarios/isr/raised-min-isr-unheard", MinIsrUnheard),
+        ("tests/fixtures/removed-leader-needed", RemovedLeaderNeeded),
     ] {
-        let scenario =
-            load(format!("tests/fixtures/{name}.toml").as_ref()).expect("fixtures are valid");
+        let scenario = load(format!("{name}.toml").as_ref()).expect("the files are valid");
         let report = RunReport::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed));
         let causes = Vec::from_iter(report.findings.iter().map(|finding| finding.ruling.cause()));
         assert!(

@@ -534,9 +534,8 @@ fn records_above_a_high_watermark_that_is_stuck_are_unreadable() {
     let case = "[cluster.config]\n'min.insync.replicas' = 3\n".to_owned()
         + &topic(1)
         + &producer(50, 10, "").replace("'all'", "'1'")
-        + "[[fault]]\nwhen = 'acked(t) >= 20'\ndo = 'crash'\ntarget = 'broker(3)'\n\
-           [[fault]]\nwhen = 'acked(t) >= 50'\ndo = 'unregister-broker'\ntarget = 'broker(3)'\n";
-    // In some runs the broker registers again, and nothing stays unreadable.
+        + "[[fault]]\nwhen = 'acked(t) >= 20'\ndo = 'isolate'\ntarget = 'broker(3)'\n\
+           [[fault]]\nat = '12s'\ndo = 'unregister-broker'\ntarget = 'broker(3)'\n";
     let counts = Vec::from_iter((1..=20).map(|seed| run(&case, seed).counts));
     assert!(counts.iter().all(|it| it.lost == 0 && it.read + it.unreadable == 50), "{counts:?}");
     assert!(counts.iter().any(|it| it.unreadable == 30));

@@ -359,7 +359,7 @@ config = {{ "cleanup.policy" = "compact", "segment.ms" = 1000, "delete.retention
     let (scenario, outcome, report) = run(&file("acks = 'all'"));
     assert!(report.counts.compacted > 0 && report.metric("skipped") == 0, "{:?}", report.counts);
     assert_eq!(
-        RunReport::on_real_processes(&scenario, 0, &outcome, "Kafka".to_owned()).metric("skipped"),
+        RunReport::on_kafka(&scenario, 0, &outcome, "Kafka".to_owned()).metric("skipped"),
         0
     );
     let report = investigated(&file("acks = 'all', tombstones = 3"));

@@ -1,102 +1,19 @@
-//! The comparison with real processes. `faultline serve` stands in for Kafka, because it starts at
-//! once.
+//! The model, measured as a run on Apache Kafka is. The runs on Kafka are in `on_kafka.rs`.
 
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
-use faultline_real::comparison::Bench;
-use faultline_real::processes::{Software, imitate};
+use faultline_real::nodes::imitate;
 use faultline_report::RunReport;
 use faultline_runner::run::run_one;
 use faultline_scenario::Scenario;
 use faultline_trace::{TraceKind, TransactionCall};
-use serde_json::Value;
 
-use crate::FAULTLINE;
-
-const PRODUCER: &str = "[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
+pub const PRODUCER: &str = "[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
                         [[workload]]\nkind = 'produce'\ntopic = 'orders'\nacks = 'all'\n";
 
-fn parse(text: &str) -> Scenario {
+pub fn parse(text: &str) -> Scenario {
     faultline_scenario::parse("mine", "", text)
         .unwrap_or_else(|error| panic!("{}", error.render(false, 100)))
-}
-
-/// Returns the exit code and stdout.
-fn faultline(directory: &Path, args: &str) -> (i32, String) {
-    let output =
-        Command::new(FAULTLINE).args(args.split(' ')).current_dir(directory).output().unwrap();
-    eprintln!("{}", String::from_utf8_lossy(&output.stderr));
-    (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
-}
-
-/// The workload is over before the next look at the disks of the brokers.
-#[test]
-fn a_run_that_agrees_keeps_its_files_only_on_request() {
-    let dir = tempfile::tempdir().unwrap();
-    std::fs::write(
-        dir.path().join("short.toml"),
-        format!("# Nothing is lost.\n{PRODUCER}records = 5\n"),
-    )
-    .unwrap();
-    let files = dir.path().join("reports/short/real-1/run-1");
-    let (code, said) = faultline(dir.path(), "run short.toml --on serve");
-    assert!(code == 0 && said.contains("short agrees\n") && !files.exists(), "{said}");
-    let (code, said) =
-        faultline(dir.path(), "run short.toml --on serve --keep history --format json");
-    let json: Value = serde_json::from_str(&said).unwrap();
-    assert_eq!(
-        (code, &json["summary"]["agree"], &json["runs"][1]["counts"]["read"]),
-        (0, &1.into(), &5.into())
-    );
-    assert!(files.join("history.jsonl").exists() && files.join("broker-1.log").exists());
-}
-
-#[test]
-fn what_only_a_simulation_has_cannot_be_compared() {
-    let dir = tempfile::tempdir().unwrap();
-    let scenario = format!("# A claim.\n[cluster]\nevent-cost = '1ms'\n{PRODUCER}records = 5\n");
-    std::fs::write(dir.path().join("slow.toml"), scenario).unwrap();
-    let (code, said) = faultline(dir.path(), "run slow.toml --on serve");
-    assert!(
-        code == 2 && said.contains("slow cannot be compared, because it needs `event-cost`"),
-        "{said}"
-    );
-}
-
-/// Only the simulated brokers have the defect. They acknowledge records that the cut-off leader
-/// then loses.
-#[test]
-fn a_planted_defect_differs() {
-    let scenario = |defects: &str| {
-        parse(&format!(
-            "# A claim.\n[cluster]\ndefects = [{defects}]\n[cluster.config]\n\
-             'min.insync.replicas' = 2\n\
-             'broker.session.timeout.ms' = 2000\n'broker.heartbeat.interval.ms' = 400\n\
-             {PRODUCER}records = 40\nrate = 20\nconfig = {{ 'request.timeout.ms' = 3000 }}\n\
-             [[fault]]\nat = '1s'\ndo = 'partition'\ngroups = [['broker(1)'], ['broker(2)', \
-             'broker(3)', 'controller']]\n\
-             for = '4s'\n"
-        ))
-    };
-    let (dir, software) = (tempfile::tempdir().unwrap(), Software::Faultline(FAULTLINE.into()));
-    let bench = Bench {
-        software: &software,
-        keeps_all: false,
-        wants_all_seeds: false,
-        say: &|line| eprintln!("{line}"),
-    };
-    let compare =
-        |defects| bench.compare((&scenario(defects), 0), 1, &dir.path().join("real")).unwrap().0;
-    assert_eq!(compare("").agreement.to_string(), "agrees");
-    let planted = compare("'ack-after-leader'");
-    assert!(planted.agreement.to_string().starts_with("differs in"), "{planted:?}");
-    assert!(
-        planted.figures.iter().any(|figure| figure.name == "lost" && figure.is_in_doubt()),
-        "{planted:?}"
-    );
-    assert!(planted.files.unwrap().join("run-1/history.jsonl").exists());
 }
 
 #[test]
@@ -114,7 +31,7 @@ fn from_outside_compaction_explains_only_records_with_a_successor() {
     };
     let counts = |scenario: Scenario| {
         let outcome = run_one(&scenario, 0, 1);
-        let outside = RunReport::on_real_processes(&scenario, 0, &outcome, String::new());
+        let outside = RunReport::on_kafka(&scenario, 0, &outcome, String::new());
         [RunReport::figures(&scenario, 0, &outcome), outside]
             .map(|run| (run.counts.compacted, run.counts.lost_or_unreadable))
     };
@@ -136,7 +53,7 @@ fn from_outside_a_log_that_retention_has_emptied_has_lost_nothing() {
          'log.retention.check.interval.ms' = 500\n{PRODUCER}records = 5\n"
     ));
     let outcome = imitate((&scenario, 0), &run_one(&scenario, 0, 1), 1, Duration::ZERO);
-    let counts = RunReport::on_real_processes(&scenario, 0, &outcome, String::new()).counts;
+    let counts = RunReport::on_kafka(&scenario, 0, &outcome, String::new()).counts;
     assert_eq!((counts.deleted, counts.lost_or_unreadable), (5, 0));
 }
 
@@ -192,25 +109,4 @@ fn a_commit_fails_only_when_all_its_batches_have_ended() {
     };
     let waited = time_of(TransactionCall::Abort).since(time_of(TransactionCall::Commit));
     assert!(waited >= Duration::from_secs(2), "{waited:?}");
-}
-
-#[test]
-fn the_shards_of_a_campaign_on_real_processes_merge() {
-    let dir = tempfile::tempdir().unwrap();
-    let shard = |number| {
-        faultline(
-            dir.path(),
-            &format!(
-                "fuzz --on serve --profile storage --seeds 1 --no-shrink --shard {number}/2 --out \
-                 all"
-            ),
-        )
-    };
-    assert_eq!((shard(2).0, faultline(dir.path(), "merge all").0, shard(1).0), (0, 2, 0));
-    let (code, said) = faultline(dir.path(), "merge all --format json");
-    let json: Value = serde_json::from_str(&said).unwrap();
-    let [agree, differ, incomparable] =
-        ["agree", "differ", "incomparable"].map(|key| json["summary"][key].as_u64().unwrap());
-    assert_eq!((agree + differ + incomparable, code == 1), (1, differ > 0), "{said}");
-    assert_eq!(json["scenarios"][0]["seed"], 1);
 }

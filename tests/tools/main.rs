@@ -5,6 +5,7 @@ mod agreement;
 mod assess;
 mod commands;
 mod hand_over;
+mod on_kafka;
 mod serve;
 
 /// The program `faultline`. Cargo names only the programs of the package under test, and this one

@@ -35,8 +35,6 @@ pub enum Tool {
     Node(serve::NodeArgs),
     Topics(topics::TopicsArgs),
     #[command(hide = true)]
-    ServeNode(serve::ServeNodeArgs),
-    #[command(hide = true)]
     Feed(test::FeedArgs),
 }
 

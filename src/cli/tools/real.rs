@@ -5,8 +5,8 @@ use clap::{Args, ValueEnum};
 /// The options that select the real side.
 #[derive(Args, Debug)]
 pub struct RealArgs {
-    /// Also play each scenario on real processes, and compare what clients see. A run takes half a
-    /// minute, and --jobs is 1 unless you set it.
+    /// Also play each scenario on Kafka's own code, and compare it with the model. A seed repeats
+    /// such a run exactly. It takes about half a minute of one processor.
     #[arg(long, value_enum, value_name = "WHAT")]
     pub on: Option<On>,
     /// With --on kafka: the release to run on, from 4.0 to 4.4 [default: 4.4]
@@ -25,16 +25,4 @@ pub enum On {
     /// Apache Kafka, from $KAFKA_HOME, or else installed from Maven Central into
     /// ~/.cache/kafka-reference.
     Kafka,
-    /// The brokers of `faultline serve`.
-    Serve,
-}
-
-impl On {
-    /// The value of `--on`.
-    pub fn word(self) -> &'static str {
-        match self {
-            On::Kafka => "kafka",
-            On::Serve => "serve",
-        }
-    }
 }

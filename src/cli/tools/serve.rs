@@ -151,15 +151,6 @@ pub struct NodeArgs {
     pub data_dir: PathBuf,
 }
 
-/// Run one broker or controller in this process, for `faultline run --on serve`.
-#[derive(Args, Clone, Debug)]
-pub struct ServeNodeArgs {
-    /// A file like Kafka's server.properties.
-    pub properties: PathBuf,
-    /// Addresses and names of all nodes, as in /etc/hosts.
-    pub hosts: PathBuf,
-}
-
 fn property(text: &str) -> anyhow::Result<(String, String)> {
     let (key, value) =
         text.split_once('=').with_context(|| format!("expected KEY=VALUE, not `{text}`"))?;

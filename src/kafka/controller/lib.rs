@@ -897,6 +897,7 @@ fn random_uuid(rng: &mut Rng) -> Uuid {
 
 impl Process for Controller {
     fn start(&mut self, net: &mut Endpoint) {
+        net.open_port();
         self.advance(net);
     }
 

@@ -203,6 +203,14 @@ impl Endpoint {
         either!(self, endpoint => endpoint.close(conn))
     }
 
+    /// Accepts connections from now on. A real endpoint has done so since it was created.
+    pub fn open_port(&mut self) {
+        match self {
+            Endpoint::Sim(e) => e.set_port_open(true),
+            Endpoint::Real(_) => {}
+        }
+    }
+
     /// The peer of an accepted connection: its IP address (empty once closed), or its machine's
     /// name in a simulation.
     pub fn peer_host(&self, conn: ConnId) -> String {

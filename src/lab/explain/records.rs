@@ -195,7 +195,12 @@ impl Story<'_, '_> {
                 .unread(&copy, record.sent?.placed.event)
                 .or(ruling.cause().and_then(crate::mode_of)),
             (_, _, None) if record.acked().is_none() => self.never_appended(value, producer),
-            (_, _, None) => None,
+            (_, _, None) => {
+                if !self.is_quiet && run.knows_all_batches(partition) {
+                    self.say(Role::Cause, Fact::NeverAppended { partition, record: value });
+                }
+                None
+            }
         };
         self.ruled(ruling, mode)
     }

@@ -63,6 +63,9 @@ pub(crate) fn host(broker: BrokerId) -> Name {
     machine_of(broker).into()
 }
 
+/// The event at which a leader's maximal ISR changed, and that ISR.
+type IsrView<'a> = (usize, &'a [BrokerId]);
+
 /// A run whose stories can be told.
 pub struct Run<'a> {
     pub(crate) variant: &'a Variant,
@@ -85,7 +88,7 @@ pub struct Run<'a> {
     /// The waits of each client in each partition, or as a whole. They do not overlap.
     pub(crate) waits: FxHashMap<(Name, Option<Name>), Vec<Wait>>,
     /// The maximal ISRs that each machine has had as the leader of each partition.
-    pub(crate) isr_views: FxHashMap<(Name, Name), Vec<(usize, &'a [BrokerId])>>,
+    pub(crate) isr_views: FxHashMap<(Name, Name), Vec<IsrView<'a>>>,
     /// The messages that faults have hit.
     pub(crate) hits: Vec<usize>,
     /// The last send of each record that ended with an error.

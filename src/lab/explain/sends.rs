@@ -69,7 +69,7 @@ impl Run<'_> {
 
     /// A leader that recompresses or stamps a batch stores another CRC, which hides the batch's
     /// records.
-    fn knows_all_batches(&self, partition: Name) -> bool {
+    pub(crate) fn knows_all_batches(&self, partition: Name) -> bool {
         let mut sent = rustc_hash::FxHashSet::default();
         self.own(partition, ALL).all(|(_, what)| match what {
             TraceKind::BatchSent { crc, .. } => {

@@ -260,8 +260,11 @@ impl Space {
     }
 
     fn outcomes_of(&self, scenario: &Scenario, schedule: &[Step]) -> BTreeSet<Outcome> {
-        let run = run_one(scenario, 0, scenario.seed);
-        let (failure, findings) = examine_all(&run);
+        self.outcomes_in(&run_one(scenario, 0, scenario.seed), schedule)
+    }
+
+    fn outcomes_in(&self, run: &RunOutcome, schedule: &[Step]) -> BTreeSet<Outcome> {
+        let (failure, findings) = examine_all(run);
         let unfinished =
             failure.map(|failure| failure.signature).filter(|signature| !signature.is_complete());
         if let Some(signature) = unfinished {
@@ -270,11 +273,14 @@ impl Space {
         let broken = findings.iter().filter(|finding| finding.ruling.severity().is_some());
         let mut outcomes =
             BTreeSet::from_iter(broken.map(|finding| Outcome::Broken(Broken::Rule(finding.rule))));
-        outcomes.extend(self.has_lost(schedule, &run).then_some(Outcome::Lost));
+        outcomes.extend(self.has_lost(schedule, run).then_some(Outcome::Lost));
         outcomes.extend(
-            run.groups.is_some_and(|groups| groups.skipped > 0).then_some(Outcome::Skipped),
+            run.groups
+                .as_ref()
+                .is_some_and(|groups| groups.skipped > 0)
+                .then_some(Outcome::Skipped),
         );
-        outcomes.extend((!self.always_misses && has_missed(&run)).then_some(Outcome::Unprocessed));
+        outcomes.extend((!self.always_misses && has_missed(run)).then_some(Outcome::Unprocessed));
         outcomes
     }
 }

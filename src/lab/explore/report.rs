@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use faultline_fuzz::shrink::triggered_by_state;
 use faultline_judge::RunOutcome;
 use faultline_report::chart::{counted, number};
 use faultline_report::files::{self, Keep, Kept};
@@ -107,18 +108,28 @@ impl Space {
     }
 
     fn witness(&self, schedule: &[Step], outcomes: Vec<Outcome>, stem: &str) -> Witness {
-        let describe = |step: &Step| {
+        let shows = |run: &RunOutcome| {
+            let shown = self.outcomes_in(run, schedule);
+            outcomes.iter().all(|outcome| shown.contains(outcome))
+        };
+        let mut scenario = triggered_by_state(self.scenario(schedule), &shows);
+        let fired = run_one(&scenario, 0, scenario.seed).faults;
+        // A step adds a fault, unless it ends a client.
+        let faults_of = |steps: usize| self.scenario(&schedule[..steps]).variants[0].faults.len();
+        let describe = |(number, step): (usize, &Step)| {
+            let own = faults_of(number)..faults_of(number + 1);
+            let began = fired.iter().find(|it| own.contains(&it.index));
+            let at = began.map_or(step.at.as_millis() as u64, |it| it.at.as_millis());
             let letter = &self.alphabet.letters[step.letter];
             let start = match letter.kind.is_counted() {
-                true => format!("At {}", faultline_trace::seconds(step.at.as_millis() as u64)),
+                true => format!("At {}", faultline_trace::seconds(at)),
                 false => "Throughout".to_owned(),
             };
             let lasts = letter.lasts.map(|lasts| format!(" for {}", format_duration(lasts)));
             (letter.kind, format!("{start}, {}{}.", letter.text, lasts.unwrap_or_default()))
         };
-        let faults = schedule.iter().map(describe).collect_vec();
-        let (mut scenario, name, failures) =
-            (self.scenario(schedule), outcomes[0].name(), self.failures(schedule));
+        let faults = schedule.iter().enumerate().map(describe).collect_vec();
+        let (name, failures) = (outcomes[0].name(), self.failures(schedule));
         scenario.title = format!(
             "{} after {}.",
             heading(&outcomes[..1]),

@@ -329,6 +329,6 @@ settings! {
     BatchTooLarge,
     TransactionalIdExpired,
     RetryOvertaken,
-    /// Only on real processes, where nobody sees the cleaner at work.
+    /// Only on Apache Kafka, where nobody sees the cleaner at work.
     Compacted,
 }

@@ -19,12 +19,13 @@ mod findings;
 mod guarantee;
 mod ledger;
 mod outcome;
-mod outside;
 mod progress;
+mod real;
 mod records;
 mod rules;
 pub mod sanity;
 pub mod state;
+mod superseded;
 
 pub use cause::{Cause, Class, Setting, SuspendingEvent};
 pub use damage::Damage;
@@ -34,10 +35,11 @@ pub use findings::{
 pub use guarantee::{Guarantee, Guaranteed};
 pub use ledger::{Allowance, EventId, Subject};
 pub use outcome::{Dropped, RunOutcome, Violation};
-pub use outside::{Superseded, findings_from_outside, is_seen_from_outside};
+pub use real::{findings_on_kafka, is_seen_on_kafka, sees_all_losses};
 pub use records::{Judge, Stored};
 pub use rules::Rule;
 pub use state::ClusterState;
+pub use superseded::Superseded;
 
 #[cfg(test)]
 mod tests;

@@ -234,7 +234,7 @@ impl RunReport {
         let (harm, amount) = match (self.answered().next(), self.harms.first()) {
             _ if let Some(harm) = self.harm_to_result() => harm,
             (Some(first), _) => return self.line(first, variant, language),
-            // A run on real processes has no modes.
+            // A run on Apache Kafka with a faulty disk has no modes.
             (None, Some(first)) => return self.sentence(*first, variant, language),
             _ if self.failover.is_some() => {
                 return self.mirror_sentence(

@@ -32,16 +32,12 @@ pub(crate) struct Fates {
 impl Fates {
     /// Counts the records of a simulated run. `judge` is called only if a record is missing.
     pub fn judged<'a>(outcome: &RunOutcome, judge: impl Fn() -> &'a Judge<'a>) -> Fates {
-        Fates::of(outcome, true, |record| judge().missing(&outcome.timeline, record))
+        Fates::of(outcome, |record| judge().missing(&outcome.timeline, record))
     }
 
     /// `rule_on` rules on a missing record that its application treats as written. A run that did
-    /// not complete has none. Only a judge that `sees_logs` can tell that one is unreadable.
-    pub fn of(
-        outcome: &RunOutcome,
-        sees_logs: bool,
-        rule_on: impl Fn(&Record) -> Option<Ruling>,
-    ) -> Fates {
+    /// not complete has none.
+    pub fn of(outcome: &RunOutcome, rule_on: impl Fn(&Record) -> Option<Ruling>) -> Fates {
         let mut fates = Fates::default();
         for record in outcome.timeline.records() {
             let counts = fates.partitions.entry(record.partition).or_default();
@@ -58,22 +54,16 @@ impl Fates {
                 Outcome::Open | Outcome::InDoubt | Outcome::Assumed => counts.unknown += 1,
             }
             if !record.is_read_back && outcome.end == End::Complete {
-                fates.add_missing(&record, sees_logs, || rule_on(&record));
+                fates.add_missing(&record, || rule_on(&record));
             }
         }
         fates.lost.sort_by_key(|record| (record.acked_at, record.key.as_str(), record.offset));
         fates
     }
 
-    fn add_missing(
-        &mut self,
-        record: &Record,
-        sees_logs: bool,
-        rule: impl FnOnce() -> Option<Ruling>,
-    ) {
+    fn add_missing(&mut self, record: &Record, rule: impl FnOnce() -> Option<Ruling>) {
         let ruling = LazyCell::new(rule);
-        let fate = record
-            .fate(|| ruling.as_ref()?.excuse().filter(|it| sees_logs || *it != Fate::Unreadable));
+        let fate = record.fate(|| ruling.as_ref()?.excuse());
         let counts = self.partitions.entry(record.partition).or_default();
         let is_gone = matches!(fate, Fate::Lost | Fate::Unreadable);
         counts.lost_or_unreadable += u64::from(is_gone);

@@ -108,7 +108,7 @@ impl RunReport {
 
     /// What happened to the data, and the rule that the run is about if it has one. The first harm
     /// leads.
-    fn result(&self) -> String {
+    pub fn result(&self) -> String {
         let (data, first) =
             (self.harm().unwrap_or_else(|| self.without_harm()), self.harms.first());
         let data = match first.and_then(|first| self.lead(*first)) {

@@ -230,6 +230,9 @@ pub struct RunReport {
     /// The real software that it ran on, for example `Kafka 4.4.0`. `None` for a simulated run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
+    /// The JVM of such a run. With the file, the seed and the release, it decides the digest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jvm: Option<String>,
     pub variant: IndexMap<String, String>,
     #[serde(skip)]
     pub label: String,
@@ -365,9 +368,9 @@ impl RunReport {
     /// The command that runs this scenario again under the same seed; `None` for a generated
     /// scenario.
     pub fn command(&self) -> Option<String> {
-        let on = match self.on.as_deref().map(|on| on.strip_prefix("Kafka ")) {
+        let on = match self.on.as_deref().and_then(|on| on.strip_prefix("Kafka ")) {
             None => String::new(),
-            Some(Some(kafka)) => {
+            Some(kafka) => {
                 let release = Vec::from_iter(kafka.split('.').take(2)).join(".");
                 let release =
                     if release == "4.4" { String::new() } else { format!(" --kafka {release}") };
@@ -376,7 +379,6 @@ impl RunReport {
                     if kafka.ends_with("Java client") { " --java-client" } else { "" }
                 )
             }
-            Some(None) => " --on serve".to_owned(),
         };
         (!self.file.is_empty() && !self.is_unrepeatable)
             .then(|| format!("faultline run {}{on} --seed {}", quote(&self.file), self.seed))

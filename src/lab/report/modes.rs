@@ -48,6 +48,15 @@ impl Occurrence {
     }
 }
 
+/// Whether the modes of a harm depend on the decisions of a group's coordinator. Real Kafka does
+/// not show those.
+fn needs_coordinator(harm: Harm) -> bool {
+    matches!(
+        harm,
+        Harm::Stall | Harm::Late | Harm::CommitOutage | Harm::Unprocessed | Harm::Reprocessed
+    )
+}
+
 impl RunReport {
     /// The amount of one harm that has a mode.
     pub fn amount_in(&self, harm: Harm, mode: Option<Mode>) -> u64 {
@@ -137,7 +146,7 @@ impl RunReport {
                         &|| Some(story.clone()),
                     );
                 }
-            } else {
+            } else if self.on.is_none() || !needs_coordinator(kind) {
                 // A topic with a failed expectation comes before others.
                 for case in run
                     .cases(kind)

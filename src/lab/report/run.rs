@@ -19,7 +19,7 @@ use faultline_timeline::seconds;
 use faultline_world::Time;
 use faultline_world::name::Name;
 
-use super::fates::{Fates, LostRecord};
+use super::fates::Fates;
 use super::model::{Counts, FaultReport, RunReport, Verdict, ViolationReport};
 use super::service::{self, Outages};
 use super::topics::{TopicReport, waits_for_acks};
@@ -98,48 +98,39 @@ impl RunReport {
         report
     }
 
-    /// Reports on a run on real processes, which `on` names. Expectations that only a simulation
-    /// can check are skipped and listed.
-    pub fn on_real_processes(
+    /// Reports on a run on Apache Kafka, which `on` names. Expectations that only the model can
+    /// check are skipped and listed.
+    pub fn on_kafka(
         scenario: &Scenario,
         variant: usize,
         outcome: &RunOutcome,
         on: String,
     ) -> RunReport {
         let variant = &scenario.variants[variant];
-        let anomalies = anomalies_of(outcome);
-        let findings = faultline_judge::findings_from_outside(variant, outcome, &anomalies);
-        let is_seen =
-            |expectation: &Expectation| faultline_judge::is_seen_from_outside(&expectation.metric);
+        let (anomalies, judge) = (anomalies_of(outcome), Judge::of(outcome));
+        let findings = faultline_judge::findings_on_kafka(variant, outcome, &anomalies);
+        let is_seen = |it: &Expectation| faultline_judge::is_seen_on_kafka(&it.metric);
         let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) =
             variant.expect.iter().cloned().partition(is_seen);
-        let losses =
-            findings.iter().filter(|finding| finding.rule.is_loss()).map(|finding| &finding.ruling);
-        let worst =
-            losses.filter(|ruling| ruling.severity().is_some()).max_by_key(|ruling| ruling.class());
-        let superseded = faultline_judge::Superseded::of(&outcome.state, &outcome.history);
-        let mut fates = Fates::of(outcome, false, |record| {
-            superseded
-                .ruling(&record.partition, &record.value.into())
-                .or_else(|| worst.cloned())
-                .or(Some(Ruling::Unknown))
+        let sees_all = faultline_judge::sees_all_losses(variant);
+        let fates = Fates::of(outcome, |record| {
+            let ruling = judge.missing(&outcome.timeline, record)?;
+            Some(if ruling.is_bug() && !sees_all { Ruling::Unknown } else { ruling })
         });
-        for record in below_log_start(outcome, &fates.lost) {
-            let counts = fates.partitions.entry(record.key).or_default();
-            counts.deleted += 1;
-            counts.acked_and_deleted += 1;
-            for count in
-                [&mut counts.lost, &mut counts.lost_or_unreadable, &mut counts.acked_and_gone]
-            {
-                *count -= 1;
-            }
-        }
         let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings, fates);
         report.on = Some(on);
         report.leading_events = leading_events(outcome);
         report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
         report.conclude(scenario, outcome, &expect);
+        report.tell_missing(variant, outcome);
         report.harms = report.list_harms(variant);
+        if sees_all && report.has_story() {
+            let subject = subject_of_stories(variant, outcome, &anomalies);
+            let (trace, judge) = (outcome.events_of(&subject), || &judge);
+            let run = Run::of(variant, outcome, (&subject, &trace), &anomalies, &judge);
+            report.add_modes(variant, &run, true);
+        }
+        report.quote_records(variant, outcome);
         report
     }
 
@@ -287,6 +278,7 @@ impl RunReport {
             scenario: scenario.name.clone(),
             file: scenario.file.clone(),
             on: None,
+            jvm: None,
             variant: variant.point.iter().cloned().collect(),
             label: variant.label(),
             title: scenario.title.clone(),
@@ -609,15 +601,6 @@ pub fn counts(outcome: &RunOutcome) -> (Counts, Option<Ruling>) {
     let judge = LazyCell::new(|| Judge::of(outcome));
     let fates = Fates::judged(outcome, || &judge);
     (fates.counts(), fates.loss)
-}
-
-/// The lost records below the offset at which the final reader had to begin.
-fn below_log_start(outcome: &RunOutcome, lost: &[LostRecord]) -> Vec<LostRecord> {
-    let starts = &outcome.state.final_read_from;
-    let is_below = |lost: &&LostRecord| {
-        lost.offset.zip(starts.get(&lost.key)).is_some_and(|(at, start)| at < start.0)
-    };
-    lost.iter().filter(is_below).copied().collect()
 }
 
 fn first_evidence(anomalies: &Anomalies) -> BTreeMap<Anomaly, Vec<Evidence>> {

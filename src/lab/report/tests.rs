@@ -412,29 +412,6 @@ fn an_anomaly_that_nothing_explains_is_unexpected() {
 }
 
 #[test]
-fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
-    let scenario = scenario();
-    let mut outcome = RunOf { acks: "all", loses_tail: false }.outcome();
-    edit_history(&mut outcome, |history| drop(history.pop()));
-    let records = (5..10).map(|value| (Some(value), value.into())).collect();
-    let poll = MicroOp::Poll { records: [("orders-0".into(), records)].into_iter().collect() };
-    edit_history(&mut outcome, |history| push(history, EventType::Ok, 8_000, poll));
-    std::sync::Arc::get_mut(&mut outcome.state)
-        .expect("it is not shared")
-        .final_read_from
-        .insert(orders().name, faultline_protocol::Offset(3));
-    let variant = variant_of(&scenario, "all");
-    outcome.timeline =
-        Timeline::replay(&scenario.variants[variant], outcome.trace.kept(), &outcome.history)
-            .into();
-    let report = RunReport::on_real_processes(&scenario, variant, &outcome, "Kafka".to_owned());
-    assert_eq!(
-        (report.counts.deleted, report.counts.acked_and_gone, report.counts.lost_or_unreadable),
-        (3, 2, 2)
-    );
-}
-
-#[test]
 fn retention_excuses_what_it_deleted_and_no_other_loss() {
     let text = SCENARIO.split("[expect]").next().expect("a scenario");
     let text = text.replace(

@@ -13,33 +13,21 @@ use faultline_client::{
 use faultline_config::{ConsumerConfig, ProducerConfig};
 use faultline_protocol::detail::PositionStep;
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
-use faultline_world::name::Name;
 use faultline_world::sim::ProcessFuture;
 use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
 use kafka_protocol::messages::TopicName;
 
-use crate::testbed::Testbed;
-
-/// A client library that runs outside this process.
+/// A client library that runs outside this process, for the workload of one machine.
 pub trait ExternalClients {
-    fn producer(
-        self: Rc<Self>,
-        machine: Name,
-        config: &ProducerConfig,
-    ) -> Box<dyn ExternalProducer>;
-    fn consumer(
-        self: Rc<Self>,
-        machine: Name,
-        config: &ConsumerConfig,
-    ) -> Box<dyn ExternalConsumer>;
+    fn producer(&self, config: &ProducerConfig) -> Box<dyn ExternalProducer>;
+    fn consumer(&self, config: &ConsumerConfig) -> Box<dyn ExternalConsumer>;
     /// Runs a process whose clients are all external. The process takes a step for each of their
     /// replies.
     fn drive(
         self: Rc<Self>,
-        machine: Name,
         process: Box<dyn Process>,
+        world: World,
         net: Endpoint,
-        testbed: Rc<dyn Testbed>,
     ) -> ProcessFuture;
 }
 
@@ -48,7 +36,7 @@ pub trait ExternalClients {
 pub enum Clients {
     /// Ours, with their `bootstrap.servers`.
     Own(Vec<HostPort>),
-    External(Rc<dyn ExternalClients>, Name),
+    External(Rc<dyn ExternalClients>),
 }
 
 impl Clients {
@@ -57,9 +45,7 @@ impl Clients {
             Clients::Own(bootstrap) => {
                 Producer::Own(faultline_client::Producer::new(world, config, bootstrap.clone()))
             }
-            Clients::External(library, machine) => {
-                Producer::External(library.clone().producer(*machine, &config))
-            }
+            Clients::External(library) => Producer::External(library.producer(&config)),
         }
     }
 
@@ -68,9 +54,7 @@ impl Clients {
             Clients::Own(bootstrap) => {
                 Consumer::Own(faultline_client::Consumer::new(world, config, bootstrap.clone()))
             }
-            Clients::External(library, machine) => {
-                Consumer::External(library.clone().consumer(*machine, &config))
-            }
+            Clients::External(library) => Consumer::External(library.consumer(&config)),
         }
     }
 }

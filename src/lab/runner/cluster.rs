@@ -24,15 +24,22 @@ use super::admin::{self, AdminContext};
 use super::clients::Clients;
 use super::pool::lock;
 use super::recorder::{Recorder, RunState};
-use super::testbed::{Boot, Testbed};
+use super::testbed::Testbed;
 
-const CONTROLLER_PORT: u16 = 9093;
-const BROKER_PORT: u16 = 9092;
+pub const CONTROLLER_PORT: u16 = 9093;
+pub const BROKER_PORT: u16 = 9092;
+
+/// The time that a JVM needs to load Kafka: 2.1 s were measured for an idle node of 4.4. On
+/// simulated time computing is almost free, so Kafka's own servers wait for this too.
+pub const START: Duration = Duration::from_secs(2);
+
+/// Creates the process of a machine at each start.
+type Boot = Box<dyn Fn(World, Endpoint) -> ProcessFuture>;
 
 /// The names and addresses of one run's machines, and the means to start them.
 #[derive(Clone)]
 pub struct Cluster {
-    pub testbed: Rc<dyn Testbed>,
+    pub testbed: Testbed,
     pub recorder: Recorder,
     pub brokers: u32,
     /// The machine names of the controllers.
@@ -73,13 +80,19 @@ impl Configs {
 }
 
 impl Cluster {
-    /// Describes the cluster of a variant. The caller starts its servers with `configs`.
+    /// Describes the cluster of a variant. The caller has added its servers, which start with
+    /// `configs`.
     pub fn new(
-        testbed: Rc<dyn Testbed>,
+        testbed: Testbed,
         recorder: Recorder,
         variant: &Variant,
         configs: Configs,
     ) -> Cluster {
+        for machine in variant.later_brokers().map(|id| format!("broker-{id}")) {
+            // The process has not taken a step yet, so its disk stays empty.
+            testbed.kill(&machine);
+            recorder.state().absent.insert(machine);
+        }
         let (brokers, controllers) =
             (variant.cluster.brokers, controllers(variant.cluster.controllers));
         Cluster {
@@ -99,15 +112,14 @@ impl Cluster {
         let configs = Configs::new(variant);
         let config = configs.shared.clone();
         let observer = recorder.observer();
-        let mut voters = voters(variant, CONTROLLER_PORT);
+        let mut voters = voters(variant);
         for (_, address) in &mut voters {
             address.host = recorder.host(&address.host);
         }
         recorder.state().cluster.quorum.voters = voters.len();
         let first = &voters[..voters.len() - variant.cluster.observers as usize];
-        let initial = (config.kraft_version > 0).then(|| {
-            faultline_controller::initial_voters(first, Testbed::rng(sim, "initial-voters"))
-        });
+        let initial = (config.kraft_version > 0)
+            .then(|| faultline_controller::initial_voters(first, sim.rng("initial-voters")));
         let log_dir =
             if variant.cluster.is_combined { &variant.cluster.log_dirs[0] } else { "data" };
         for (node_id, listen) in voters.clone() {
@@ -118,7 +130,7 @@ impl Cluster {
             let to_format =
                 Rc::new(Cell::new(initial.clone().filter(|_| first.contains(&(node_id, listen)))));
             let (sink, latest) = (observer.clone(), configs.clone());
-            sim.add_machine(&machine.clone(), true, move |world, net| {
+            add_server(sim, &machine.clone(), move |world, net| {
                 let (controller, sink) = (controller.clone(), sink.clone());
                 let controller = ControllerConfig { broker: latest.of(&machine), ..controller };
                 let to_format = to_format.take();
@@ -147,24 +159,14 @@ impl Cluster {
             };
             let (sink, latest, place) = (observer.clone(), configs.clone(), sim.clone());
             let machine = recorder.host(&machine_of(id));
-            sim.add_machine(&machine.clone(), true, move |world, net| {
+            add_server(sim, &machine.clone(), move |world, net| {
                 let (options, sink) = (options.clone(), sink.clone());
                 let listen = HostPort::new(place.address_of(&machine), BROKER_PORT);
                 let options = BrokerOptions { config: latest.of(&machine), listen, ..options };
                 program(net, move || Broker::open(world, options, sink).ok())
             });
         }
-        for machine in variant.later_brokers().map(|id| format!("broker-{id}")) {
-            // The process has not taken a step yet, so its disk stays empty.
-            sim.kill(&machine);
-            recorder.state().absent.insert(machine);
-        }
-        Cluster::new(Rc::new(sim.clone()), recorder, variant, configs)
-    }
-
-    /// Returns the simulation, for faults that real processes cannot have.
-    pub fn simulation(&self) -> &Simulation {
-        self.testbed.simulation().expect("`faultline-real` refuses scenarios that need one")
+        Cluster::new(Testbed::new(sim.clone()), recorder, variant, configs)
     }
 
     /// Changes the configuration with which a server machine starts from now on.
@@ -256,7 +258,7 @@ impl Cluster {
             self.reserved.borrow_mut().insert(name.to_owned(), Some(Box::new(boot)));
             return self.testbed.start(&host);
         }
-        self.testbed.add_machine(&host, false, Box::new(boot));
+        self.testbed.add_machine(&host, false, boot);
     }
 
     /// Adds the machine of a later client. A link that is cut before that client starts is then cut
@@ -270,7 +272,7 @@ impl Cluster {
                 None => Box::pin(async {}),
             }
         };
-        self.testbed.add_machine(&self.recorder.host(name), false, Box::new(boot));
+        self.testbed.add_machine(&self.recorder.host(name), false, boot);
     }
 
     /// Adds the machine of a workload, which gets Kafka's own clients if the testbed has them.
@@ -280,29 +282,53 @@ impl Cluster {
         delay: Duration,
         open: impl FnOnce(World, Clients, Recorder) -> P + Clone + 'static,
     ) {
-        let Some(library) = self.testbed.external_clients() else {
+        let Some(library) = self.testbed.real.clone().and_then(|it| it.external_clients(name))
+        else {
             let open =
                 move |world, bootstrap, recorder| open(world, Clients::Own(bootstrap), recorder);
             return self.add_client(&name, delay, open);
         };
         let captured = (self.testbed.clone(), self.recorder.clone(), library, open);
         let start = self.testbed.now() + delay;
-        let boot = move |world, net| -> ProcessFuture {
+        let boot = move |world: World, net| -> ProcessFuture {
             let (testbed, recorder, library, open) = captured.clone();
             Box::pin(async move {
                 testbed.sleep_until(start).await;
-                let process = open(world, Clients::External(library.clone(), name), recorder);
-                library.drive(name, Box::new(process), net, testbed).await;
+                let process = open(world.clone(), Clients::External(library.clone()), recorder);
+                library.drive(Box::new(process), world, net).await;
             })
         };
-        self.testbed.add_machine(&name, false, Box::new(boot));
+        self.testbed.add_machine(&name, false, boot);
     }
 }
 
+/// Adds the machine of a broker or a controller. When it starts during a run, its process begins
+/// after [`START`], and its port is closed until the process opens it. Nobody sees the start with
+/// which a run begins, so that one is left out.
+pub fn add_server(
+    sim: &Simulation,
+    machine: &str,
+    boot: impl Fn(World, Endpoint) -> ProcessFuture + 'static,
+) {
+    let clock = sim.clone();
+    sim.add_machine(machine, true, move |world, mut net| {
+        let (clock, now) = (clock.clone(), clock.now());
+        let (Endpoint::Sim(port), true) = (&mut net, now > Time::ZERO) else {
+            return boot(world, net);
+        };
+        port.set_port_open(false);
+        let process = boot(world, net);
+        Box::pin(async move {
+            clock.sleep_until(now + START).await;
+            process.await;
+        })
+    });
+}
+
 /// Node ids and addresses of all controllers.
-pub fn voters(variant: &Variant, port: u16) -> Vec<(BrokerId, HostPort)> {
+pub fn voters(variant: &Variant) -> Vec<(BrokerId, HostPort)> {
     let nodes = faultline_protocol::controller_nodes(variant.cluster.controllers).into_iter();
-    nodes.map(|(id, machine)| (id, HostPort::new(machine, port))).collect()
+    nodes.map(|(id, machine)| (id, HostPort::new(machine, CONTROLLER_PORT))).collect()
 }
 
 /// Runs the process that `open` returns, if any, until it finishes. This is a single future without
@@ -311,13 +337,6 @@ fn program<P: Process + 'static>(
     mut net: Endpoint,
     open: impl FnOnce() -> Option<P> + 'static,
 ) -> ProcessFuture {
-    if let Endpoint::Real(_) = net {
-        return Box::pin(async move {
-            if let Some(mut process) = open() {
-                faultline_world::run(&mut process, &mut net).await;
-            }
-        });
-    }
     let (mut open, mut running) = (Some(open), None);
     Box::pin(poll_fn(move |_| {
         if running.is_none()
@@ -427,11 +446,11 @@ impl Process for AdminProcess {
     }
 }
 
-pub(super) fn new_topic(topic: &Topic, testbed: &dyn Testbed) -> NewTopic {
+pub(super) fn new_topic(topic: &Topic, testbed: &Testbed) -> NewTopic {
     let brokers = |replicas: &Vec<u32>| replicas.iter().map(|id| BrokerId(*id as i32)).collect();
     NewTopic {
         assignments: if topic.replicas.is_empty() {
-            testbed.assignments(topic)
+            testbed.real.as_ref().map(|it| it.assignments(topic)).unwrap_or_default()
         } else {
             topic.replicas.iter().map(brokers).collect()
         },

@@ -99,7 +99,7 @@ pub struct RunState {
     pub busy: Vec<Name>,
     /// The final records of each topic, or `None` if no test needs them.
     pub contents: Option<Contents>,
-    /// The start of a run on real processes, or of a simulated run that is compared with one.
+    /// The start of a run on Apache Kafka, or of a simulated run that is compared with one.
     pub prelude: Option<Prelude>,
     /// The records that users' programs have sent.
     pub written: Written,
@@ -154,6 +154,11 @@ pub struct ProcessId {
 }
 
 impl Recorder {
+    /// Notes that the process of a server has ended by itself.
+    pub fn halted(&self, now: Time, machine: Name) {
+        self.state().push(now, machine, TraceKind::Stopped { power_lost: false });
+    }
+
     pub fn new(state: RunState) -> Recorder {
         Recorder {
             state: Rc::new(RefCell::new(state)),

@@ -34,7 +34,7 @@ pub struct Reference {
 }
 
 /// Judges the results of a run.
-pub(crate) fn add(scenario: &Scenario, variant: usize, outcome: &mut RunOutcome) {
+pub fn add(scenario: &Scenario, variant: usize, outcome: &mut RunOutcome) {
     let own = &scenario.variants[variant];
     let needs_reference = |result: &ProgramResult| {
         result.topic.is_none() || (result.expected.is_ok() && !own.faults.is_empty())

@@ -340,7 +340,7 @@ pub fn scheduled_length(variant: &Variant) -> Duration {
 /// The figures of a run that only the supervisor knows.
 #[derive(Default)]
 pub struct RunFigures {
-    pub digest: u64,
+    digest: u64,
     started_at: Time,
     ended_at: Time,
     messages: u64,
@@ -371,7 +371,7 @@ fn executor_for(variant: &Variant, wanted: Executor) -> Executor {
 
 /// Takes one run through its phases. If a phase does not end, the error says what it waited for.
 struct Supervisor {
-    testbed: Rc<dyn Testbed>,
+    testbed: Testbed,
     cluster: Cluster,
     recorder: Recorder,
     variant: Variant,
@@ -406,13 +406,11 @@ pub async fn supervise(
         }
     };
     figures.ended_at = testbed.now();
-    if let Some(sim) = testbed.simulation() {
-        figures.messages = sim.frames();
-        figures.digest = sim.digest();
-        supervisor.recorder.state().holds.ended.extend(sim.holds());
-        if end == End::Complete {
-            supervisor.probe(sim).await;
-        }
+    (figures.messages, figures.digest) = (testbed.frames(), testbed.digest());
+    supervisor.recorder.state().holds.ended.extend(testbed.holds());
+    // The probe looks for bugs of our servers.
+    if end == End::Complete && testbed.real.is_none() {
+        supervisor.probe(&testbed).await;
     }
     (end, figures)
 }
@@ -460,7 +458,7 @@ impl Supervisor {
         }
         self.check_commands()?;
         self.enter(Phase::FinalRead);
-        self.final_read().await;
+        self.final_read().await?;
         self.check_copies();
         self.note_unfinished();
         self.enter(Phase::Done);
@@ -503,12 +501,11 @@ impl Supervisor {
     }
 
     fn check_commands(&self) -> Result<(), String> {
-        self.recorder.state().failure.clone().map_or(Ok(()), Err)
+        self.recorder.state().failure.clone().or(self.testbed.failure()).map_or(Ok(()), Err)
     }
 
     fn enter(&self, phase: Phase) {
         self.recorder.phase(self.testbed.now(), phase);
-        self.testbed.enter(phase);
     }
 
     /// Waits until `done` holds, and checks it whenever the recorder signals a change.
@@ -552,10 +549,12 @@ impl Supervisor {
             s.cluster.unfenced_brokers() == brokers
         })
         .await?;
-        let topics = topics.iter().map(|topic| new_topic(topic, &*self.testbed));
+        let topics = topics.iter().map(|topic| new_topic(topic, &self.testbed));
         let prelude = self.recorder.state().prelude.clone().unwrap_or_default();
-        let topics =
-            topics.chain(prelude.internal_topics).map(|topic| self.testbed.accepted(topic));
+        let topics = topics.chain(prelude.internal_topics).map(|topic| match &self.testbed.real {
+            Some(real) => real.accepted(topic),
+            None => topic,
+        });
         let admin = self.cluster.administer(AdminRequest::CreateTopics(topics.collect()));
         self.wait("the topics to be created", deadline, |s| s.admin_done.contains_key(&admin))
             .await?;
@@ -565,7 +564,6 @@ impl Supervisor {
         let partitions = self.partitions();
         self.wait("a leader for every partition at the start", deadline, |s| {
             partitions.iter().all(|p| s.cluster.partitions.get(p).is_some_and(Partition::is_led))
-                && self.testbed.has_loaded_topics()
         })
         .await?;
         if !prelude.idle.is_zero() {
@@ -587,7 +585,6 @@ impl Supervisor {
         })
         .await?;
         self.testbed.sleep_until(self.testbed.now() + ARRIVAL).await;
-        self.testbed.poll();
         if !self.replicas_catch_up(&self.partitions()).await {
             return Err("the records of the past to reach every replica".to_owned());
         }
@@ -699,7 +696,7 @@ impl Supervisor {
             Workload::Consume { .. } => None,
         };
         let recorder = self.recorder.clone();
-        self.cluster.simulation().add_program(
+        self.cluster.testbed.add_program(
             workload.name(),
             &self.cluster.bootstrap(),
             life,
@@ -816,8 +813,6 @@ impl Supervisor {
         if self.variant.producers().any(|(.., config)| config.acks == Acks::Zero) {
             self.await_unacknowledged().await;
         }
-        // The state may not have the last records yet, and would treat their partitions as whole.
-        self.testbed.poll();
         let partitions = self.partitions();
         if !self.replicas_catch_up(&partitions).await {
             let now = self.testbed.now();
@@ -967,11 +962,9 @@ impl Supervisor {
                 Action::Process(ProcessAction::PowerLoss { .. }) | Action::Disk { .. }
             )
         };
-        let Some(sim) =
-            self.testbed.simulation().filter(|_| self.variant.faults.iter().any(may_tear))
-        else {
+        if !self.variant.faults.iter().any(may_tear) {
             return;
-        };
+        }
         let now = self.testbed.now();
         for broker in 1..=self.cluster.brokers {
             let machine = format!("broker-{broker}");
@@ -980,7 +973,9 @@ impl Supervisor {
             if is_absent || self.recorder.state().cluster.with_failed_dirs().contains(&machine) {
                 continue;
             }
-            for (partition, offset) in corrupt_batches(&sim.disk(&self.recorder.host(&machine))) {
+            for (partition, offset) in
+                corrupt_batches(&self.testbed.disk(&self.recorder.host(&machine)))
+            {
                 // Nothing has waited for the recovery of a deleted topic.
                 if self.recorder.state().cluster.partitions_of(&partition.topic).is_empty() {
                     continue;
@@ -1122,9 +1117,7 @@ impl Supervisor {
 
     /// Reads every partition from its beginning. A partition that cannot be read to its end is a
     /// violation.
-    async fn final_read(&self) {
-        // The reader may get the ends of the partitions from the state of the cluster.
-        self.testbed.poll();
+    async fn final_read(&self) -> Result<(), String> {
         let partitions: Vec<TopicPartition> =
             self.partitions().into_iter().map(TopicPartition::plain).collect();
         let has_transactions =
@@ -1136,6 +1129,7 @@ impl Supervisor {
         let is_read = |state: &RunState| state.unread.as_ref().is_some_and(BTreeSet::is_empty);
         let what = "the final read to reach the end of every partition";
         if self.wait(what, self.testbed.now() + PHASE_MAX, is_read).await.is_err() {
+            self.check_commands()?;
             let now = self.testbed.now();
             let mut state = self.recorder.state();
             for partition in state.unread.clone().unwrap_or_default() {
@@ -1149,6 +1143,7 @@ impl Supervisor {
             }
             state.trace_violations();
         }
+        Ok(())
     }
 
     /// The current partitions of the scenario's topics, and of the other topics that programs have

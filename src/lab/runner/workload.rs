@@ -875,9 +875,8 @@ impl ConsumeProcess {
         // transaction.
         let end = |partition: &TopicPartition| {
             let state = recorder.state();
-            // On real processes, all replicas have a record a moment before their leader knows it.
             let id = state.topics.latest(*partition);
-            (has_transactions || state.cluster.is_outside || state.cluster.has_deposed_leader(&id))
+            (has_transactions || state.cluster.has_deposed_leader(&id))
                 .then(|| state.cluster.readable_end(&id))
         };
         let until = partitions.iter().map(|p| (*p, end(p))).collect();
@@ -997,9 +996,7 @@ pub(super) fn trace_resets_and_errors(
             true => MirrorEvent::Resumed { copy: partition.name, to: offset.0, by },
             false => MirrorEvent::Begins { copy: partition.name, to: offset.0 },
         });
-        if name.as_str() == FINAL_READER {
-            state.cluster.final_read_from.insert(partition.name, offset);
-        } else if is_member && by != Placement::Reset {
+        if is_member && by != Placement::Reset {
             let placed = MemberEvent::Placed { partition: partition.name, offset: offset.0, by };
             state.push_placement(now, name, partition, TraceKind::Member(placed));
         }

@@ -53,7 +53,7 @@ pub(crate) struct Commits {
 
 #[derive(Default)]
 struct Offsets {
-    /// A run on real processes does not see it.
+    /// A run on Apache Kafka does not see it.
     high_watermark: Option<i64>,
     /// By group.
     committed: FxHashMap<Name, i64>,

@@ -343,10 +343,16 @@ impl Timeline {
     /// The first time that each group finished each record: the group, the partition and the
     /// moment.
     pub fn first_processings(&self) -> impl Iterator<Item = (Name, Name, Moment)> {
-        let firsts = self
-            .finished_deliveries()
-            .filter(|(_, it)| it.value.is_some() && self.earlier(it).next().is_none());
-        firsts.filter_map(|(group, it)| Some((group, it.partition, it.finished?)))
+        // A later delivery finishes first if the transaction of an earlier one takes long.
+        let all = self.finished_deliveries();
+        let mut all = Vec::from_iter(
+            all.filter_map(|(group, it)| Some((it.finished?, group, it.partition, it.value?))),
+        );
+        all.sort_by_key(|(finished, ..)| *finished);
+        let mut known = FxHashSet::default();
+        all.into_iter().filter_map(move |(finished, group, partition, value)| {
+            known.insert((group, partition, value)).then_some((group, partition, finished))
+        })
     }
 
     /// The end of the time that groups have.

@@ -142,11 +142,6 @@ impl Replica {
         }
     }
 
-    /// Sets the log end of a real broker, whose batches are not known.
-    pub fn end_at(&mut self, log_end: Offset) {
-        self.log_end = log_end.0;
-    }
-
     /// Removes all records from `to` on.
     pub fn remove_from(&mut self, to: Offset, gone: Gone) {
         if to < self.log_end() {

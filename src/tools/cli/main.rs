@@ -36,10 +36,9 @@ fn execute(command: Command) -> anyhow::Result<Exit> {
         Command::Tool(Tool::Serve(args)) => serve::serve(&args),
         Command::Tool(Tool::Node(args)) => serve::node(&args),
         Command::Tool(Tool::Topics(args)) => topics::topics(&args),
-        Command::Tool(Tool::ServeNode(args)) => serve::serve_node(&args),
         Command::Tool(Tool::Feed(args)) => test::feed::feed(&args),
-        Command::Run(args) if let Some(on) = args.real.on => real::run(&args, on),
-        Command::Fuzz(args) if let Some(on) = args.real.on => real::fuzz(&args, on),
+        Command::Run(args) if args.real.on.is_some() => real::run(&args),
+        Command::Fuzz(args) if args.real.on.is_some() => real::fuzz(&args),
         Command::Merge(args) if merge::has_real_shards(&args)? => real::merge(&args),
         of_testbed => faultline_cli::execute(of_testbed),
     }

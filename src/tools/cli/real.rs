@@ -1,6 +1,7 @@
-//! `--on kafka` plays scenarios on real processes, and compares them with their simulated runs.
+//! `--on kafka` plays scenarios on Kafka's own code, and compares them with the runs of the model.
 //! `faultline run` takes given scenarios, and `faultline fuzz` generated ones.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
@@ -12,39 +13,35 @@ use faultline_cli::fuzz::{FOUND, FuzzArgs, ProfileArg};
 use faultline_cli::merge::{self, MergeArgs};
 use faultline_cli::pool::{self, Task};
 use faultline_cli::shard::Log;
-use faultline_cli::tools::real::{On, RealArgs};
+use faultline_cli::tools::real::RealArgs;
 use faultline_cli::{
     Exit, HumanOrJson, RunArgs, RunFormat, SHIPPED, inform, print, stdout_look, stop_on_signal,
     to_json,
 };
 use faultline_fuzz::shard::{Block, Shard};
-use faultline_real::agreement::Agreement;
+use faultline_judge::is_seen_on_kafka;
+use faultline_real::agreement::{Agreement, Figure};
 use faultline_real::campaign::{Played, RealCampaign, RealReport, Summary};
 use faultline_real::comparison::{Bench, Comparison};
-use faultline_real::processes::{Software, is_repeatable, missing};
-use faultline_report::{Detail, Report, RunReport, human};
-use faultline_runner::pool::{for_each, lock};
+use faultline_real::nodes::{Software, missing};
+use faultline_report::{Detail, Report, RunReport, human, wrap};
+use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::run_one;
 use faultline_scenario::Scenario;
 use faultline_trace::seconds;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
+use serde_json::{Value, json};
 
-use super::simulate;
-
-fn software(args: &RealArgs, on: On) -> anyhow::Result<Software> {
-    if on == On::Kafka {
-        return Ok(Software::kafka(args.kafka.as_deref(), args.java_client, &inform)?);
-    }
-    ensure!(args.kafka.is_none() && !args.java_client, "--kafka and --java-client need --on kafka");
-    Ok(Software::Faultline(std::env::current_exe()?))
+fn software(args: &RealArgs) -> anyhow::Result<Software> {
+    Ok(Software::find(args.kafka.as_deref(), args.java_client, &inform)?)
 }
 
 /// The options as a command line has them.
-fn options(args: &RealArgs, on: On) -> String {
+fn options(args: &RealArgs) -> String {
     let release = args.kafka.iter().map(|release| format!(" --kafka {release}"));
     let client = if args.java_client { " --java-client" } else { "" };
-    format!("--on {}{}{client}", on.word(), String::from_iter(release))
+    format!("--on kafka{}{client}", String::from_iter(release))
 }
 
 /// With several scenarios, variants that take longer than this are skipped.
@@ -57,9 +54,11 @@ struct Compared<'a> {
     variant: String,
     #[serde(flatten)]
     comparison: Comparison,
-    /// The simulated run, and then the real ones.
+    /// The runs of the seed that was asked for.
     #[serde(skip)]
-    reports: Vec<RunReport>,
+    model: RunReport,
+    #[serde(skip)]
+    real: Option<RunReport>,
 }
 
 impl Compared<'_> {
@@ -70,22 +69,70 @@ impl Compared<'_> {
             format!("{} {}", self.scenario, self.variant)
         }
     }
+
+    fn reports(&self) -> Vec<RunReport> {
+        [&self.model].into_iter().chain(&self.real).cloned().collect()
+    }
+
+    /// `runs[].real`
+    fn json(&self) -> anyhow::Result<Value> {
+        let mut real = match &self.real {
+            Some(real) => {
+                serde_json::to_value(Report::of(std::slice::from_ref(real)))?["runs"][0].take()
+            }
+            None => json!({ "digest": null, "counts": null }),
+        };
+        real["agreement"] = serde_json::to_value(&self.comparison.agreement)?["result"].take();
+        real["not_checked"] = self.not_checked().into();
+        Ok(real)
+    }
+
+    /// What Kafka did, what the model did, and whether they agree.
+    fn conclusion(&self, name: &str) -> String {
+        let (title, agreement) = (self.title(), &self.comparison.agreement);
+        let Some(real) = &self.real else { return format!("{title} {agreement}.") };
+        let seed = if real.seed == self.model.seed {
+            String::new()
+        } else {
+            format!(" with seed {}", real.seed)
+        };
+        let (on_kafka, on_model) = (real.result(), self.model.result());
+        let both = format!("{title}. On {name}{seed}: {on_kafka}. On the model: {on_model}.");
+        let hidden = self.not_checked();
+        let hidden = if hidden.is_empty() {
+            String::new()
+        } else {
+            format!(" Not checked on Kafka: `{}`.", hidden.join("`, `"))
+        };
+        match (agreement, self.comparison.real_runs) {
+            (Agreement::Agrees, _) if !hidden.is_empty() => {
+                format!("{both}{hidden} They agree in the rest.")
+            }
+            (Agreement::Agrees, 1) => format!("{both} They agree."),
+            (Agreement::Agrees, seeds) => {
+                format!("{both} They agree over {seeds} seeds, but not on each.")
+            }
+            (Agreement::Differs { differences }, _) => {
+                format!("{both}{hidden} They differ in `{}`.", differences.join("`, `"))
+            }
+            (Agreement::Incomparable { .. }, _) => format!("{title} {agreement}."),
+        }
+    }
+
+    /// The expectations, and the rules that the model breaks, which cannot be seen on Kafka.
+    fn not_checked(&self) -> Vec<String> {
+        let broken = self.model.findings.iter().filter(|it| it.ruling.severity().is_some());
+        let broken = broken.map(|it| it.rule.to_string()).filter(|it| !is_seen_on_kafka(it));
+        let expected = self.real.iter().flat_map(|it| it.not_observed.clone());
+        Vec::from_iter(BTreeSet::from_iter(broken.chain(expected)))
+    }
 }
 
-pub fn run(args: &RunArgs, on: On) -> anyhow::Result<Exit> {
+pub fn run(args: &RunArgs) -> anyhow::Result<Exit> {
     let Some(scenarios) = &faultline_cli::run::load(&args.paths, SHIPPED)? else {
         return Ok(Exit::Usage);
     };
-    let software = software(&args.real, on)?;
-    if args.repeatable && !is_repeatable() {
-        // A run that has to fill the cache would differ from the next one.
-        scenarios
-            .iter()
-            .flat_map(|scenario| &scenario.variants)
-            .try_for_each(|variant| software.prepare(variant))?;
-        return simulate::run_self(args.seed.unwrap_or(scenarios[0].seed), &["KAFKA_HOME"]);
-    }
-    let stop = stop_on_signal();
+    let (software, stop) = (software(&args.real)?, stop_on_signal());
     let tasks = scenarios.iter().enumerate().flat_map(|(scenario, of)| {
         (0..of.variants.len()).map(move |variant| Task {
             scenario,
@@ -93,49 +140,32 @@ pub fn run(args: &RunArgs, on: On) -> anyhow::Result<Exit> {
             seed: args.seed.unwrap_or(of.seed),
         })
     });
-    let done = pool::run_all(&Vec::from_iter(tasks), args.jobs.or(Some(1)), |_, task| {
+    let done = pool::run_all(&Vec::from_iter(tasks), args.jobs, |_, task| {
         ensure!(!stop.load(Ordering::Relaxed), "interrupted");
         compare(args, &software, scenarios, task)
     });
     let done = done.into_iter().collect::<anyhow::Result<Vec<Compared<'_>>>>()?;
-    let reports: Vec<RunReport> = done.iter().flat_map(|done| done.reports.clone()).collect();
-    let (summary, name) = (Summary::of(done.iter().map(|done| &done.comparison)), software.name());
+    let summary = Summary::of(done.iter().map(|done| &done.comparison));
     print(&match args.format {
-        RunFormat::Json => {
-            let mut json = serde_json::to_value(Report::of(&reports))?;
-            json["comparisons"] = serde_json::to_value(&done)?;
-            let Summary { agree, differ, incomparable } = summary;
-            for (key, count) in
-                [("agree", agree), ("differ", differ), ("incomparable", incomparable)]
-            {
-                json["summary"][key] = count.into();
-            }
-            to_json(&json)?
-        }
-        RunFormat::Junit => junit(&done, &name)?,
+        RunFormat::Json => json(&done, summary)?,
+        RunFormat::Junit => junit(&done, &software.name())?,
+        RunFormat::Human if scenarios.len() == 1 => answer(args, &done, &software),
         RunFormat::Human => {
-            let mut text = if scenarios.len() == 1 {
-                both_reports(args, on, reports.clone())
-            } else {
-                String::new()
+            let one = |it: &Compared<'_>| {
+                it.comparison.details(&software.name(), Figure::differs)
+                    + &paragraph(&it.conclusion(&software.name()))
             };
-            for done in &done {
-                let details = done
-                    .comparison
-                    .details(&name, |figure| scenarios.len() == 1 || figure.differs());
-                text += &format!("\n{} {}\n{details}", done.title(), done.comparison.agreement);
-            }
-            text + &format!("\nThe simulation and {name}: {}\n", summary.text())
+            done.iter().map(one).collect::<String>()
+                + &format!("\nThe model and {}: {}\n", software.name(), summary.text())
         }
     })?;
-    let exits =
-        done.iter().map(|Compared { comparison, reports, .. }| match comparison.agreement {
-            Agreement::Agrees => Exit::of_runs(reports),
-            Agreement::Differs { .. } => Exit::Unexpected,
-            Agreement::Incomparable { .. } if comparison.real_runs > 0 => Exit::Broken,
-            Agreement::Incomparable { .. } if summary.incomparable == done.len() => Exit::Usage,
-            Agreement::Incomparable { .. } => Exit::AsExpected,
-        });
+    let exits = done.iter().map(|it| match it.comparison.agreement {
+        Agreement::Agrees => Exit::of_runs(&it.reports()),
+        Agreement::Differs { .. } => Exit::Unexpected,
+        Agreement::Incomparable { .. } if it.real.is_some() => Exit::Broken,
+        Agreement::Incomparable { .. } if summary.incomparable == done.len() => Exit::Usage,
+        Agreement::Incomparable { .. } => Exit::AsExpected,
+    });
     Ok(exits.max().unwrap_or(Exit::AsExpected))
 }
 
@@ -146,53 +176,94 @@ fn compare<'a>(
     task: Task,
 ) -> anyhow::Result<Compared<'a>> {
     let (scenario, variant) = (&scenarios[task.scenario], task.variant);
-    let simulated = RunReport::of(scenario, variant, &run_one(scenario, variant, task.seed));
-    let is_long = scenarios.len() > 1 && simulated.sim_ms > LONGEST_MS;
-    let needs = missing(software, scenario, variant)
-        .or_else(|| is_long.then(|| format!("{} of real time", seconds(simulated.sim_ms))));
+    let model = RunReport::of(scenario, variant, &run_one(scenario, variant, task.seed));
+    let is_long = scenarios.len() > 1 && model.sim_ms > LONGEST_MS;
+    let needs = missing(software, scenario, variant).or_else(|| {
+        is_long.then(|| {
+            format!("{} of simulated time, so it must be run alone", seconds(model.sim_ms))
+        })
+    });
     let comparison =
         Comparison::impossible(format!("it needs {}", needs.as_deref().unwrap_or_default()));
     let mut done = Compared {
         scenario: &scenario.name,
-        variant: simulated.label.clone(),
+        variant: model.label.clone(),
         comparison,
-        reports: vec![simulated],
+        model,
+        real: None,
     };
     if needs.is_none() {
         let title = done.title();
-        let say = |what: &str| inform(&format!("{title}: {what}"));
         let bench =
-            Bench { software, keeps_all: !args.keep.is_empty(), wants_all_seeds: true, say: &say };
+            Bench { software, is_given: true, say: &|what| inform(&format!("{title}: {what}")) };
         let out = args.out.as_deref().unwrap_or(Path::new("reports"));
-        let directory = out.join(&scenario.name).join(format!("real-{}", variant + 1));
+        let directory = out.join(&scenario.name).join(format!("kafka-{}", variant + 1));
         let compared = bench.compare((scenario, variant), task.seed, &directory);
         let (comparison, reports) = compared.with_context(|| directory.display().to_string())?;
-        done.comparison = comparison;
-        done.reports.extend(reports);
+        (done.comparison, done.real) = (comparison, reports.into_iter().next());
     }
     Ok(done)
 }
 
-/// The usual report, with a row for each side.
-fn both_reports(args: &RunArgs, on: On, mut reports: Vec<RunReport>) -> String {
-    // The comparison shows the figures of all real runs, so the first one of each variant is enough
-    // here.
-    reports.dedup_by(|later, first| later.on.is_some() && first.on.is_some());
-    for report in &mut reports {
-        let place = if report.on.is_some() { on.word() } else { "simulated" };
-        report.label = if report.label == "-" {
-            place.to_owned()
-        } else {
-            format!("{} {place}", report.label)
-        };
-    }
-    human(&reports, stdout_look(), if args.verbose { Detail::Everything } else { Detail::Brief })
+fn paragraph(sentences: &str) -> String {
+    let mut text = String::new();
+    wrap(&mut text, sentences, "", stdout_look());
+    text
 }
 
-/// Writes a suite per scenario and a case per variant. A variant that cannot be compared is
+/// The usual report of the real runs, then the figures of both sides, and last the conclusions.
+fn answer(args: &RunArgs, done: &[Compared<'_>], software: &Software) -> String {
+    let (name, real) =
+        (software.name(), Vec::from_iter(done.iter().filter_map(|it| it.real.clone())));
+    let mut text = String::new();
+    if let Some(first) = real.first() {
+        text += &human(
+            &real,
+            stdout_look(),
+            if args.verbose { Detail::Everything } else { Detail::Brief },
+        );
+        text += &paragraph(&format!(
+            "This is {} with seed {} on {name} and {}. Experiments need the model: run it without \
+             --on.",
+            first.file, first.seed, software.kafka.jvm
+        ));
+    }
+    for it in done {
+        let Some((real, files)) = it.real.as_ref().zip(it.comparison.files.as_ref()) else {
+            continue;
+        };
+        let (files, details) =
+            (files.join(format!("seed-{}", real.seed)), it.comparison.details(&name, |_| true));
+        text += &format!(
+            "\n{}, digest {}\n{details}  report and Kafka's logs: {}\n",
+            it.title(),
+            real.digest,
+            files.display()
+        );
+    }
+    text.extend((!text.is_empty()).then_some('\n'));
+    text + &done.iter().map(|it| paragraph(&it.conclusion(&name))).collect::<String>()
+}
+
+fn json(done: &[Compared<'_>], summary: Summary) -> anyhow::Result<String> {
+    let mut json =
+        serde_json::to_value(Report::of(&Vec::from_iter(done.iter().map(|it| it.model.clone()))))?;
+    for (index, it) in done.iter().enumerate() {
+        json["runs"][index]["real"] = it.json()?;
+    }
+    json["comparisons"] = serde_json::to_value(done)?;
+    let Summary { agree, differ, incomparable } = summary;
+    for (key, count) in [("agree", agree), ("differ", differ), ("incomparable", incomparable)] {
+        json["summary"][key] = count.into();
+    }
+    Ok(to_json(&json)?)
+}
+
+/// Writes a suite per scenario and a case per variant. A variant that cannot be played is
 /// skipped.
 fn junit(done: &[Compared<'_>], name: &str) -> anyhow::Result<String> {
-    let case = |Compared { variant, comparison, reports, .. }: &Compared<'_>| {
+    let case = |it @ Compared { variant, comparison, .. }: &Compared<'_>| {
+        let reports = &it.reports();
         let problems = reports.iter().flat_map(|report| report.problems.clone());
         let mut status = match comparison.agreement {
             Agreement::Agrees if Exit::of_runs(reports) == Exit::AsExpected => {
@@ -200,6 +271,9 @@ fn junit(done: &[Compared<'_>], name: &str) -> anyhow::Result<String> {
             }
             Agreement::Agrees | Agreement::Differs { .. } => {
                 TestCaseStatus::non_success(NonSuccessKind::Failure)
+            }
+            Agreement::Incomparable { .. } if it.real.is_some() => {
+                TestCaseStatus::non_success(NonSuccessKind::Error)
             }
             Agreement::Incomparable { .. } => TestCaseStatus::skipped(),
         };
@@ -220,15 +294,15 @@ fn junit(done: &[Compared<'_>], name: &str) -> anyhow::Result<String> {
     Ok(report.to_string()?)
 }
 
-/// Runs a campaign on real processes.
-pub fn fuzz(args: &FuzzArgs, on: On) -> anyhow::Result<Exit> {
+/// Runs a campaign on Apache Kafka.
+pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
     if args.profile == ProfileArg::Mirror {
         bail!("--profile mirror cannot be used with --on, which starts only one cluster");
     }
-    let software = software(&args.real, on)?;
+    let software = software(&args.real)?;
     let campaign = RealCampaign {
         on: software.name(),
-        options: options(&args.real, on),
+        options: options(&args.real),
         profile: args.profile.profile(),
         first_seed: args.seed,
         seeds: args.seeds.unwrap_or(u64::from(u32::MAX)),
@@ -237,8 +311,10 @@ pub fn fuzz(args: &FuzzArgs, on: On) -> anyhow::Result<Exit> {
     #[allow(clippy::disallowed_types, reason = "a budget in real time")]
     let clock = std::time::Instant::now();
     let time = args.time.or(args.seeds.is_none().then_some(Duration::from_secs(60)));
-    let (jobs, out) =
-        (args.jobs.map_or(1, usize::from), args.out.as_deref().unwrap_or(Path::new(FOUND)));
+    let (jobs, out) = (
+        args.jobs.map_or_else(cores, usize::from),
+        args.out.as_deref().unwrap_or(Path::new(FOUND)),
+    );
     let is_over = || time.is_some_and(|time| clock.elapsed() >= time);
     play(&campaign, &software, (args.shard, jobs), (out, args.format), is_over)
 }
@@ -269,11 +345,7 @@ fn play(
     let next = || lock(&blocks).next().filter(|_| !stop.load(Ordering::Relaxed) && !is_over());
     for_each(jobs, next, |block| {
         let say = |what: &str| inform(&format!("seed {}: {what}", campaign.first_seed + block));
-        let played = campaign.play(
-            Bench { software, keeps_all: false, wants_all_seeds: false, say: &say },
-            block,
-            out,
-        );
+        let played = campaign.play(Bench { software, is_given: false, say: &say }, block, out);
         match &played {
             Ok(played) => {
                 say(&played.comparison.agreement.to_string());

@@ -1,6 +1,5 @@
 //! `faultline simulate` runs a whole command on simulated time, without a simulated cluster.
 
-use std::ffi::OsString;
 use std::io;
 use std::time::Duration;
 
@@ -8,7 +7,6 @@ use anyhow::anyhow;
 use faultline_cli::tools::simulate::SimulateArgs;
 use faultline_cli::{Exit, complain, inform, print};
 use faultline_lockstep::{Files, Input, Launch, Machine, Output, Turn};
-use faultline_real::processes::ON_SIMULATED_TIME;
 use faultline_trace::seconds;
 
 /// 2024-01-01, as in the simulation of a scenario.
@@ -34,34 +32,6 @@ pub fn simulate(args: &SimulateArgs) -> anyhow::Result<Exit> {
     };
     inform(&format!("exited with code {code} after {} of simulated time", time(now)));
     Ok(if code == 0 { Exit::AsExpected } else { Exit::Unexpected })
-}
-
-/// Runs this program again on simulated time, with the same arguments, and with `variables` from
-/// its environment. It changes the real files.
-pub fn run_self(seed: u64, variables: &[&str]) -> anyhow::Result<Exit> {
-    // The supervisor joins both output streams, so stdout takes the way through a file.
-    let stdout = tempfile::NamedTempFile::new()?;
-    let redirect = ["sh", "-c", r#"exec "$@" >"$0""#].map(OsString::from);
-    let own = [stdout.path().into(), std::env::current_exe()?.into()];
-    let command = redirect.into_iter().chain(own).chain(std::env::args_os().skip(1));
-    let environment =
-        variables.iter().filter_map(|key| Some((key.to_string(), std::env::var(key).ok()?)));
-    let launch = Launch {
-        command: command.map(|word| word.to_string_lossy().into_owned()).collect(),
-        directory: std::env::current_dir()?,
-        environment: environment.chain([(ON_SIMULATED_TIME.to_owned(), "1".to_owned())]).collect(),
-        host_name: "simulated".to_owned(),
-        seed,
-        ..Launch::default()
-    };
-    let printed = |_, line: &str| {
-        inform(line);
-        Ok(())
-    };
-    let code = run_to_end(launch, u32::MAX, printed)?.map(|(code, _)| code);
-    print(&std::fs::read_to_string(&stdout)?)?;
-    let exits = [Exit::AsExpected, Exit::Unexpected, Exit::Usage];
-    Ok(exits.into_iter().find(|exit| Some(*exit as i32) == code).unwrap_or(Exit::Broken))
 }
 
 fn time(now: Duration) -> String {

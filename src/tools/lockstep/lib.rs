@@ -77,6 +77,12 @@ pub struct Launch {
     pub hosts: Vec<(Ipv4Addr, String)>,
     /// A file whose lines are reported like output. Its path is relative to `directory`.
     pub watched_file: Option<PathBuf>,
+    /// Directories of the host, each with the name under which it appears in [`PRIVATE_DIRECTORY`].
+    /// The program then does not depend on where they are. It also gets an empty `/tmp`.
+    pub bound: Vec<(PathBuf, String)>,
+    /// Changes below this directory come as [`Output::Changed`], and flushes as
+    /// [`Output::Flushing`].
+    pub watched_directory: Option<PathBuf>,
     pub seed: u64,
 }
 
@@ -92,7 +98,7 @@ pub struct Mount {
 /// The first message to a child.
 #[derive(Serialize, Deserialize)]
 enum Job {
-    Trace(Launch),
+    Trace(Box<Launch>),
     /// Covers `directory` with a copy whose changes go to `changes`, and waits until its input
     /// closes.
     Hold {
@@ -122,6 +128,11 @@ pub enum Input {
     Received(Connection, #[serde(with = "serde_bytes")] Vec<u8>),
     /// The peer has closed the connection, or has refused it.
     Closed(Connection),
+    /// The flush of [`Output::Flushing`] returns, with EIO if it has failed.
+    Flushed {
+        thread: i32,
+        has_failed: bool,
+    },
     /// SIGTERM for the first process.
     Terminate,
 }
@@ -154,6 +165,14 @@ pub enum Output {
     Stored,
     /// It has called `fsync` or `fdatasync`.
     Flushed,
+    /// It has written, truncated, renamed or removed this file or directory. The path is relative
+    /// to [`Launch::watched_directory`].
+    Changed(PathBuf),
+    /// A thread flushes such a file, and waits for [`Input::Flushed`].
+    Flushing {
+        thread: i32,
+        path: PathBuf,
+    },
     /// All of its stdout, with [`Launch::captures_stdout`].
     Captured(String),
 }
@@ -187,7 +206,7 @@ impl Machine {
         for (key, value) in inherited.chain(FIXED.map(|(key, value)| (key, value.to_owned()))) {
             launch.environment.entry(key.to_owned()).or_insert(value);
         }
-        Worker::start(&Job::Trace(launch)).map(Machine)
+        Worker::start(&Job::Trace(Box::new(launch))).map(Machine)
     }
 
     /// An error means that the program hangs, or needs something that is not simulated.

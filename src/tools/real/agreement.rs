@@ -1,17 +1,14 @@
-//! Compares what clients saw on real processes with what they saw under many simulated seeds.
+//! Compares the figures of runs on Apache Kafka with those of many seeds of the model.
 //!
-//! Both sides are measured from outside, with [`RunReport::on_real_processes`]. A figure that
-//! follows from a rule differs as soon as one real run contradicts it. A figure that comes from a
-//! race differs only if it is far from the simulated range in [`REAL_RUNS`] real runs. More seeds
+//! Both sides are measured in the same way, with [`RunReport::on_kafka`]. A figure that follows
+//! from a rule differs as soon as one real run contradicts it. A figure that comes from a race
+//! differs only if it is far from the model's range on [`REAL_RUNS`] seeds. More seeds of the model
 //! can only widen that range.
-//!
-//! The tolerances were fixed before the first campaign. A wider one makes the figure in
-//! `docs/fidelity.md` worthless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use faultline_judge::RunOutcome;
+use faultline_judge::{Ruling, RunOutcome};
 use faultline_protocol::ErrorCode;
 use faultline_report::RunReport;
 use faultline_scenario::{Scenario, Workload};
@@ -24,17 +21,22 @@ use serde::{Deserialize, Serialize};
 /// The number of real runs in which a figure from a race must be far from the simulated range.
 pub const REAL_RUNS: usize = 3;
 
-/// A count is near if it is within this factor of the range, give or take [`RECORDS_SLACK`]. Zero
-/// is near only to zero.
-const COUNT_FACTOR: u64 = 2;
-const RECORDS_SLACK: u64 = 5;
+/// How far a figure from a race may miss the model's range. Zero is near only to zero.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Tolerance {
+    /// The percentages by which a count may be below and above the range, and the records beyond
+    /// that.
+    pub counts: ([u64; 2], u64),
+    /// The percentage and the milliseconds for a time.
+    pub times: (u64, u64),
+}
 
-/// A pause is near if it is within a quarter of the range, give or take this. Pauses below a second
-/// count as none, and the backoff of a client adds up to another second.
-const PAUSE_SLACK_MS: u64 = 2_000;
-
-/// A real median latency of this many times the simulated one gets a warning.
-const LATENCY_FACTOR: f64 = 5.0;
+impl Tolerance {
+    /// Twenty seeds do not reach the ends of a distribution, and a pause below a second counts as
+    /// none. These were fixed before the first campaign. Wider ones make the figure in
+    /// `docs/fidelity.md` worthless.
+    pub const OF_SEEDS: Tolerance = Tolerance { counts: ([25, 25], 2), times: (10, 1_000) };
+}
 
 /// The errors after which a transactional producer must be closed
 /// (`TransactionManager.fatalError`).
@@ -49,12 +51,12 @@ const FATAL: [ErrorCode; 4] = [
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// A fatal error or a broken promise, as 0 or 1. It follows from rules.
+    /// A fatal error, as 0 or 1. It follows from rules.
     Fatal,
     /// A number of records.
     Count,
     Millis,
-    /// An error that depends on timing, as 0 or 1.
+    /// An error or a broken guarantee that depends on timing, as 0 or 1.
     Error,
 }
 
@@ -62,25 +64,37 @@ pub enum Kind {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Seen {
     figures: BTreeMap<(Kind, String), u64>,
-    median_latency_ms: Option<f64>,
+    /// The figures of the rules that it breaks, whatever their rulings.
+    found: BTreeSet<String>,
+    /// Those whose ruling is not known.
+    undecided: BTreeSet<String>,
+    /// The figures above zero for which somebody would keep this run as a witness.
+    witnessed: BTreeSet<String>,
 }
 
 impl Seen {
-    /// `report` comes from [`RunReport::on_real_processes`], also for a simulated run.
+    /// `report` comes from [`RunReport::on_kafka`], also for a run of the model.
     pub fn of(report: &RunReport, outcome: &RunOutcome) -> Seen {
-        let mut seen = Seen {
-            median_latency_ms: report.produce_latency_ms.map(|of| of.p50),
-            ..Seen::default()
-        };
+        let mut seen = Seen::default();
         use faultline_timeline::Figure::{
             Aborted, Acked, Failed, Lost, Reprocessed, Skipped, Stall, Unknown, Unprocessed,
             UnreadableRecords,
         };
-        for figure in [Acked, Failed, Aborted, Unknown, Reprocessed, Skipped, Unprocessed] {
+        for figure in [
+            Acked,
+            Failed,
+            Aborted,
+            Unknown,
+            Reprocessed,
+            Skipped,
+            Unprocessed,
+            Lost,
+            UnreadableRecords,
+        ] {
             seen.set(Kind::Count, figure.name(), report.shown(figure));
         }
-        // Real processes do not show whether a missing record is lost or unreadable.
-        seen.set(Kind::Count, Lost.name(), report.shown(Lost) + report.shown(UnreadableRecords));
+        let harms = [Lost, Skipped].into_iter().filter(|figure| report.shown(*figure) > 0);
+        seen.witnessed.extend(harms.map(|figure| figure.name().to_owned()));
         seen.set(Kind::Millis, "stall", report.shown(Stall));
         seen.set(Kind::Count, "duplicated", report.duplicated());
         seen.set(Kind::Millis, "longest pause", report.pauses.longest_ms);
@@ -91,8 +105,10 @@ impl Seen {
         for (number, fault) in (1..).zip(&report.faults) {
             match (&fault.refused, fault.at_ms) {
                 (Some(error), _) => {
-                    // The text after the code is for people, and differs between releases.
-                    let code = error.split(':').next().unwrap_or_default();
+                    // The text around the code is for people, and differs between releases.
+                    let is_code =
+                        |word: &&str| word.starts_with(|it: char| it.is_ascii_uppercase());
+                    let code = error.split(": ").find(is_code).unwrap_or(error);
                     seen.set(Kind::Error, format!("fault {number} refused: {code}"), 1);
                 }
                 (None, None) => seen.set(Kind::Error, format!("fault {number} without effect"), 1),
@@ -100,8 +116,16 @@ impl Seen {
             }
         }
         if outcome.end == End::Complete {
-            for finding in report.findings.iter().filter(|finding| finding.ruling.is_bug()) {
-                seen.set(Kind::Fatal, format!("bug: {}", finding.rule), 1);
+            for finding in &report.findings {
+                let name = format!("broken: {}", finding.rule);
+                seen.found.insert(name.clone());
+                if finding.ruling == Ruling::Unknown {
+                    seen.undecided.insert(name.clone());
+                } else if finding.ruling.severity().is_none() {
+                    continue;
+                }
+                seen.witnessed.insert(name.clone());
+                seen.set(Kind::Error, name, 1);
             }
         } else {
             seen.set(Kind::Fatal, "the run does not finish", 1);
@@ -129,6 +153,11 @@ impl Seen {
             }
         }
         Some(seen)
+    }
+
+    /// Whether the figure is a loss, a skip or a broken rule that this run has.
+    pub fn is_witness_of(&self, figure: &Figure) -> bool {
+        self.witnessed.contains(&figure.name)
     }
 
     fn set(&mut self, kind: Kind, name: impl Into<String>, value: u64) {
@@ -168,20 +197,22 @@ pub struct Figure {
     pub most: u64,
     /// The value in each real run.
     pub real: Vec<u64>,
+    #[serde(skip)]
+    pub tolerance: Tolerance,
 }
 
 impl Figure {
     fn is_far(&self, value: u64) -> bool {
-        let Figure { least, most, .. } = *self;
+        let Figure { least, most, tolerance, .. } = *self;
+        let widened = |[below, above]: [u64; 2], slack: u64| {
+            ((least - least * below / 100).saturating_sub(slack), most + most * above / 100 + slack)
+        };
         let (low, high) = match self.kind {
             Kind::Count if !self.is_exact && most > 0 => {
-                let low = (least / COUNT_FACTOR).saturating_sub(RECORDS_SLACK);
-                (low.max(least.min(1)), most * COUNT_FACTOR + RECORDS_SLACK)
+                let (low, high) = widened(tolerance.counts.0, tolerance.counts.1);
+                (low.max(least.min(1)), high)
             }
-            Kind::Millis => (
-                (least - least / 4).saturating_sub(PAUSE_SLACK_MS),
-                most + most / 4 + PAUSE_SLACK_MS,
-            ),
+            Kind::Millis => widened([tolerance.times.0; 2], tolerance.times.1),
             Kind::Count | Kind::Fatal | Kind::Error => (least, most),
         };
         !(low..=high).contains(&value)
@@ -195,6 +226,11 @@ impl Figure {
         } else {
             real.all(|value| self.is_far(*value))
         }
+    }
+
+    /// Makes zero far from this figure, because the scenario is meant to show it.
+    pub fn require(&mut self) {
+        (self.least, self.most) = (self.least.max(1), self.most.max(1));
     }
 
     /// Whether it is an error that a producer has retried.
@@ -236,24 +272,27 @@ pub fn figures(
     variant: usize,
     simulated: &[Seen],
     real: &[Seen],
+    tolerance: Tolerance,
 ) -> Vec<Figure> {
     let all = simulated.iter().chain(real).flat_map(|seen| &seen.figures);
     let names: BTreeSet<&(Kind, String)> =
         all.filter(|(_, value)| **value > 0).map(|(name, _)| name).collect();
     let is_calm = is_calm(scenario, variant);
     let figure = |figure: &(Kind, String)| {
-        let values = || simulated.iter().map(|seen| seen.get(figure));
-        let (least, most) = (values().min().unwrap_or(0), values().max().unwrap_or(0));
         let (kind, name) = figure.clone();
-        let is_exact = kind == Kind::Fatal || (kind == Kind::Count && is_calm && least == most);
-        Figure {
-            name,
-            kind,
-            is_exact,
-            least,
-            most,
-            real: real.iter().map(|seen| seen.get(figure)).collect(),
-        }
+        // If one run cannot tell whether something excuses a broken rule, no excuse counts.
+        let is_undecided = simulated.iter().chain(real).any(|it| it.undecided.contains(&name));
+        let value = |seen: &Seen| match is_undecided {
+            true => u64::from(seen.found.contains(&name)),
+            false => seen.get(figure),
+        };
+        let (least, most) = simulated.iter().map(value).minmax().into_option().unwrap_or((0, 0));
+        // Another seed on Kafka does not take back a harm that the model never has.
+        let is_news = most == 0 && real.iter().any(|seen| seen.witnessed.contains(&name));
+        let is_exact =
+            is_news || kind == Kind::Fatal || (kind == Kind::Count && is_calm && least == most);
+        let real = real.iter().map(value).collect();
+        Figure { name, kind, is_exact, least, most, real, tolerance }
     };
     names.into_iter().map(figure).collect()
 }
@@ -268,19 +307,6 @@ fn is_calm(scenario: &Scenario, variant: usize) -> bool {
     scenario.duration.is_none()
         && variant.faults.is_empty()
         && !variant.workloads.iter().any(is_timed)
-}
-
-/// Warns if every real run was many times slower than every simulated one, because races then end
-/// differently.
-pub fn latency_warning(simulated: &[Seen], real: &[Seen]) -> Option<String> {
-    let slowest = simulated.iter().filter_map(|seen| seen.median_latency_ms).reduce(f64::max)?;
-    let fastest = real.iter().filter_map(|seen| seen.median_latency_ms).reduce(f64::min)?;
-    (fastest > slowest * LATENCY_FACTOR).then(|| {
-        format!(
-            "The median latency was {fastest:.0} ms, and {slowest:.1} ms in the simulation. Races \
-             depend on it: set `latency` in the scenario's [cluster] to match this machine."
-        )
-    })
 }
 
 /// The result of a comparison.
@@ -339,19 +365,19 @@ mod tests {
         };
         let [simulated, real] =
             [simulated, real].map(|values| values.iter().map(seen).collect::<Vec<_>>());
-        Agreement::of(&figures(&scenario, 0, &simulated, &real))
+        Agreement::of(&figures(&scenario, 0, &simulated, &real, Tolerance::OF_SEEDS))
             .map_or("open".to_owned(), |it| it.to_string())
     }
 
     #[test]
     fn a_race_differs_only_if_three_real_runs_are_far_from_the_range() {
         let gone = |real| result(FAULT, Kind::Count, &[20, 40], real);
-        assert_eq!([gone(&[5]), gone(&[85]), gone(&[86, 86, 85])], ["agrees"; 3]);
-        assert_eq!([gone(&[4]), gone(&[86, 86])], ["open"; 2]);
-        assert_eq!(gone(&[86, 4, 200]), "differs in `it`");
+        assert_eq!([gone(&[13]), gone(&[52]), gone(&[53, 53, 52])], ["agrees"; 3]);
+        assert_eq!([gone(&[12]), gone(&[53, 53])], ["open"; 2]);
+        assert_eq!(gone(&[53, 12, 200]), "differs in `it`");
         let pause = |real| result(FAULT, Kind::Millis, &[8_000], real);
-        assert_eq!([pause(&[4_000]), pause(&[12_000])], ["agrees"; 2]);
-        assert_eq!(pause(&[3_999, 12_001, 0]), "differs in `it`");
+        assert_eq!([pause(&[6_200]), pause(&[9_800])], ["agrees"; 2]);
+        assert_eq!(pause(&[6_199, 9_801, 0]), "differs in `it`");
     }
 
     #[test]
@@ -367,6 +393,23 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_that_only_kafka_breaks_differs_on_any_seed_and_without_a_ruling() {
+        let scenario =
+            faultline_scenario::parse("mine", "", &(CALM.to_owned() + FAULT)).expect("it is valid");
+        let name = || BTreeSet::from(["it".to_owned()]);
+        let figures_of_it = [((Kind::Error, "it".to_owned()), 1)].into();
+        let broken =
+            Seen { figures: figures_of_it, found: name(), undecided: name(), witnessed: name() };
+        let (whole, excused) = (Seen::default(), Seen { found: name(), ..Seen::default() });
+        let result = |model: &Seen, real: &[Seen]| {
+            let model = std::slice::from_ref(model);
+            Agreement::of(&figures(&scenario, 0, model, real, Tolerance::OF_SEEDS))
+        };
+        assert!(result(&whole, &[whole.clone(), broken.clone()]).is_some_and(|it| it.differs()));
+        assert_eq!(result(&excused, &[broken]), Some(Agreement::Agrees));
+    }
+
+    #[test]
     fn one_real_run_can_contradict_a_rule() {
         assert_eq!(result(FAULT, Kind::Fatal, &[1, 1], &[0]), "differs in `it`");
         assert_eq!(result(FAULT, Kind::Fatal, &[0, 0], &[0, 1]), "differs in `it`");
@@ -375,16 +418,6 @@ mod tests {
             result("", Kind::Count, &[100, 101], &[99]),
             "agrees",
             "the seeds show that it is a race"
-        );
-    }
-
-    #[test]
-    fn a_slow_machine_gets_a_warning() {
-        let seen = |median| [Seen { median_latency_ms: Some(median), ..Seen::default() }];
-        assert_eq!(latency_warning(&seen(12.0), &seen(60.0)), None);
-        assert!(
-            latency_warning(&seen(12.0), &seen(133.0))
-                .is_some_and(|text| text.contains("133 ms, and 12.0 ms"))
         );
     }
 }

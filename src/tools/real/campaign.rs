@@ -10,7 +10,6 @@ use faultline_fuzz::shard::Plan;
 use faultline_fuzz::shrink::{Budget, shrink, without};
 use faultline_fuzz::{Profile, generate, reparsed};
 use faultline_judge::{Failure, RunOutcome, Signature};
-use faultline_protocol::defect::Defects;
 use faultline_report::SCHEMA;
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Variant, render};
@@ -18,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::agreement::{Agreement, Figure};
 use crate::comparison::{Bench, Comparison, seen};
-use crate::processes::{Software, missing};
+use crate::nodes::missing;
 
 /// The real runs after which shrinking starts no further comparison. They take about five minutes.
 const REAL_RUNS_MAX: usize = 9;
@@ -80,7 +79,7 @@ impl RealCampaign {
             }
             one => one,
         };
-        let defects = bench.software.release().map_or(Defects::NONE, Defects::of);
+        let defects = bench.software.kafka.defects();
         let can_play = |scenario: &Scenario| missing(bench.software, scenario, 0).is_none();
         let scenario = generate::playable(profile, seed, defects, can_play);
         let directory = directory.join(format!("seed-{seed}"));
@@ -109,7 +108,9 @@ fn shrunk(
         broken: Default::default(),
     };
     let oracle = |scenario: &Scenario, outcome: &RunOutcome| {
-        is_worth_playing(bench.software, (scenario, outcome), &differing).then(failure)
+        (is_worth_playing(scenario, outcome, &differing)
+            && missing(bench.software, scenario, 0).is_none())
+        .then(failure)
     };
     (bench.say)(&format!("{}, so it is shrunk", first.agreement));
     // The simulation can shrink by itself only what it has more of. Any scenario lacks what only
@@ -151,15 +152,9 @@ fn shrunk(
 
 /// Real runs are slow, so a candidate gets them only if its simulated run is short and shows its
 /// side of a difference.
-fn is_worth_playing(
-    software: &Software,
-    (scenario, outcome): (&Scenario, &RunOutcome),
-    differing: &[Figure],
-) -> bool {
+fn is_worth_playing(scenario: &Scenario, outcome: &RunOutcome, differing: &[Figure]) -> bool {
     let seen = seen(scenario, 0, outcome);
-    generate::ends_soon(outcome)
-        && differing.iter().any(|figure| figure.is_kept_by(&seen))
-        && missing(software, scenario, 0).is_none()
+    generate::ends_soon(outcome) && differing.iter().any(|figure| figure.is_kept_by(&seen))
 }
 
 /// The scenario without one client, without one fault, and without any fault. The most promising
@@ -238,6 +233,9 @@ impl<'a> RealReport<'a> {
         {
             let (result, details) =
                 (&comparison.agreement, comparison.details(self.on, Figure::differs));
+            let files =
+                comparison.files.iter().map(|it| format!("  reports and logs: {}\n", it.display()));
+            let details = details + &String::from_iter(files);
             let _ = writeln!(
                 text,
                 "\nseed {seed} ({}) {result}\n{details}  scenario: {}",
@@ -273,12 +271,9 @@ mod tests {
                 least: 5,
                 most: 5,
                 real: vec![0],
+                tolerance: crate::agreement::Tolerance::OF_SEEDS,
             };
-            is_worth_playing(
-                &Software::Faultline("faultline".into()),
-                (&scenario, &run_one(&scenario, 0, 1)),
-                &[acked],
-            )
+            is_worth_playing(&scenario, &run_one(&scenario, 0, 1), &[acked])
         };
         assert_eq!([is_played(3), is_played(1)], [true, false]);
     }

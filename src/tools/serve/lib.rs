@@ -17,7 +17,6 @@ mod page;
 mod readiness;
 mod security;
 mod server;
-mod standalone;
 mod verdict;
 
 use std::io::{self, Write as _};
@@ -35,7 +34,6 @@ use self::network::Network;
 pub use self::options::{Options, Settings};
 use self::page::Page;
 pub use self::server::Server;
-pub use self::standalone::serve_node;
 
 /// The way in which a server has ended after it had started.
 pub enum Ending {

@@ -177,7 +177,7 @@ fn files_of(name: &str, command: &Command) -> Result<Rc<Files>, String> {
 async fn stop(cluster: &Cluster, service: &Service<'_>) {
     let is_checked = service.command.check.is_some();
     for name in service.machines.iter().filter(|_| is_checked) {
-        cluster.simulation().terminate(name);
+        cluster.testbed.terminate(name);
     }
     await_end(cluster, &service.machines, if is_checked { GRACE } else { Duration::ZERO }).await;
 }
@@ -223,7 +223,7 @@ impl Host {
     fn add_to(self, cluster: &Cluster, delay: Duration) -> Rc<Host> {
         let (host, start) = (Rc::new(self), cluster.testbed.now() + delay);
         let own = host.clone();
-        cluster.simulation().add_machine(&host.name, true, move |world, endpoint| {
+        cluster.testbed.add_machine(&host.name, true, move |world, endpoint| {
             let (Endpoint::Sim(net), host) = (endpoint, own.clone()) else {
                 unreachable!("a simulated machine")
             };

@@ -279,6 +279,7 @@ impl<'a> Life<'a> {
                 self.note(CommandEvent::Flushed);
             }
             Output::Captured(text) => self.captured = text,
+            Output::Changed(_) | Output::Flushing { .. } => unreachable!("no directory is watched"),
         }
         Ok(())
     }

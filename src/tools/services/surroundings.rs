@@ -76,6 +76,7 @@ impl Host {
             hosts: self.routes.hosts(self.name),
             watched_file: command.processed_file.as_ref().map(PathBuf::from),
             seed,
+            ..Launch::default()
         };
         (
             launch,

@@ -231,11 +231,12 @@ pub const SUITES: &[Suite] = &[
         ],
     },
     Suite {
-        name: "kafka-repeats",
-        about: "a finding replays on Apache Kafka with the same bytes",
-        schedule: Rotation(&[PROGRAM, "scenarios tests/suites/kafka"]),
+        name: "kafka-findings",
+        about: "our findings show on Kafka's own code, and a seed repeats there",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/tools/on_kafka.rs"]),
         needs: &["mvn"],
-        steps: &["tests/suites/kafka/repeats $FAULTLINE 10 missed-replacement"],
+        steps: &["PATH=$(dirname $FAULTLINE):$PATH cargo test --release --quiet --test tools -- \
+             --ignored on_kafka::"],
     },
     Suite {
         name: "kafka-mirror",

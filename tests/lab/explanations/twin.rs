@@ -38,6 +38,7 @@ const MAY_STAY_TRUE: &[(&str, &str)] = &[
     ("copy-lost", "offset"),
     ("transaction-open", "offset"),
     ("polled", "offset"),
+    ("lagging", "offset follower"),
     ("never-appended", "record"),
     ("never-processed", "record"),
     // A record can also be missing on both clusters, and a check can fail several times in a run.
@@ -49,7 +50,6 @@ const MAY_STAY_TRUE: &[(&str, &str)] = &[
     // A period can move where nothing happens, and one outage can hit several partitions and
     // clients alike.
     ("held-up", "from to"),
-    ("lagging", "follower"),
     ("no-acks", "from_ms until_ms partition"),
     ("pace", "from_ms until_ms group"),
     ("waited", "client partition from_ms until_ms"),
@@ -62,6 +62,7 @@ const MAY_STAY_TRUE: &[(&str, &str)] = &[
 const SHIPPED: &[&str] = &[
     "abandoned-transaction",
     "unverified-batch",
+    "commit-before-processing",
     "unclean-election",
     "truncate-to-high-watermark",
     "connector-restarts",

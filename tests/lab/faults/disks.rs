@@ -230,5 +230,8 @@ fn a_controller_with_an_empty_disk_gets_a_snapshot() {
     };
     let loaded =
         of_third.find(|event| is_snapshot(&event.what)).expect("the log does not go back that far");
-    assert!(loaded.at.since(returned.at).as_secs() < 2, "it did not write this one itself");
+    assert!(
+        loaded.at.since(returned.at + faultline_runner::cluster::START).as_secs() < 2,
+        "it did not write this one itself"
+    );
 }

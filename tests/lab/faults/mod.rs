@@ -223,7 +223,12 @@ fn a_restart_can_change_the_configuration() {
     assert_eq!((kept.counts.acked, kept.counts.failed), (200, 0));
     // No batch is so small.
     let (_, changed) = run(&format!("{restart}config = {{ \"message.max.bytes\" = 80 }}\n"));
-    assert!(changed.counts.failed > 100 && changed.counts.acked < 100, "{:?}", changed.counts);
+    // A batch that has grown during the start is split and sent again until it expires.
+    assert!(
+        changed.counts.failed + changed.counts.unknown > 100 && changed.counts.acked < 100,
+        "{:?}",
+        changed.counts
+    );
 }
 
 #[test]

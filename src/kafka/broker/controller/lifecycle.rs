@@ -226,7 +226,7 @@ impl BrokerLifecycleManager {
         let Some(completion) = completions.pop() else { return Some(Progress::None) };
         self.is_in_flight = false;
         match completion.result {
-            Ok(reply) => return Some(self.on_response(cx, replicas, completion.tag, &reply)),
+            Ok(reply) => return Some(self.on_response(cx, replicas, completion.tag, &reply, net)),
             // The channel retries on a new connection, within the same timeout.
             Err(RpcError::Disconnected { .. })
                 if cx.now < self.called_at + self.request_timeout =>
@@ -329,6 +329,7 @@ impl BrokerLifecycleManager {
         replicas: &mut ReplicaManager,
         call: Call,
         reply: &Reply,
+        net: &mut Endpoint,
     ) -> Progress {
         let error_code = match call {
             Call::Registration => match reply.decode::<BrokerRegistrationRequest>() {
@@ -346,7 +347,7 @@ impl BrokerLifecycleManager {
             },
             Call::Heartbeat => match reply.decode::<BrokerHeartbeatRequest>() {
                 Ok(response) if response.error_code == 0 => {
-                    self.on_heartbeat(cx, replicas, &response);
+                    self.on_heartbeat(cx, replicas, &response, net);
                     return Progress::Responded;
                 }
                 failed => failed.ok().map(|response| response.error_code),
@@ -365,6 +366,7 @@ impl BrokerLifecycleManager {
         cx: &mut Context,
         replicas: &mut ReplicaManager,
         response: &BrokerHeartbeatResponse,
+        net: &mut Endpoint,
     ) {
         self.failed_attempts = 0;
         for dir in self.offline_dirs.values_mut().filter(|dir| dir.is_sent) {
@@ -380,6 +382,8 @@ impl BrokerLifecycleManager {
             }
             BrokerState::Recovery if !response.is_fenced => {
                 self.state = BrokerState::Running;
+                // Until now, a client was refused and tried another broker (KAFKA-14658).
+                net.open_port();
                 cx.connections.enable();
                 interval = cx.world.first_wait("heartbeat", interval);
             }

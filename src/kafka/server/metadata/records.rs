@@ -173,12 +173,18 @@ pub fn decode_records(bytes: &Bytes) -> Result<Vec<(Offset, LeaderEpoch, Metadat
 pub type ForeignRecord = (Offset, LeaderEpoch, Option<MetadataRecord>);
 
 /// Decodes the log of another program, and says how many bytes of whole batches there are. A record
-/// that is not modelled is `None`, and so is a control record.
+/// that is not modelled is `None`, and so is a control record. One about a broker, a topic or a
+/// partition that cannot be decoded is an error.
 pub fn decode_foreign_records(bytes: &Bytes) -> Result<(Vec<ForeignRecord>, usize), String> {
+    const VITAL: [u8; 8] = [0, 1, 2, 3, 5, 9, 17, 28];
     let mut decoded = Vec::new();
     let length = for_each_record(bytes, |record| {
-        let value =
-            record.value.filter(|_| !record.control).and_then(|value| decode_value(value).ok());
+        // The key of a record follows the version of its frame, and both have one byte.
+        let is_vital = |value: &Bytes| value.get(1).is_some_and(|key| VITAL.contains(key));
+        let value = match record.value.filter(|_| !record.control) {
+            Some(value) if is_vital(&value) => Some(decode_value(value)?),
+            other => other.and_then(|value| decode_value(value).ok()),
+        };
         decoded.push((Offset(record.offset), LeaderEpoch(record.partition_leader_epoch), value));
         Ok(())
     })?;

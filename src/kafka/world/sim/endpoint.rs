@@ -41,6 +41,12 @@ impl SimEndpoint {
         self.core.network.borrow_mut().close(self.machine, conn);
     }
 
+    /// While the port is closed, the machine refuses new connections. It is open when a process
+    /// starts.
+    pub fn set_port_open(&mut self, is_open: bool) {
+        self.core.network.borrow_mut().set_port_open(self.machine, is_open);
+    }
+
     /// See [`Endpoint::peer_host`](super::super::Endpoint::peer_host).
     pub fn peer_host(&self, conn: ConnId) -> String {
         self.core.network.borrow_mut().peer_host(conn)

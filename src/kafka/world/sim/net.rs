@@ -76,6 +76,8 @@ pub(super) struct Machine {
     /// The process is not polled, even if events arrive.
     is_paused: bool,
     listens: bool,
+    /// Its process has closed its port, or has not opened it yet.
+    is_port_closed: bool,
     /// The number of times its address has changed.
     moves: u32,
     inbox: Inbox<Event>,
@@ -246,6 +248,7 @@ impl Network {
             is_running: false,
             is_paused: false,
             listens,
+            is_port_closed: false,
             moves: 0,
             inbox: Inbox::new(Task::Process(id)),
             open: BTreeSet::new(),
@@ -314,7 +317,7 @@ impl Network {
         machine.incarnation = Incarnation(machine.incarnation.0 + 1);
         machine.has_power = true;
         machine.is_running = true;
-        machine.is_paused = false;
+        (machine.is_paused, machine.is_port_closed) = (false, false);
         machine.inbox = Inbox::new(Task::Process(id));
         if let Some(pace) = &mut machine.pace {
             pace.start_over();
@@ -325,6 +328,10 @@ impl Network {
         for conn in std::mem::take(&mut machine.outstanding) {
             self.transmit_late(conn, Packet::Probe, RETRANSMISSION_TIMEOUT, now);
         }
+    }
+
+    pub(super) fn set_port_open(&mut self, id: MachineId, is_open: bool) {
+        self.machine_mut(id).is_port_closed = !is_open;
     }
 
     /// Whether the machine's process is polled when it is woken.
@@ -716,7 +723,7 @@ impl Network {
             machine.outstanding.insert(to);
             return;
         }
-        let accepts = machine.is_running && machine.listens;
+        let accepts = machine.is_running && machine.listens && !machine.is_port_closed;
         match state {
             EndState::Absent if accepts => {
                 machine.open.insert(to);

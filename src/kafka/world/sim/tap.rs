@@ -38,8 +38,7 @@ pub struct Hit {
 
 /// Finds the first rule that matches a message and is not spent, and counts the message against it.
 ///
-/// The simulated network, the network between real processes and the network of a server all decide
-/// with this.
+/// The simulated network and the network of a server both decide with this.
 pub fn apply_first_rule<'a, K: Copy>(
     rules: &'a mut BTreeMap<K, MessageRule>,
     kind: i16,

@@ -13,6 +13,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use faultline_runner::cluster::START;
 use faultline_scenario::{
     Action, AdminAction, Condition, Fault, Links, NetworkAction, ProcessAction, Target, When,
 };
@@ -185,19 +186,25 @@ impl Stage {
                 let me = Target::Broker(broker);
                 let mut episode = Vec::new();
                 let mut start = at_time(begin);
+                let has_ended = is_away
+                    && !matches!(
+                        absence,
+                        Action::Network(_) | Action::Process(ProcessAction::Pause)
+                    );
                 if is_away {
                     episode.push(Fault::generated(start, absence, Some(me.clone()), Some(lasts)));
-                    start = on(1, true, Duration::ZERO);
+                    start = on(1, true, if has_ended { START } else { Duration::ZERO });
                 }
                 let messages = requests(key, is_from_broker.then(|| me.clone()), count);
+                // A start takes the same time at every pace, and the message must outlast it.
+                let (held_for, by) = (by * percent / 100, by + START);
                 episode.push(Fault::generated(
                     start,
                     NetworkAction::DelayMessage { messages, by },
                     None,
                     Some(by * 2),
                 ));
-                // The delay counts as started when it catches its first message.
-                let held = on(episode.len(), false, by * percent / 100);
+                let held = on(episode.len(), false, held_for);
                 episode.push(Fault::generated(
                     held,
                     ProcessAction::PowerLoss(survivors),
@@ -206,7 +213,7 @@ impl Stage {
                 ));
                 if let Some((lasts, cut)) = kept_off.zip(stage.cut_from_brokers(broker)) {
                     let trigger = on(episode.len(), false, Duration::ZERO);
-                    episode.push(Fault::generated(trigger, cut, None, Some(lasts)));
+                    episode.push(Fault::generated(trigger, cut, None, Some(lasts + START)));
                 }
                 episode
             })

@@ -210,6 +210,21 @@ pub fn fewest_faults(
     (search.best, search.failure)
 }
 
+/// Lets states trigger the faults of a scenario whose run `shows` something, with room in their
+/// delays. The result shows it too, and does not depend on the clock.
+pub fn triggered_by_state(scenario: Scenario, shows: &dyn Fn(&RunOutcome) -> bool) -> Scenario {
+    let failure = || Failure {
+        signature: Signature { rule: "witness".to_owned().into(), site: String::new() },
+        broken: Default::default(),
+    };
+    let oracle = |_: &Scenario, outcome: &RunOutcome| shows(outcome).then(failure);
+    let budget = Budget { runs: 400, time: Duration::MAX };
+    let mut search = Search::new(&run_only, scenario, failure(), &oracle, budget);
+    triggers::replace_times(&mut search);
+    triggers::give_room(&mut search);
+    search.best
+}
+
 /// The way in which the damage that refutes a claim came about, according to the run's first
 /// account.
 #[derive(PartialEq, Eq)]
@@ -306,6 +321,7 @@ impl<'a> Search<'a> {
         // smaller failure.
         let needed = loop {
             self.simplify();
+            triggers::give_room(&mut self);
             if let Some(needed) = self.certificate() {
                 break needed;
             }
@@ -550,6 +566,23 @@ mod tests {
         let shrunk = shrink(&scenario, failure("liveness"), &oracle, Budget::default());
         assert_eq!(shrunk.failure, failure("unreadable"));
         assert_eq!((shrunk.faults_after, shrunk.needed.as_slice()), (1, &[true][..]));
+    }
+
+    #[test]
+    fn a_fault_at_the_edge_of_its_time_gets_room_after_the_state_that_it_follows() {
+        let faults = "[[fault]]\nat = '100ms'\ndo = 'pause'\ntarget = 'broker(1)'\nfor = '5s'\n\
+                      [[fault]]\nat = '303ms'\ndo = 'crash'\ntarget = 'broker(1)'\n";
+        let scenario = faultline_scenario::parse("quick", "", &(QUICK.to_owned() + faults));
+        let gap = |outcome: &RunOutcome| match &outcome.faults[..] {
+            [first, second] if first.index == 0 => second.at.since(first.at).as_millis(),
+            _ => 0,
+        };
+        let witness = triggered_by_state(scenario.expect("it is valid"), &|it| gap(it) >= 203);
+        assert!(matches!(
+            witness.variants[0].faults[1].when,
+            faultline_scenario::When::Condition(_)
+        ));
+        assert!(gap(&run_one(&witness, 0, witness.seed)) >= 243);
     }
 
     #[test]

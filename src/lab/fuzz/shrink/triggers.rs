@@ -7,7 +7,7 @@ use std::time::Duration;
 use faultline_judge::RunOutcome;
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::{ControllerEvent, Observation};
-use faultline_scenario::{Comparison, Condition, Counter, Fault, When};
+use faultline_scenario::{Comparison, Condition, Counter, Fault, Scenario, When};
 use faultline_trace::TraceKind;
 use faultline_world::Time;
 
@@ -35,6 +35,40 @@ pub(super) fn replace_times(search: &mut Search<'_>) {
             }
         }
     }
+}
+
+/// Moves each fault away from the edge of the time in which it has its effect. Kafka's own code is
+/// a little earlier or later than the model, and would miss a fault that is timed to the edge.
+pub(super) fn give_room(search: &mut Search<'_>) {
+    const ROOMS_MS: [i64; 2] = [200, 40];
+    for index in 0..search.faults().len() {
+        for room in ROOMS_MS {
+            let mut shows = |ms| {
+                let candidate = shifted(search, index, ms);
+                search.fails(&candidate, candidate.seed).is_some()
+            };
+            let step = match (shows(-room), shows(room)) {
+                (true, true) => break,
+                (false, false) => continue,
+                (true, false) => -room,
+                (false, true) => room,
+            };
+            if shows(2 * step) {
+                search.offer_if_as_robust(&shifted(search, index, step));
+                break;
+            }
+        }
+    }
+}
+
+/// The best scenario with one fault `ms` later, but not before its trigger.
+fn shifted(search: &Search<'_>, index: usize, ms: i64) -> Scenario {
+    search.with(|variant| {
+        let Fault { when, after, .. } = &mut variant.faults[index];
+        let time = if let When::At(at) = when { at } else { after };
+        let by = Duration::from_millis(ms.unsigned_abs());
+        *time = if ms < 0 { time.saturating_sub(by) } else { *time + by };
+    })
 }
 
 /// Offers the condition with no delay, then with rounded delays, then with the exact one.

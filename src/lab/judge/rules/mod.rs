@@ -146,9 +146,9 @@ impl Rule {
         self.definition().sentence
     }
 
-    /// Whether a breach shows without a look into the brokers.
-    pub fn is_seen_by_clients(self) -> bool {
-        self.definition().is_seen_by_clients
+    /// Whether a breach shows in the files and the messages of real brokers.
+    pub fn is_seen_on_kafka(self) -> bool {
+        self.definition().is_seen_on_kafka
     }
 }
 
@@ -158,20 +158,20 @@ pub(crate) struct Definition {
     name: &'static str,
     sentence: &'static str,
     allowance: fn(&Case) -> Option<Allowance>,
-    is_seen_by_clients: bool,
+    is_seen_on_kafka: bool,
 }
 
 impl Definition {
     const fn new(name: &'static str, sentence: &'static str) -> Definition {
-        Definition { name, sentence, allowance: |_| None, is_seen_by_clients: false }
+        Definition { name, sentence, allowance: |_| None, is_seen_on_kafka: false }
     }
 
     const fn allowed_by(self, allowance: fn(&Case) -> Option<Allowance>) -> Definition {
         Definition { allowance, ..self }
     }
 
-    const fn seen_by_clients(self) -> Definition {
-        Definition { is_seen_by_clients: true, ..self }
+    const fn seen_on_kafka(self) -> Definition {
+        Definition { is_seen_on_kafka: true, ..self }
     }
 }
 

@@ -248,7 +248,7 @@ impl ClusterState {
         // A loss that is a bug has its own report.
         if let Some(justified) = justified {
             self.ledger.follow(self.now, Order, position, justified).over(passed);
-        } else if expired.is_none() && !self.is_outside && self.losses(id).next().is_none() {
+        } else if expired.is_none() && !self.is_real && self.losses(id).next().is_none() {
             let wrong = consumer_position::Wrong::MovedWithoutReason(from, to);
             self.report(id, Some(Breach::ConsumerPosition { consumer: client, wrong }));
         }

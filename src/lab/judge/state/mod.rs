@@ -17,7 +17,6 @@ pub(crate) mod faults;
 pub mod groups;
 pub(crate) mod journal;
 pub(crate) mod mirror;
-mod outside;
 pub(crate) mod partition;
 pub(crate) mod producers;
 pub(crate) mod quorum;
@@ -73,11 +72,9 @@ pub struct ClusterState {
     pub violations: Vec<Violation>,
     /// The partitions that did not recover, or could not be read, after all faults had ended.
     pub(crate) stuck: Vec<(Rule, TopicPartition)>,
-    /// The cluster consists of real processes, see `outside.rs`.
-    pub is_outside: bool,
-    /// The offset at which the final reader had to begin in each partition. From outside, only this
-    /// shows deleted records.
-    pub final_read_from: BTreeMap<Name, Offset>,
+    /// The servers are Apache Kafka's. Only the rules that are [seen there](Rule::is_seen_on_kafka)
+    /// apply, because the others would miss events.
+    pub is_real: bool,
     pub(crate) workloads_began: Option<Time>,
     pub(crate) final_read: Option<EventId>,
     /// These two caches spare the events of every record the parsing of a name.
@@ -207,7 +204,6 @@ impl ClusterState {
         match observation {
             Observation::Quorum(event) => return self.observe_quorum(machine, event),
             Observation::Detail(detail) => return self.observe_detail(machine, detail),
-            _ if self.is_outside => return self.observe_from_outside(observation),
             _ if self
                 .brokers
                 .is_check_due(self.now.at, self.settings.brokers.broker_session_timeout) =>
@@ -269,6 +265,9 @@ impl ClusterState {
     pub(crate) fn record(&mut self, subject: Subject, breach: Breach, ruling: Ruling) {
         let Moment { event, at } = self.now;
         let rule = breach.rule();
+        if self.is_real && !rule.is_seen_on_kafka() {
+            return;
+        }
         self.stuck.extend(
             subject
                 .partition()

@@ -190,6 +190,11 @@ impl ClusterState {
         left.next().map(|invented| Breach::InventedBatch { broker, offset: invented.base_offset })
     }
 
+    /// The `retention.bytes` that a partition has now, unless there is no limit.
+    pub fn retention_bytes(&self, partition: TopicPartition) -> Option<u64> {
+        self.settings.topic(partition)?.retention_bytes.try_into().ok()
+    }
+
     fn log_start_moved(
         &mut self,
         at: usize,
@@ -703,8 +708,7 @@ impl ClusterState {
     /// Whether the leader holds nothing at `from` or later. A consumer there gets no further,
     /// whatever the high watermark is.
     pub fn has_nothing_from(&self, id: &TopicPartition, from: Offset) -> bool {
-        let partition =
-            self.partitions.get(id).filter(|partition| partition.is_led() && !self.is_outside);
+        let partition = self.partitions.get(id).filter(|partition| partition.is_led());
         let leader = partition.and_then(|partition| partition.replica(partition.leader));
         leader.is_some_and(|leader| {
             leader.log.batches.last().is_none_or(|last| last.last_offset < from)

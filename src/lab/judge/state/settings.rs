@@ -236,10 +236,6 @@ impl Settings {
         self.topics.iter().filter(|topic| topic.compacts).map(|topic| topic.name.as_str())
     }
 
-    pub fn has_changed_min_isr(&self) -> bool {
-        self.started.iter().any(|action| change_of(MIN_ISR, action).is_some())
-    }
-
     /// Whether a fault has asked to raise the `min.insync.replicas` of a partition above this size
     /// of its ISR.
     pub fn has_raised_min_isr(&self, partition: TopicPartition, isr_size: usize) -> bool {

@@ -41,12 +41,12 @@ impl Nemesis {
             DiskAction::DropCache => {
                 for machine in machines {
                     self.note_unkept_writes(machine, false);
-                    self.cluster.simulation().drop_page_cache(machine);
+                    self.cluster.testbed.drop_page_cache(machine);
                 }
                 machines.to_vec()
             }
             DiskAction::Replace => {
-                let (sim, now) = (self.cluster.simulation().clone(), self.cluster.testbed.now());
+                let (sim, now) = (self.cluster.testbed.clone(), self.cluster.testbed.now());
                 for machine in machines {
                     // The logs are listed first, because the power loss removes directories that
                     // were not synced.
@@ -71,7 +71,7 @@ impl Nemesis {
     pub(super) fn note_unkept_writes(&self, machine: &str, at_power_loss: bool) {
         let judge = &mut self.cluster.recorder.state().cluster;
         let broker = broker_of(machine).filter(|broker| judge.has_lied(*broker));
-        let Some((sim, broker)) = self.cluster.testbed.simulation().zip(broker) else { return };
+        let (Some(broker), sim) = (broker, &self.cluster.testbed) else { return };
         for (path, bytes) in sim.unkept_writes(machine, at_power_loss) {
             let bytes = bytes.filter(|_| path.ends_with(".log"));
             judge.write_is_lost(
@@ -124,7 +124,7 @@ impl Nemesis {
 /// Flips one bit in each chosen file, and returns the places, such as `broker-1:data/orders-0/….log
 /// byte 75`.
 fn rot_bits(cluster: &Cluster, machine: &str, rot: &BitRot, on: &DiskScope) -> Vec<String> {
-    let disk = cluster.simulation().disk(machine);
+    let disk = cluster.testbed.disk(machine);
     let mut places = Vec::new();
     for dir in directories(&disk, "") {
         let names = disk.read_dir(&dir).unwrap_or_default();
@@ -140,7 +140,7 @@ fn rot_bits(cluster: &Cluster, machine: &str, rot: &BitRot, on: &DiskScope) -> V
         };
         for file in chosen {
             let Some(position) = position(&disk, file, rot.place) else { continue };
-            if cluster.simulation().rot(machine, file, position, 1 << rot.bit).is_ok() {
+            if cluster.testbed.rot(machine, file, position, 1 << rot.bit).is_ok() {
                 places.push(format!("{machine}:{file} byte {position}"));
             }
         }

@@ -26,11 +26,11 @@ impl Machines for Nemesis {
     }
 
     fn change_address(&mut self, machine: &str) {
-        self.cluster.simulation().change_address(machine);
+        self.cluster.testbed.change_address(machine);
     }
 
     fn restore_addresses(&mut self, machine: &str) {
-        self.cluster.simulation().restore_addresses(machine);
+        self.cluster.testbed.restore_addresses(machine);
     }
 
     fn change_id(&mut self, machine: &str, new_id: u32) {
@@ -91,24 +91,24 @@ impl Machines for Nemesis {
             None => of_machine.remove(&fault),
         };
         let total = of_machine.values().fold(Load::default(), |sum, one| sum.and(*one));
-        self.cluster.simulation().set_load(machine, total);
+        self.cluster.testbed.set_load(machine, total);
         self.blame_load(machine);
     }
 
     fn step_clock(&mut self, machine: &str, by_ns: i64) {
-        self.cluster.simulation().step_clock(machine, by_ns);
+        self.cluster.testbed.step_clock(machine, by_ns);
     }
 
     fn add_clock_drift(&mut self, machine: &str, ppm: i64) {
-        self.cluster.simulation().add_clock_drift(machine, ppm);
+        self.cluster.testbed.add_clock_drift(machine, ppm);
     }
 
     fn freeze_clock(&mut self, machine: &str) {
-        self.cluster.simulation().freeze_clock(machine);
+        self.cluster.testbed.freeze_clock(machine);
     }
 
     fn thaw_clock(&mut self, machine: &str) {
-        self.cluster.simulation().thaw_clock(machine);
+        self.cluster.testbed.thaw_clock(machine);
     }
 
     fn cut(&mut self, link: &Link) {

@@ -80,9 +80,7 @@ impl Nemesis {
     }
 
     pub(super) fn blame(&self, place: Place, brake: Brake, fault: Option<usize>) {
-        if let Some(sim) = self.cluster.testbed.simulation() {
-            sim.blame(place, brake, fault);
-        }
+        self.cluster.testbed.blame(place, brake, fault);
     }
 }
 

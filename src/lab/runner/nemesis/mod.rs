@@ -16,7 +16,6 @@ mod schedule;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_scenario::topology::{others_in_racks, whole_nodes};
@@ -98,7 +97,7 @@ impl Nemesis {
         let has_message_faults = needs_frame_reader(variant);
         if has_message_faults {
             let recorder = cluster.recorder.clone();
-            cluster.testbed.on_hit(Rc::new(move || recorder.notify()));
+            cluster.testbed.on_hit(move || recorder.notify());
         }
         Nemesis {
             cluster,
@@ -200,7 +199,7 @@ impl Nemesis {
     /// Resets loads, clocks, addresses and disks to their state before any fault.
     fn heal_machines(&mut self) {
         self.cluster.testbed.heal_disks();
-        let Some(sim) = self.cluster.testbed.simulation() else { return };
+        let sim = self.cluster.testbed.clone();
         for machine in std::mem::take(&mut self.loads).into_keys() {
             sim.set_load(&machine, Load::default());
         }
@@ -279,6 +278,10 @@ impl Nemesis {
         self.note_in_its_cluster(self.cluster.testbed.now(), machine, TraceKind::Started);
         self.cluster.testbed.start(machine);
         if let Some(controller) = self.controller_in(machine).cloned() {
+            // The controller of the old process may still be in its orderly stop.
+            if self.stopping_controllers.remove(&controller) {
+                self.stop(&controller, None, self.cluster.testbed.now());
+            }
             self.boot(&controller);
         }
     }
@@ -298,9 +301,8 @@ impl Injector for Nemesis {
         &mut self.schedule
     }
 
-    /// The schedule stands still while servers start, because real ones need seconds for that.
     fn origin(&self) -> Time {
-        self.started_at + self.cluster.testbed.time_to_start()
+        self.started_at
     }
 
     /// A message belongs to one role, even in a combined node.
@@ -426,9 +428,5 @@ impl ClusterView for Nemesis {
                     .sum()
             }
         }
-    }
-
-    fn is_starting(&self, machine: &str) -> bool {
-        self.cluster.testbed.is_starting(machine)
     }
 }

@@ -24,11 +24,6 @@ pub trait ClusterView {
     /// Counts the records of a topic or a partition.
     fn count(&self, what: Counter, of: &str) -> u64;
 
-    /// Whether the machine's process was started and is not working yet.
-    fn is_starting(&self, _machine: &str) -> bool {
-        false
-    }
-
     /// The machines of a target that only a scenario with a mirror has.
     fn resolve_across(&self, _target: &Target) -> Vec<String> {
         Vec::new()
@@ -67,9 +62,7 @@ pub trait ClusterView {
                 match entry.state {
                     EntryState::Waiting | EntryState::Armed(_) => false,
                     EntryState::Started(_) => !ended,
-                    EntryState::Ended => {
-                        !entry.resolved.iter().any(|machine| self.is_starting(machine))
-                    }
+                    EntryState::Ended => true,
                 }
             }
         }

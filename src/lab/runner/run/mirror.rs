@@ -75,7 +75,7 @@ impl<'a> Remote<'a> {
         (state.retention, state.written.has_transactions) =
             (Retention::Nothing, config.is_exactly_once);
         let recorder = source.recorder.for_target(mirror.host("").into(), state);
-        let cluster = Cluster::start(source.cluster.simulation(), recorder.clone(), &variant);
+        let cluster = Cluster::start(&source.cluster.testbed, recorder.clone(), &variant);
         let target = Supervisor {
             testbed: source.testbed.clone(),
             cluster,
@@ -405,7 +405,7 @@ impl<'a> Remote<'a> {
             });
         }
         target.enter(Phase::FinalRead);
-        target.final_read().await;
+        target.final_read().await?;
         self.note_emptied_logs();
         target.check_copies();
         let clients = target.variant.workloads.iter().map(|workload| workload.name().clone());
@@ -429,7 +429,7 @@ impl Supervisor {
     /// Whether each partition that a group reads has a leader that one of its members can reach.
     /// `read_for` gives the topics that stand for the one of a member's workload.
     fn serves_groups(&self, read_for: impl Fn(&str) -> Vec<String>) -> bool {
-        let (state, simulation) = (self.recorder.state(), self.cluster.simulation());
+        let (state, simulation) = (self.recorder.state(), &self.cluster.testbed);
         let members = self.variant.workloads.iter();
         let members =
             members.filter_map(|it| Some((&it.membership()?.group, it.topic(), it.name())));

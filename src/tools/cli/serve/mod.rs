@@ -7,10 +7,8 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::mpsc;
 
-use faultline_cli::logging::LogArgs;
-use faultline_cli::tools::serve::{NodeArgs, ServeArgs, ServeNodeArgs};
+use faultline_cli::tools::serve::{NodeArgs, ServeArgs};
 use faultline_cli::{Exit, complain, print, stop_signal};
-use faultline_real::processes::NODE_STARTED;
 use faultline_serve::control::{self, NodeName};
 use faultline_serve::{Ending, Options, Settings};
 use futures_util::future::{Either, select};
@@ -75,13 +73,6 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
         faultline_serve::serve(&settings, started, stop_signal)
     };
     report(ending?)
-}
-
-pub fn serve_node(args: &ServeNodeArgs) -> anyhow::Result<Exit> {
-    LogArgs { log: None }.start(LevelFilter::WARN)?;
-    process::end_on_panic();
-    let started = || print(&format!("{NODE_STARTED}\n"));
-    report(faultline_serve::serve_node(&args.properties, &args.hosts, started, stop_signal())?)
 }
 
 pub fn node(args: &NodeArgs) -> anyhow::Result<Exit> {

@@ -28,7 +28,7 @@ pub const TRACED: &[Sysno] = &[
     clone, set_tid_address, exit, exit_group, wait4, waitid, kill, tkill, tgkill, pause,
     rt_sigsuspend, rt_sigtimedwait,
     clone3, rseq, io_uring_setup, epoll_pwait2, listen, signalfd, signalfd4, pwrite64, pwritev,
-    msync,
+    msync, ftruncate, rename, unlink,
     alarm, setitimer, getitimer, timerfd_create, timerfd_settime, timerfd_gettime,
     timer_create, timer_settime, timer_gettime, timer_getoverrun, timer_delete,
 ];
@@ -66,13 +66,18 @@ impl Tracer {
             times | getrusage | sysinfo | getcpu | sched_getaffinity => self.describe_host(call),
             getrandom => Outcome::Returns(self.write_random(memory, a, b)),
             sched_setaffinity => DONE,
+            fsync | fdatasync | msync if let Some(outcome) = self.flush_watched(call) => outcome,
             fsync | fdatasync | msync if self.thread(tid).woken.is_some() => DONE,
             // A flush takes time, so a crash can fall between two commits of an embedded database.
             fsync | fdatasync | msync => {
                 self.report.outputs.push(Output::Flushed);
                 self.block(tid, Wait::Time, self.after(100 * MICROSECOND))
             }
-            pwrite64 | pwritev => self.store(),
+            pwrite64 | pwritev => self.store(call),
+            ftruncate | rename | unlink => {
+                self.note_change(call);
+                Outcome::Free
+            }
             sched_yield if self.thread(tid).woken.is_some() => DONE,
             sched_yield => self.block(tid, Wait::Time, self.after(10 * MICROSECOND)),
             nanosleep => self.sleep(call, None, a, b),

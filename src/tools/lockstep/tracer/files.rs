@@ -65,7 +65,8 @@ impl Tracer {
     }
 
     /// Lets a write to a file pass.
-    pub(super) fn store(&mut self) -> Outcome {
+    pub(super) fn store(&mut self, call: Call) -> Outcome {
+        self.note_change(call);
         if !matches!(self.report.outputs.last(), Some(Output::Stored)) {
             self.report.outputs.push(Output::Stored);
         }
@@ -180,7 +181,7 @@ impl Tracer {
                 return Ok(if is_hidden {
                     DONE
                 } else if is_write {
-                    self.store()
+                    self.store(call)
                 } else {
                     Outcome::Free
                 });

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{self, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
@@ -112,12 +112,37 @@ fn mount_all(launch: &Launch) -> Result<()> {
             NONE,
         )?;
     }
+    if !launch.bound.is_empty() {
+        bind_all(&launch.bound)?;
+    }
     for (path, contents) in &launch.replaced_files {
         if path.is_file() {
             replace(path, contents)?;
         } else if path.starts_with(PRIVATE_DIRECTORY) {
             fs::write(path, contents)?;
         }
+    }
+    Ok(())
+}
+
+/// Shows directories of the host at fixed paths.
+fn bind_all(bound: &[(PathBuf, String)]) -> Result<()> {
+    // They may lie below the directories that are covered next.
+    let opened = bound
+        .iter()
+        .map(|(path, _)| fs::File::open(path).with_context(|| path.display().to_string()));
+    let opened = opened.collect::<Result<Vec<_>>>()?;
+    for directory in [PRIVATE_DIRECTORY, "/tmp"] {
+        mount(Some("tmpfs"), directory, Some("tmpfs"), MsFlags::empty(), NONE)
+            .context(directory)?;
+    }
+    for (source, (_, name)) in opened.iter().zip(bound) {
+        let (source, target) = (
+            format!("/proc/self/fd/{}", source.as_raw_fd()),
+            Path::new(PRIVATE_DIRECTORY).join(name),
+        );
+        fs::create_dir(&target)?;
+        mount(Some(source.as_str()), &target, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ mod sys;
 mod threads;
 mod timers;
 mod watchdog;
+mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -66,6 +67,9 @@ struct Tracer {
     /// The device number of the terminal.
     terminal: u64,
     watched_file: Option<PathBuf>,
+    watched_directory: Option<PathBuf>,
+    /// The threads that flush a file there. Each has the result of its call, once that is known.
+    flushes: BTreeMap<i32, Option<i64>>,
     /// Incomplete lines, by process and descriptor. The watched file has the descriptor `None`.
     lines: BTreeMap<(i32, Option<i32>), Vec<u8>>,
     timers: BTreeMap<timers::Key, timers::Timer>,
@@ -99,7 +103,7 @@ fn answers() -> io::Result<File> {
 fn serve() -> Result<()> {
     let (mut turns, mut answers) = (io::stdin().lock(), answers()?);
     let launch = match receive(&mut turns)? {
-        Job::Trace(launch) => launch,
+        Job::Trace(launch) => *launch,
         Job::Hold { directory, changes } => {
             isolate::hold(&directory, &changes)?;
             send(&mut answers, &Ok::<_, String>(Report::default()))?;
@@ -153,6 +157,8 @@ impl Tracer {
             is_dirty: false,
             terminal: nix::sys::stat::fstat(terminal)?.st_rdev,
             watched_file: launch.watched_file.as_ref().map(|file| launch.directory.join(file)),
+            watched_directory: launch.watched_directory.clone(),
+            flushes: BTreeMap::new(),
             lines: BTreeMap::new(),
             report: Report::default(),
         };
@@ -172,6 +178,7 @@ impl Tracer {
                 Input::Connected(connection) => self.establish(connection)?,
                 Input::Received(connection, bytes) => self.deliver(connection, &bytes),
                 Input::Closed(connection) => self.hang_up(connection),
+                Input::Flushed { thread, has_failed } => self.end_flush(thread, has_failed),
                 Input::Terminate => self.signal_process(self.first_process, libc::SIGTERM)?,
             }
         }

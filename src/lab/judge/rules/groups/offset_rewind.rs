@@ -10,7 +10,7 @@ pub const RULE: Definition = Definition::new(
     "a member continues at the offset that its group has committed",
 )
 .allowed_by(allowance)
-.seen_by_clients();
+.seen_on_kafka();
 
 /// A group without members may lose its offsets after `offsets.retention.minutes` (KIP-211), which
 /// is no breach.

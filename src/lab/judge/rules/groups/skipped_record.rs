@@ -5,22 +5,19 @@ use std::cell::LazyCell;
 
 use faultline_trace::history::History;
 
-use crate::Superseded;
 use crate::rules::history::poll_order::Skip;
 use crate::rules::prelude::*;
 use crate::state::groups::Skipped;
 
 pub const RULE: Definition =
     Definition::new("skipped-record", "a group that commits after processing skips no record")
-        .seen_by_clients();
+        .seen_on_kafka();
 
 /// Returns at most one breach for each group and partition. Its first record is the first with the
 /// gravest ruling.
 pub fn check(state: &ClusterState, history: &History) -> Vec<(TopicPartition, Breach, Ruling)> {
     let skipped = state.groups.skipped(history);
     let judge = LazyCell::new(|| Judge::new(state, history));
-    // Nobody sees the cleaner of a real broker at work.
-    let superseded = LazyCell::new(|| Superseded::of(state, history));
     let of_partition = |Skipped { group, partition, committed, offsets }| {
         let members: Vec<Name> =
             state.settings.members(Name::of(&group)).map(|(name, _)| name).collect();
@@ -35,13 +32,11 @@ pub fn check(state: &ClusterState, history: &History) -> Vec<(TopicPartition, Br
         let is_removed = |allowance: &Option<Allowance>| {
             allowance.is_some_and(|of| REMOVED.contains(&of.cause()))
         };
-        let may_be_compacted = |offset: &Offset| {
-            let value = log.acknowledged_at(*offset).filter(|_| state.is_outside);
-            value.is_some_and(|value| superseded.ruling(&partition.name, &value.into()).is_some())
-        };
-        let offsets = offsets.into_iter().filter(|offset| !may_be_compacted(offset));
-        let records: Vec<_> =
-            offsets.map(rule_on).filter(|(_, allowance)| !is_removed(allowance)).collect();
+        let records: Vec<_> = offsets
+            .into_iter()
+            .map(rule_on)
+            .filter(|(_, allowance)| !is_removed(allowance))
+            .collect();
         let (offset, allowance) =
             *records.iter().find(|(_, allowance)| allowance.is_none()).or(records.first())?;
         let breach = Breach::Skipped { group, committed, records: records.len(), offset };

@@ -6,7 +6,7 @@ use crate::rules::prelude::*;
 pub const RULE: Definition =
     Definition::new("stuck-consumer", "after all faults have ended, consumers read to the end")
         .allowed_by(allowance)
-        .seen_by_clients();
+        .seen_on_kafka();
 
 fn allowance(case: &Case) -> Option<Allowance> {
     let (state, partition) = (case.state, case.partition()?);

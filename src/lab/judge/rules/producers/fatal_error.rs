@@ -13,7 +13,7 @@ pub const RULE: Definition = Definition::new(
     "a client gets a fatal error only for a reason, such as a successor or a timeout",
 )
 .allowed_by(allowance)
-.seen_by_clients();
+.seen_on_kafka();
 
 pub fn check_producer(
     state: &ClusterState,

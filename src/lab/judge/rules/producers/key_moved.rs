@@ -6,4 +6,4 @@ pub const RULE: Definition = Definition::new(
     "key-moved",
     "the records of a key go to one partition as long as their number stays (BuiltInPartitioner)",
 )
-.seen_by_clients();
+.seen_on_kafka();

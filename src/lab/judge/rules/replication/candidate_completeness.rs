@@ -13,7 +13,8 @@ pub const RULE: Definition = Definition::new(
     "candidate completeness (every member of the ISR, who may be elected, holds everything below \
      the high watermark)",
 )
-.allowed_by(allowance);
+.allowed_by(allowance)
+.seen_on_kafka();
 
 /// `news` are the batches that `leader` has just committed at `offsets`.
 #[inline]

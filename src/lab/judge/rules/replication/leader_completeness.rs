@@ -13,7 +13,8 @@ pub const RULE: Definition = Definition::new(
     "leader-completeness",
     "leader completeness (a leader holds everything below the true high watermark)",
 )
-.allowed_by(allowance);
+.allowed_by(allowance)
+.seen_on_kafka();
 
 /// `lacks` is the first committed offset that the new leader does not have. Nobody misses deleted
 /// records.

@@ -11,7 +11,7 @@ pub const RULE: Definition = Definition::new(
     "a cluster in which every fault has ended gets all replicas back in sync",
 )
 .allowed_by(allowance)
-.seen_by_clients();
+.seen_on_kafka();
 
 fn allowance(case: &Case) -> Option<Allowance> {
     match case.breach {

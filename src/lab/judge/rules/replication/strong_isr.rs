@@ -8,4 +8,5 @@ pub const RULE: Definition = Definition::new(
     "strong-isr",
     "no member of the ISR has another record in the place of a committed one",
 )
-.allowed_by(allowance);
+.allowed_by(allowance)
+.seen_on_kafka();

@@ -7,4 +7,4 @@ pub const RULE: Definition = Definition::new(
     "a cluster in which every fault has ended can be read to the end",
 )
 .allowed_by(|case| case.state.why_not_readable(case.partition()?))
-.seen_by_clients();
+.seen_on_kafka();

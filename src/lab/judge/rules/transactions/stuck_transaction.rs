@@ -10,7 +10,7 @@ pub const RULE: Definition = Definition::new(
     "a producer gets its id, and every partition gets the marker of a decided transaction",
 )
 .allowed_by(allowance)
-.seen_by_clients();
+.seen_on_kafka();
 
 /// Checks how long `partitions` have waited for their markers since all faults ended.
 pub fn check<'a>(

@@ -1,24 +1,22 @@
-//! Finds the features of a scenario that only a simulation has. Such a variant does not run on real
-//! processes.
+//! Finds the features of a scenario that only the model has. Such a variant does not run on Apache
+//! Kafka.
 
 use std::collections::BTreeSet;
 
 use faultline_config::BrokerConfig;
-use faultline_protocol::defect::{Defect, Defects};
+use faultline_protocol::defect::Defect;
 use faultline_scenario::disk::DiskAction;
-use faultline_scenario::{
-    Action, AdminAction, Fault, ProcessAction, Scenario, SeekTo, Target, Variant, Workload,
-};
+use faultline_scenario::{Action, AdminAction, ProcessAction, Scenario, SeekTo, Variant, Workload};
 use faultline_world::sim::{Survival, Survivors};
 
 use super::Software;
-use super::durable::SyncFaults;
+use super::page_cache::is_playable;
 
 /// Returns the end of the sentence "needs …", or `None` if the variant can run.
 pub fn missing(software: &Software, scenario: &Scenario, variant: usize) -> Option<String> {
     let point = &scenario.variants[variant];
     let by_faults = point.faults.iter().find_map(|fault| missing_for(&fault.action));
-    let by_client = || software.java_client().and_then(|_| missing_in_java_client(point));
+    let by_client = || missing_in_java_client(point).filter(|_| software.has_java_client);
     by_faults
         .or_else(by_client)
         .or_else(|| missing_in_cluster(point))
@@ -27,15 +25,6 @@ pub fn missing(software: &Software, scenario: &Scenario, variant: usize) -> Opti
 
 /// The part of [`missing`] that applies only if the workloads use Kafka's own clients.
 pub fn missing_in_java_client(variant: &Variant) -> Option<String> {
-    let pauses_client = |fault: &&Fault| {
-        matches!(
-            fault.action,
-            Action::Process(ProcessAction::Pause | ProcessAction::PauseLoop { .. })
-        ) && matches!(fault.target, Some(Target::Client(_) | Target::Group(_)))
-    };
-    if let Some(fault) = variant.faults.iter().find(pauses_client) {
-        return Some(format!("`{}` of a client: a JVM for each Java client", fault.action.name()));
-    }
     let seeks_time = |workload: &Workload| match workload {
         Workload::Consume { membership: Some(member), .. } => {
             member.seek.is_some_and(|seek| matches!(seek.to, SeekTo::Time(_)))
@@ -52,23 +41,11 @@ pub fn missing_in_java_client(variant: &Variant) -> Option<String> {
 fn missing_for(action: &Action) -> Option<String> {
     let is_whole = |survival| matches!(survival, Survival::Nothing | Survival::Everything);
     match action {
-        Action::Disk { what: DiskAction::Fault(fault), on: _ }
-            if SyncFaults::effect(fault).is_some() =>
-        {
-            None
-        }
+        Action::Disk { what: DiskAction::Fault(fault), on: _ } if is_playable(fault) => None,
         Action::Disk { what: _, on: _ } => Some(format!("`{}`: a simulated disk", action.name())),
-        Action::Clock(_) => Some(format!("`{}`: a clock for each machine", action.name())),
-        Action::Process(ProcessAction::SlowCpu { .. } | ProcessAction::SlowDrain { .. }) => {
-            Some(format!("`{}`: a processor for each machine", action.name()))
-        }
         Action::Process(ProcessAction::ChangeAddress) => {
             Some(format!("`{}`: a name that can point to another address", action.name()))
         }
-        Action::Process(ProcessAction::ChangeId { .. }) => Some(format!(
-            "`{}`: a broker that joins later, which only a simulation has",
-            action.name()
-        )),
         Action::Process(ProcessAction::PowerLoss(Survivors { pages, entries })) => {
             let is_possible = is_whole(*pages) && is_whole(*entries);
             (!is_possible)
@@ -78,33 +55,22 @@ fn missing_for(action: &Action) -> Option<String> {
             AdminAction::AddController(_)
             | AdminAction::RemoveController(_)
             | AdminAction::MoveReplica { .. },
-        ) => Some(format!("`{}`: the addresses and paths of a simulation", action.name())),
-        Action::Process(_) | Action::Network(_) | Action::Admin(_) => None,
+        ) => Some(format!("`{}`: the voters and paths of the model", action.name())),
+        Action::Process(_) | Action::Clock(_) | Action::Network(_) | Action::Admin(_) => None,
     }
 }
 
 fn missing_in_cluster(variant: &Variant) -> Option<String> {
-    let cluster = &variant.cluster;
-    let mut links =
-        cluster.links.iter().map(|link| link.forgets_idle).chain([cluster.link.forgets_idle]);
-    let need = if let Some(program) = variant.workloads.iter().find_map(Workload::program) {
-        return Some(format!("the program `{program}`, which runs only in a simulation"));
-    } else if variant.producers().any(|(_, load, _)| load.resumption.is_some()) {
-        "`back-after` of a producer, which only a simulation has"
+    let (config, mut programs) =
+        (&variant.cluster.config, variant.workloads.iter().filter_map(Workload::program));
+    let need = if let Some(program) = programs.find(|it| !variant.commands.contains_key(*it)) {
+        return Some(format!("the program `{program}`, which only a test in Rust can run"));
     } else if variant.mirror.is_some() {
-        "`[mirror]`: a second cluster, which only a simulation has"
-    } else if cluster.config.kraft_version > 0 {
+        "`[mirror]`: a second cluster, which only the model has"
+    } else if config.kraft_version > 0 {
         "`kraft.version` 1: controllers that are formatted with their voters"
-    } else if cluster.config.producer_id_block_size
-        != BrokerConfig::default().producer_id_block_size
-    {
+    } else if config.producer_id_block_size != BrokerConfig::default().producer_id_block_size {
         "`producer.id.block.size`, which is a constant in Kafka"
-    } else if !cluster.clocks.is_empty() {
-        "`[[clock]]`: a clock for each machine"
-    } else if !cluster.event_cost.is_zero() {
-        "`event-cost`: a processor for each machine"
-    } else if links.any(|forgets_idle| forgets_idle.is_some()) {
-        "`forgets-idle`: a firewall"
     } else {
         return None;
     };
@@ -114,7 +80,7 @@ fn missing_in_cluster(variant: &Variant) -> Option<String> {
 /// A release of Kafka has its own defects and no others. Of variants that differ by one of them,
 /// only the one with it is about that release.
 fn missing_defects(software: &Software, scenario: &Scenario, variant: &Variant) -> Option<String> {
-    let own = software.release().map_or(Defects::NONE, Defects::of);
+    let own = software.kafka.defects();
     let all: BTreeSet<Defect> =
         scenario.variants.iter().flat_map(|variant| variant.cluster.defects.iter()).collect();
     let is_on = |defect: &Defect| variant.cluster.defects.contains(*defect);

@@ -4,12 +4,9 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::future::poll_fn;
 use std::mem::take;
 use std::rc::Rc;
 use std::sync::LazyLock;
-use std::task::{Poll, Waker};
-use std::time::Duration;
 use std::vec::Drain;
 
 use bytes::Bytes;
@@ -21,11 +18,9 @@ use faultline_client::{
 use faultline_config::{Acks, ConsumerConfig, ProducerConfig};
 use faultline_protocol::detail::PositionStep;
 use faultline_protocol::{ErrorCode, ErrorName, LeaderEpoch, Offset, ResetReason, TopicPartition};
-use faultline_runner::clients::{ExternalClients, ExternalConsumer, ExternalProducer, Offsets};
-use faultline_runner::testbed::Testbed;
+use faultline_runner::clients::{ExternalConsumer, ExternalProducer, Offsets};
 use faultline_world::name::Name;
-use faultline_world::sim::ProcessFuture;
-use faultline_world::{Endpoint, Process, Time};
+use faultline_world::{Endpoint, Time};
 use kafka_protocol::messages::{ApiKey, TopicName};
 use regex::Regex;
 use serde::Deserialize;
@@ -35,13 +30,10 @@ use serde_json::{Value as Json, json};
 /// `producer-1.7`.
 pub struct Bridge {
     send: Box<dyn Fn(Json)>,
-    /// The replies to all clients stay in one order, so a member releases a partition before the
-    /// next one gets it.
     replies: RefCell<VecDeque<(String, Reply)>>,
-    /// The machine of each client that has not been killed.
-    alive: RefCell<BTreeMap<String, Name>>,
+    /// The clients that have not been killed.
+    alive: RefCell<BTreeSet<String>>,
     silenced: RefCell<BTreeSet<String>>,
-    wakers: RefCell<BTreeMap<Name, Waker>>,
     clients: Cell<u64>,
 }
 
@@ -135,21 +127,25 @@ impl Thrown {
 
 impl Bridge {
     pub fn new(send: impl Fn(Json) + 'static) -> Rc<Bridge> {
-        let (replies, alive, silenced, wakers, clients) = Default::default();
-        Rc::new(Bridge { send: Box::new(send), replies, alive, silenced, wakers, clients })
+        let (replies, alive, silenced, clients) = Default::default();
+        Rc::new(Bridge { send: Box::new(send), replies, alive, silenced, clients })
     }
 
-    /// The machine of a client that may still send. A client that has crashed must neither commit
-    /// nor leave its group, but the JVM can only close it.
-    pub fn machine_of(&self, client: &str) -> Option<Name> {
-        let is_silenced = self.silenced.borrow().contains(client);
-        client.rsplit_once('.').filter(|_| !is_silenced).map(|(machine, _)| Name::of(machine))
+    /// Whether a client has crashed. It must then neither commit nor leave its group, but the JVM
+    /// can only close it.
+    pub fn is_silenced(&self, client: &str) -> bool {
+        self.silenced.borrow().contains(client)
+    }
+
+    /// The number of replies that wait for their clients.
+    pub fn replies(&self) -> usize {
+        self.replies.borrow().len()
     }
 
     /// Takes in a reply of the JVM.
     pub fn receive(&self, json: &str) -> serde_json::Result<()> {
         self.replies.borrow_mut().push_back(serde_json::from_str(json)?);
-        self.wake_next();
+        self.drop_replies_to_killed();
         Ok(())
     }
 
@@ -159,7 +155,7 @@ impl Bridge {
         self.replies
             .borrow_mut()
             .extend(facts.into_iter().map(|fact| (client.to_owned(), Reply::Logged(fact))));
-        self.wake_next();
+        self.drop_replies_to_killed();
     }
 
     /// Takes in a request of a client. Java's producer does not say whether `commitTransaction` has
@@ -167,72 +163,12 @@ impl Bridge {
     pub fn note_request(&self, client: &str, frame: &[u8]) {
         if frame.starts_with(&(ApiKey::EndTxn as i16).to_be_bytes()) {
             self.replies.borrow_mut().push_back((client.to_owned(), Reply::SentEndTxn));
-            self.wake_next();
+            self.drop_replies_to_killed();
         }
     }
 
-    /// Wakes the machine that the oldest reply is for. Replies to killed clients are dropped.
-    fn wake_next(&self) {
-        let mut replies = self.replies.borrow_mut();
-        while let Some((client, _)) = replies.front() {
-            match self.alive.borrow().get(client) {
-                Some(machine) => {
-                    if let Some(waker) = self.wakers.borrow().get(machine) {
-                        waker.wake_by_ref();
-                    }
-                    return;
-                }
-                None => drop(replies.pop_front()),
-            }
-        }
-    }
-}
-
-impl ExternalClients for Bridge {
-    fn producer(
-        self: Rc<Self>,
-        machine: Name,
-        config: &ProducerConfig,
-    ) -> Box<dyn ExternalProducer> {
-        Box::new(Producer::new(&self, machine, config))
-    }
-
-    fn consumer(
-        self: Rc<Self>,
-        machine: Name,
-        config: &ConsumerConfig,
-    ) -> Box<dyn ExternalConsumer> {
-        Box::new(Consumer::new(&self, machine, config))
-    }
-
-    fn drive(
-        self: Rc<Self>,
-        machine: Name,
-        mut process: Box<dyn Process>,
-        mut net: Endpoint,
-        testbed: Rc<dyn Testbed>,
-    ) -> ProcessFuture {
-        Box::pin(async move {
-            // Nothing tells an idle process that the workloads must stop.
-            const IDLE_MAX: Duration = Duration::from_secs(1);
-            process.start(&mut net);
-            while !process.is_finished() {
-                let latest = testbed.now() + IDLE_MAX;
-                let mut timer =
-                    testbed.sleep_until(process.deadline().map_or(latest, |at| at.min(latest)));
-                let mut has_waited = false;
-                poll_fn(|context| {
-                    if std::mem::replace(&mut has_waited, true) {
-                        return Poll::Ready(());
-                    }
-                    self.wakers.borrow_mut().insert(machine, context.waker().clone());
-                    self.wake_next();
-                    timer.as_mut().poll(context)
-                })
-                .await;
-                process.on_timer(&mut net);
-            }
-        })
+    fn drop_replies_to_killed(&self) {
+        self.replies.borrow_mut().retain(|(client, _)| self.alive.borrow().contains(client));
     }
 }
 
@@ -297,7 +233,7 @@ impl Remote {
         [mut set, defaults]: [BTreeMap<&str, String>; 2],
     ) -> Remote {
         let id = format!("{machine}.{}", bridge.clients.replace(bridge.clients.get() + 1));
-        bridge.alive.borrow_mut().insert(id.clone(), machine);
+        bridge.alive.borrow_mut().insert(id.clone());
         set.retain(|key, value| defaults.get(key) != Some(value));
         let remote = Remote { bridge: bridge.clone(), id };
         remote.call(kind, json!(set));
@@ -312,15 +248,14 @@ impl Remote {
     fn next(&self) -> Option<Reply> {
         let (_, reply) =
             self.bridge.replies.borrow_mut().pop_front_if(|(client, _)| *client == self.id)?;
-        self.bridge.wake_next();
         Some(reply)
     }
 
     fn kill(&self) {
-        let was_alive = self.bridge.alive.borrow_mut().remove(&self.id).is_some();
+        let was_alive = self.bridge.alive.borrow_mut().remove(&self.id);
         if was_alive {
             self.call("kill", Json::Null);
-            self.bridge.wake_next();
+            self.bridge.drop_replies_to_killed();
         }
     }
 }
@@ -342,7 +277,7 @@ fn offsets_json(offsets: &Offsets) -> Json {
         .collect()
 }
 
-struct Producer {
+pub struct Producer {
     remote: Remote,
     acks: Acks,
     next_id: u64,
@@ -358,7 +293,7 @@ struct Producer {
 }
 
 impl Producer {
-    fn new(bridge: &Rc<Bridge>, machine: Name, config: &ProducerConfig) -> Producer {
+    pub fn new(bridge: &Rc<Bridge>, machine: Name, config: &ProducerConfig) -> Producer {
         Producer {
             remote: Remote::open(
                 bridge,
@@ -555,7 +490,7 @@ enum Polling {
     Returned(Vec<Record>, Positions),
 }
 
-struct Consumer {
+pub struct Consumer {
     remote: Remote,
     group: Option<ConsumerGroupMetadata>,
     assignment: BTreeSet<TopicPartition>,
@@ -588,7 +523,7 @@ fn offsets_of(positions: Positions) -> impl Iterator<Item = (TopicPartition, Off
 }
 
 impl Consumer {
-    fn new(bridge: &Rc<Bridge>, machine: Name, config: &ConsumerConfig) -> Consumer {
+    pub fn new(bridge: &Rc<Bridge>, machine: Name, config: &ConsumerConfig) -> Consumer {
         let mut entries = config.entries();
         entries.extend(config.group_id.clone().map(|id| ("group.id", id)));
         entries.extend(config.group_instance_id.clone().map(|id| ("group.instance.id", id)));
@@ -974,7 +909,7 @@ mod tests {
                 producer.on_timer(&mut net);
             }
             producer.kill();
-            assert_eq!(bridge.machine_of("p.0"), None, "it cannot commit later");
+            assert!(bridge.is_silenced("p.0"), "it cannot commit later");
             producer.may_have_committed()
         };
         for steps in [0, 1] {
@@ -1011,9 +946,6 @@ mod tests {
         first.kill();
         second.on_timer(&mut net);
         assert_eq!(second.assignment(), [TopicPartition::new("orders", 0)]);
-        assert_eq!(
-            [bridge.machine_of("a.0"), bridge.machine_of("b.1")],
-            [None, Some(Name::of("b"))]
-        );
+        assert!(bridge.is_silenced("a.0") && !bridge.is_silenced("b.1"));
     }
 }

@@ -19,8 +19,8 @@ import org.apache.kafka.common.serialization.*;
 
 /**
  * Runs Kafka's own producers and consumers for `faultline run --on kafka --java-client`. It decides nothing: each line
- * of input is one call of one client, and each reply is a line of output that begins with "!". All other output is the
- * clients' log. `clients/java.rs` is the other end, and explains the replies.
+ * on its socket is one call of one client, and each reply is a line of output that begins with "!". All other output is the
+ * clients' log. `java.rs` is the other end, and explains the replies.
  */
 public class Clients {
     static final ObjectMapper JSON = new ObjectMapper();
@@ -36,8 +36,8 @@ public class Clients {
         });
         bootstrap = arguments[0];
         warmUp();
-        System.out.println("the clients are ready");
-        var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        var calls = new java.net.Socket(arguments[1], 1);
+        var input = new BufferedReader(new InputStreamReader(calls.getInputStream(), StandardCharsets.UTF_8));
         for (String line; (line = input.readLine()) != null; ) {
             JsonNode call = JSON.readTree(line);
             String id = call.get(0).asText(), name = call.get(1).asText();
@@ -46,8 +46,10 @@ public class Clients {
                 new Thread(ALL.get(id), id).start();
             }
             Client client = ALL.get(id);
+            // A client of an earlier JVM on this machine is not known.
+            if (client == null) continue;
             if (name.equals("kill")) ALL.remove(id).kill();
-            else if (client != null) client.calls.add(new Call(name, call.get(2), System.nanoTime()));
+            else client.calls.add(new Call(name, call.get(2), System.nanoTime()));
         }
         Runtime.getRuntime().halt(0);
     }

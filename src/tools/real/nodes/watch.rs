@@ -1,6 +1,5 @@
-//! Observes a real cluster through its disks. The controllers' metadata log has the leaders, the
-//! ISR and the fenced brokers, in the order of the decisions. The brokers' logs have the end
-//! offsets.
+//! Reads the decisions of real controllers from their metadata logs: the leaders, the ISRs and the
+//! fenced brokers, in their order.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt as _;
@@ -9,14 +8,15 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use faultline_controller::Before;
-use faultline_judge::ClusterState;
-use faultline_log::batch::{HEADER_BYTES, Header};
-use faultline_protocol::observe::ControllerEvent;
+use faultline_protocol::observe::{ControllerEvent, Observation, QuorumEvent};
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_server::metadata::{
     ForeignRecord, ImageChanges, MetadataImage, MetadataRecord, decode_foreign_records,
 };
+use faultline_world::name::Name;
+use kafka_protocol::messages::TopicName;
 use serde::Deserialize;
+use uuid::Uuid;
 
 /// Reads the metadata log of every controller.
 pub struct Watch {
@@ -24,12 +24,20 @@ pub struct Watch {
     image: MetadataImage,
     /// The next record that will be committed.
     next: Offset,
-    tails: BTreeMap<PathBuf, Tail>,
+    /// The epoch of the record before it.
+    last_epoch: LeaderEpoch,
+    /// The active controller, with its epoch.
+    active: Option<(Name, LeaderEpoch)>,
+    /// The leader of each epoch of a partition, and the ISR with which that epoch began.
+    leaders: BTreeMap<(TopicPartition, LeaderEpoch), (BrokerId, Vec<BrokerId>)>,
+    replicas: BTreeMap<TopicPartition, Vec<BrokerId>>,
+    /// The names of all topics that have ever existed.
+    names: BTreeMap<Uuid, String>,
 }
 
 struct Controller {
     id: BrokerId,
-    machine: String,
+    machine: Name,
     log: PathBuf,
     /// The number of bytes that were read from each file.
     read: BTreeMap<PathBuf, u64>,
@@ -46,7 +54,7 @@ struct QuorumState {
 
 impl Watch {
     /// `logs` has the node id, the machine and the metadata log directory of each controller.
-    pub fn new(logs: Vec<(BrokerId, String, PathBuf)>) -> Watch {
+    pub fn new(logs: Vec<(BrokerId, Name, PathBuf)>) -> Watch {
         let controller = |(id, machine, log)| Controller {
             id,
             machine,
@@ -58,28 +66,112 @@ impl Watch {
             controllers: logs.into_iter().map(controller).collect(),
             image: MetadataImage::default(),
             next: Offset::ZERO,
-            tails: BTreeMap::new(),
+            last_epoch: LeaderEpoch::NONE,
+            active: None,
+            leaders: BTreeMap::new(),
+            replicas: BTreeMap::new(),
+            names: BTreeMap::new(),
         }
+    }
+
+    /// Returns the elections and the decisions since the last call, each with its controller. An
+    /// error continues a sentence about a controller.
+    pub fn changes(&mut self) -> Result<Vec<(Name, Observation)>, String> {
+        let (before, mut all) = (self.active, Vec::new());
+        self.active = self.active_controller();
+        // A single controller reports no elections in the model either.
+        if before != self.active && self.controllers.len() > 1 {
+            let deposed = before
+                .map(|(machine, leader_epoch)| (machine, QuorumEvent::Deposed { leader_epoch }));
+            let (log_end, last_epoch) = (self.next, before.map_or(LeaderEpoch::NONE, |it| it.1));
+            let elected = self.active.map(|(machine, leader_epoch)| {
+                (machine, QuorumEvent::Elected { leader_epoch, log_end, last_epoch })
+            });
+            all.extend(
+                deposed
+                    .into_iter()
+                    .chain(elected)
+                    .map(|(machine, it)| (machine, Observation::Quorum(it))),
+            );
+        }
+        let machine = self.active.map_or(self.controllers[0].machine, |it| it.0);
+        for decision in self.decisions()? {
+            match &decision {
+                ControllerEvent::PartitionChanged {
+                    partition,
+                    leader,
+                    leader_epoch,
+                    isr,
+                    replicas,
+                    ..
+                } => {
+                    self.leaders
+                        .entry((*partition, *leader_epoch))
+                        .or_insert((*leader, isr.clone()));
+                    self.replicas.insert(*partition, replicas.clone());
+                }
+                ControllerEvent::PartitionDeleted { partition, .. } => {
+                    self.leaders.retain(|(of, _), _| of != partition)
+                }
+                _ => {}
+            }
+            all.push((machine, Observation::Controller(decision)));
+        }
+        Ok(all)
+    }
+
+    /// The partition that a message means. It has either the name of its topic, or the id.
+    pub fn partition(&self, name: &TopicName, id: Uuid, index: i32) -> Option<TopicPartition> {
+        let name = if id.is_nil() { name.0.as_str() } else { self.names.get(&id)? };
+        Some(TopicPartition::new(name, index)).filter(|it| self.replicas.contains_key(it))
+    }
+
+    pub fn leader_in(&self, partition: TopicPartition, epoch: LeaderEpoch) -> Option<BrokerId> {
+        Some(self.leaders.get(&(partition, epoch))?.0)
+    }
+
+    pub fn first_isr_if_led_by(
+        &self,
+        broker: BrokerId,
+        partition: TopicPartition,
+        epoch: LeaderEpoch,
+    ) -> Option<Vec<BrokerId>> {
+        self.leaders.get(&(partition, epoch)).filter(|it| it.0 == broker).map(|it| it.1.clone())
+    }
+
+    pub fn replicas_of(&self, partition: TopicPartition) -> &[BrokerId] {
+        self.replicas.get(&partition).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the changes that were committed since the last call. A record is committed once a
     /// majority has it.
-    pub fn changes(&mut self) -> Vec<ControllerEvent> {
+    fn decisions(&mut self) -> Result<Vec<ControllerEvent>, String> {
         for controller in &mut self.controllers {
-            // A file that is being replaced is there the next time.
-            let _ = controller.read_new();
+            match controller.read_new() {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(format!("has a metadata log that cannot be read: {error}"));
+                }
+                // A file that is being replaced is there the next time.
+                _ => {}
+            }
+        }
+        if self.committed(self.next + -1).is_some_and(|(epoch, _)| epoch != self.last_epoch) {
+            return Err("has lost metadata that the judge had taken for committed".to_owned());
         }
         let mut events = Vec::new();
         while let Some((epoch, record)) = self.committed(self.next) {
             if let Some(record) = record.filter(is_replayed) {
+                if let MetadataRecord::Topic { name, id } = &record {
+                    self.names.insert(*id, name.clone());
+                }
                 let before = Before::of(&self.image, &record);
                 let mut changes = ImageChanges::default();
                 self.image.apply(self.next, epoch, &record, &mut changes);
                 before.state_change(&self.image, &record, &changes, |event| events.push(event));
             }
-            self.next = self.next + 1;
+            (self.next, self.last_epoch) = (self.next + 1, epoch);
         }
-        events
+        Ok(events)
     }
 
     fn committed(&self, offset: Offset) -> Option<(LeaderEpoch, Option<MetadataRecord>)> {
@@ -92,7 +184,7 @@ impl Watch {
     }
 
     /// The machine of the active controller, as the controllers know it.
-    pub fn active_controller(&self) -> Option<&str> {
+    fn active_controller(&self) -> Option<(Name, LeaderEpoch)> {
         let state = |controller: &Controller| {
             let text = fs::read_to_string(controller.log.join("quorum-state")).ok()?;
             serde_json::from_str::<QuorumState>(&text).ok()
@@ -101,32 +193,7 @@ impl Watch {
             self.controllers.iter().filter_map(state).max_by_key(|state| state.leader_epoch)?;
         let active =
             self.controllers.iter().find(|controller| controller.id.0 == latest.leader_id)?;
-        Some(&active.machine)
-    }
-
-    /// Reports the leader's log end offset, and the lowest one in the ISR. `data_of` returns the
-    /// log directories of a broker.
-    pub fn note_ends<D: Iterator<Item = PathBuf>>(
-        &mut self,
-        partition: &TopicPartition,
-        state: &mut ClusterState,
-        data_of: impl Fn(BrokerId) -> D,
-    ) {
-        let Some(known) = state.partitions.get(partition) else { return };
-        let (leader, isr) = (known.leader, known.isr.clone());
-        let name = partition.plain().to_string();
-        let mut end_of = |broker| {
-            let logs = data_of(broker).map(|directory| directory.join(&name));
-            logs.filter_map(|log| {
-                self.tails.entry(log.clone()).or_insert_with(Tail::new).end(&log).ok()
-            })
-            .max()
-        };
-        let Some(log_end) = end_of(leader) else { return };
-        let in_sync: Option<Vec<Offset>> = isr.into_iter().map(end_of).collect();
-        if let Some(committed) = in_sync.and_then(|ends| ends.into_iter().min()) {
-            state.note_ends(partition, log_end, committed);
-        }
+        Some((active.machine, LeaderEpoch(latest.leader_epoch)))
     }
 }
 
@@ -177,7 +244,8 @@ impl Controller {
             let mut bytes = vec![0; usize::try_from(length - from).map_err(io::Error::other)?];
             file.read_exact_at(&mut bytes, from)?;
             // The end of a batch that is being written is read with the next call.
-            let Ok((records, read)) = decode_foreign_records(&Bytes::from(bytes)) else { continue };
+            let (records, read) =
+                decode_foreign_records(&Bytes::from(bytes)).map_err(io::Error::other)?;
             let entry = |(offset, epoch, record): ForeignRecord| (offset, (epoch, record));
             self.records.extend(records.into_iter().map(entry));
             self.read.insert(path, from + read as u64);
@@ -186,70 +254,22 @@ impl Controller {
     }
 }
 
-/// The position up to which a partition's log was scanned.
-struct Tail {
-    segment: PathBuf,
-    position: u64,
-    end: Offset,
-}
-
-impl Tail {
-    fn new() -> Tail {
-        Tail { segment: PathBuf::new(), position: 0, end: Offset::ZERO }
-    }
-
-    /// Returns the log end offset.
-    fn end(&mut self, log: &Path) -> io::Result<Offset> {
-        let last = segments(log)?.pop().ok_or(io::ErrorKind::NotFound)?;
-        let file = fs::File::open(&last)?;
-        if last != self.segment
-            || file.metadata()?.len() < self.position
-            || !self.read_new(&file)?
-        {
-            // The segment is new, or was truncated and may have grown again since.
-            let base = last.file_stem().and_then(|name| name.to_str()?.parse().ok());
-            *self = Tail { segment: last, position: 0, end: Offset(base.unwrap_or(0)) };
-            self.read_new(&file)?;
-        }
-        Ok(self.end)
-    }
-
-    /// Returns false if the next bytes are not a batch that continues the log. Compaction leaves
-    /// gaps.
-    fn read_new(&mut self, file: &fs::File) -> io::Result<bool> {
-        let length = file.metadata()?.len();
-        let mut header = [0; HEADER_BYTES];
-        while self.position + HEADER_BYTES as u64 <= length {
-            file.read_exact_at(&mut header, self.position)?;
-            let header =
-                Header::parse(&header).ok().filter(|header| header.base_offset >= self.end);
-            let Some(header) = header else { return Ok(false) };
-            if self.position + header.size_bytes as u64 > length {
-                break;
-            }
-            self.position += header.size_bytes as u64;
-            self.end = header.last_offset() + 1;
-        }
-        Ok(true)
-    }
-}
-
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use faultline_protocol::PartitionEpoch;
 
     use super::*;
 
     /// Written by a controller of Apache Kafka 4.4.0: one broker, and a topic with two partitions.
     /// Then the broker died.
-    const LOG: &[u8] = include_bytes!("testdata/kafka-4.4-metadata.log");
+    pub const LOG: &[u8] = include_bytes!("testdata/kafka-4.4-metadata.log");
 
-    fn watch(directory: &Path, logs: &[&[u8]]) -> Watch {
+    pub fn watch(directory: &Path, logs: &[&[u8]]) -> Watch {
         let logs = logs.iter().enumerate().map(|(number, bytes)| {
             let log = directory.join(number.to_string());
             fs::create_dir_all(&log).unwrap();
             fs::write(log.join("00000000000000000000.log"), bytes).unwrap();
-            (BrokerId(3001 + number as i32), format!("controller-{number}"), log)
+            (BrokerId(3001 + number as i32), format!("controller-{number}").into(), log)
         });
         Watch::new(logs.collect())
     }
@@ -257,7 +277,7 @@ mod tests {
     #[test]
     fn kafkas_own_metadata_log_says_who_leads() {
         let directory = tempfile::tempdir().unwrap();
-        let events = watch(directory.path(), &[LOG]).changes();
+        let events = watch(directory.path(), &[LOG]).decisions().unwrap();
         let fenced = events.iter().filter_map(|event| match event {
             ControllerEvent::Fenced { broker: BrokerId(1), fenced, .. } => Some(*fenced),
             _ => None,
@@ -292,10 +312,10 @@ mod tests {
     fn what_one_of_three_controllers_has_is_not_committed() {
         let directory = tempfile::tempdir().unwrap();
         let half = &LOG[..LOG.len() / 2];
-        let committed = watch(&directory.path().join("a"), &[half]).changes();
+        let committed = watch(&directory.path().join("a"), &[half]).decisions().unwrap();
         let mut three = watch(&directory.path().join("b"), &[LOG, half, half]);
-        assert_eq!(three.changes(), committed);
+        assert_eq!(three.decisions().unwrap(), committed);
         fs::write(directory.path().join("b/2/00000000000000000000.log"), LOG).unwrap();
-        assert!(!three.changes().is_empty());
+        assert!(!three.decisions().unwrap().is_empty());
     }
 }

@@ -1,0 +1,66 @@
+//! Rulings on a run on Apache Kafka. Its logs, its controller's decisions and its clients are seen,
+//! but not the memory of its leaders and coordinators.
+//!
+//! The judge's rules apply as far as that goes. If they find no allowance, an event that is not
+//! seen may still be one. The ruling is then "not known". Damage that nothing could allow with
+//! these settings and faults is a bug.
+
+use faultline_scenario::{Action, MetricKind, Variant, metric};
+
+use super::{Damage, Finding, Judge, Rule, Ruling, RunOutcome, Violation, findings_by};
+use crate::check::{self, Anomalies, Context};
+
+/// Whether the value of a metric can be known on Apache Kafka.
+pub fn is_seen_on_kafka(name: &str) -> bool {
+    match metric(name).map(|metric| metric.kind) {
+        // Its producers are seen, but not a marker that a coordinator has yet to write.
+        Some(MetricKind::Violation) if Rule::named(name) == Some(Rule::StuckTransaction) => false,
+        Some(MetricKind::Violation) => Rule::named(name).is_some_and(Rule::is_seen_on_kafka),
+        Some(MetricKind::Count | MetricKind::Millis) => {
+            !["committed-lag", "final-lag", "rebalancing"].contains(&name)
+        }
+        Some(MetricKind::Anomaly) | None => true,
+    }
+}
+
+/// Whether the judge sees everything that can excuse the loss of a record. It does not see which
+/// writes a faulty disk has dropped.
+pub fn sees_all_losses(variant: &Variant) -> bool {
+    !variant.faults.iter().any(|fault| matches!(fault.action, Action::Disk { .. }))
+}
+
+/// Rules on the damage that shows on Apache Kafka.
+pub fn findings_on_kafka(
+    variant: &Variant,
+    outcome: &RunOutcome,
+    anomalies: &Anomalies,
+) -> Vec<Finding> {
+    let (judge, possible) =
+        (Judge::of(outcome), check::allowed(&Context::of_run(variant, outcome)));
+    let seen = |ruling: Ruling, may_be_allowed: bool| match ruling {
+        Ruling::Bug(_) if may_be_allowed => Ruling::Unknown,
+        // The decision behind a bug is not seen either.
+        Ruling::Bug(_) => Ruling::Bug(String::new()),
+        Ruling::Expected(_) | Ruling::KnownDefect(_) | Ruling::Unknown => ruling,
+    };
+    let on_violation = |violation: &Violation| {
+        use Rule::{CandidateCompleteness, KeyMoved, LeaderCompleteness, LogMatching, StrongIsr};
+        let may_be_allowed = match violation.rule {
+            KeyMoved => false,
+            LogMatching | LeaderCompleteness | CandidateCompleteness | StrongIsr => {
+                !sees_all_losses(variant)
+            }
+            _ => !variant.faults.is_empty(),
+        };
+        seen(violation.ruling.clone(), may_be_allowed)
+    };
+    let mut findings = findings_by(outcome, anomalies, on_violation, |anomaly, case| {
+        let is_decided = anomaly.is_loss() && sees_all_losses(variant);
+        let may_be_allowed = !is_decided && possible.iter().any(|row| row.anomaly == anomaly);
+        seen(judge.anomaly(anomaly, case), may_be_allowed)
+    });
+    findings.retain(
+        |finding| !matches!(finding.rule, Damage::Violation(rule) if !rule.is_seen_on_kafka()),
+    );
+    findings
+}

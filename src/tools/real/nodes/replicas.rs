@@ -1,0 +1,647 @@
+//! Turns the files and the frames of a real broker into the events that our own brokers report.
+//!
+//! Segments show appends and truncations, and `leader-epoch-checkpoint` shows when the broker
+//! begins to lead. Its fetches show when it follows. Its responses show the high watermark, which
+//! is therefore known up to half a second late. A leader's own view of its ISR stays hidden.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use bytes::Bytes;
+use faultline_log::batch::Header;
+use faultline_protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic};
+use faultline_protocol::observe::{
+    BrokerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent,
+    TruncationReason,
+};
+use faultline_protocol::produce::{ProduceRequest, ProduceResponse};
+use faultline_protocol::wire::{self, RequestFrame};
+use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
+use faultline_scenario::Variant;
+use faultline_world::ConnId;
+use kafka_protocol::messages::{ApiKey, BrokerRegistrationRequest, DeleteRecordsRequest};
+
+use super::log::{Log, Stored};
+use super::watch::Watch;
+
+/// The file that an orderly stop leaves in each log directory.
+pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
+
+/// The replicas of one process of a broker.
+pub struct Replicas<'a> {
+    broker: BrokerId,
+    variant: &'a Variant,
+    watch: &'a RefCell<Watch>,
+    retention_bytes: RetentionBytes<'a>,
+    log_dirs: Vec<PathBuf>,
+    all: BTreeMap<TopicPartition, Replica>,
+    connections: BTreeMap<ConnId, Connection>,
+    /// A client has asked this process to delete records.
+    is_asked_to_delete: bool,
+    events: Vec<Observation>,
+}
+
+/// Returns the `retention.bytes` that a partition has now, unless there is no limit.
+pub type RetentionBytes<'a> = &'a dyn Fn(TopicPartition) -> Option<u64>;
+
+struct Replica {
+    log: Log,
+    start: Offset,
+    high_watermark: Offset,
+    /// The highest leader epoch that it has shown, also in an earlier process.
+    epoch: LeaderEpoch,
+    /// Whether it leads in that epoch. `None` until this process has shown a role.
+    leads: Option<bool>,
+    /// The last event about its topic's id was sent.
+    has_id: bool,
+}
+
+#[derive(Default)]
+struct Connection {
+    /// A peer has opened it, so it carries requests to this broker.
+    is_incoming: bool,
+    /// The requests that await a response, by their correlation ids.
+    requests: BTreeMap<i32, RequestFrame>,
+    /// The partitions that the broker fetches here, each with the leader epoch that it has named.
+    session: BTreeMap<TopicPartition, LeaderEpoch>,
+    /// The high watermarks in the last response to its fetch. It has applied them by its next one.
+    heard: Vec<(TopicPartition, LeaderEpoch, Offset)>,
+}
+
+/// The entries of a checkpoint file, each as its words (`CheckpointFile`).
+fn checkpoint(path: &Path) -> Vec<Vec<String>> {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    text.lines().skip(2).map(|line| line.split(' ').map(str::to_owned).collect()).collect()
+}
+
+fn last_epoch(log: &Log) -> Option<LeaderEpoch> {
+    let entries = checkpoint(&log.directory.join("leader-epoch-checkpoint"));
+    entries.last()?.first()?.parse().ok().map(LeaderEpoch)
+}
+
+fn unreadable(request: &RequestFrame, error: impl std::fmt::Display) -> String {
+    let RequestFrame { api_key, api_version, .. } = request;
+    format!(
+        "has a request with key {api_key} and version {api_version} that cannot be read: {error}"
+    )
+}
+
+impl<'a> Replicas<'a> {
+    /// Reads the logs with which a process starts.
+    pub fn load(
+        broker: BrokerId,
+        log_dirs: impl Iterator<Item = PathBuf>,
+        variant: &'a Variant,
+        watch: &'a RefCell<Watch>,
+        retention_bytes: RetentionBytes<'a>,
+    ) -> io::Result<Replicas<'a>> {
+        let (all, connections, is_asked_to_delete, events) = Default::default();
+        let log_dirs = Vec::from_iter(log_dirs);
+        let mut new = Replicas {
+            broker,
+            variant,
+            watch,
+            retention_bytes,
+            log_dirs,
+            all,
+            connections,
+            is_asked_to_delete,
+            events,
+        };
+        for log_dir in new.log_dirs.clone() {
+            let paths = fs::read_dir(&log_dir)?.map(|entry| Ok(entry?.path()));
+            for path in paths.collect::<io::Result<BTreeSet<PathBuf>>>()? {
+                if let Some(partition) = new.partition_in(&path) {
+                    new.load_replica(partition, path, &log_dir)?;
+                }
+            }
+        }
+        Ok(new)
+    }
+
+    fn load_replica(
+        &mut self,
+        partition: TopicPartition,
+        path: PathBuf,
+        log_dir: &Path,
+    ) -> io::Result<()> {
+        let mut log = Log::new(path);
+        log.read()?;
+        let stored = |file: &str| {
+            let entries = checkpoint(&log_dir.join(file));
+            let own = entries.iter().find_map(|words| match &words[..] {
+                [topic, index, offset] if format!("{topic}-{index}") == *partition.name => {
+                    offset.parse().ok()
+                }
+                _ => None,
+            });
+            Offset(own.unwrap_or(0)).clamp(log.first_base(), log.end())
+        };
+        let start = stored("log-start-offset-checkpoint");
+        let high_watermark = stored("replication-offset-checkpoint").max(start);
+        let batches = Vec::from_iter(log.batches().filter(|it| it.last_offset >= start));
+        let epoch = last_epoch(&log)
+            .max(batches.last().map(|it| it.leader_epoch))
+            .unwrap_or(LeaderEpoch::NONE);
+        let (log_end, clean) = (log.end(), log_dir.join(CLEAN_SHUTDOWN).exists());
+        self.all.insert(
+            partition,
+            Replica { log, start, high_watermark, epoch, leads: None, has_id: false },
+        );
+        self.name_topic(partition);
+        let loaded = LogEvent::Loaded {
+            log_start: start,
+            log_end,
+            high_watermark,
+            batches,
+            dropped_bytes: 0,
+            clean,
+        };
+        self.events.push(Observation::Log(partition, loaded));
+        Ok(())
+    }
+
+    pub fn take_events(&mut self) -> Vec<Observation> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// The partition whose log a directory has. Kafka renames one that it is going to delete.
+    fn partition_in(&self, directory: &Path) -> Option<TopicPartition> {
+        let name =
+            directory.file_name()?.to_str().filter(|it| *it != faultline_log::METADATA_LOG)?;
+        let is_log = directory.parent().is_some_and(|it| self.log_dirs.iter().any(|dir| dir == it));
+        TopicPartition::parse(name).filter(|_| is_log)
+    }
+
+    /// Reports the id of the topic to which a log belongs, once it is on the disk.
+    fn name_topic(&mut self, partition: TopicPartition) {
+        let Some(replica) = self.all.get_mut(&partition).filter(|it| !it.has_id) else { return };
+        let text = fs::read_to_string(replica.log.directory.join("partition.metadata"))
+            .unwrap_or_default();
+        let id = text.lines().find_map(|line| line.strip_prefix("topic_id: "));
+        if let Some(topic_id) = id.and_then(faultline_log::uuid_text::decode) {
+            replica.has_id = true;
+            self.events.push(Observation::Log(partition, LogEvent::OfTopic { topic_id }));
+        }
+    }
+
+    /// Reads the logs in which these files have changed, or which these directories were.
+    pub fn changed(&mut self, paths: impl Iterator<Item = PathBuf>) -> io::Result<()> {
+        let mut logs = BTreeSet::new();
+        for path in paths {
+            if let Some(partition) = self.partition_in(&path) {
+                self.all.remove(&partition);
+            }
+            logs.extend(path.parent().map(Path::to_owned));
+        }
+        for directory in logs.into_iter().filter(|it| it.is_dir()) {
+            if let Some(partition) = self.partition_in(&directory) {
+                self.read(partition, directory)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, partition: TopicPartition, directory: PathBuf) -> io::Result<()> {
+        let replica = self.all.entry(partition).or_insert_with(|| Replica {
+            log: Log::new(directory),
+            start: Offset::ZERO,
+            high_watermark: Offset::ZERO,
+            epoch: LeaderEpoch::NONE,
+            leads: None,
+            has_id: false,
+        });
+        let (old_end, change) = (replica.log.end(), replica.log.read()?);
+        let (first_base, log_bytes, epoch) =
+            (replica.log.first_base(), replica.log.bytes(), last_epoch(&replica.log));
+        let config = self.variant.topics.iter().find(|it| it.name == partition.topic.0.as_str());
+        let config = config.map_or(self.variant.cluster.config.log.clone(), |it| {
+            it.effective_config(&self.variant.cluster.config).log
+        });
+        let mut events = Vec::new();
+        if let Some((from, to)) = change.truncated {
+            let reason = if to < replica.start {
+                TruncationReason::OutOfRange
+            } else {
+                TruncationReason::DivergingEpoch
+            };
+            (replica.start, replica.high_watermark) =
+                (replica.start.min(to), replica.high_watermark.min(to));
+            events.push(LogEvent::Truncated { from, to, reason });
+        }
+        if change.is_compacted {
+            let to = replica.log.active_base().min(old_end);
+            events.push(LogEvent::Compacted {
+                from: first_base,
+                to,
+                batches: replica
+                    .log
+                    .batches()
+                    .filter(|it| replica.start <= it.last_offset && it.base_offset < to)
+                    .collect(),
+                delete_retention_ms: config.compaction.delete_retention.as_millis() as i64,
+                tombstones: Vec::new(),
+            });
+        }
+        self.name_topic(partition);
+        self.events.extend(events.into_iter().map(|it| Observation::Log(partition, it)));
+        let reason = match (self.retention_bytes)(partition) {
+            _ if first_base > old_end => LogStartReason::Leader,
+            Some(limit) if limit <= log_bytes => LogStartReason::RetentionSize,
+            _ => LogStartReason::RetentionTime,
+        };
+        self.move_start(partition, first_base, reason);
+        for batch in change.appended {
+            self.appended(partition, batch);
+        }
+        let end = self.all[&partition].log.end();
+        if let Some(epoch) = epoch.filter(|it| *it > self.all[&partition].epoch) {
+            self.lead(partition, epoch, end);
+        }
+        // Nobody fetches from the only replica, and it commits each record at once.
+        if self.watch.borrow().replicas_of(partition) == [self.broker] {
+            self.commit(partition, end);
+        }
+        Ok(())
+    }
+
+    fn appended(&mut self, partition: TopicPartition, Stored { header, commits, .. }: Stored) {
+        if header.leader_epoch > self.all[&partition].epoch {
+            self.lead(partition, header.leader_epoch, header.base_offset);
+        }
+        let Replica { epoch, leads, .. } = self.all[&partition];
+        let as_leader = leads == Some(true) && epoch == header.leader_epoch;
+        let sequences = (as_leader && header.base_sequence >= 0).then(|| header.sequences());
+        let batches = [header.info()].into();
+        let appended = LogEvent::Appended { as_leader, leader_epoch: epoch, batches, sequences };
+        let ended = commits.filter(|_| as_leader).map(|is_commit| LogEvent::TransactionEnded {
+            offset: header.base_offset,
+            producer_id: header.producer_id,
+            is_commit,
+        });
+        self.events
+            .extend([appended].into_iter().chain(ended).map(|it| Observation::Log(partition, it)));
+    }
+
+    /// Notes that the broker leads in an epoch, if the controller has elected it for that one.
+    fn lead(&mut self, partition: TopicPartition, leader_epoch: LeaderEpoch, log_end: Offset) {
+        let isr = self.watch.borrow().first_isr_if_led_by(self.broker, partition, leader_epoch);
+        let Some((isr, replica)) = isr.zip(self.all.get_mut(&partition)) else { return };
+        (replica.epoch, replica.leads) = (leader_epoch, Some(true));
+        self.events.push(Observation::Replica(
+            partition,
+            ReplicaEvent::BecameLeader { leader_epoch, log_end, isr },
+        ));
+    }
+
+    /// Notes that the broker has shown this high watermark, if it leads.
+    fn commit(&mut self, partition: TopicPartition, offset: Offset) {
+        if self.all.get(&partition).is_some_and(|it| it.leads == Some(true)) {
+            self.raise_high_watermark(partition, offset, true);
+        }
+    }
+
+    fn raise_high_watermark(&mut self, partition: TopicPartition, offset: Offset, as_leader: bool) {
+        let Some(replica) = self.all.get_mut(&partition) else { return };
+        let offset = offset.min(replica.log.end());
+        if offset > replica.high_watermark {
+            replica.high_watermark = offset;
+            self.events.push(Observation::Replica(
+                partition,
+                ReplicaEvent::HighWatermark { offset, as_leader, follower: None },
+            ));
+        }
+    }
+
+    fn move_start(&mut self, partition: TopicPartition, to: Offset, reason: LogStartReason) {
+        let Some(replica) = self.all.get_mut(&partition).filter(|it| to > it.start) else { return };
+        let (from, log_bytes) = (std::mem::replace(&mut replica.start, to), replica.log.bytes());
+        self.events.push(Observation::Log(
+            partition,
+            LogEvent::StartMoved { from, to, reason, log_bytes },
+        ));
+    }
+
+    /// Notes that the first `length` bytes of a file were synced.
+    pub fn flushed(&mut self, path: &Path, length: u64) {
+        let partition = path.parent().and_then(|it| self.partition_in(it));
+        let end = |partition| {
+            self.all.get(&partition)?.log.end_within(path.file_name()?.to_str()?, length)
+        };
+        if let Some((partition, offset)) = partition.zip(partition.and_then(end)) {
+            self.events.push(Observation::Log(partition, LogEvent::Flushed { offset }));
+        }
+    }
+
+    pub fn accepted(&mut self, id: ConnId) {
+        self.connections.insert(id, Connection { is_incoming: true, ..Connection::default() });
+    }
+
+    pub fn closed(&mut self, id: ConnId) {
+        self.connections.remove(&id);
+    }
+
+    /// Takes in a frame that has arrived. An error continues a sentence about the broker.
+    pub fn received(&mut self, id: ConnId, frame: &Bytes) -> Result<(), String> {
+        let connection = self.connections.entry(id).or_default();
+        if connection.is_incoming {
+            self.note_request(id, frame);
+            return Ok(());
+        }
+        let Some(request) = connection.answered_by(frame) else { return Ok(()) };
+        if request.api_key == ApiKey::Fetch as i16 {
+            let response = FetchResponse::decode(frame, request.api_version)
+                .map_err(|it| unreadable(&request, it))?;
+            let valid =
+                self.named(&response.topics, &response.partitions, |it| it.index).into_iter();
+            let valid = valid.filter(|(_, it)| it.error.is_none() && it.diverging_epoch.is_none());
+            let Connection { session, heard, .. } = self.connections.entry(id).or_default();
+            *heard = valid
+                .filter_map(|(of, it)| Some((of, *session.get(&of)?, it.high_watermark)))
+                .collect();
+        } else if request.api_key == ApiKey::BrokerRegistration as i16
+            // The response is the same in all versions.
+            && let Ok(response) = wire::decode_response::<BrokerRegistrationRequest>(frame, 0)
+            && response.error_code == 0
+        {
+            let broker_epoch = BrokerEpoch(response.broker_epoch);
+            self.events.push(Observation::Broker(BrokerEvent::Registered { broker_epoch }));
+        }
+        Ok(())
+    }
+
+    /// Takes in a frame that the broker has sent. An error continues a sentence about the broker.
+    pub fn sent(&mut self, id: ConnId, frame: &Bytes) -> Result<(), String> {
+        let connection = self.connections.entry(id).or_default();
+        let (is_response, request) = match connection.is_incoming {
+            true => (true, connection.answered_by(frame)),
+            false => (false, self.note_request(id, frame)),
+        };
+        let Some(request) = request else { return Ok(()) };
+        let (version, fails) = (request.api_version, |error| unreadable(&request, error));
+        match ApiKey::try_from(request.api_key) {
+            Ok(ApiKey::Fetch) => {
+                let asked = FetchRequest::decode(&request.frame, request.body_at, version)
+                    .map_err(fails)?;
+                match is_response {
+                    true => self.served(
+                        asked.replica,
+                        &FetchResponse::decode(frame, version).map_err(fails)?,
+                    ),
+                    false => self
+                        .fetched(id, &asked)
+                        .map_err(|it| format!("has a log that cannot be read: {it}"))?,
+                }
+            }
+            Ok(ApiKey::Produce) => {
+                let asked = ProduceRequest::decode(&request.frame, request.body_at, version)
+                    .map_err(fails)?;
+                self.acknowledged(&asked, &ProduceResponse::decode(frame, version).map_err(fails)?);
+            }
+            Ok(ApiKey::DeleteRecords) => {
+                let response = wire::decode_response::<DeleteRecordsRequest>(frame, version);
+                for topic in response.map_err(|it| unreadable(&request, it))?.topics {
+                    for it in topic.partitions.iter().filter(|it| it.error_code == 0) {
+                        let partition = TopicPartition::new(&topic.name, it.partition_index);
+                        self.move_start(
+                            partition,
+                            Offset(it.low_watermark),
+                            LogStartReason::DeleteRecords,
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Keeps a request until its response, if it is of a kind that matters here.
+    fn note_request(&mut self, id: ConnId, frame: &Bytes) -> Option<RequestFrame> {
+        let request = RequestFrame::decode(frame.clone()).ok()?;
+        let key = ApiKey::try_from(request.api_key).ok()?;
+        self.is_asked_to_delete |= key == ApiKey::DeleteRecords;
+        use ApiKey::{BrokerRegistration, DeleteRecords, Fetch, Produce};
+        if !matches!(key, Fetch | Produce | BrokerRegistration | DeleteRecords) {
+            return None;
+        }
+        self.connections.get_mut(&id)?.requests.insert(request.correlation_id, request.clone());
+        Some(request)
+    }
+
+    /// The parts of a fetch or of its response, each with its partition. The metadata log has none.
+    fn named<'p, P>(
+        &self,
+        topics: &[FetchedTopic],
+        parts: &'p [P],
+        index: fn(&P) -> i32,
+    ) -> Vec<(TopicPartition, &'p P)> {
+        let (watch, of_parts) = (
+            self.watch.borrow(),
+            topics.iter().flat_map(|it| std::iter::repeat_n(it, it.partitions)),
+        );
+        let name = |(topic, part): (&FetchedTopic, &'p P)| {
+            Some((watch.partition(&topic.name, topic.id, index(part))?, part))
+        };
+        of_parts.zip(parts).filter_map(name).collect()
+    }
+
+    /// The broker fetches as a follower.
+    fn fetched(&mut self, id: ConnId, request: &FetchRequest) -> io::Result<()> {
+        let (asked, watch) =
+            (self.named(&request.topics, &request.partitions, |it| it.index), self.watch.borrow());
+        let connection = self.connections.entry(id).or_default();
+        // Only a request within a session leaves out the partitions that have not changed
+        // (KIP-227).
+        connection.session.retain(|_, _| request.session_epoch > 0);
+        for partition in request
+            .forgotten
+            .iter()
+            .filter_map(|(name, id, index)| watch.partition(name, *id, *index))
+        {
+            connection.session.remove(&partition);
+        }
+        connection.session.extend(asked.iter().map(|(of, it)| (*of, it.current_leader_epoch)));
+        let mut heard = std::mem::take(&mut connection.heard);
+        heard.retain(|(of, epoch, _)| connection.session.get(of) == Some(epoch));
+        drop(watch);
+        for (partition, it) in asked {
+            // An empty segment is created without a write.
+            if self.all.get(&partition).is_none_or(|own| own.log.end() != it.offset)
+                && let Some(directory) = self
+                    .log_dirs
+                    .iter()
+                    .map(|it| it.join(partition.name.as_str()))
+                    .find(|it| it.is_dir())
+            {
+                self.read(partition, directory)?;
+            }
+            self.follow(partition, it.current_leader_epoch);
+            self.move_start(partition, it.log_start, LogStartReason::Leader);
+        }
+        for (partition, epoch, offset) in heard {
+            if self
+                .all
+                .get(&partition)
+                .is_some_and(|it| (it.epoch, it.leads) == (epoch, Some(false)))
+            {
+                self.raise_high_watermark(partition, offset, false);
+            }
+        }
+        Ok(())
+    }
+
+    fn follow(&mut self, partition: TopicPartition, leader_epoch: LeaderEpoch) {
+        let is_new = |it: &&mut Replica| {
+            leader_epoch > it.epoch || (it.leads.is_none() && leader_epoch == it.epoch)
+        };
+        let leader = self.watch.borrow().leader_in(partition, leader_epoch);
+        let Some((leader, replica)) = leader.zip(self.all.get_mut(&partition).filter(is_new))
+        else {
+            return;
+        };
+        (replica.epoch, replica.leads) = (leader_epoch, Some(false));
+        let log_end = replica.log.end();
+        self.events.push(Observation::Replica(
+            partition,
+            ReplicaEvent::BecameFollower { leader_epoch, leader, log_end },
+        ));
+    }
+
+    /// The broker has responded to the fetch of a follower, or of a consumer.
+    fn served(&mut self, fetcher: BrokerId, response: &FetchResponse) {
+        let parts = self.named(&response.topics, &response.partitions, |it| it.index);
+        for (partition, it) in parts.into_iter().filter(|(_, it)| it.error.is_none()) {
+            self.commit(partition, it.high_watermark);
+            if self.is_asked_to_delete
+                && self.all.get(&partition).is_some_and(|it| it.leads == Some(true))
+            {
+                self.move_start(partition, it.log_start, LogStartReason::DeleteRecords);
+            }
+            if fetcher == BrokerId::NONE
+                && let Some((from, to)) = offsets_in(&it.records.clone().into_bytes())
+            {
+                self.events
+                    .push(Observation::Response(partition, ResponseEvent::Served { from, to }));
+            }
+        }
+    }
+
+    fn acknowledged(&mut self, request: &ProduceRequest, response: &ProduceResponse) {
+        for (topic, result) in response
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
+        {
+            let Some(partition) =
+                self.watch.borrow().partition(&topic.topic, topic.id, result.index)
+            else {
+                continue;
+            };
+            let own =
+                request.topics.iter().filter(|it| (&it.topic, it.id) == (&topic.topic, topic.id));
+            let data = own.flat_map(|it| &it.partitions).find(|it| it.index == result.index);
+            let header = data.and_then(|it| Header::parse(it.records.as_ref()?).ok());
+            let event = match (result.error, header) {
+                (Some(error), _) => ResponseEvent::Refused { error_code: error.code() },
+                (None, Some(header)) => {
+                    let (base_offset, required_acks) = (result.base_offset, request.acks);
+                    let last_offset = base_offset + i64::from(header.last_offset_delta);
+                    if required_acks == -1 {
+                        self.commit(partition, last_offset + 1);
+                    }
+                    ResponseEvent::Acknowledged { required_acks, base_offset, last_offset }
+                }
+                (None, None) => continue,
+            };
+            self.events.push(Observation::Response(partition, event));
+        }
+    }
+}
+
+impl Connection {
+    /// Takes out the request to which a frame responds.
+    fn answered_by(&mut self, response: &Bytes) -> Option<RequestFrame> {
+        self.requests.remove(&wire::response_correlation_id(response).ok()?)
+    }
+}
+
+/// The first offset of the whole batches in some records, and the one after them.
+fn offsets_in(records: &[u8]) -> Option<(Offset, Offset)> {
+    let read = |at: usize| {
+        let header = Header::parse(records.get(at..)?).ok()?;
+        Some((at + header.size_bytes, header)).filter(|(end, _)| *end <= records.len())
+    };
+    let (_, last) = std::iter::successors(read(0), |(end, _)| read(*end)).last()?;
+    Some((read(0)?.1.base_offset, last.last_offset() + 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_protocol::wire::encode_request;
+    use kafka_protocol::messages::DeleteRecordsResponse;
+    use kafka_protocol::messages::delete_records_response::{
+        DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+    };
+
+    use super::super::log::tests::batch;
+    use super::super::watch::tests::{LOG, watch};
+    use super::*;
+
+    /// In this metadata log, broker 1 has the only replica of orders-0, and leads in epoch 0.
+    #[test]
+    fn files_and_frames_become_the_events_of_a_leader() {
+        let directory = tempfile::tempdir().unwrap();
+        let watch = RefCell::new(watch(directory.path(), &[LOG]));
+        watch.borrow_mut().changes().unwrap();
+        let text = "# A claim.\n[[topic]]\nname = 'orders'\nreplication-factor = 1\n\
+                    [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 1\n";
+        let scenario = faultline_scenario::parse("mine", "", text).expect("it is valid");
+        let (data, variant) = (directory.path().join("data"), &scenario.variants[0]);
+        fs::create_dir(&data).unwrap();
+        let log_dirs = [data.clone()].into_iter();
+        let mut replicas =
+            Replicas::load(BrokerId(1), log_dirs, variant, &watch, &|_| None).unwrap();
+        let segment = data.join("orders-0/0.log");
+        fs::create_dir(data.join("orders-0")).unwrap();
+        fs::write(&segment, [batch(0, 0), batch(1, 0)].concat()).unwrap();
+        replicas.changed([segment].into_iter()).unwrap();
+
+        let result = DeleteRecordsPartitionResult::default().with_low_watermark(1);
+        let topic = DeleteRecordsTopicResult::default()
+            .with_name(TopicPartition::new("orders", 0).topic.clone())
+            .with_partitions(vec![result]);
+        let response = DeleteRecordsResponse::default().with_topics(vec![topic]);
+        let id = ConnId(1);
+        replicas.accepted(id);
+        let request = encode_request(&DeleteRecordsRequest::default(), 2, 7, &"admin".into());
+        replicas.received(id, &request).unwrap();
+        let response = wire::encode_response::<DeleteRecordsRequest>(&response, 2, 7).unwrap();
+        replicas.sent(id, &response).unwrap();
+
+        use Observation::{Log, Replica};
+        let events = replicas.take_events();
+        assert!(
+            matches!(
+                events[..],
+                [
+                    Replica(_, ReplicaEvent::BecameLeader { log_end: Offset(0), .. }),
+                    Log(_, LogEvent::Appended { as_leader: true, .. }),
+                    Log(_, LogEvent::Appended { as_leader: true, .. }),
+                    Replica(_, ReplicaEvent::HighWatermark { offset: Offset(2), .. }),
+                    Log(
+                        _,
+                        LogEvent::StartMoved {
+                            to: Offset(1),
+                            reason: LogStartReason::DeleteRecords,
+                            ..
+                        }
+                    ),
+                ]
+            ),
+            "{events:?}"
+        );
+    }
+}

@@ -1,0 +1,154 @@
+//! Runs on Kafka's own code. Each costs about half a minute, so `cargo xtask test kafka-findings`
+//! runs these tests.
+
+use std::path::Path;
+use std::process::Command;
+
+use faultline_real::comparison::Bench;
+use faultline_real::nodes::Software;
+use serde_json::Value;
+
+use crate::FAULTLINE;
+use crate::agreement::{PRODUCER, parse};
+
+/// Returns the exit code and stdout.
+fn faultline(directory: &Path, args: &str) -> (i32, String) {
+    let output =
+        Command::new(FAULTLINE).args(args.split(' ')).current_dir(directory).output().unwrap();
+    eprintln!("{}", String::from_utf8_lossy(&output.stderr));
+    (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+}
+
+/// Runs a scenario in a new directory. Returns the exit code, and each `runs[].real` that was
+/// played.
+fn real_runs(file: &str, args: &str) -> (i32, Vec<Value>) {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("mine.toml"), file).unwrap();
+    let (code, said) = faultline(dir.path(), &format!("run {args} --on kafka --format json"));
+    let json: Value = serde_json::from_str(&said).unwrap();
+    let real = json["runs"].as_array().unwrap().iter().map(|run| run["real"].clone());
+    (code, real.filter(|it| it["digest"].is_string()).collect())
+}
+
+fn breaks(real: &Value, rule: &str) -> bool {
+    real["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .any(|it| it["rule"] == rule && it["class"] != "settings" && it["class"] != "operator")
+}
+
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn a_seed_has_one_digest_in_any_directory_and_with_any_options() {
+    let file = format!(
+        "# A claim.\n{PRODUCER}records = 50\nrate = 10\n\
+         [[fault]]\nat = '1s'\ndo = 'power-loss'\ntarget = 'leader(orders-0)'\nfor = '1s'\n"
+    );
+    let digest = |options| real_runs(&file, &format!("mine.toml {options}")).1[0]["digest"].clone();
+    let first = digest("--seed 1");
+    for options in ["--seed 1 --out a/longer/path --jobs 1", "--seed 1 --keep history --jobs 2"] {
+        assert_eq!(digest(options), first, "{options}");
+    }
+    assert_ne!(digest("--seed 2"), first);
+}
+
+/// Each finding with the rule that Kafka breaks in its scenario.
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn our_findings_show() {
+    let findings = [
+        ("forgotten-isr-proposal", "leader-completeness"),
+        ("missed-replacement", "candidate-completeness"),
+        ("eligible-but-moved", "liveness"),
+        ("raised-min-isr-unheard", "lost-write"),
+        ("hidden-epoch-start", "log-matching"),
+        ("min-isr-change-while-down", "liveness"),
+        ("elr-enabled-while-down", "liveness"),
+        ("static-crash-in-handover", "stuck-group"),
+        ("downgrade-forgets-rebalance", "stuck-group"),
+        ("rebootstrap-rewinds", "nonmonotonic-poll"),
+        ("late-out-of-range", "offset-rewind"),
+        ("expired-classic-member", "owned-twice"),
+        ("upgrade-forgets-owner", "owned-twice"),
+        ("late-registration-fenced", "liveness"),
+        ("lost-revocation", "owned-twice"),
+        ("late-assignment-ack", "owned-twice"),
+    ];
+    let fails =
+        |(name, rule): &(&str, &str)| !real_runs("", name).1.iter().any(|it| breaks(it, rule));
+    assert_eq!(Vec::from_iter(findings.into_iter().filter(fails)), []);
+}
+
+/// Kafka 4.1 has fixed KAFKA-19233.
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn a_scenario_fails_on_the_release_that_has_its_bug() {
+    let shipped = include_str!("../../scenarios/rebalances/lost-leave-request.toml");
+    let (faults, _) = shipped.split_once("[expect]").unwrap();
+    let file = faults
+        .replace(r#"defects = ["none", "rejoin-stays-fenced"]"#, "kafka = ['4.0', '4.4']")
+        + "[expect]\n'*' = { unowned = '< 40s' }\n";
+    let result = |release| {
+        let (code, real) = real_runs(&file, &format!("mine.toml --kafka {release}"));
+        (code, real[0]["verdict"].clone(), real[0]["agreement"].clone())
+    };
+    assert_eq!(result("4.0"), (1, "unexpected".into(), "agrees".into()));
+    assert_eq!(result("4.4"), (0, "as-expected".into(), "agrees".into()));
+}
+
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn what_cannot_be_played_is_refused_by_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = format!(
+        "# A claim.\n{PRODUCER}records = 5\n\
+         [[fault]]\nat = '1s'\ndo = 'drop-cache'\ntarget = 'disk(1)'\n"
+    );
+    std::fs::write(dir.path().join("mine.toml"), file).unwrap();
+    let (code, said) = faultline(dir.path(), "run mine.toml --on kafka");
+    assert!(code == 2 && said.contains("because it needs `drop-cache`"), "{said}");
+}
+
+/// Only our brokers have the defect. They acknowledge records that the cut-off leader then loses.
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn a_planted_defect_differs() {
+    let scenario = |defects: &str| {
+        parse(&format!(
+            "# A claim.\n[cluster]\ndefects = [{defects}]\n[cluster.config]\n\
+             'min.insync.replicas' = 2\n\
+             'broker.session.timeout.ms' = 2000\n'broker.heartbeat.interval.ms' = 400\n\
+             {PRODUCER}records = 40\nrate = 20\nconfig = {{ 'request.timeout.ms' = 3000 }}\n\
+             [[fault]]\nat = '1s'\ndo = 'partition'\ngroups = [['broker(1)'], ['broker(2)', \
+             'broker(3)', 'controller']]\n\
+             for = '4s'\n"
+        ))
+    };
+    let (dir, say) = (tempfile::tempdir().unwrap(), |line: &str| eprintln!("{line}"));
+    let software = Software::find(None, false, &say).unwrap();
+    let bench = Bench { software: &software, is_given: true, say: &say };
+    let compare =
+        |defects| bench.compare((&scenario(defects), 0), 1, &dir.path().join("real")).unwrap().0;
+    assert_eq!(compare("").agreement.to_string(), "agrees");
+    let planted = compare("'ack-after-leader'");
+    assert!(planted.figures.iter().any(|it| it.name == "lost" && it.differs()), "{planted:?}");
+    assert!(planted.files.unwrap().join("seed-1/broker-1.log").exists());
+}
+
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn the_shards_of_a_campaign_merge() {
+    let dir = tempfile::tempdir().unwrap();
+    let shard = |number| {
+        let options = "--profile storage --seeds 1 --no-shrink --out all";
+        faultline(dir.path(), &format!("fuzz --on kafka {options} --shard {number}/2")).0
+    };
+    assert_eq!((shard(2), faultline(dir.path(), "merge all").0, shard(1)), (0, 2, 0));
+    let (code, said) = faultline(dir.path(), "merge all --format json");
+    let json: Value = serde_json::from_str(&said).unwrap();
+    let [agree, differ, incomparable] =
+        ["agree", "differ", "incomparable"].map(|key| json["summary"][key].as_u64().unwrap());
+    assert_eq!((agree + differ + incomparable, code == 1), (1, differ > 0), "{said}");
+    assert_eq!(json["scenarios"][0]["seed"], 1);
+}
