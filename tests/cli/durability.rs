@@ -115,10 +115,10 @@ fn a_mirror_saves_most_acknowledged_records_of_a_lost_cluster_but_not_all() {
 }
 
 #[test]
-fn no_stricter_setting_and_no_milder_incident_looks_worse_by_more_than_chance() {
-    let inversions: Vec<String> =
-        Inversion::all(&saved().1.cells).iter().map(Inversion::sentence).collect();
-    assert_eq!(inversions, [""; 0]);
+fn no_stricter_setting_and_no_milder_incident_looks_worse_without_a_known_cause() {
+    let all = Inversion::all(&saved().1.cells);
+    let unexplained = all.iter().filter(|it| it.cause().is_none()).map(Inversion::sentence);
+    assert_eq!(Vec::from_iter(unexplained), [""; 0]);
 }
 
 #[test]

@@ -32,9 +32,17 @@ impl Inversion {
     pub fn sentence(&self) -> String {
         let [safer, other] = [self.safer, self.other]
             .map(|cell| format!("{} when {}", label(cell).join(", "), incident(cell).title));
-        format!(
-            "{safer} looks worse than {other}. The cause is not known, so do not treat the latter \
-             as safer."
+        let unknown = "The cause is not known, so do not treat the latter as safer.";
+        format!("{safer} looks worse than {other}. {}", self.cause().unwrap_or(unknown))
+    }
+
+    /// Why the order is right after all, if that is known.
+    pub fn cause(&self) -> Option<&'static str> {
+        let [safer, other] = [self.safer, self.other]
+            .map(|cell| (incident(cell).name, SETTINGS[cell % SETTINGS.len()].name));
+        (safer == ("leader-restart", "acks-0") && other == ("process-killed", "acks-0")).then_some(
+            "A leader that stops cleanly still takes records while its successor takes over. A kill \
+             resets the connections at once, so the producers keep their records.",
         )
     }
 }

@@ -153,12 +153,12 @@ impl Durability<'_> {
     /// did not finish.
     fn remarks(&self) -> Vec<String> {
         let cells = &self.results.cells;
-        let mut sentences: Vec<String> =
-            Inversion::all(cells).iter().map(Inversion::sentence).collect();
+        let inversions = Inversion::all(cells);
+        let mut sentences: Vec<String> = inversions.iter().map(Inversion::sentence).collect();
         if cells[0].runs.len() < COMPARED_RUNS_MIN {
             sentences =
                 vec!["So few runs differ by chance. `--seeds` and `--deep` make more.".to_owned()];
-        } else if sentences.is_empty() {
+        } else if inversions.iter().all(|it| it.cause().is_some()) {
             sentences.push(CHANCE.to_owned());
         } else if sentences.len() > INVERSIONS_MAX {
             let more = sentences.split_off(INVERSIONS_MAX).len();

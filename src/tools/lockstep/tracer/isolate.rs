@@ -90,7 +90,9 @@ fn mount_all(launch: &Launch) -> Result<()> {
         .with_context(|| format!("cannot mount /proc, because {FORBIDDEN}"))?;
     let others: String =
         launch.hosts.iter().map(|(address, name)| format!("{address} {name}\n")).collect();
-    let hosts = format!("127.0.0.1 localhost {}\n{others}", launch.host_name);
+    let has_address = launch.hosts.iter().any(|(_, name)| *name == launch.host_name);
+    let own = if has_address { "" } else { &launch.host_name };
+    let hosts = format!("127.0.0.1 localhost {own}\n{others}");
     replace(Path::new("/etc/hosts"), hosts.as_bytes())?;
     if let Some(files) = &launch.files {
         let shared = fs::File::open(&launch.directory)?;

@@ -54,7 +54,8 @@ impl Jvm {
         port: Option<u16>,
     ) -> Result<Jvm, String> {
         let hosts = servers.iter().enumerate().map(|(index, it)| (address(index), it.host.clone()));
-        launch.hosts = hosts.filter(|(_, name)| *name != launch.host_name).collect();
+        // A broker's requests to itself cross the network too, so that faults of messages hit them.
+        launch.hosts = hosts.collect();
         Ok(Jvm {
             machine: Machine::start(launch).map_err(|why| format!("cannot start: {why}"))?,
             servers: servers.to_vec(),
