@@ -41,8 +41,8 @@ impl Inversion {
         let [safer, other] = [self.safer, self.other]
             .map(|cell| (incident(cell).name, SETTINGS[cell % SETTINGS.len()].name));
         (safer == ("leader-restart", "acks-0") && other == ("process-killed", "acks-0")).then_some(
-            "A leader that stops cleanly still takes records while its successor takes over. A kill \
-             resets the connections at once, so the producers keep their records.",
+            "A leader that stops cleanly still takes records while its successor takes over. \
+             A kill resets the connections at once, so the producers keep their records.",
         )
     }
 }

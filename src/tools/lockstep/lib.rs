@@ -73,7 +73,8 @@ pub struct Launch {
     /// Variables in addition to the fixed ones.
     pub environment: BTreeMap<String, String>,
     pub host_name: String,
-    /// The names that resolve, apart from `localhost`. Unless `host_name` is among them, it means `localhost`.
+    /// The names that resolve, apart from `localhost`. Unless `host_name` is among them, it means
+    /// `localhost`.
     pub hosts: Vec<(Ipv4Addr, String)>,
     /// A file whose lines are reported like output. Its path is relative to `directory`.
     pub watched_file: Option<PathBuf>,
