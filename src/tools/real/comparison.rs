@@ -274,9 +274,9 @@ mod tests {
     fn a_loss_that_only_the_model_has_is_no_agreement_although_other_seeds_lose_nothing() {
         let with = |acks| {
             scenario(&format!(
-                "acks = '{acks}'\nrecords = 800\nrate = 400\n\
+                "acks = '{acks}'\nrecords = 100\nrate = 50\n\
                  [[fault]]\nat = '1s..1500ms'\ndo = 'crash'\ntarget = 'leader(orders-0)'\n\
-                 for = '1s'"
+                 for = '1s'\n[cluster]\nlatency = '2ms..20ms'"
             ))
         };
         let (lucky, safe) = (with("1"), with("all"));
