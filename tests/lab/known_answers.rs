@@ -624,11 +624,6 @@ fn a_loss_with_acks_all_is_never_called_acknowledged_before_replication() {
             + "groups = [['broker(3)', 'controllers'], ['broker(1)', 'broker(2)']]\n";
         let report = run(&case, seed);
         let modes = report.modes.iter().filter(|it| it.harm == Harm::Lost).map(|it| it.mode);
-        // A record that was under way during the election may have no mode.
-        assert_eq!(
-            Vec::from_iter(modes.flatten()),
-            [Mode::UncleanElection],
-            "seed {seed}:\n{case}"
-        );
+        assert_eq!(Vec::from_iter(modes), [Some(Mode::UncleanElection)], "seed {seed}:\n{case}");
     }
 }

@@ -1,6 +1,6 @@
 //! The columns of the picture: incidents that happen to clusters.
 
-use faultline_scenario::{Variant, Workload, fault_table};
+use faultline_scenario::{Variant, fault_table};
 
 /// All times suit Kafka's default `broker.session.timeout.ms`, which is this many seconds.
 const SESSION_S: u64 = 9;
@@ -51,9 +51,7 @@ pub fn stretch(variant: &Variant) -> u64 {
 impl Targets {
     /// Those of partition 0 of the measured producer.
     pub fn of(variant: &Variant) -> Targets {
-        let name = super::producer(variant).map(Workload::topic);
-        let topic = variant.topics.iter().find(|topic| Some(topic.name.as_str()) == name);
-        let topic = topic.expect("the plan has checked that");
+        let (_, topic) = super::measured(variant).expect(super::CHECKED);
         // Without an assignment, partition 0 begins at broker 1.
         let first = topic.replicas.first().map_or(1, |replicas| replicas[0] as usize);
         let (partition, rack) = (format!("{}-0", topic.name), variant.cluster.racks.get(first - 1));

@@ -22,7 +22,7 @@ use faultline_explore::{Explored, Options, Outcome, Space};
 use faultline_judge::RunOutcome;
 use faultline_report::{Outages, median};
 use faultline_runner::table::{self, Pool, Runs};
-use faultline_scenario::{ProduceLoad, Rate, Scenario, ScenarioError, Variant, Workload};
+use faultline_scenario::{ProduceLoad, Rate, Scenario, ScenarioError, Topic, Variant, Workload};
 use faultline_world::Time;
 use incidents::{INCIDENTS, LEADER_ALONE, LOAD_S, Targets, stretch};
 pub use on_kafka::{Confirmation, OnKafka};
@@ -204,7 +204,7 @@ impl Plan {
                     .push("transactional.id is left out, because it needs acks=all".to_owned());
             }
         }
-        let producer = producer(&base.variants[0]).ok_or(PlanError::Unfit)?.clone();
+        let producer = measured(&base.variants[0]).ok_or(PlanError::Unfit)?.0.clone();
         let workloads = &mut base.variants[0].workloads;
         if !workloads.iter().any(Workload::is_past) {
             workloads.push(in_the_past(producer));
@@ -227,12 +227,10 @@ impl Plan {
         WITHOUT_ELR + usize::from(has_elr)
     }
 
-    /// Whether the measured topic allows unclean elections.
     fn is_unclean(&self) -> bool {
         let variant = &self.base.variants[0];
-        let name = producer(variant).expect(CHECKED).topic();
-        let mut topics = variant.topics.iter().filter(|topic| topic.name == name);
-        topics.any(|it| it.effective_config(&variant.cluster.config).unclean_leader_election_enable)
+        let (_, topic) = measured(variant).expect(CHECKED);
+        topic.effective_config(&variant.cluster.config).unclean_leader_election_enable
     }
 
     /// Makes the runs and the attacks of all cells.
@@ -287,7 +285,7 @@ impl Plan {
     pub fn three_records(&self, setting: usize) -> Scenario {
         let mut small = Scenario { matrix: Vec::new(), ..self.base.clone() };
         let variant = &mut small.variants[0];
-        let mut producer = producer(variant).expect("the plan has checked that").clone();
+        let mut producer = measured(variant).expect(CHECKED).0.clone();
         if let Workload::Produce { load, start, .. } = &mut producer {
             let plain = ProduceLoad::plain(3, Some(Rate::per_second(5)));
             (*load, *start) = (ProduceLoad { keys: load.keys.map(|_| 3), ..plain }, Duration::ZERO);
@@ -315,7 +313,7 @@ impl Plan {
 /// Whether all faults of an incident have fired, and have done what its name says.
 fn has_happened(incident: &str, scenario: &Scenario, outcome: &RunOutcome) -> bool {
     let variant = &scenario.variants[0];
-    let partition = format!("{}-0", producer(variant).expect(CHECKED).topic());
+    let partition = format!("{}-0", measured(variant).expect(CHECKED).1.name);
     let states = outcome.timeline.leaderships().iter();
     let mut states = states.filter(|it| it.partition.name.as_str() == partition);
     let first_leader = states.clone().find_map(|it| it.leader);
@@ -362,7 +360,7 @@ fn in_the_past(mut producer: Workload) -> Workload {
 }
 
 /// The first producer with a rate, if its topic has three replicas.
-fn producer(variant: &Variant) -> Option<&Workload> {
+fn measured(variant: &Variant) -> Option<(&Workload, &Topic)> {
     let has_rate = |workload: &&Workload| {
         matches!(
             workload,
@@ -371,5 +369,5 @@ fn producer(variant: &Variant) -> Option<&Workload> {
     };
     let producer = variant.workloads.iter().find(has_rate)?;
     let topic = variant.topics.iter().find(|topic| topic.name == producer.topic())?;
-    (topic.replication_factor == REPLICAS).then_some(producer)
+    (topic.replication_factor == REPLICAS).then_some((producer, topic))
 }

@@ -8,7 +8,7 @@ use faultline_statement::{Fact, Loss, Mode, Role};
 use faultline_timeline::Moment;
 use faultline_timeline::leaders::Leadership;
 use faultline_timeline::logs::{Change, Holding, Removal, holders};
-use faultline_timeline::records::Fate as Excuse;
+use faultline_timeline::records::{Fate as Excuse, Record};
 use faultline_trace::outcome::FINAL_READER;
 use faultline_trace::{CommandEvent, TraceKind, broker_of};
 use faultline_world::name::Name;
@@ -16,7 +16,7 @@ use itertools::Itertools as _;
 
 use crate::Run;
 use crate::run::{ALL, host};
-use crate::settings::{Owner, backdating};
+use crate::settings::Owner;
 use crate::story::Story;
 
 /// The way in which a record ended. Each has the event after which no leader held the record again.
@@ -49,11 +49,12 @@ impl Run<'_> {
         }
     }
 
-    /// The producer of the record that was acknowledged or read at an offset.
-    fn producer_at(&self, partition: Name, offset: i64) -> Option<Name> {
-        let all = self.producers.get_or_init(|| {
-            let records = self.outcome.timeline.records();
-            records.filter_map(|it| Some(((it.partition, it.offset?), it.sent?.producer))).collect()
+    /// The producer and the value of the record at an offset.
+    fn sent_at(&self, partition: Name, offset: i64) -> Option<(Name, u64)> {
+        let all = self.senders.get_or_init(|| {
+            let entry =
+                |it: Record| Some(((it.partition, it.offset?), (it.sent?.producer, it.value?)));
+            self.outcome.timeline.records().filter_map(entry).collect()
         });
         all.get(&(partition, offset)).copied()
     }
@@ -88,12 +89,10 @@ impl Run<'_> {
         if let Some(at) = cleanups.clone().filter(leads).map(|(at, _)| at).min() {
             return Fate::CopyLost(at);
         }
+        // A broker that has not heard of its election may still append or replicate the record.
         let has_it = |it: &Leadership| {
-            if it.from.event < appended {
-                it.leader == appender
-            } else {
-                holds(it.leader, it.from.event)
-            }
+            let mut own = holdings.iter().filter(|holding| Some(holding.broker) == it.leader);
+            own.any(|holding| holding.lost_event().is_none_or(|lost| lost > it.from.event))
         };
         let Some(election) = elections.rev().take_while(|election| !has_it(election)).last() else {
             return losses
@@ -359,16 +358,13 @@ impl Story<'_, '_> {
         if config.is_some_and(|it| it.log.cleanup_policy.compacts()) {
             self.set_by(Owner::Topic(partition), "cleanup.policy", at);
         }
-        let topic = run.topic(partition).filter(|_| reason == LogStartReason::RetentionTime);
-        let producer = run.producer_at(partition, offset).and_then(|it| run.workload(it));
-        let is_too_old = |producer: &&faultline_scenario::Workload| {
-            topic.zip(backdating(producer)).is_some_and(|(topic, age)| {
-                age.as_millis() as i64
-                    >= topic.effective_config(&run.variant.cluster.config).log.retention_ms
-            })
-        };
-        if let Some(producer) = producer.filter(is_too_old) {
-            self.set_by(Owner::Client(Name::of(producer.name())), "timestamp-offset", at);
+        let retention = run.topic(partition).filter(|_| reason == LogStartReason::RetentionTime);
+        if let Some(((producer, record), topic)) = run.sent_at(partition, offset).zip(retention)
+            && let Some(age) = run.judge().age_when_sent(producer, record)
+            && age.as_millis() as i64
+                >= topic.effective_config(&run.variant.cluster.config).log.retention_ms
+        {
+            self.set_by(Owner::Client(producer), "timestamp-offset", at);
             return self.decide(at, Mode::OldTimestamps);
         }
         self.decide(at, Mode::DeletedByRetention)

@@ -97,7 +97,7 @@ pub struct Run<'a> {
     pub(crate) works: RefCell<FxHashMap<(Name, Name), Rc<Work>>>,
     pub(crate) polls: OnceCell<Polls>,
     /// By partition and offset.
-    pub(crate) producers: OnceCell<FxHashMap<(Name, i64), Name>>,
+    pub(crate) senders: OnceCell<FxHashMap<(Name, i64), (Name, u64)>>,
     pub(crate) transactions: OnceCell<Transactions>,
 }
 
@@ -111,8 +111,7 @@ impl<'a> Run<'a> {
         judge: &'a dyn Fn() -> &'a Judge<'a>,
     ) -> Run<'a> {
         let (by_partition, by_machine, leaderships, holdings, isr_views) = Default::default();
-        let (lives, waits, hits, errors, works, polls, producers, transactions) =
-            Default::default();
+        let (lives, waits, hits, errors, works, polls, senders, transactions) = Default::default();
         let verifier = Verifier::new(variant, outcome, trace);
         let mut run = Run {
             variant,
@@ -127,7 +126,7 @@ impl<'a> Run<'a> {
             errors,
             works,
             polls,
-            producers,
+            senders,
             transactions,
             verifier,
             judge,

@@ -24,7 +24,7 @@ pub(crate) enum Owner {
 }
 
 /// The time by which a producer dates its records back, if it does.
-pub(crate) fn backdating(workload: &Workload) -> Option<Duration> {
+fn backdating(workload: &Workload) -> Option<Duration> {
     let Workload::Produce { load, .. } = workload else { return None };
     (load.timestamp_offset_ms < 0)
         .then(|| Duration::from_millis(load.timestamp_offset_ms.unsigned_abs()))

@@ -167,7 +167,7 @@ pub enum Breach {
     #[error("broker-{broker} refused a batch as out of sequence that it has at offset {offset}")]
     RefusedKnownBatch { broker: BrokerId, offset: Offset },
     #[error("a producer has sent a batch {times} times that is out of sequence")]
-    SequenceStuck { producer: Option<Name>, times: u32 },
+    SequenceStuck { producer: Option<Name>, crc: u32, times: u32 },
     #[error("{producer} gave {records} records up after {ms} ms with {error}")]
     SequenceRefused { producer: Name, records: usize, ms: u64, error: String },
     #[error("{producer} sent a record of {key} there, and earlier ones to partition {before}")]

@@ -58,6 +58,9 @@ pub enum Subject {
     ProducerState(TopicPartition, BrokerId, i64),
     /// The transactions of one producer id in a partition.
     Transactions(TopicPartition, i64),
+    /// The batches that a client has sent and that await their outcome. The client is `None` if a
+    /// broker has changed the batch that shows it, so that it may be any.
+    Sequences(TopicPartition, Option<Name>),
     /// The position of one consumer.
     Position(TopicPartition, Name),
     /// The assignment of a partition within one group.
@@ -80,6 +83,7 @@ impl Subject {
             | Offsets(of)
             | Removed(of)
             | Record(of, _)
+            | Sequences(of, _)
             | Replica(of, _) => Some(of),
             ProducerState(of, ..) | Transactions(of, _) | Position(of, _) | Assignment(of, _) => {
                 Some(of)

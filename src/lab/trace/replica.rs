@@ -69,6 +69,14 @@ impl Replica {
         Offset(self.log_start)
     }
 
+    /// The ranges of offsets from `from` on that no batch covers, although a later batch exists.
+    pub fn holes_from(&self, from: Offset) -> impl Iterator<Item = std::ops::Range<Offset>> {
+        let later = &self.batches[self.batches.partition_point(|it| it.last_offset < from)..];
+        let ends = later.iter().map(|batch| batch.last_offset + 1);
+        let starts = std::iter::once(from.max(self.log_start())).chain(ends);
+        starts.zip(later).map(|(start, next)| start..next.base_offset).filter(|it| !it.is_empty())
+    }
+
     /// All records below this offset were flushed.
     #[inline]
     pub fn flushed(&self) -> Offset {

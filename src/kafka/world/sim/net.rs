@@ -12,8 +12,8 @@
 //!   after the link heals.
 //! - When a process exits or is killed, its machine closes its connections, after the frames
 //!   already sent.
-//! - A server's frames need [`RESPONSE_TIME`] to leave its process. If it is killed or loses power
-//!   before that, they are never sent.
+//! - A server's responses need [`RESPONSE_TIME`] to leave its process. If it is killed or loses
+//!   power before that, they are never sent.
 //! - A machine that loses power goes silent. Frames to it vanish, but frames that it already sent
 //!   arrive. Its connections are half-open: once it is up again, it resets them when a packet
 //!   arrives.
@@ -175,6 +175,10 @@ pub(super) fn connecting_end(conn: ConnId) -> ConnId {
 
 fn peer(conn: ConnId) -> ConnId {
     ConnId(conn.0 ^ 1)
+}
+
+fn is_accepted(conn: ConnId) -> bool {
+    conn.0 % 2 == 1
 }
 
 /// The connection whose link carries an event, or `None` for an event that is local to the machine.
@@ -400,10 +404,11 @@ impl Network {
         self.stop(id, Stop::Process);
     }
 
-    /// Takes back the frames that a server has decided on, and that have not left its process yet.
+    /// Takes back the responses that a server has decided on, and that have not left its process
+    /// yet. A program's request has left when its write returns, even if that program listens too.
     fn drop_unsent_frames(&mut self, id: MachineId) {
         let (now, machine) = (self.clock.now(), self.machine(id));
-        let is_leaving = |conn: &ConnId| machine.listens && self.end(*conn).leaving.0 > now;
+        let is_leaving = |conn: &ConnId| is_accepted(*conn) && self.end(*conn).leaving.0 > now;
         for conn in Vec::from_iter(machine.open.iter().copied().filter(is_leaving)) {
             let (to, mut unsent) = (peer(conn), self.end(conn).leaving.1);
             let mut is_unsent = |event: &Event| {

@@ -339,6 +339,22 @@ fn connecting_to_a_machine_without_power_is_silent_until_it_is_back() {
 }
 
 #[test]
+fn a_request_has_left_when_it_is_written_whether_its_machine_listens_or_not() {
+    for listens in [false, true] {
+        simulate(1, move |sim| async move {
+            let (a, b) = (Puppet::add(&sim, "a", listens), Puppet::add(&sim, "b", true));
+            a.order(Order::Connect("b"));
+            pass(&sim, 3 * MS).await;
+            a.order(Order::Send("commit"));
+            pass(&sim, MS / 20).await;
+            sim.kill("a");
+            pass(&sim, 3 * MS).await;
+            assert_eq!(b.seen(), ["accepted", "commit", "closed"]);
+        });
+    }
+}
+
+#[test]
 fn a_power_loss_is_silent_and_leaves_connections_half_open() {
     simulate(1, |sim| async move {
         let (a, b) = connected(&sim).await;

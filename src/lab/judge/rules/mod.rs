@@ -159,11 +159,12 @@ pub(crate) struct Definition {
     sentence: &'static str,
     allowance: fn(&Case) -> Option<Allowance>,
     is_seen_on_kafka: bool,
+    is_local: bool,
 }
 
 impl Definition {
     const fn new(name: &'static str, sentence: &'static str) -> Definition {
-        Definition { name, sentence, allowance: |_| None, is_seen_on_kafka: false }
+        Definition { name, sentence, allowance: |_| None, is_seen_on_kafka: false, is_local: false }
     }
 
     const fn allowed_by(self, allowance: fn(&Case) -> Option<Allowance>) -> Definition {
@@ -172,6 +173,12 @@ impl Definition {
 
     const fn seen_on_kafka(self) -> Definition {
         Definition { is_seen_on_kafka: true, ..self }
+    }
+
+    /// The rule judges one node by what that node knows. It holds even after the cluster has lost
+    /// its metadata, while the others compare with a history that no node has any more.
+    const fn local(self) -> Definition {
+        Definition { is_local: true, ..self }
     }
 }
 
@@ -188,7 +195,8 @@ pub(crate) struct Case<'a> {
 
 impl<'a> Case<'a> {
     pub fn allowance(&self) -> Option<Allowance> {
-        (self.breach.rule().definition().allowance)(self)
+        let rule = self.breach.rule().definition();
+        (rule.allowance)(self).or(self.state.quorum.loss.filter(|_| !rule.is_local))
     }
 
     /// The decision behind a bug, where the rule does not say it all.

@@ -246,7 +246,7 @@ impl ClusterState {
         let (subject, last) = (subject.into(), self.now.event);
         self.now = Moment { event: EventId(last.0 + 1), at };
         let case = Case { state: self, subject, breach: &breach, since: self.now.event };
-        let ruling = Ruling::of(case.allowance().or(self.quorum.loss), || case.site());
+        let ruling = Ruling::of(case.allowance(), || case.site());
         self.now.event = last;
         self.record(subject, breach, ruling);
     }
@@ -263,7 +263,7 @@ impl ClusterState {
     #[cold]
     pub(crate) fn report_since(&mut self, since: EventId, subject: Subject, breach: Breach) {
         let case = Case { state: self, subject, breach: &breach, since };
-        let ruling = Ruling::of(case.allowance().or(self.quorum.loss), || case.site());
+        let ruling = Ruling::of(case.allowance(), || case.site());
         self.record(subject, breach, ruling);
     }
 

@@ -512,6 +512,10 @@ impl Partition {
                 .next_if(|other| other.base_offset < batch.base_offset && may_be_missing(other))
                 .is_some()
             {}
+            // The expected log has a hole where this batch lies.
+            if let Some(extra) = held.next_if(|other| other.last_offset < batch.base_offset) {
+                return Some(extra.base_offset);
+            }
             match held.next_if(|other| other.base_offset == batch.base_offset) {
                 Some(same) if same == batch => {}
                 Some(other)

@@ -24,9 +24,6 @@ pub(crate) struct Producers {
     last: FxHashMap<i64, usize>,
     /// How often each batch was rejected as out of sequence, by its CRC.
     pub refusals: BTreeMap<u32, u32>,
-    /// A leader that did not know these clients took a later batch first, so it rejects the earlier
-    /// ones for good (a known issue of KIP-98). The client is `None` if it is not known.
-    pub late_beginners: Vec<Option<Name>>,
 }
 
 #[derive(Clone, Copy)]
@@ -48,6 +45,14 @@ pub(crate) struct Committed {
     pub appended: EventId,
     /// `None` if a broker has changed the batch, so that its CRC is unknown.
     pub attempt: Option<Attempt>,
+}
+
+/// A committed batch that does not continue its producer's sequences.
+pub(crate) struct OutOfTurn {
+    batch: Committed,
+    /// The breach, with the append of the producer's last batch. There is none for a producer's
+    /// first batch, which a leader takes with any sequence.
+    breach: Option<(EventId, Breach)>,
 }
 
 /// A list that is mostly asked in the order in which it was filled. No tree and no hash table is as
@@ -129,6 +134,11 @@ impl Producers {
         self.attempts.get(&crc).map(|attempt| attempt.client)
     }
 
+    /// The event at which a batch was first sent.
+    pub fn first_attempt(&self, crc: u32) -> Option<EventId> {
+        self.attempts.entries.iter().find(|(of, _)| *of == crc).map(|(_, attempt)| attempt.event)
+    }
+
     /// The batches that a client has sent here, in that order.
     pub fn attempts_of(&self, client: Name) -> impl Iterator<Item = &Attempt> {
         self.attempts
@@ -162,18 +172,9 @@ impl Producers {
         self.attempts_of(client).any(|earlier| earlier.event < event).then_some(client)
     }
 
-    /// Notes that a leader which had forgotten a producer took its batch at `offset` too early.
-    pub fn began_again(&mut self, offset: Offset) {
-        let attempt =
-            self.committed.iter().rfind(|it| it.offset == offset).and_then(|it| it.attempt);
-        self.late_beginners.extend(attempt.map(|it| Some(it.client)));
-    }
-
-    /// Commits batches. Returns those that do not continue their producer's last batch, each with
-    /// the append of that one. A producer's first batch may have any sequence, as it may for a
-    /// leader.
-    pub fn commit(&mut self, batches: &[BatchInfo]) -> Vec<(EventId, Breach)> {
-        let mut breaches = Vec::new();
+    /// Commits batches. Returns those that do not continue their producer's last batch.
+    pub fn commit(&mut self, batches: &[BatchInfo]) -> Vec<OutOfTurn> {
+        let mut found = Vec::new();
         for batch in
             batches.iter().take(if self.appends.entries.is_empty() { 0 } else { usize::MAX })
         {
@@ -195,19 +196,21 @@ impl Producers {
                 .insert(sequences.producer_id, self.committed.len())
                 .map(|last| &self.committed[last])
             {
-                None => self
-                    .late_beginners
-                    .extend((sequences.first != 0).then_some(next.attempt.map(|of| of.client))),
+                None if sequences.first == 0 => {}
+                None => found.push(OutOfTurn { batch: next, breach: None }),
                 Some(last) => {
-                    let found = sequence_order::check(last, &next)
+                    let breaches = sequence_order::check(last, &next)
                         .into_iter()
                         .chain(producer_sequence::check(last, &next));
-                    breaches.extend(found.map(|breach| (last.appended, breach)));
+                    found.extend(breaches.map(|breach| OutOfTurn {
+                        batch: next,
+                        breach: Some((last.appended, breach)),
+                    }));
                 }
             }
             self.committed.push(next);
         }
-        breaches
+        found
     }
 
     /// Forgets the committed batches from `from` on, which a new leader lacks.
@@ -284,6 +287,27 @@ impl ClusterState {
                     .follow(self.now, guarantee, Subject::Record(partition.id, *value), reason)
                     .lasting();
             }
+        }
+    }
+
+    /// Rules on a batch that was committed out of turn. A leader that did not know its producer may
+    /// take it before earlier batches, and then rejects those for good (a known issue of KIP-98).
+    pub(super) fn committed_out_of_turn(&mut self, id: TopicPartition, found: OutOfTurn) {
+        let overtaking = match found.breach {
+            None => Some(Allowance::of_event(self.now, Cause::RetryOvertaken)),
+            Some((since, breach)) => {
+                let skips_ahead = matches!(
+                    breach,
+                    Breach::SequenceGap { batch, before, .. } if batch.first > before.last
+                );
+                self.report_since(since, id.into(), breach);
+                let allowance = self.violations.last().and_then(|it| it.ruling.allowance());
+                allowance.filter(|it| skips_ahead && it.cause() == Cause::ProducerForgotten)
+            }
+        };
+        if let Some(allowance) = overtaking {
+            let sender = found.batch.attempt.map(|it| it.client);
+            self.ledger.follow(self.now, Order, Subject::Sequences(id, sender), allowance);
         }
     }
 

@@ -387,6 +387,13 @@ impl ClusterState {
         let damage = self
             .corruption(id, broker, &[FileKind::Log], holes.clone())
             .filter(|_| lacks.is_some());
+        // The leader will also commit the holes above the high watermark.
+        let later_holes = Vec::from_iter(leader.log.holes_from(end).filter_map(|hole| {
+            Some((self.corruption(id, broker, &[FileKind::Log], hole.clone())?, hole))
+        }));
+        for (damage, hole) in later_holes {
+            self.ledger.follow(self.now, Durability, Subject::Records(id), damage).over(hole);
+        }
         if let Some((loss, offsets)) = loss {
             let reused = lacks.map_or(end, |_| offsets.start)..end.min(offsets.end);
             self.ledger.follow(self.now, Order, Subject::Offsets(id), loss).over(reused);
@@ -542,18 +549,8 @@ impl ClusterState {
             partition.committed.last().map_or(from, |last| from.max(last.last_offset + 1));
         let news = range(&leader.log.batches, known_to, end);
         partition.committed.extend_from_slice(news);
-        for (since, breach) in partition.producers.commit(news) {
-            let skipped_to = match breach {
-                Breach::SequenceGap { batch, offset, before } if batch.first > before.last => {
-                    Some(offset)
-                }
-                _ => None,
-            };
-            self.report_since(since, id.into(), breach);
-            let cause = self.violations.last().and_then(|it| it.ruling.cause());
-            if let (Some(offset), Some(Cause::ProducerForgotten)) = (skipped_to, cause) {
-                self.partitions[at].producers.began_again(offset);
-            }
+        for found in partition.producers.commit(news) {
+            self.committed_out_of_turn(id, found);
         }
         let (partition, leader) = self.view(at, broker);
         let (from, expected) = if end < offset {

@@ -31,10 +31,24 @@ pub(crate) struct Transactions {
     pub exposures: BTreeMap<String, Exposure>,
     /// The last call of each transactional client.
     pub calls: BTreeMap<Name, EventId>,
+    /// The lengths of each client's transactions.
+    pub spans: BTreeMap<Name, Spans>,
     /// The event at which a coordinator began to store a new epoch, if that was during the last
     /// call with each id.
     pub bumps: BTreeMap<Name, EventId>,
     legacy: Legacy,
+}
+
+/// The times between the beginnings of a client's transactions. No transaction was open for longer.
+pub(crate) struct Spans {
+    last_began: Time,
+    longest_before: Duration,
+}
+
+impl Spans {
+    pub fn longest(&self, now: Time) -> Duration {
+        self.longest_before.max(now.since(self.last_began))
+    }
 }
 
 /// A transaction that begins and ends properly repairs what earlier losses have left behind.
@@ -395,6 +409,11 @@ impl ClusterState {
     pub(super) fn transaction_called(&mut self, client: Name, id: Name, call: TransactionCall) {
         self.transactions.calls.insert(client, self.now.event);
         self.transactions.bumps.remove(&id);
+        if call == TransactionCall::Begin {
+            let (spans, now) = (&mut self.transactions.spans, self.now.at);
+            let longest_before = spans.get(&client).map_or(Duration::ZERO, |it| it.longest(now));
+            spans.insert(client, Spans { last_began: now, longest_before });
+        }
         if !self.has_legacy_transactions() {
             return;
         }

@@ -66,6 +66,10 @@ stories! {
         healthy; c1 subscribes; c2 subscribes; c1 owns 1; c1 releases; wait {30|30|61}; c2 ends
         wait {89|91|1}; c1 owns 2 {|! unowned-too-long|! unowned-too-long}";
 
+    members_that_stop_together_prolong_a_rebalance_only_once: "
+        healthy; c1 subscribes; c2 subscribes; c1 owns 1; c1 releases; c2 ends; wait {0|0|59}
+        c2 subscribes; c2 ends; wait {119|121|119}; c1 owns 2 {|! unowned-too-long|}";
+
     only_a_group_that_has_rejected_a_member_may_wait_longer: "
         healthy; c1 subscribes; c1 owns 1; c1 releases; {c1 rejected|}; wait 61; c1 owns 2 \
         {|! unowned-too-long}";

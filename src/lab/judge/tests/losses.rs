@@ -182,6 +182,14 @@ stories! {
         elect 1/0 12; p2 sends a; b12 appends a@0; p2 acked a@0; {|b1 hw 1|b1 truncates 0}
         check whole ! liveness; lost a@0 ! lost{=?||}";
 
+    lost_metadata_excuses_no_earlier_loss: "
+        elect 1/0 12; p1 sends a; b1 appends a@0; p1 acked a@0; {q1 loses-disk 1|}; elect 2/1 2
+        {|q1 loses-disk 1}; lost a@0 ! lost{=MetadataLost|}";
+
+    lost_metadata_excuses_no_rule_that_a_node_keeps_by_itself: "
+        healthy; q1 loses-disk 1; {b1 ends-at 0 ! latest-offset-went-back=MetadataLost|b1 \
+        oversleeps ! fetch-not-woken}";
+
     a_deleted_record_has_expired_even_if_its_neighbour_is_lost: "
         healthy; b1 deletes 1 requested; isr 1/0 1; b1 loses-power; b1 loads
         elect 1/1 1 ! leader-completeness=LastReplicaLostPower; lost a@0 b@1 ! lost=Expired \

@@ -101,6 +101,16 @@ stories! {
     a_producer_does_not_repeat_a_rejected_batch_forever: "
         healthy; repeat 19 b1 rejects x; b1 rejects {x ! sequence-stuck|y}";
 
+    a_first_batch_out_of_turn_excuses_only_the_batches_that_it_has_overtaken: "
+        elect 1/0 1; p1 sends a b; b1 appends b@0 sequence={1|1|0}; b1 hw 1; p1 sends c
+        repeat 20 b1 rejects {a|c|a} ! sequence-stuck{=RetryOvertaken||}";
+
+    a_forgotten_producer_excuses_only_the_batches_that_were_overtaken: "
+        elect 1/0 1; p1 sends a; b1 appends a@0 sequence=0; b1 hw 1; {b1 forgets 7|b1 forgets 7|}
+        p1 sends b c; b1 appends c@1 sequence=2
+        b1 hw 2 ! producer-sequence{=ProducerForgotten|=ProducerForgotten|}; p1 sends d
+        repeat 20 b1 rejects {b|d|b} ! sequence-stuck{=ProducerForgotten||}";
+
     a_producer_fails_no_record_for_its_sequence_unless_its_leader_lost_track: "
         elect 1/0 123; {|||b1 reloads}; p1 sends a; {|b2 reloads|b1 reloads|}
         p1 refused ! sequence-refused{||=NewProducerEpoch|}";

@@ -85,6 +85,7 @@ impl Story {
         let (id, now) = (step.partition(), self.now);
         match step.words[..] {
             ["set", ..] => {}
+            ["on", "kafka"] => self.state.is_real = true,
             ["healthy"] => self.also(HEALTHY),
             ["readmit", broker] => self.also(&format!("unfence {broker}; wait 1")),
             ["repeat", _, ..] => {

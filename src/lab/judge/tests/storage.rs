@@ -58,6 +58,11 @@ stories! {
         {|b1 appends a@0 b@1}
         check whole ! liveness{=UntrustedDisk|}";
 
+    a_replica_may_keep_what_a_lying_disk_took_from_its_leader: "
+        elect 1/0 123; b13 appends a@0 b@1; {fault lie broker-3|}
+        b3 loses-power; b3 loads b@1; elect 3/1 3; b3 hw 2; b1 follows 1
+        isr 3/1 13 ! strong-isr{=UntrustedDisk|}";
+
     a_damaged_checkpoint_explains_a_corrupt_batch_only_after_a_load: "
         healthy; fault lie broker-3; b3 loses-power unkept=2; {b3 reloads|}
         b3 holds-corrupt 1 ! corrupt-copy{=UntrustedDisk|}";

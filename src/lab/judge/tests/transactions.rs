@@ -11,6 +11,10 @@ stories! {
         job initialized; job begins; wait {9|10|9}; job {times-out ! \
         timed-out-early|times-out|fenced}";
 
+    on_kafka_a_fencing_needs_a_timeout_a_fault_or_a_rival: r#"
+        on kafka; {||||set p1 transactional.id "job"}; healthy; p4 begins; wait {9|10|10|9|9}
+        {||p4 begins|fault crash broker-4|}; p4 fenced {! fatal-error||||}"#;
+
     a_send_gets_its_timeout: "
         healthy; p1 sends c; wait {1|30}; p1 retries-after-timeout c {! timed-out-early|}";
 
@@ -111,6 +115,11 @@ stories! {
         healthy; elect 1/0 12 in=transactions-0; elect 2/1 2 in=transactions-0; job initialized; \
         job commits
         job marked on={1|2}; b1 forgets 7 {|! producer-forgotten}";
+
+    the_decision_of_a_deposed_coordinator_does_not_renew_a_producer: "
+        healthy; elect 1/0 12 in=transactions-0; elect 2/1 2 in=transactions-0; job initialized
+        job commits on=2; wait 2; job commits on={1|2}; job marked on=2
+        b1 forgets 7 {|! producer-forgotten}";
 
     a_missing_marker_is_reported_once: "
         healthy; job begins; job commits; phase healed; wait 71

@@ -204,7 +204,7 @@ impl<'a> Remote<'a> {
 
     /// Whether a judge knows why the mirror gets no further, such as a transaction whose
     /// coordinator has lost it. `behind` lists the partitions of `read` that a resting mirror has
-    /// yet to read. Any other mirror waits for the target, or has yet to reach the source.
+    /// yet to read.
     fn awaits_halted_partition(
         &self,
         read: &[TopicPartition],
@@ -218,13 +218,11 @@ impl<'a> Remote<'a> {
         let mut written = Vec::from_iter(read.iter().map(|id| self.options.copy_of(*id)));
         written.push(TopicPartition::new(&self.options.config.positions_topic(), 0));
         let (source, target) = (self.source.recorder.state(), self.target.recorder.state());
-        match behind(&source) {
-            Some(unread) => unread.iter().all(|id| is_halted(&source, id)),
-            None => {
-                written.iter().any(|id| is_halted(&target, id))
-                    || read.iter().all(|id| is_halted(&source, id))
-            }
-        }
+        let halted = |state, all: &[TopicPartition]| {
+            Vec::from_iter(all.iter().map(|id| is_halted(state, id)))
+        };
+        let unread = behind(&source).map(|unread| halted(&source, &unread));
+        explains_wait(unread.as_deref(), &halted(&source, read), &halted(&target, &written))
     }
 
     /// Begins the phase of the workloads on the target, and returns the view that faults have of
@@ -511,5 +509,29 @@ impl<P: Process, F: FnMut(&mut P)> Process for Watched<P, F> {
 
     fn is_finished(&self) -> bool {
         self.process.is_finished()
+    }
+}
+
+/// Whether halted partitions explain that a mirror waits. Each flag says whether one partition is
+/// halted. A resting mirror waits for its `unread` ones. Any other waits for one that it has
+/// `written`, or has yet to reach any that it must `read`.
+fn explains_wait(unread: Option<&[bool]>, read: &[bool], written: &[bool]) -> bool {
+    match unread {
+        Some(unread) => !unread.contains(&false),
+        None => written.contains(&true) || !read.contains(&false),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::explains_wait;
+
+    #[test]
+    fn a_halted_partition_excuses_only_a_mirror_that_waits_for_it() {
+        assert!(explains_wait(Some(&[true]), &[true, false], &[false]));
+        assert!(!explains_wait(Some(&[true, false]), &[true, false], &[true]));
+        assert!(explains_wait(None, &[false, false], &[false, true]));
+        assert!(explains_wait(None, &[true, true], &[false]));
+        assert!(!explains_wait(None, &[true, false], &[false]));
     }
 }

@@ -60,8 +60,17 @@ impl Judge<'_> {
         let is_committed = copy
             .zip(log.partition)
             .is_some_and(|(copy, partition)| partition.is_committed(&copy.batch));
-        let allowance =
-            invisible(self, log, value, offset, EventId::END).or(self.state.quorum.loss);
+        // The loss of the metadata cannot take a record that a leader had lacked before.
+        let was_gone = |loss: &Allowance| {
+            let is_earlier = |takeover: &Takeover| Some(takeover.event) < loss.event();
+            let place = copy.zip(log.partition);
+            place.is_some_and(|(copy, of)| of.left_behind(&copy.batch, is_earlier).is_some())
+        };
+        let allowance = invisible(self, log, value, offset, EventId::END).or(self
+            .state
+            .quorum
+            .loss
+            .filter(|loss| !was_gone(loss)));
         let ruling = Ruling::of(allowance, || site(log, copy, leader));
         // The reason why its partition is stuck is a finding of its own. It hides no loss that was
         // a fact before.
@@ -72,6 +81,12 @@ impl Judge<'_> {
             false => partition.left_behind(&copy.batch, |_| true).is_some(),
         });
         if is_stuck && !(is_gone && ruling.is_bug()) { Ruling::Unknown } else { ruling }
+    }
+
+    /// How far a producer has set the timestamp of a record back. `None` for an unknown producer.
+    pub fn age_when_sent(&self, producer: Name, value: u64) -> Option<Duration> {
+        let client = self.state.settings.clients.get(&producer)?;
+        Some(*client.ages.get(&value).unwrap_or(&client.backdated))
     }
 
     /// Whether the cluster has lost the only copy of its metadata.
@@ -241,9 +256,8 @@ fn expiry(
     let (state, expiries, send) =
         (judge.state, &log.partition?.expiries, judge.first_send(log, value)?);
     // The timestamp comes from the producer's clock, or with LogAppendTime from the leader's.
-    let client = state.settings.clients.get(&send.client)?;
     let of_producer = state.clocks.behind(&send.client, send.at..=copy.at)
-        + *client.ages.get(&value).unwrap_or(&client.backdated);
+        + judge.age_when_sent(send.client, value)?;
     let is_stamped = state.settings.topic(log.id).is_some_and(|topic| topic.has_log_append_time);
     let of_leader = state.clocks.behind(&machine_of(copy.broker), copy.at..=copy.at);
     let behind = if is_stamped { of_leader.max(of_producer) } else { of_producer };

@@ -23,9 +23,9 @@ pub fn check_producer(
     error: i16,
 ) -> Option<Breach> {
     // A coordinator has ended the producer's epoch, or has given its transactional id another
-    // producer id. On Kafka that decision is not seen, and the comparison with the model judges it.
+    // producer id. On Kafka that decision is not seen, so a reason for it is enough.
     let fencings = state.decisions.fencings.get(&id).map_or(&[][..], Vec::as_slice);
-    let is_fenced = state.is_real
+    let is_fenced = (state.is_real && has_reason_for_fencing(state, client, id))
         || fencings.iter().any(|(producer_id, epoch)| *producer_id == own.0 && *epoch >= own.1)
         || fencings.last().is_some_and(|(producer_id, _)| own.0 >= 0 && *producer_id != own.0);
     let of_fencing = [
@@ -36,6 +36,15 @@ pub fn check_producer(
     ];
     breach(state, client, error)
         .filter(|_| !is_fenced || of_fencing.iter().all(|of| of.code() != error))
+}
+
+/// Whether a producer has a rival, has met a fault, or may have let a transaction time out.
+fn has_reason_for_fencing(state: &ClusterState, client: Name, id: Name) -> bool {
+    let longest = state.transactions.spans.get(&client).map(|it| it.longest(state.now.at));
+    let timeout = state.settings.clients[&client].transaction_timeout;
+    state.settings.writers_with(&id).count() > 1
+        || !state.is_undisturbed(client)
+        || longest.zip(timeout).is_some_and(|(longest, timeout)| longest >= timeout)
 }
 
 pub fn check_member(state: &ClusterState, client: Name, error: i16) -> Option<Breach> {

@@ -15,10 +15,11 @@ const REFUSALS_MAX: u32 = 20;
 
 pub fn check(producers: &mut Producers, crc: u32) -> Option<Breach> {
     let times = *producers.refusals.entry(crc).and_modify(|times| *times += 1).or_insert(1);
-    let producer = producers.sender_of(crc);
-    let began_late =
-        producers.late_beginners.iter().any(|late| late.is_none() || *late == producer);
-    (times == REFUSALS_MAX && !began_late).then_some(Breach::SequenceStuck { producer, times })
+    (times == REFUSALS_MAX).then(|| Breach::SequenceStuck {
+        producer: producers.sender_of(crc),
+        crc,
+        times,
+    })
 }
 
 /// The sender of a rejected batch that an earlier leader has appended, and that this leader has but
@@ -32,8 +33,18 @@ pub fn retried_too_late(partition: &Partition, leader: &Replica, crc: u32) -> Op
 }
 
 fn allowance(case: &Case) -> Option<Allowance> {
-    let Breach::SequenceStuck { producer, .. } = *case.breach else { return None };
-    why_out_of_sequence(case, producer?)
+    let Breach::SequenceStuck { producer, crc, .. } = *case.breach else { return None };
+    overtaken(case, producer, crc).or_else(|| why_out_of_sequence(case, producer?))
+}
+
+/// Why the leader took a later batch while this one was under way. Batches that were sent after
+/// that, such as those of a new epoch, have no such excuse.
+fn overtaken(case: &Case, producer: Option<Name>, crc: u32) -> Option<Allowance> {
+    let partition = case.partition()?;
+    let sent = partition.producers.first_attempt(crc).unwrap_or(EventId::FIRST);
+    [producer, None].into_iter().find_map(|sender| {
+        case.suspension(Order, Subject::Sequences(partition.id, sender)).since(sent).find()
+    })
 }
 
 /// Why a producer may not know that its sequences have a gap.

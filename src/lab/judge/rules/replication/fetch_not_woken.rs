@@ -5,4 +5,5 @@ use crate::rules::prelude::*;
 pub const RULE: Definition = Definition::new(
     "fetch-not-woken",
     "a leader responds to a waiting follower as soon as it has enough records (DelayedFetch)",
-);
+)
+.local();
