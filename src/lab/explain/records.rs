@@ -334,7 +334,14 @@ impl Story<'_, '_> {
             Some((at, _)) if run.state(partition, at)?.leader.is_some() => {
                 self.decide(at, Mode::CorruptRecord)
             }
-            _ => self.unavailable(partition, end, true),
+            _ => {
+                let mode = self.unavailable(partition, end, true);
+                // A reader of committed records stops at an open transaction.
+                if mode.is_none() {
+                    self.open_transaction(end);
+                }
+                mode
+            }
         }
     }
 

@@ -404,11 +404,10 @@ impl Network {
         self.stop(id, Stop::Process);
     }
 
-    /// Takes back the responses that a server has decided on, and that have not left its process
-    /// yet. A program's request has left when its write returns, even if that program listens too.
+    /// Takes back the frames that a process has decided on, and that have not left it yet.
     fn drop_unsent_frames(&mut self, id: MachineId) {
         let (now, machine) = (self.clock.now(), self.machine(id));
-        let is_leaving = |conn: &ConnId| is_accepted(*conn) && self.end(*conn).leaving.0 > now;
+        let is_leaving = |conn: &ConnId| self.end(*conn).leaving.0 > now;
         for conn in Vec::from_iter(machine.open.iter().copied().filter(is_leaving)) {
             let (to, mut unsent) = (peer(conn), self.end(conn).leaving.1);
             let mut is_unsent = |event: &Event| {
@@ -518,7 +517,9 @@ impl Network {
                 };
                 let work = self.machine(id).pace.as_ref().map(|pace| pace.done_at.max(now) - now);
                 let work = work.unwrap_or_default();
-                let leaves_at = now + work.max(RESPONSE_TIME);
+                // A request has left when it is written, even if its machine listens too.
+                let leaves_at =
+                    now + if is_accepted(conn) { work.max(RESPONSE_TIME) } else { work };
                 let leaving = &mut self.end_mut(conn).leaving;
                 *leaving = (leaves_at, if leaving.0 == leaves_at { leaving.1 + 1 } else { 1 });
                 let packet = Packet::Event(Event::Frame(to, frame));

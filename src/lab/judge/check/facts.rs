@@ -196,14 +196,18 @@ impl<'a> Facts<'a> {
     }
 
     /// A value may be sent again after its transaction aborted. So only a read at the same offset
-    /// proves that the first send was committed.
+    /// proves that the first send was committed. After a loss, even that may be a read of a later
+    /// send, which has got the same offset.
     fn read_at_offsets_in_doubt(&self) -> FxHashSet<(ValueId, i64)> {
         let of = |kind| self.ops.iter().filter(move |op| op.event.kind == kind);
         let place = |record: &SeenRecord| Some((record.value, record.offset?));
-        let in_doubt: FxHashSet<_> =
+        let mut in_doubt: FxHashSet<_> =
             of(EventType::Info).flat_map(|op| self.sends(op).iter().filter_map(place)).collect();
         if in_doubt.is_empty() {
             return in_doubt;
+        }
+        for sent in of(EventType::Ok).flat_map(|op| self.sends(op).iter().filter_map(place)) {
+            in_doubt.remove(&sent);
         }
         let read = of(EventType::Ok).flat_map(|op| self.polls(op).iter().filter_map(place));
         read.filter(|place| in_doubt.contains(place)).collect()

@@ -409,6 +409,10 @@ impl Groups {
                 owners.returned_in = Some(generation);
             }
         }
+        // A static member that misses a rebalance stays in the group, but others may get its
+        // partitions, as if it had been removed. It gives them up with its next assignment.
+        let has_missed_one = group.keep_places.contains(member)
+            && group.joined.get(member).is_some_and(|known| known.generation < generation - 1);
         match group.joined.get_mut(member) {
             Some(known) if known.id == id => {
                 (known.generation, known.coordinator) = (generation, coordinator)
@@ -425,7 +429,7 @@ impl Groups {
         }
         let Group { owners, suspicions, .. } = group;
         for (partition, owners) in
-            owners.iter_mut().filter(|(_, owners)| owners.members.contains_key(member))
+            owners.iter_mut().filter(|(_, it)| !has_missed_one && it.members.contains_key(member))
         {
             owners.own(partition, member, generation, suspicions);
         }
@@ -786,6 +790,14 @@ impl Groups {
             owners.end_vacancy(at);
             let since = owners.awaited_since.take();
             awaited.extend(since.map(|since| (*partition, since)));
+        }
+        // What a member has kept after a missed rebalance belongs to this generation too.
+        for (partition, owners) in
+            group.owners.iter_mut().filter(|_| group.keep_places.contains(member))
+        {
+            if owners.members.get(member).is_some_and(|since| *since < generation) {
+                owners.own(partition, member, generation, &mut group.suspicions);
+            }
         }
         group.stored.insert(member.to_owned(), generation);
         let has_all = group.owners.values().all(|owners| !owners.members.is_empty());

@@ -311,6 +311,21 @@ impl ClusterState {
         }
     }
 
+    /// A producer hears only now that a leader has taken a later batch before this one. It then
+    /// renumbers all batches in flight, also those that it has sent since.
+    pub(super) fn batch_rejected(&mut self, at: usize, crc: u32) {
+        let producers = &self.partitions[at].producers;
+        let Some((client, sent)) = producers.sender_of(crc).zip(producers.first_attempt(crc))
+        else {
+            return;
+        };
+        let subject = Subject::Client(client);
+        let search = self.suspension(NoDuplicates, subject).by(Cause::NewProducerEpoch).since(sent);
+        if let Some(reason) = search.find_by(|it| it.allowance().event() >= Some(sent)) {
+            self.ledger.follow(self.now, NoDuplicates, subject, reason);
+        }
+    }
+
     pub(super) fn check_timeout(
         &mut self,
         client: Name,

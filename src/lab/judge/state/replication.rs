@@ -615,6 +615,7 @@ impl ClusterState {
                     );
                 }
                 self.report(id, stuck);
+                self.batch_rejected(at, crc);
                 let (partition, leader) = self.view(at, broker);
                 if let Some(client) = sequence_refused::returned_to_deposed(partition, leader, crc)
                 {

@@ -24,6 +24,8 @@ pub(crate) struct Transactions {
     pub all: BTreeMap<String, Transaction>,
     /// The lowest offset of a marker for a producer's last transaction in a partition.
     pub markers: BTreeMap<(TopicPartition, i64), Offset>,
+    /// The highest offset of a producer's markers in a partition, and its first append.
+    last_markers: BTreeMap<(TopicPartition, i64), (Offset, EventId)>,
     /// When the outcome of a producer's last transaction in a partition was decided. Its marker is
     /// no older.
     pub ended: BTreeMap<(TopicPartition, i64), Time>,
@@ -95,8 +97,6 @@ pub(crate) struct Transaction {
     pub unmarked: BTreeSet<TopicPartition>,
     pub is_open: bool,
     pub began: Option<Time>,
-    /// The last confirmation of a marker.
-    marked: Option<EventId>,
     pub decided: Option<Moment>,
     /// The decision whose missing markers were reported.
     pub reported: Option<Moment>,
@@ -209,7 +209,6 @@ impl ClusterState {
                 }
             }
             TransactionEvent::Marked { partitions } => {
-                transaction.marked = Some(self.now.event);
                 transaction.unmarked.retain(|partition| !partitions.contains(partition));
                 // A deposed coordinator may speak of an earlier transaction.
                 let last =
@@ -251,6 +250,12 @@ impl ClusterState {
         }
         let lowest = self.transactions.markers.entry((partition, producer_id)).or_insert(offset);
         *lowest = offset.min(*lowest);
+        let written = (offset, self.now.event);
+        let last =
+            self.transactions.last_markers.entry((partition, producer_id)).or_insert(written);
+        if last.0 < offset {
+            *last = written;
+        }
         self.ledger.restore(self.now, Progress, Subject::Transactions(partition, producer_id));
     }
 
@@ -306,23 +311,32 @@ impl ClusterState {
         let is_coordinated = |id: &str| {
             self.coordinator_log(TRANSACTION_TOPIC, id).is_some_and(|it| it.id == log.id)
         };
-        let coordinated = self.transactions.all.iter().filter(|(id, _)| is_coordinated(id));
+        let coordinated =
+            Vec::from_iter(self.transactions.all.iter().filter(|(id, _)| is_coordinated(id)))
+                .into_iter();
         let producers: Vec<i64> =
             coordinated.clone().filter_map(|(_, transaction)| transaction.producer_id).collect();
         // The markers of a lost decision may have a newer producer epoch, which fences those of the
-        // successor.
-        let marked = coordinated
-            .filter(|(_, it)| has_lost && it.decided.is_none() && it.marked > Some(former.event));
-        let fenced = Vec::from_iter(marked.map(|(id, _)| Some(id)));
-        for (writer, _) in
-            self.settings.writers().filter(|(_, it)| fenced.contains(&it.transactional_id.as_ref()))
+        // successor. They also abort records whose commit the successor may confirm.
+        let undecided = coordinated.filter(|(_, it)| has_lost && it.decided.is_none());
+        for ((id, transaction), (&(partition, producer), &(marker, written))) in
+            itertools::iproduct!(undecided, &self.transactions.last_markers)
         {
-            self.ledger.begin(
-                self.now,
-                Progress,
-                Subject::Client(writer),
-                Cause::VerifiedUncommitted,
-            );
+            if transaction.producer_id != Some(producer) || written < former.event {
+                continue;
+            }
+            let (now, cause) = (self.now, Cause::VerifiedUncommitted);
+            for (writer, _) in
+                self.settings.writers().filter(|(_, it)| it.transactional_id.as_ref() == Some(id))
+            {
+                self.ledger.begin(now, Progress, Subject::Client(writer), cause);
+            }
+            let mut earlier =
+                self.known(partition).into_iter().flat_map(|it| it.markers.range(..marker));
+            let from =
+                earlier.rfind(|(_, of)| **of == producer).map_or(Offset::ZERO, |(at, _)| *at);
+            let subject = Subject::Transactions(partition, producer);
+            leave_open(&mut self.ledger, now, subject, from..marker, cause);
         }
         for (partition, &producer) in itertools::iproduct!(self.partitions.values(), &producers) {
             let mut own = partition

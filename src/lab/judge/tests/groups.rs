@@ -66,6 +66,16 @@ stories! {
         healthy; c1 subscribes; c2 subscribes; c1 owns 1; c1 releases; wait {30|30|61}; c2 ends
         wait {89|91|1}; c1 owns 2 {|! unowned-too-long|! unowned-too-long}";
 
+    only_a_static_member_that_missed_a_rebalance_may_still_hold_what_another_has: "
+        healthy; c1 subscribes; c2 subscribes {cooperative|cooperative|}; c2 joins {1|2|1} under=1
+        c2 owns 1; c1 joins 3 under=1; c1 owns 3; c2 joins 3 under=1
+        c1 stored 3 {|! owned-twice|! owned-twice}";
+
+    a_member_that_missed_a_rebalance_must_let_go_with_its_next_assignment: "
+        healthy; c1 subscribes; c2 subscribes cooperative; c2 joins 1 under=1; c2 owns 1
+        c1 joins 3 under=1; c1 owns 3; c2 joins 3 under=1; {c2 releases|}
+        c2 owns 3 in=orders-1 {|! owned-twice}";
+
     members_that_stop_together_prolong_a_rebalance_only_once: "
         healthy; c1 subscribes; c2 subscribes; c1 owns 1; c1 releases; c2 ends; wait {0|0|59}
         c2 subscribes; c2 ends; wait {119|121|119}; c1 owns 2 {|! unowned-too-long|}";

@@ -105,6 +105,14 @@ stories! {
         elect 1/0 1; p1 sends a b; b1 appends b@0 sequence={1|1|0}; b1 hw 1; p1 sends c
         repeat 20 b1 rejects {a|c|a} ! sequence-stuck{=RetryOvertaken||}";
 
+    a_new_epoch_is_excused_until_the_overtaken_batch_is_rejected: "
+        elect 1/0 1; p1 sends a b; b1 appends b@0 sequence=1; p1 sends c d e f g h i
+        b1 appends c@1 sequence=2; b1 appends d@2 sequence=3; b1 appends e@3 sequence=4
+        b1 appends f@4 sequence=5; b1 appends g@5 sequence=6; b1 appends h@6 sequence=7
+        b1 appends i@7 sequence=8; b1 hw 8; p1 sends x; b1 rejects {a|x}; p1 renumbers i
+        b1 appends i@8 epoch=1 sequence=0; b1 hw 9; c3 polls i@7 i@8
+        finds duplicate ! duplicate{=NewProducerEpoch|}";
+
     a_forgotten_producer_excuses_only_the_batches_that_were_overtaken: "
         elect 1/0 1; p1 sends a; b1 appends a@0 sequence=0; b1 hw 1; {b1 forgets 7|b1 forgets 7|}
         p1 sends b c; b1 appends c@1 sequence=2

@@ -4,8 +4,10 @@ stories! {
     only_the_markers_of_a_lost_decision_fence_the_next_coordinator: "
         elect 1/0 1; elect 1/0 123 in=transactions-0; job initialized; job begins
         {b2|b2|b23} appends s@0 in=transactions-0; elect 2/1 23 in=transactions-0; \
-        {job marked||job marked}
-        elect 3/2 3 in=transactions-0; p4 blocked ! stuck-transaction{=VerifiedUncommitted||}";
+        {b1 marks m@0||b1 marks m@0}
+        elect 3/2 3 in=transactions-0; p4 blocked ! stuck-transaction{=VerifiedUncommitted||}
+        job commits; phase healed; wait 71
+        check markers ! stuck-transaction{=VerifiedUncommitted||}";
 
     a_transaction_gets_its_whole_timeout: "
         job initialized; job begins; wait {9|10|9}; job {times-out ! \
@@ -14,6 +16,18 @@ stories! {
     on_kafka_a_fencing_needs_a_timeout_a_fault_or_a_rival: r#"
         on kafka; {||||set p1 transactional.id "job"}; healthy; p4 begins; wait {9|10|10|9|9}
         {||p4 begins|fault crash broker-4|}; p4 fenced {! fatal-error||||}"#;
+
+    an_uncommitted_state_without_a_marker_excuses_no_late_marker: "
+        elect 1/0 1; elect 1/0 123 in=transactions-0; job initialized; job begins
+        b2 appends s@0 in=transactions-0; elect 2/1 23 in=transactions-0; p4 sends a
+        b1 appends a@0 sequence=0; b1 hw 1; elect 3/2 3 in=transactions-0
+        job commits; phase healed; wait 71; check markers ! stuck-transaction";
+
+    the_marker_of_a_lost_abort_may_undo_a_confirmed_commit: "
+        elect 1/0 1; elect 1/0 123 in=transactions-0; job initialized; job begins; p4 sends a
+        b1 appends a@0 sequence=0; {b2|b23} appends s@0 in=transactions-0
+        elect 2/1 23 in=transactions-0; b1 marks m@1; b1 hw 2; elect 3/2 3 in=transactions-0
+        p4 succeeded a@0; lost a@0 ! lost{=VerifiedUncommitted|}";
 
     a_send_gets_its_timeout: "
         healthy; p1 sends c; wait {1|30}; p1 retries-after-timeout c {! timed-out-early|}";

@@ -51,7 +51,18 @@ fn allowance(case: &Case) -> Option<Allowance> {
             needed
                 .find_map(|partition| state.why_not_in_sync(partition))
                 .or(state.lost_transactions(id, case.partition()))
+                .or_else(|| fenced_by_lost_decision(case, id))
         }
         _ => None,
     }
+}
+
+/// The marker of a decision that was lost has fenced the producer, and so this marker.
+fn fenced_by_lost_decision(case: &Case, id: &str) -> Option<Allowance> {
+    let search = |subject| case.suspension(Progress, subject).by(Cause::VerifiedUncommitted).find();
+    let producer = case.state.transactions.all[id].producer_id?;
+    search(Subject::Transactions(case.partition()?.id, producer))?;
+    let writers = case.state.settings.writers();
+    let mut own = writers.filter(|(_, it)| it.transactional_id.as_deref() == Some(id));
+    own.find_map(|(writer, _)| search(Subject::Client(writer)))
 }
