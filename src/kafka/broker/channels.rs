@@ -1,4 +1,4 @@
-//! The connections that the broker opens itself. Each of the eight RPC channels belongs to one
+//! The connections that the broker opens itself. Each of the ten RPC channels belongs to one
 //! part.
 
 use std::time::Duration;
@@ -68,7 +68,7 @@ impl Broker {
         }
     }
 
-    /// Only the fetchers carry records, so the other seven channels stay out of the hot path.
+    /// Only the fetchers carry records, so the other channels stay out of the hot path.
     #[cold]
     fn poll_other_channels(&mut self, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
         self.poll_metadata(wakeup, net);
@@ -79,6 +79,9 @@ impl Broker {
         let (groups, transactions, mut host) = self.coordinators(net);
         transactions.poll_markers(&mut host, wakeup);
         transactions.poll_verifications(&mut host, groups, wakeup);
+        if self.shares.is_in_use() {
+            self.with_shares(net, |shares, host, groups| shares.poll(host, groups, wakeup));
+        }
     }
 
     fn poll_metadata(&mut self, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {

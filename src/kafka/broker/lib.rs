@@ -10,6 +10,7 @@
 //! - `controller` holds the clients of the controller: heartbeats, the metadata log, forwarding,
 //!   ISR changes.
 //! - `groups` and `transactions` connect the two coordinators to requests and to their logs.
+//! - `shares` serves share groups, and connects their coordinator.
 //!
 //! A part receives the `Context` that all share, and any other part that it needs, as parameters.
 
@@ -21,6 +22,7 @@ mod deadline;
 mod groups;
 mod replica;
 mod replica_manager;
+mod shares;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -46,6 +48,7 @@ use self::controller::metadata::MetadataLoader;
 use self::deadline::{CachedDeadline, HasDeadline};
 use self::groups::Groups;
 use self::replica_manager::{ReplicaManager, Touched};
+use self::shares::Shares;
 use self::transactions::Transactions;
 
 pub use self::apis::admin::creatable_topic;
@@ -85,6 +88,7 @@ pub struct Broker {
     controller: CachedDeadline<ControllerChannels>,
     groups: Groups,
     transactions: CachedDeadline<Transactions>,
+    shares: CachedDeadline<Shares>,
     admin: Admin,
     pub image_observer: Option<ImageObserver>,
 }
@@ -111,6 +115,7 @@ impl Broker {
             }),
             transactions: CachedDeadline::new(Transactions::new(&cx.world, &cx.options)),
             groups: Groups::new(&cx.world, &cx.options),
+            shares: CachedDeadline::new(Shares::new(&cx)),
             admin: Admin::new(&cx.world),
             image_observer: None,
             replicas,
@@ -132,13 +137,27 @@ impl Broker {
         (groups, transactions, Host { cx, replicas, controller, net })
     }
 
+    /// Calls the part for share groups, with the group coordinator and the rest of the broker.
+    #[cold]
+    fn with_shares(
+        &mut self,
+        net: &mut Endpoint,
+        act: impl FnOnce(&mut Shares, &mut Host<'_>, &mut Groups),
+    ) {
+        let Broker { cx, replicas, controller, groups, shares, .. } = self;
+        act(shares, &mut Host { cx, replicas, controller, net }, groups);
+    }
+
     /// Handles connection, disk and shutdown events.
     #[cold]
     fn on_control_event(&mut self, event: &mut Event, net: &mut Endpoint) {
         let connections = &mut self.cx.connections;
         match event {
             Event::Accepted(conn) => connections.open(*conn, net),
-            Event::Closed(conn) if connections.owns(*conn) => connections.on_closed(*conn),
+            Event::Closed(conn) if connections.owns(*conn) => {
+                connections.on_closed(*conn);
+                self.shares.on_connection_closed();
+            }
             Event::Terminate => {
                 self.controller.lifecycle.begin_shutdown(&self.cx, &mut self.replicas, net)
             }
@@ -148,6 +167,7 @@ impl Broker {
                 self.groups.on_timer(&self.cx, &mut self.replicas);
                 let (groups, transactions, mut host) = self.coordinators(net);
                 transactions.on_timer(&mut host, groups);
+                self.with_shares(net, |shares, host, _| shares.on_io_ready(host));
                 self.replicas.wake_fetchers();
             }
             Event::Connected(_) | Event::Frame(..) | Event::Closed(_) => {
@@ -171,6 +191,8 @@ impl Broker {
             } else if self.transactions.has_output() {
                 let (_, transactions, mut host) = self.coordinators(net);
                 transactions.send_output(&mut host);
+            } else if self.shares.has_work() || self.groups.has_state_jobs() {
+                self.with_shares(net, Shares::settle);
             } else {
                 if self.replicas.has_failed_dirs() {
                     self.controller.lifecycle.take_failed_dirs(&self.cx, &mut self.replicas);
@@ -195,6 +217,8 @@ impl Broker {
                 } else if self.transactions.topic() == Some(key.0) {
                     let (_, transactions, mut host) = self.coordinators(net);
                     transactions.on_partition_touched(&mut host, key);
+                } else if self.shares.is_in_use() {
+                    self.with_shares(net, |shares, host, _| shares.on_partition_touched(host, key));
                 }
             }
         }
@@ -227,7 +251,9 @@ impl Broker {
         self.groups.on_metadata(&self.cx, &mut self.replicas, &changes);
         let (_, transactions, mut host) = self.coordinators(net);
         transactions.on_metadata(&mut host, &changes);
-        self.replicas.finish_delta(&self.cx, [self.groups.topic(), self.transactions.topic()], net);
+        self.with_shares(net, |shares, host, _| shares.on_metadata(host, &changes));
+        let topics = [self.groups.topic(), self.transactions.topic(), self.shares.topic()];
+        self.replicas.finish_delta(&self.cx, topics, net);
         if self.replicas.is_closed() {
             return;
         }
@@ -277,6 +303,9 @@ impl Process for Broker {
         if transactions.next_deadline().is_some_and(|at| at <= now) {
             transactions.on_timer(&mut host, groups);
         }
+        if self.shares.deadline().is_some_and(|at| at <= now) {
+            self.with_shares(net, |shares, host, groups| shares.on_timer(host, groups));
+        }
         self.poll_channels(Wakeup::Timer, net);
         self.settle(net);
     }
@@ -286,6 +315,7 @@ impl Process for Broker {
             self.replicas.deadline(),
             self.controller.deadline(),
             self.transactions.deadline(),
+            self.shares.deadline(),
             self.cx.connections.deadline(),
             self.groups.deadline(self.cx.connections.disk()),
         ])

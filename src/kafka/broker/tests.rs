@@ -5,6 +5,7 @@ mod administration;
 mod log_dirs;
 mod log_start;
 mod read_replicas;
+mod shares;
 mod transactions;
 mod unknown_partitions;
 
@@ -139,6 +140,7 @@ where
             net,
             connections: BTreeMap::new(),
             correlation_id: 0,
+            patience: Duration::from_secs(10),
             orders: to_lab.clone(),
             observed: seen.clone(),
             simulation: outside.clone(),
@@ -213,6 +215,8 @@ struct Client {
     net: Endpoint,
     connections: BTreeMap<i32, ConnId>,
     correlation_id: i32,
+    /// The longest wait for a response.
+    patience: Duration,
     orders: Arc<Mutex<Vec<Order>>>,
     observed: Observations,
     /// To look at brokers' disks.
@@ -269,7 +273,7 @@ impl Client {
 
     /// The next frame on `conn`; `None`: closed, or nothing came in 10 s.
     async fn receive_pieces(&mut self, conn: ConnId) -> Option<BytesList> {
-        let deadline = self.world.now() + Duration::from_secs(10);
+        let deadline = self.world.now() + self.patience;
         loop {
             match self.net.next(Some(deadline)).await {
                 Some(Event::Frame(c, frame)) if c == conn => return Some(frame),

@@ -622,6 +622,99 @@ const BROKER: &[Key<BrokerConfig>] = &[
         MIGRATION_POLICIES.in_any_case(),
         groups.consumer_migration_policy
     ),
+    key!("group.share.session.timeout.ms", "45000", millis(1), groups.share.session_timeout),
+    key!("group.share.heartbeat.interval.ms", "5000", millis(1), groups.share.heartbeat_interval),
+    key!("group.share.assignment.interval.ms", "1000", millis(0), groups.share.assignment_interval),
+    key!("group.share.max.size", "200", Kind::Int { min: 1, max: 1_000 }, groups.share.max_size),
+    key!("group.share.max.share.sessions", "2000", int(1), groups.share.max_sessions),
+    key!("group.share.record.lock.duration.ms", "30000", millis(1_000), groups.share.lock_duration),
+    key!(
+        "group.share.delivery.count.limit",
+        "5",
+        Kind::Int { min: 2, max: 10 },
+        groups.share.delivery_count_limit
+    ),
+    key!(
+        "group.share.partition.max.record.locks",
+        "2000",
+        Kind::Int { min: 100, max: 10_000 },
+        groups.share.max_record_locks
+    ),
+    key!("group.share.min.session.timeout.ms", "45000", int(1), groups.share.bounds.min_session_ms),
+    key!("group.share.max.session.timeout.ms", "60000", int(1), groups.share.bounds.max_session_ms),
+    key!(
+        "group.share.min.heartbeat.interval.ms",
+        "5000",
+        int(1),
+        groups.share.bounds.min_heartbeat_ms
+    ),
+    key!(
+        "group.share.max.heartbeat.interval.ms",
+        "15000",
+        int(1),
+        groups.share.bounds.max_heartbeat_ms
+    ),
+    key!(
+        "group.share.min.record.lock.duration.ms",
+        "15000",
+        int(1),
+        groups.share.bounds.min_lock_ms
+    ),
+    key!(
+        "group.share.max.record.lock.duration.ms",
+        "60000",
+        int(1),
+        groups.share.bounds.max_lock_ms
+    ),
+    key!("group.share.min.delivery.count.limit", "2", int(1), groups.share.bounds.min_deliveries),
+    key!("group.share.max.delivery.count.limit", "10", int(1), groups.share.bounds.max_deliveries),
+    key!(
+        "group.share.min.partition.max.record.locks",
+        "100",
+        int(1),
+        groups.share.bounds.min_locks
+    ),
+    key!(
+        "group.share.max.partition.max.record.locks",
+        "4000",
+        int(1),
+        groups.share.bounds.max_locks
+    ),
+    key!("share.coordinator.state.topic.num.partitions", "50", int(1), shares.topic_num_partitions),
+    key!(
+        "share.coordinator.state.topic.replication.factor",
+        "3",
+        REPLICATION_FACTOR,
+        shares.topic_replication_factor
+    ),
+    key!("share.coordinator.state.topic.min.isr", "2", REPLICATION_FACTOR, shares.topic_min_isr),
+    key!(
+        "share.coordinator.state.topic.segment.bytes",
+        "104857600",
+        int(1),
+        shares.topic_segment_bytes
+    ),
+    key!(
+        "share.coordinator.state.topic.prune.interval.ms",
+        "300000",
+        millis(1),
+        shares.prune_interval
+    ),
+    key!(
+        "share.coordinator.cold.partition.snapshot.interval.ms",
+        "300000",
+        millis(1),
+        shares.cold_snapshot_interval
+    ),
+    key!(
+        "share.coordinator.snapshot.update.records.per.snapshot",
+        "500",
+        Kind::Int { min: 0, max: 500 },
+        shares.updates_per_snapshot
+    ),
+    key!("share.coordinator.write.timeout.ms", "5000", millis(1), shares.write_timeout),
+    key!("share.coordinator.load.buffer.size", "5242880", int(1), shares.load_buffer_size),
+    key!("errors.deadletterqueue.topic.name.prefix", "dlq.", Kind::Text, dead_letter_prefix),
     key!("offset.metadata.max.bytes", "4096", int(0), groups.offset_metadata_max_bytes),
     key!("offsets.load.buffer.size", "5242880", int(1), groups.offsets_load_buffer_size),
     key!("offsets.commit.timeout.ms", "5000", millis(1), groups.offsets_commit_timeout),

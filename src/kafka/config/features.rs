@@ -8,21 +8,21 @@ pub const KRAFT_VERSION: &str = "kraft.version";
 /// Switches eligible leader replicas on (`EligibleLeaderReplicasVersion`).
 pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
 pub const GROUP_VERSION: &str = "group.version";
+pub const SHARE_VERSION: &str = "share.version";
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
 /// The features that we know, with the lowest and the highest level (`Feature`).
-pub const FEATURES: [(&str, i16, i16); 5] = [
+pub const FEATURES: [(&str, i16, i16); 6] = [
     (METADATA_VERSION, MetadataVersion::OLDEST.0, MetadataVersion::NEWEST.0),
     (ELR_VERSION, 0, 1),
     (GROUP_VERSION, 0, 1),
     (KRAFT_VERSION, 0, 1),
+    (SHARE_VERSION, 0, 2),
     (TRANSACTION_VERSION, 0, 2),
 ];
 
-/// Kafka's features for share groups and streams groups. Their levels are stored for Kafka, and
-/// have no effect.
-pub const STORED_FEATURES: [(&str, i16, i16); 2] =
-    [("share.version", 0, 2), ("streams.version", 0, 1)];
+/// Kafka's feature for streams groups. Its level is stored for Kafka, and has no effect.
+pub const STORED_FEATURES: [(&str, i16, i16); 1] = [("streams.version", 0, 1)];
 
 /// A level of `metadata.version` (`MetadataVersion`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

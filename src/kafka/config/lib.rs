@@ -16,6 +16,7 @@ pub mod mirror;
 mod profile;
 pub mod reference;
 mod release;
+mod share;
 mod topic;
 
 pub use catalogue::{
@@ -27,6 +28,7 @@ pub use profile::{
     ClientProfile, Commits, Heartbeats, OutOfRange, RetryCounts, Stores, Trait, WithoutCoordinator,
     to_java,
 };
+pub use share::{ShareBounds, ShareCoordinatorConfig, ShareGroupConfig, ShareOffsetReset};
 pub use topic::{EffectiveTopicConfig, THROTTLED_REPLICAS, ThrottledReplicas, TopicConfig};
 
 const fn ms(millis: u64) -> Duration {
@@ -62,6 +64,12 @@ with_defaults! {
         /// `group.version` (1), as long as the metadata has no level. With 0, all groups use the
         /// classic protocol (KIP-848).
         pub group_version: i16 = 1,
+        /// `share.version` (2), as long as the metadata has no level. 1 switches share groups on
+        /// (KIP-932), and 2 their dead letters (KIP-1191).
+        pub share_version: i16 = 2,
+        /// `errors.deadletterqueue.topic.name.prefix` (dlq.)
+        pub dead_letter_prefix: String = "dlq.".to_owned(),
+        pub shares: ShareCoordinatorConfig = ShareCoordinatorConfig::default(),
         /// The metadata log may have a `segment.bytes` below Kafka's minimum. A simulation needs
         /// that to fill segments quickly, but Kafka does not start with such a log.
         pub allows_small_segments: bool = true,
@@ -308,6 +316,7 @@ with_defaults! {
         pub consumer_assignors: ServerAssignors = ServerAssignors::UniformThenRange,
         /// `group.consumer.migration.policy` (bidirectional)
         pub consumer_migration_policy: MigrationPolicy = MigrationPolicy::Bidirectional,
+        pub share: ShareGroupConfig = ShareGroupConfig::default(),
         /// `offset.metadata.max.bytes` (4096)
         pub offset_metadata_max_bytes: usize = 4_096,
         /// `offsets.load.buffer.size` (5242880)

@@ -218,9 +218,10 @@ impl BrokerConfig {
     pub fn of_group(&self, own: &BTreeMap<String, String>) -> GroupCoordinatorConfig {
         let mut config = self.clone();
         for (key, value) in own {
-            // The keys of share groups and streams groups are only stored.
+            // The keys of streams groups are only stored.
             config.set(&format!("group.{key}"), value).ok();
         }
+        config.groups.share.set_own(own);
         config.groups
     }
 }

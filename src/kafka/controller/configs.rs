@@ -369,6 +369,9 @@ fn check_of_group(state: &ControllerState, key: &str, value: &str) -> Result<(),
             format!("Invalid value {value} for configuration {key}: {reason}"),
         );
     }
+    if let Some(message) = state.config.why_not_for_share_groups(key, value) {
+        return error(ErrorCode::InvalidConfig, message);
+    }
     let config = &state.config.groups;
     let bounds = match key {
         "consumer.session.timeout.ms" => {

@@ -1,15 +1,16 @@
-//! The group coordinator and the transaction coordinator. Each keeps its state in an internal
-//! topic. Every group and every transactional id belongs to one partition of that topic, and the
-//! partition's leader is its coordinator.
+//! The coordinators of groups, transactions and share partitions. Each keeps its state in an
+//! internal topic. Every group, transactional id and share partition belongs to one partition of
+//! that topic, and the partition's leader is its coordinator.
 //!
 //! The code is plain and synchronous: requests, deadlines and high watermarks go in, and appends
-//! and responses come out. `runtime` loads, appends and waits for both coordinators. `groups`
-//! decides about groups, and `transactions` about transactional ids. The broker finds coordinators,
-//! creates the topics and sends the responses.
+//! and responses come out. `runtime` loads, appends and waits for all three. `groups`,
+//! `transactions` and `shares` decide. The broker finds coordinators, creates the topics and sends
+//! the responses.
 
 mod groups;
 mod records;
 mod runtime;
+mod shares;
 #[cfg(test)]
 mod testing;
 mod timers;
@@ -21,12 +22,13 @@ use faultline_protocol::{ErrorCode, Offset};
 use faultline_world::IoWait;
 
 pub use self::groups::{
-    GroupCoordinator, GroupMetadataValue, GroupObservation, GroupRecord, GroupRequest,
-    MemberMetadata, OffsetAndMetadata, RequestContext, Response, TopicMetadata, by_partition,
-    transactional_commit_failed,
+    AfterStateJob, GroupCoordinator, GroupMetadataValue, GroupObservation, GroupRecord,
+    GroupRequest, MemberMetadata, OffsetAndMetadata, RequestContext, Response, StateJob,
+    TopicMetadata, by_partition, transactional_commit_failed,
 };
 use self::records::{Stored, decode_records, encode_records};
 pub use self::runtime::Producer;
+pub use self::shares::{ShareCoordinator, ShareKey, StateCall};
 pub use self::transactions::{
     Markers, Moment as TransactionMoment, TopicAndPartition, TransactionCoordinator,
     TransactionObservation, TransactionRequest, TransactionResponse, TransactionStep,

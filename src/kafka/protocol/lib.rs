@@ -22,6 +22,7 @@ pub mod produce;
 pub mod reasons;
 mod reset;
 pub mod rpc;
+pub mod share;
 mod voter;
 pub mod wire;
 

@@ -27,10 +27,12 @@ pub(super) fn same_fields(api_key: i16, version: i16) -> i16 {
     const DELETE_GROUPS: i16 = ApiKey::DeleteGroups as i16;
     const ADD_RAFT_VOTER: i16 = ApiKey::AddRaftVoter as i16;
     const API_VERSIONS: i16 = ApiKey::ApiVersions as i16;
+    const DESCRIBE_SHARE_OFFSETS: i16 = ApiKey::DescribeShareGroupOffsets as i16;
     let newest = match api_key {
         API_VERSIONS => 4,
         LIST_OFFSETS => 10,
-        // This holds for the requests. Each of the two responses has one more field.
+        // This holds for the requests. Each of the three responses has one more field.
+        DESCRIBE_SHARE_OFFSETS => 0,
         DESCRIBE_LOG_DIRS => 4,
         DELETE_GROUPS => 2,
         // See [`in_older_layout`].

@@ -100,6 +100,11 @@ impl Reply {
         wire::decode_response::<WriteTxnMarkersRequest>(&self.frame, 1)
     }
 
+    /// Decodes a response of [`share`](crate::share) in a version, or in a layout.
+    pub fn decode_share<R: crate::codec::Field>(&self, version: i16) -> Result<R, DecodeError> {
+        crate::share::decode_response(&self.frame, version)
+    }
+
     /// Decodes a Fetch response.
     pub fn decode_fetch(&self) -> Result<FetchResponse, DecodeError> {
         FetchResponse::decode(&self.frame, self.api_version)

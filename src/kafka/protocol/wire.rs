@@ -193,6 +193,7 @@ pub fn message_of(error: ErrorCode) -> String {
             "Eligible topic partition leaders are not available."
         }
         ErrorCode::CoordinatorNotAvailable => "The coordinator is not available.",
+        ErrorCode::NonEmptyGroup => "The group is not empty.",
         other => return other.to_string(),
     };
     message.to_owned()

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
+use faultline_protocol::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_TOPIC};
 use faultline_protocol::observe::{
     BatchInfo, LogEvent, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
 };
@@ -68,7 +68,8 @@ pub struct Part {
 
 /// Whether a partition belongs to a topic of coordinators.
 pub fn is_internal(partition: &str) -> bool {
-    partition.starts_with("__") && [OFFSETS_TOPIC, TRANSACTION_TOPIC].contains(&topic_of(partition))
+    partition.starts_with("__")
+        && [OFFSETS_TOPIC, TRANSACTION_TOPIC, SHARE_STATE_TOPIC].contains(&topic_of(partition))
 }
 
 impl Timeline {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
-use faultline_config::features::{GROUP_VERSION, TRANSACTION_VERSION};
+use faultline_config::features::{GROUP_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
 use faultline_config::reference::SEGMENT_BYTES_MIN;
 use faultline_config::{BrokerConfig, MetadataVersion};
 use faultline_world::HostPort;
@@ -122,6 +122,10 @@ pub(crate) fn broker_config(options: &Options, layout: &Layout) -> BrokerConfig 
         for (topic, partitions) in [
             (faultline_protocol::coordinators::OFFSETS_TOPIC, offsets),
             (faultline_protocol::coordinators::TRANSACTION_TOPIC, transactions),
+            (
+                faultline_protocol::coordinators::SHARE_STATE_TOPIC,
+                &mut config.shares.topic_num_partitions,
+            ),
         ] {
             *partitions =
                 image.topic(topic).map_or(*partitions, |topic| topic.partitions.len() as i32);
@@ -132,6 +136,8 @@ pub(crate) fn broker_config(options: &Options, layout: &Layout) -> BrokerConfig 
     config.default_replication_factor = config.groups.offsets_topic_replication_factor;
     config.transactions.topic_replication_factor = config.groups.offsets_topic_replication_factor;
     config.transactions.topic_min_isr = if layout.brokers.len() >= 3 { 2 } else { 1 };
+    config.shares.topic_replication_factor = config.groups.offsets_topic_replication_factor;
+    config.shares.topic_min_isr = if layout.brokers.len() >= 3 { 2 } else { 1 };
     config.groups.initial_rebalance_delay = Duration::ZERO;
     for (key, value) in &options.config {
         config.set(key, value).expect("the options were validated");
@@ -142,6 +148,7 @@ pub(crate) fn broker_config(options: &Options, layout: &Layout) -> BrokerConfig 
         let level = |feature| image.features.get(feature).copied().unwrap_or(0);
         config.group_version = level(GROUP_VERSION);
         config.transactions.transaction_version = level(TRANSACTION_VERSION);
+        config.share_version = level(SHARE_VERSION);
         config.kraft_version = layout.is_dynamic().into();
     }
     config

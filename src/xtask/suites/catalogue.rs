@@ -203,6 +203,7 @@ pub const SUITES: &[Suite] = &[
             KAFKA,
             "tests/suites/kafka/compare/run tools $FAULTLINE 81",
             "tests/suites/kafka/compare/run clients $FAULTLINE 69",
+            "tests/suites/kafka/compare/run shares $FAULTLINE 20",
         ],
     },
     Suite {

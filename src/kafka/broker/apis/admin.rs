@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 
 use faultline_config::BrokerConfig;
-use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_for};
+use faultline_protocol::coordinators::{
+    OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_TOPIC, partition_for,
+};
 use faultline_protocol::wire::message_of;
 use faultline_protocol::{BrokerId, ErrorCode};
 use faultline_server::metadata::{BrokerRegistration, MetadataImage, PartitionState, TopicImage};
@@ -304,8 +306,6 @@ fn describe_coordinator(host: &mut Host<'_>, key_type: i8, key: &StrBytes) -> Co
     }
 }
 
-/// The leader of the key's partition in the coordinator's topic. The first request creates that
-/// topic.
 fn find_coordinator(
     host: &mut Host<'_>,
     key_type: i8,
@@ -313,11 +313,28 @@ fn find_coordinator(
 ) -> Result<BrokerRegistration, ErrorCode> {
     const GROUP: i8 = 0;
     const TRANSACTION: i8 = 1;
+    const SHARE: i8 = 2;
+    let is_share_key = || {
+        let mut parts = key.rsplitn(3, ':');
+        parts.next().is_some_and(|partition| partition.parse::<i32>().is_ok())
+            && parts.next().and_then(faultline_log::uuid_text::decode).is_some()
+            && parts.next().is_some_and(|group| !group.trim().is_empty())
+    };
     let topic = match key_type {
         GROUP => OFFSETS_TOPIC,
         TRANSACTION => TRANSACTION_TOPIC,
+        SHARE if is_share_key() => SHARE_STATE_TOPIC,
         _ => return Err(ErrorCode::InvalidRequest),
     };
+    coordinator_in(host, topic, key)
+}
+
+/// The leader of the key's partition in a coordinator's topic. The first call creates that topic.
+pub(crate) fn coordinator_in(
+    host: &mut Host<'_>,
+    topic: &'static str,
+    key: &str,
+) -> Result<BrokerRegistration, ErrorCode> {
     let Some(topic) = host.cx.env.image.topic(topic) else {
         host.controller.forwarding.auto_create(
             host.cx,
@@ -357,6 +374,17 @@ pub fn creatable_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopi
             ];
             (transactions.topic_num_partitions, transactions.topic_replication_factor, configs)
         }
+        SHARE_STATE_TOPIC => {
+            let shares = &config.shares;
+            let configs = vec![
+                ("cleanup.policy", "delete".to_owned()),
+                ("compression.type", "producer".to_owned()),
+                ("segment.bytes", shares.topic_segment_bytes.to_string()),
+                ("min.insync.replicas", shares.topic_min_isr.to_string()),
+                ("retention.ms", "-1".to_owned()),
+            ];
+            (shares.topic_num_partitions, shares.topic_replication_factor, configs)
+        }
         _ => (config.num_partitions, config.default_replication_factor, Vec::new()),
     };
     let config = |(name, value): (&'static str, String)| {
@@ -372,7 +400,7 @@ pub fn creatable_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopi
 
 /// `Topic.isInternal`
 pub(crate) fn is_internal(topic: &str) -> bool {
-    matches!(topic, OFFSETS_TOPIC | TRANSACTION_TOPIC)
+    matches!(topic, OFFSETS_TOPIC | TRANSACTION_TOPIC | SHARE_STATE_TOPIC)
 }
 
 fn alive_brokers(image: &MetadataImage) -> impl Iterator<Item = &BrokerRegistration> {

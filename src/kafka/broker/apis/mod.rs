@@ -28,7 +28,7 @@ use crate::context::{Context, Host};
 use crate::transactions::Verified;
 
 /// The served APIs, each with its lowest and highest version.
-const SERVED: [(ApiKey, i16, i16); 61] = [
+const SERVED: [(ApiKey, i16, i16); 73] = [
     (ApiKey::Produce, 3, 13),
     (ApiKey::Fetch, 4, 18),
     (ApiKey::ListOffsets, 1, 11),
@@ -88,8 +88,20 @@ const SERVED: [(ApiKey, i16, i16); 61] = [
     (ApiKey::ConsumerGroupDescribe, 0, 1),
     (ApiKey::ListConfigResources, 0, 1),
     (ApiKey::DescribeTopicPartitions, 0, 0),
+    (ApiKey::ShareGroupHeartbeat, 1, 1),
+    (ApiKey::ShareGroupDescribe, 1, 1),
+    (ApiKey::ShareFetch, 1, 2),
+    (ApiKey::ShareAcknowledge, 1, 2),
     (ApiKey::AddRaftVoter, 0, 1),
     (ApiKey::RemoveRaftVoter, 0, 0),
+    (ApiKey::InitializeShareGroupState, 0, 0),
+    (ApiKey::ReadShareGroupState, 0, 0),
+    (ApiKey::WriteShareGroupState, 0, 1),
+    (ApiKey::DeleteShareGroupState, 0, 0),
+    (ApiKey::ReadShareGroupStateSummary, 0, 1),
+    (ApiKey::DescribeShareGroupOffsets, 0, 1),
+    (ApiKey::AlterShareGroupOffsets, 0, 0),
+    (ApiKey::DeleteShareGroupOffsets, 0, 0),
 ];
 
 /// From this version on, Produce names topics by id (KIP-516).
@@ -191,7 +203,7 @@ impl Broker {
         net: &mut Endpoint,
     ) -> Result<(), Malformed> {
         let &Incoming { key, to, ref frame } = incoming;
-        let Broker { cx, replicas, controller, groups, transactions, admin, .. } = self;
+        let Broker { cx, replicas, controller, groups, transactions, shares, admin, .. } = self;
         let host = &mut Host { cx, replicas, controller, net };
         match key {
             ApiKey::Metadata => admin.handle_metadata(host, to, &frame.body()?),
@@ -240,7 +252,8 @@ impl Broker {
             _ => {
                 let is_handled = groups.handle_request(host, incoming)?
                     || security::handle_request(host, incoming)?
-                    || transactions.handle_request(host, groups, incoming)?;
+                    || transactions.handle_request(host, groups, incoming)?
+                    || shares.handle_request(host, groups, incoming)?;
                 if !is_handled {
                     return Err(Malformed);
                 }

@@ -8,12 +8,18 @@ mod responses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_coordinator::{GroupCoordinator, GroupObservation, Response, Ticket, TopicMetadata};
+use faultline_config::GroupCoordinatorConfig;
+use faultline_coordinator::{
+    AfterStateJob, GroupCoordinator, GroupObservation, GroupRequest, RequestContext, Response,
+    ShareKey, StateJob, Ticket, TopicMetadata,
+};
+use faultline_protocol::ErrorCode;
 use faultline_protocol::Offset;
-use faultline_protocol::coordinators::OFFSETS_TOPIC;
+use faultline_protocol::coordinators::{OFFSETS_TOPIC, partition_for};
 use faultline_protocol::defect::Defect;
 use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{GroupEvent, Observation};
+use faultline_protocol::share::StateResult;
 use faultline_server::ReplyTo;
 use faultline_server::metadata::ImageChanges;
 use faultline_world::{Disk, Rng, Time, World};
@@ -51,6 +57,8 @@ pub(crate) struct Groups {
     /// The partitions that another broker leads now, each with the time at which it is unloaded.
     unloading: BTreeMap<i32, Time>,
     unload_times: Rng,
+    /// The requests to share coordinators that `shares` has yet to take.
+    state_jobs: Vec<(Ticket, StateJob)>,
 }
 
 /// The receiver of a response from the coordinator.
@@ -94,6 +102,7 @@ impl Groups {
             gathering: FxHashMap::default(),
             unloading: BTreeMap::new(),
             unload_times: world.rng("coordinator-unload"),
+            state_jobs: Vec::new(),
         }
     }
 
@@ -248,10 +257,54 @@ impl Groups {
         existing.unwrap_or(self.coordinator.config().offsets_topic_num_partitions)
     }
 
+    /// The settings of a group, with those that it has of its own.
+    pub fn config_of(&self, group: &StrBytes) -> &GroupCoordinatorConfig {
+        self.coordinator.config_of(group)
+    }
+
+    /// The partitions for which a share group has state, by the id of their topic.
+    pub fn share_partitions(
+        &mut self,
+        cx: &Context,
+        group: &StrBytes,
+    ) -> Result<BTreeMap<Uuid, BTreeSet<i32>>, ErrorCode> {
+        self.coordinator.share_partitions(partition_for(group, self.offsets_partitions(cx)), group)
+    }
+
+    pub fn has_state_jobs(&self) -> bool {
+        !self.state_jobs.is_empty()
+    }
+
+    pub fn take_state_jobs(&mut self) -> Vec<(Ticket, StateJob)> {
+        std::mem::take(&mut self.state_jobs)
+    }
+
+    pub fn on_state_job_done(
+        &mut self,
+        host: &mut Host<'_>,
+        ticket: Ticket,
+        then: AfterStateJob,
+        results: Vec<(ShareKey, StateResult)>,
+    ) {
+        let request = GroupRequest::StateJobDone(then, results);
+        let partition = partition_for(request.group_id(), self.offsets_partitions(host.cx));
+        self.coordinate(host.cx, host.replicas, |groups, clock, logs| {
+            groups.handle(clock, partition, &RequestContext::default(), &request, ticket, logs)
+        });
+    }
+
     /// Sends the coordinator's responses.
     pub fn send_responses(&mut self, host: &mut Host<'_>) {
         self.has_output = false;
-        for (ticket, response) in self.coordinator.take_responses() {
+        for (ticket, mut response) in self.coordinator.take_responses() {
+            if let Response::AwaitsState(job) = response {
+                self.state_jobs.push((ticket, *job));
+                continue;
+            }
+            // The job of a heartbeat keeps the ticket, for which nobody waits any more.
+            if let Response::ShareHeartbeat(_, job) = &mut response {
+                self.state_jobs.extend(job.take().map(|job| (ticket, *job)));
+            }
             match self.waiting.remove(&ticket) {
                 None => {}
                 Some(Waiting::Whole(to, rejected)) => respond_group(host, to, response, rejected),

@@ -22,7 +22,8 @@ use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
     DescribeGroupsRequest, GroupId, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
     ListGroupsResponse, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    SyncGroupRequest, SyncGroupResponse, TopicName, TxnOffsetCommitRequest,
+    ShareGroupDescribeRequest, SyncGroupRequest, SyncGroupResponse, TopicName,
+    TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -130,7 +131,37 @@ impl Groups {
                 groups.retain(|group| seen.insert(group.clone()));
                 self.ask_by_partition(host, incoming, &groups, GroupRequest::Delete);
             }
+            _ => return self.handle_share_request(host, incoming),
+        }
+        Ok(true)
+    }
+
+    fn handle_share_request(
+        &mut self,
+        host: &mut Host<'_>,
+        incoming: &Incoming,
+    ) -> Result<bool, Malformed> {
+        let frame = &incoming.frame;
+        let request = match incoming.key {
+            ApiKey::ShareGroupHeartbeat => GroupRequest::ShareHeartbeat(frame.body()?),
+            ApiKey::AlterShareGroupOffsets => GroupRequest::AlterShareOffsets(frame.body()?),
+            ApiKey::DeleteShareGroupOffsets => GroupRequest::DeleteShareOffsets(frame.body()?),
+            ApiKey::ShareGroupDescribe => {
+                GroupRequest::ShareDescribe(frame.body::<ShareGroupDescribeRequest>()?.group_ids)
+            }
             _ => return Ok(false),
+        };
+        let unsupported = (!crate::shares::is_enabled(host.cx))
+            .then(|| request.failed(ErrorCode::UnsupportedVersion));
+        match (request, unsupported) {
+            (GroupRequest::ShareDescribe(_), Some(response)) => {
+                respond_gathered(host, incoming.to, incoming.key, false, vec![response])
+            }
+            (_, Some(response)) => respond_group(host, incoming.to, response, Rejected::new()),
+            (GroupRequest::ShareDescribe(groups), None) => {
+                self.ask_by_partition(host, incoming, &groups, GroupRequest::ShareDescribe)
+            }
+            (request, None) => self.ask_coordinator(host, incoming, request, Rejected::new()),
         }
         Ok(true)
     }
@@ -375,6 +406,9 @@ fn asks_operations(Incoming { key, frame, .. }: &Incoming) -> bool {
         ApiKey::ConsumerGroupDescribe => frame
             .body()
             .is_ok_and(|r: ConsumerGroupDescribeRequest| r.include_authorized_operations),
+        ApiKey::ShareGroupDescribe => {
+            frame.body().is_ok_and(|r: ShareGroupDescribeRequest| r.include_authorized_operations)
+        }
         _ => false,
     }
 }

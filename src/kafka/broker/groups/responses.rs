@@ -12,11 +12,13 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
-    ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DeleteGroupsResponse,
-    DescribeGroupsRequest, DescribeGroupsResponse, HeartbeatRequest, JoinGroupRequest,
-    JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, OffsetCommitRequest,
-    OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
+    AlterShareGroupOffsetsRequest, ApiKey, ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
+    DeleteGroupsResponse, DeleteShareGroupOffsetsRequest, DescribeGroupsRequest,
+    DescribeGroupsResponse, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse,
+    LeaveGroupRequest, LeaveGroupResponse, OffsetCommitRequest, OffsetDeleteRequest,
+    OffsetFetchRequest, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+    ShareGroupHeartbeatRequest, SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
     offset_commit_response, offset_delete_response, txn_offset_commit_response,
 };
 use uuid::Uuid;
@@ -94,6 +96,16 @@ pub(super) fn respond_group(
         Response::ConsumerHeartbeat(response) => {
             host.respond::<ConsumerGroupHeartbeatRequest>(to, &response)
         }
+        Response::ShareHeartbeat(response, _) => {
+            host.respond::<ShareGroupHeartbeatRequest>(to, &response)
+        }
+        Response::AlterShareOffsets(response) => {
+            host.respond::<AlterShareGroupOffsetsRequest>(to, &response)
+        }
+        Response::DeleteShareOffsets(response) => {
+            host.respond::<DeleteShareGroupOffsetsRequest>(to, &response)
+        }
+        Response::AwaitsState(_) => unreachable!("its job was taken before"),
         Response::Leave(response) => {
             host.respond::<LeaveGroupRequest>(to, &leave_in_version(response, to.api_version))
         }
@@ -147,6 +159,7 @@ pub(super) fn respond_group(
         Response::Fetch(_)
         | Response::Describe(_)
         | Response::ConsumerDescribe(_)
+        | Response::ShareDescribe(_)
         | Response::Delete(_) => {
             unreachable!("these are gathered")
         }
@@ -162,14 +175,19 @@ pub(super) fn respond_gathered(
     parts: Vec<Response>,
 ) {
     let (mut fetched, mut described, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
-    let mut described_consumer = Vec::new();
+    let (mut described_consumer, mut described_share) = (Vec::new(), Vec::new());
     for part in parts {
         match part {
             Response::Fetch(group) => fetched.push(group),
             Response::Describe(groups) => described.extend(groups),
             Response::ConsumerDescribe(groups) => described_consumer.extend(groups),
+            Response::ShareDescribe(groups) => described_share.extend(groups),
             Response::Delete(results) => deleted.extend(results),
-            Response::Join(_)
+            Response::ShareHeartbeat(..)
+            | Response::AlterShareOffsets(_)
+            | Response::DeleteShareOffsets(_)
+            | Response::AwaitsState(_)
+            | Response::Join(_)
             | Response::Sync(_)
             | Response::Heartbeat(_)
             | Response::ConsumerHeartbeat(_)
@@ -219,6 +237,15 @@ pub(super) fn respond_gathered(
             }
             let response = ConsumerGroupDescribeResponse::default().with_groups(described_consumer);
             host.respond::<ConsumerGroupDescribeRequest>(to, &response);
+        }
+        ApiKey::ShareGroupDescribe => {
+            for group in
+                described_share.iter_mut().filter(|it| asks_operations && it.error_code == 0)
+            {
+                group.authorized_operations = GROUP_OPERATIONS;
+            }
+            let response = ShareGroupDescribeResponse::default().with_groups(described_share);
+            host.respond::<ShareGroupDescribeRequest>(to, &response);
         }
         ApiKey::DeleteGroups => {
             let response = DeleteGroupsResponse::default().with_results(deleted);

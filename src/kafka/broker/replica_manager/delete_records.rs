@@ -122,6 +122,16 @@ impl ReplicaManager {
         if self.is_of_coordinator(key) {
             return Err(ErrorCode::InvalidTopicException);
         }
+        self.delete_up_to(cx, key, up_to)
+    }
+
+    /// Moves the log start of a partition that this broker leads. Returns the new one.
+    pub fn delete_up_to(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        up_to: Offset,
+    ) -> Result<(Key, Offset), ErrorCode> {
         let Some(hosted) = self.partitions.get_mut(&key) else {
             return Err(self.why_not_here(key));
         };

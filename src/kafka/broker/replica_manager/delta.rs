@@ -54,7 +54,7 @@ impl ReplicaManager {
     pub fn finish_delta(
         &mut self,
         cx: &Context,
-        coordinator_topics: [Option<Uuid>; 2],
+        coordinator_topics: [Option<Uuid>; 3],
         net: &mut Endpoint,
     ) {
         self.coordinator_topics = coordinator_topics;

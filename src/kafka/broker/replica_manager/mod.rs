@@ -18,6 +18,7 @@ mod offsets;
 mod produce;
 mod purgatory;
 mod sessions;
+mod share_reads;
 mod throttles;
 mod write_markers;
 
@@ -64,7 +65,7 @@ pub(crate) struct ReplicaManager {
     /// Compaction found an unreadable batch in these logs, and skips them until the next start.
     uncleanable: BTreeSet<TopicPartition>,
     /// Clients may not write to these topics.
-    coordinator_topics: [Option<Uuid>; 2],
+    coordinator_topics: [Option<Uuid>; 3],
     purgatory: Purgatory,
     touched: Vec<(Key, Touched)>,
     sessions: FetchSessions,
@@ -173,7 +174,7 @@ impl ReplicaManager {
             unclaimed,
             failed_dirs: Vec::new(),
             uncleanable: BTreeSet::new(),
-            coordinator_topics: [None; 2],
+            coordinator_topics: [None; 3],
             purgatory: Purgatory::default(),
             touched: Vec::new(),
             sessions: FetchSessions::new(world.rng("fetch-session")),

@@ -182,6 +182,9 @@ impl ReplicaManager {
                 | ErrorCode::NotCoordinator => ErrorCode::NotLeaderOrFollower,
                 error => error,
             })?
+        } else if self.is_of_coordinator(key) {
+            // No transaction writes there, and only the partition's coordinator may append.
+            return Err(ErrorCode::InvalidTopicException);
         } else {
             let wall_ms = cx.world.wall_clock_ms();
             let batch = end.batch(producer.0, producer.1, wall_ms);

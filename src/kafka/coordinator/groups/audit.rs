@@ -82,6 +82,11 @@ impl Shard {
             | GroupRequest::OffsetDelete(_)
             | GroupRequest::Describe(_)
             | GroupRequest::ConsumerDescribe(_)
+            | GroupRequest::ShareHeartbeat(_)
+            | GroupRequest::ShareDescribe(_)
+            | GroupRequest::AlterShareOffsets(_)
+            | GroupRequest::DeleteShareOffsets(_)
+            | GroupRequest::StateJobDone(..)
             | GroupRequest::Delete(_) => return,
         };
         let group = self.groups.get(&group.0);
@@ -90,9 +95,10 @@ impl Shard {
                 Some(&group.members.get(group.static_members.get(instance)?)?.id)
             }
             Group::Consumer(group) => Some(&group.static_member(instance)?.id),
+            Group::Share(_) => None,
         });
         let assignment = |id| match group? {
-            Group::Classic(_) => None,
+            Group::Classic(_) | Group::Share(_) => None,
             Group::Consumer(group) => Some(&group.members.get::<StrBytes>(id)?.current),
         };
         let is_right = match (error, request) {

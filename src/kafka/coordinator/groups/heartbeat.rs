@@ -48,7 +48,7 @@ impl Shard {
         let group = match (&created, self.groups.get(group_id)) {
             (Some(created), _) => created,
             (None, Some(Group::Consumer(group))) => group,
-            (None, Some(Group::Classic(_)) | None) => unreachable!("refused or made above"),
+            (None, _) => unreachable!("refused or made above"),
         };
         let member_id = match request.member_id.is_empty() {
             true => new_member_id(),
@@ -255,7 +255,7 @@ impl Shard {
     pub(super) fn resolve_regexes(&mut self, moment: Moment<'_>, group_id: &StrBytes) -> Outcome {
         let records = match self.groups.get(group_id) {
             Some(Group::Consumer(group)) => group.resolve_regexes(moment),
-            Some(Group::Classic(_)) | None => Vec::new(),
+            Some(Group::Classic(_) | Group::Share(_)) | None => Vec::new(),
         };
         Outcome { records, replay: true, ..Outcome::default() }
     }

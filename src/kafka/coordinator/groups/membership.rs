@@ -59,6 +59,10 @@ impl Shard {
                 self.observations
                     .push(GroupObservation::Event(group_id.clone(), GroupEvent::Deleted));
             }
+            Some(Group::Share(_)) => {
+                let response = join_error(&request.member_id, ErrorCode::InconsistentGroupProtocol);
+                return self.respond_now(ticket, response);
+            }
             Some(Group::Classic(_)) | None => {}
         }
         let is_new_group = !self.groups.contains_key(group_id);

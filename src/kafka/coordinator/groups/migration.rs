@@ -58,7 +58,7 @@ impl Shard {
                 records.extend(upgraded.records());
                 Ok(Some(upgraded))
             }
-            Some(Group::Classic(_)) | None => Err(not_a_consumer_group(id)),
+            Some(Group::Classic(_) | Group::Share(_)) | None => Err(not_a_consumer_group(id)),
         }
     }
 

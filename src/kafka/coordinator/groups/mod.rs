@@ -4,8 +4,8 @@
 //!
 //! For the classic protocol, `classic` has a group's state and `membership` the rebalance. For
 //! KIP-848, `consumer` has the state, and `heartbeat` and `advance` change it. `migration` converts
-//! between the two. `offsets` has the commits, `shard` the groups of one partition, `record` the
-//! stored format, and `runtime` dispatches requests.
+//! between the two. `share` has share groups. `offsets` has the commits, `shard` the groups of one
+//! partition, `record` the stored format, and `runtime` dispatches requests.
 
 mod advance;
 mod audit;
@@ -20,6 +20,7 @@ mod record;
 mod request;
 mod runtime;
 mod shard;
+mod share;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -44,6 +45,7 @@ pub use self::record::{
 };
 pub use self::request::{GroupRequest, RequestContext, Response, transactional_commit_failed};
 use self::shard::{Moment, Shard};
+pub use self::share::{AfterStateJob, StateJob};
 use self::topics::Topics;
 use super::runtime::Runtime;
 use super::{CoordinatorLog, Ticket};
@@ -266,7 +268,8 @@ impl GroupCoordinator {
         deleted: &[(Uuid, StrBytes)],
         log: &mut dyn CoordinatorLog,
     ) {
-        for (id, _) in deleted {
+        let ids = Vec::from_iter(deleted.iter().map(|(id, _)| *id));
+        for id in &ids {
             self.metadata.topics.remove(id);
         }
         let topics: Vec<StrBytes> = deleted.iter().map(|(_, name)| name.clone()).collect();
@@ -278,7 +281,24 @@ impl GroupCoordinator {
                 let outcome = context.shard.forget_topic(topic);
                 context.execute(self.metadata.at(now, wall_ms), log, outcome);
             }
+            let outcome = context.shard.forget_share_topics(&ids);
+            context.execute(self.metadata.at(now, wall_ms), log, outcome);
         }
+    }
+
+    /// The partitions for which a share group has state. `partition` is that of the group.
+    pub fn share_partitions(
+        &mut self,
+        partition: i32,
+        group: &StrBytes,
+    ) -> Result<record::Partitions, ErrorCode> {
+        let group = self.runtime.active(partition)?.shard.share_group(group).ok().flatten();
+        Ok(group.map(share::ShareGroup::initialized).unwrap_or_default())
+    }
+
+    /// The settings of a group, with those that it has of its own.
+    pub fn config_of(&self, group: &StrBytes) -> &GroupCoordinatorConfig {
+        self.metadata.configs.get(group).unwrap_or(&self.config)
     }
 
     /// The partitions that this broker coordinates.
@@ -324,15 +344,19 @@ fn validate(config: &GroupCoordinatorConfig, request: &GroupRequest) -> Result<(
         | GroupRequest::Heartbeat(_)
         | GroupRequest::Leave(_)
         | GroupRequest::TransactionalCommit(..)
-        | GroupRequest::OffsetDelete(_) => true,
+        | GroupRequest::OffsetDelete(_)
+        | GroupRequest::AlterShareOffsets(_)
+        | GroupRequest::DeleteShareOffsets(_) => true,
         // Old consumers could use an empty group id.
         GroupRequest::Commit(_)
         | GroupRequest::Fetch { .. }
         | GroupRequest::Describe(_)
         | GroupRequest::ConsumerDescribe(_)
+        | GroupRequest::ShareDescribe(_)
+        | GroupRequest::StateJobDone(..)
         | GroupRequest::Delete(_) => false,
-        // The shard rejects this request itself, with a message.
-        GroupRequest::ConsumerHeartbeat(_) => false,
+        // The shard rejects these requests itself, with a message.
+        GroupRequest::ConsumerHeartbeat(_) | GroupRequest::ShareHeartbeat(_) => false,
     };
     // An id that does not fit a record cannot be stored. Kafka returns UNKNOWN_SERVER_ERROR.
     if needs_group && request.group_id().is_empty() || request.group_id().len() > i16::MAX as usize

@@ -360,6 +360,7 @@ impl Shard {
         }
         let group = match self.groups.get(group_id) {
             Some(Group::Classic(group)) => group,
+            Some(Group::Share(_)) => return Err(ErrorCode::GroupIdNotFound),
             Some(Group::Consumer(_)) if is_transactional && !is_member => return Ok(()),
             Some(Group::Consumer(group)) => {
                 let partitions = topics.flat_map(|(name, partitions)| {
@@ -436,7 +437,7 @@ impl Shard {
             Some(Group::Consumer(group)) => {
                 group.validate_offset_fetch(request.member_id.as_ref(), request.member_epoch)
             }
-            Some(Group::Classic(_)) | None => Ok(()),
+            Some(Group::Classic(_) | Group::Share(_)) | None => Ok(()),
         }
     }
 
@@ -502,7 +503,8 @@ impl Shard {
         ticket: Ticket,
     ) -> Result<Outcome, ErrorCode> {
         let id = &request.group_id.0;
-        let group = self.groups.get(id).ok_or(ErrorCode::GroupIdNotFound)?;
+        let group = self.groups.get(id).filter(|group| !matches!(group, Group::Share(_)));
+        let group = group.ok_or(ErrorCode::GroupIdNotFound)?;
         if let Group::Classic(group) = group
             && group.state != ClassicGroupState::Empty
             && !group.uses_consumer_protocol()

@@ -2,6 +2,7 @@
 
 use faultline_log::VerificationGuard;
 use faultline_protocol::ErrorCode;
+use faultline_protocol::share::StateResult;
 use faultline_protocol::wire::error_message;
 use kafka_protocol::messages::consumer_group_describe_response as consumer_group;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
@@ -14,22 +15,27 @@ use kafka_protocol::messages::offset_commit_response::{
 };
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use kafka_protocol::messages::share_group_describe_response as share_group;
 use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition;
 use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, GroupId, HeartbeatRequest,
-    HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse, DeleteShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsResponse, GroupId, HeartbeatRequest, HeartbeatResponse,
+    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
     OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
-    SyncGroupRequest, SyncGroupResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, SyncGroupRequest, SyncGroupResponse,
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::response_error;
+use super::{AfterStateJob, StateJob};
+use crate::{ShareKey, response_error};
 
 /// The sender of a request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Default, Debug)]
 pub struct RequestContext {
     pub api_version: i16,
     pub client_id: StrBytes,
@@ -61,6 +67,13 @@ pub enum GroupRequest {
     /// Describes only consumer groups. All belong to one partition.
     ConsumerDescribe(Vec<GroupId>),
     Delete(Vec<GroupId>),
+    ShareHeartbeat(ShareGroupHeartbeatRequest),
+    /// Describes only share groups. All belong to one partition.
+    ShareDescribe(Vec<GroupId>),
+    AlterShareOffsets(AlterShareGroupOffsetsRequest),
+    DeleteShareOffsets(DeleteShareGroupOffsetsRequest),
+    /// The share coordinators have responded to all calls of a [`StateJob`].
+    StateJobDone(AfterStateJob, Vec<(ShareKey, StateResult)>),
 }
 
 /// The response to the [`GroupRequest`] of the same name.
@@ -78,6 +91,13 @@ pub enum Response {
     Describe(Vec<DescribedGroup>),
     ConsumerDescribe(Vec<consumer_group::DescribedGroup>),
     Delete(Vec<DeletableGroupResult>),
+    /// The member does not wait for the job.
+    ShareHeartbeat(ShareGroupHeartbeatResponse, Option<Box<StateJob>>),
+    ShareDescribe(Vec<share_group::DescribedGroup>),
+    AlterShareOffsets(AlterShareGroupOffsetsResponse),
+    DeleteShareOffsets(DeleteShareGroupOffsetsResponse),
+    /// The response follows when the job is done.
+    AwaitsState(Box<StateJob>),
 }
 
 /// The error code and Kafka's message for a rejected request.
@@ -92,11 +112,31 @@ impl Refusal {
         Refusal { error, message: Some(message.to_owned()) }
     }
 
+    pub fn text(self) -> Option<StrBytes> {
+        self.message.map(error_message)
+    }
+
+    pub fn of_share_heartbeat(self) -> Response {
+        let response = ShareGroupHeartbeatResponse::default().with_error_code(self.error.code());
+        Response::ShareHeartbeat(response.with_error_message(self.text()), None)
+    }
+
+    pub fn of_altering(self) -> Response {
+        let response = AlterShareGroupOffsetsResponse::default().with_error_code(self.error.code());
+        Response::AlterShareOffsets(response.with_error_message(self.text()))
+    }
+
+    pub fn of_deleting(self) -> Response {
+        let response =
+            DeleteShareGroupOffsetsResponse::default().with_error_code(self.error.code());
+        Response::DeleteShareOffsets(response.with_error_message(self.text()))
+    }
+
     /// The response to a ConsumerGroupHeartbeat.
     pub fn into_response(self) -> Response {
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_error_code(response_error(self.error).code())
-            .with_error_message(self.message.map(error_message));
+            .with_error_message(self.text());
         Response::ConsumerHeartbeat(response)
     }
 }
@@ -120,7 +160,12 @@ impl GroupRequest {
             GroupRequest::TransactionalCommit(request, _) => &request.group_id.0,
             GroupRequest::Fetch { group, .. } => &group.group_id.0,
             GroupRequest::OffsetDelete(request) => &request.group_id.0,
+            GroupRequest::ShareHeartbeat(request) => &request.group_id.0,
+            GroupRequest::AlterShareOffsets(request) => &request.group_id.0,
+            GroupRequest::DeleteShareOffsets(request) => &request.group_id.0,
+            GroupRequest::StateJobDone(then, _) => &then.group,
             GroupRequest::Describe(groups)
+            | GroupRequest::ShareDescribe(groups)
             | GroupRequest::ConsumerDescribe(groups)
             | GroupRequest::Delete(groups) => groups.first().map_or("", |id| &id.0),
         }
@@ -128,7 +173,7 @@ impl GroupRequest {
 
     /// Returns the response to a failed request, with the error that Kafka gives in that case
     /// (`GroupCoordinatorService`, `handleOperationException`).
-    pub(super) fn failed(&self, error: ErrorCode) -> Response {
+    pub fn failed(&self, error: ErrorCode) -> Response {
         let error = response_error(error);
         let code = error.code();
         match self {
@@ -173,6 +218,15 @@ impl GroupRequest {
                 };
                 Response::Delete(groups.iter().map(failed).collect())
             }
+            GroupRequest::ShareHeartbeat(_) => Refusal::from(error).of_share_heartbeat(),
+            GroupRequest::ShareDescribe(groups) => {
+                let group =
+                    |id: &GroupId| share_group::DescribedGroup::default().with_group_id(id.clone());
+                Response::ShareDescribe(groups.iter().map(group).collect()).failed(error)
+            }
+            GroupRequest::AlterShareOffsets(_) => Refusal::from(error).of_altering(),
+            GroupRequest::DeleteShareOffsets(_) => Refusal::from(error).of_deleting(),
+            GroupRequest::StateJobDone(then, _) => then.response.clone().failed(error),
         }
     }
 }
@@ -307,6 +361,13 @@ impl Response {
                 }
                 Response::Delete(results)
             }
+            Response::ShareHeartbeat(..) => Refusal::from(error).of_share_heartbeat(),
+            Response::ShareDescribe(groups) => Response::ShareDescribe(
+                groups.into_iter().map(|it| it.with_error_code(code)).collect(),
+            ),
+            Response::AlterShareOffsets(_) => Refusal::from(error).of_altering(),
+            Response::DeleteShareOffsets(_) => Refusal::from(error).of_deleting(),
+            Response::AwaitsState(job) => job.then.response.failed(error),
         }
     }
 }

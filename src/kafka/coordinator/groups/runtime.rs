@@ -270,7 +270,26 @@ impl Shard {
                 ticket,
             ),
             GroupRequest::OffsetDelete(request) => self.delete_offsets(request, ticket),
-            GroupRequest::Delete(groups) => Ok(self.delete_groups(groups, ticket)),
+            GroupRequest::Delete(groups) => Ok(self
+                .delete_group_states(moment, groups, ticket)
+                .unwrap_or_else(|| self.delete_groups(groups, ticket))),
+            GroupRequest::ShareHeartbeat(request) => Ok(self
+                .share_group_heartbeat(moment, context, request, ticket)
+                .unwrap_or_else(|refusal| self.respond_now(ticket, refusal.of_share_heartbeat()))),
+            GroupRequest::AlterShareOffsets(request) => Ok(self
+                .alter_share_offsets(moment, request, ticket)
+                .unwrap_or_else(|refusal| self.respond_now(ticket, refusal.of_altering()))),
+            GroupRequest::DeleteShareOffsets(request) => Ok(self
+                .delete_share_offsets(moment, request, ticket)
+                .unwrap_or_else(|refusal| self.respond_now(ticket, refusal.of_deleting()))),
+            GroupRequest::StateJobDone(then, results) => {
+                Ok(self.on_state_job_done(then, results, ticket))
+            }
+            GroupRequest::ShareDescribe(groups) => {
+                let described =
+                    groups.iter().map(|id| self.describe_share_group(moment, &id.0, committed));
+                Ok(self.respond_now(ticket, Response::ShareDescribe(described.collect())))
+            }
             GroupRequest::ConsumerDescribe(groups) => {
                 let described =
                     groups.iter().map(|id| self.describe_consumer_group(moment, &id.0, committed));

@@ -23,6 +23,7 @@ use super::consumer::ConsumerGroup;
 use super::membership::StaticReplacement;
 use super::offsets::Offsets;
 use super::record::{ConsumerRecord, GroupRecord};
+use super::share::ShareGroup;
 use super::timers::{TimerKey, Timers};
 use super::topics::Topics;
 use super::{GroupObservation, Response, Ticket};
@@ -42,19 +43,20 @@ pub(super) struct Moment<'a> {
 pub(super) enum Group {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
+    Share(ShareGroup),
 }
 
 impl Group {
     pub fn classic_mut(&mut self) -> Option<&mut ClassicGroup> {
         match self {
             Group::Classic(group) => Some(group),
-            Group::Consumer(_) => None,
+            Group::Consumer(_) | Group::Share(_) => None,
         }
     }
 
     fn consumer_mut(&mut self) -> Option<&mut ConsumerGroup> {
         match self {
-            Group::Classic(_) => None,
+            Group::Classic(_) | Group::Share(_) => None,
             Group::Consumer(group) => Some(group),
         }
     }
@@ -63,6 +65,7 @@ impl Group {
         match self {
             Group::Classic(_) => "classic",
             Group::Consumer(_) => "consumer",
+            Group::Share(_) => "share",
         }
     }
 
@@ -70,6 +73,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.state.name(),
             Group::Consumer(group) => group.state().name(),
+            Group::Share(group) => group.state_name(),
         }
     }
 
@@ -77,6 +81,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.state == ClassicGroupState::Empty,
             Group::Consumer(group) => group.members.is_empty(),
+            Group::Share(group) => group.is_empty(),
         }
     }
 
@@ -94,6 +99,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.visible_from,
             Group::Consumer(group) => group.visible_from,
+            Group::Share(group) => group.visible_from,
         }
     }
 
@@ -101,6 +107,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.generation,
             Group::Consumer(group) => group.epoch,
+            Group::Share(group) => group.epoch(),
         }
     }
 
@@ -108,6 +115,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.is_subscribed_to(topic),
             Group::Consumer(group) => group.is_subscribed_to(topic),
+            Group::Share(group) => group.is_subscribed_to(topic),
         }
     }
 
@@ -118,6 +126,7 @@ impl Group {
                 vec![GroupRecord::GroupMetadata { group: id.clone(), value: None }]
             }
             Group::Consumer(group) => group.tombstones(),
+            Group::Share(_) => ShareGroup::tombstones(id),
         }
     }
 }
@@ -239,6 +248,9 @@ impl Shard {
                 self.groups.insert(group, Group::Classic(loaded));
             }
             GroupRecord::Consumer { group, record } => self.replay_consumer(offset, group, record),
+            GroupRecord::Share { group, record } => {
+                self.replay_share(offset, group, record, wall_clock_ms)
+            }
         }
     }
 
@@ -318,6 +330,11 @@ impl Shard {
                     self.assert_watched(group, member);
                 }
             }
+            if let Group::Share(loaded) = &self.groups[group] {
+                for member in Vec::from_iter(loaded.member_ids().cloned()) {
+                    self.start_share_session(moment, group, &member);
+                }
+            }
         }
         let max_size = self.config.max_size;
         groups
@@ -351,6 +368,7 @@ impl Shard {
                 Some(classic) => duration_of(classic.session_timeout_ms),
                 None => moment.configs.get(group).unwrap_or(&self.config).consumer_session_timeout,
             }),
+            Group::Share(_) => None,
         }
     }
 
@@ -399,6 +417,12 @@ impl Shard {
                     ..self.fence_member(moment, group, member, why)
                 }
             }
+            TimerKey::ShareSession { group, member } => Outcome {
+                records: self.remove_share_member(moment, group, member),
+                replay: true,
+                then: Then::Expired(key.clone()),
+                ..Outcome::default()
+            },
             TimerKey::TransactionEnded { offset, producer_id, is_commit } => {
                 self.offsets.end_transaction(*offset, *producer_id, *is_commit);
                 Outcome::default()
@@ -421,7 +445,8 @@ impl Shard {
         let retention = Duration::from_secs(60 * u64::from(self.config.offsets_retention_minutes));
         let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
         let mut records = Vec::new();
-        for (id, group) in &self.groups {
+        // A share group stays until an operator deletes it.
+        for (id, group) in self.groups.iter().filter(|(_, it)| !matches!(it, Group::Share(_))) {
             let is_all_expired =
                 self.expire_offsets(id, group, wall_clock_ms, retention_ms, &mut records);
             if is_all_expired && group.is_empty() {
@@ -469,7 +494,7 @@ impl Shard {
         // The retention counts from this time.
         let by_state = match group {
             _ if whatever_the_group_does => None,
-            Group::Consumer(_) => None,
+            Group::Consumer(_) | Group::Share(_) => None,
             Group::Classic(group)
                 if group.protocol_type.is_some() && group.state == ClassicGroupState::Empty =>
             {
@@ -576,6 +601,7 @@ impl Shard {
             let protocol_type = match group {
                 Group::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
                 Group::Consumer(_) => StrBytes::from_static_str("consumer"),
+                Group::Share(_) => StrBytes::from_static_str("share"),
             };
             ListedGroup::default()
                 .with_group_id(GroupId(id.clone()))

@@ -26,6 +26,11 @@ pub(super) enum TimerKey {
         group: StrBytes,
         member: StrBytes,
     },
+    /// The session of a member of a share group ends.
+    ShareSession {
+        group: StrBytes,
+        member: StrBytes,
+    },
     /// A member of a consumer group must have released its revoked partitions.
     Rebalance {
         group: StrBytes,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_config::BrokerConfig;
 use faultline_config::features::{
-    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
+    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, SHARE_VERSION,
     TRANSACTION_VERSION,
 };
 use faultline_protocol::{
@@ -449,6 +449,7 @@ impl MetadataImage {
         match feature {
             GROUP_VERSION => finalized.unwrap_or(config.group_version),
             TRANSACTION_VERSION => finalized.unwrap_or(config.transactions.transaction_version),
+            SHARE_VERSION => finalized.unwrap_or(config.share_version),
             KRAFT_VERSION => self.voters.is_some().into(),
             _ => finalized.unwrap_or(0),
         }

@@ -66,7 +66,7 @@ const HARMLESS: &str = "node.id broker.id broker.id.generation.enable reserved.b
     num.recovery.threads.per.data.dir log.cleaner.threads log.cleaner.io.* \
     log.cleaner.dedupe.buffer.size *send.buffer.bytes *receive.buffer.bytes queued.max.requests \
     socket.listen.backlog.size *.purgatory.purge.interval.requests compression.*level \
-    *.compression.codec share.coordinator.* group.share.* group.streams.* debug log_level \
+    *.compression.codec share.coordinator.threads group.streams.* debug log_level \
     log.connection.close statistics.interval.ms socket.keepalive.enable socket.nagle.disable \
     api.version.* broker.version.fallback broker.address.family \
     enable.ssl.certificate.verification enable.partition.eof";

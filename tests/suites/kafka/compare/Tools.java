@@ -24,6 +24,7 @@ public class Tools {
             + "consumer-perf=ConsumerPerformance transactions=TransactionsCommand delete-records=DeleteRecordsCommand "
             + "verifiable-producer=VerifiableProducer verifiable-consumer=VerifiableConsumer broker-api-versions=BrokerApiVersionsCommand log-dirs=LogDirsCommand "
             + "acls=AclCommand cluster=ClusterTool client-metrics=ClientMetricsCommand "
+            + "share-groups=consumer.group.ShareGroupCommand console-share-consumer=consumer.ConsoleShareConsumer "
             + "delegation-tokens=DelegationTokenCommand streams-reset=StreamsResetter e2e-latency=EndToEndLatency").split(" "))
             MAIN.put(pair.split("=")[0], tools + pair.split("=")[1]);
     }

@@ -2,9 +2,9 @@
 //! schemas OffsetCommitKey, OffsetCommitValue, GroupMetadataKey and GroupMetadataValue).
 //!
 //! A key begins with its type (int16): 0 and 1 are offset commits, 2 is a classic group, and 3 to 8
-//! and 16 belong to consumer groups ([`consumer`]). A value begins with its version. We write the
-//! versions that current Kafka writes, and read all of them. Unknown types are skipped, as in
-//! Kafka's loader.
+//! and 16 belong to consumer groups ([`consumer`]). 10 to 15 belong to share groups. A value begins
+//! with its version. We write the versions that current Kafka writes, and read all of them. Unknown
+//! types are skipped, as in Kafka's loader.
 
 mod consumer;
 
@@ -17,6 +17,7 @@ pub use self::consumer::{
     ClassicMemberMetadata, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
     Partitions, ResolvedRegex, TargetEpoch, TopicMetadata,
 };
+use super::share::ShareGroupRecord;
 use crate::records::{
     NEVER_FLEXIBLE, decode_value, decode_versioned, encode_versioned, version_of,
 };
@@ -49,6 +50,10 @@ pub enum GroupRecord {
     Consumer {
         group: StrBytes,
         record: ConsumerRecord,
+    },
+    Share {
+        group: StrBytes,
+        record: ShareGroupRecord,
     },
 }
 
@@ -124,6 +129,7 @@ impl GroupRecord {
                 encode_versioned(GROUP_METADATA_KEY, NEVER_FLEXIBLE, group)
             }
             GroupRecord::Consumer { group, record } => record.key(group),
+            GroupRecord::Share { group, record } => record.key(group),
         }
     }
 
@@ -139,6 +145,7 @@ impl GroupRecord {
                 value.as_ref().map(|value| encode_versioned(GROUP_METADATA_VALUE, FLEXIBLE, value))
             }
             GroupRecord::Consumer { record, .. } => record.value(),
+            GroupRecord::Share { record, .. } => record.value(),
         }
     }
 
@@ -169,13 +176,14 @@ impl GroupRecord {
                 Ok(Some(GroupRecord::GroupMetadata { group, value }))
             }
             kind => {
+                let group = || decode_versioned(&key, NEVER_FLEXIBLE);
+                if let Some(record) = ShareGroupRecord::decode(kind, &key, value.clone())? {
+                    return Ok(Some(GroupRecord::Share { group: group()?, record }));
+                }
                 let Some(record) = ConsumerRecord::decode(kind, &key, value)? else {
                     return Ok(None);
                 };
-                Ok(Some(GroupRecord::Consumer {
-                    group: decode_versioned(&key, NEVER_FLEXIBLE)?,
-                    record,
-                }))
+                Ok(Some(GroupRecord::Consumer { group: group()?, record }))
             }
         }
     }
@@ -274,7 +282,7 @@ mod tests {
 
     #[test]
     fn an_unknown_type_is_no_error_and_a_short_record_is_one() {
-        assert_eq!(GroupRecord::decode(Bytes::from_static(b"\0\x0a\0\x01g"), None), Ok(None));
+        assert_eq!(GroupRecord::decode(Bytes::from_static(b"\0\x63\0\x01g"), None), Ok(None));
         assert!(GroupRecord::decode(Bytes::from_static(b"\0\x02\0\x05g"), None).is_err());
     }
 }

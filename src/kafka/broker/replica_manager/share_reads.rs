@@ -1,0 +1,122 @@
+//! What share partitions read from the logs that this broker leads.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use faultline_config::{Isolation, ShareOffsetReset};
+use faultline_log::batch;
+use faultline_protocol::{ErrorCode, Offset};
+
+use super::ReplicaManager;
+use crate::Key;
+use crate::context::Context;
+use crate::replica::{FetchProgress, ReadRequest, Reader};
+use crate::shares::LogBatch;
+
+/// A member asks for records, and allows far more bytes than those have. So the first read is this
+/// small, and only grows as needed.
+const FIRST_READ_BYTES: usize = 64 * 1024;
+
+fn request(offset: Offset, isolation: Isolation, bytes_max: usize) -> (Reader, ReadRequest) {
+    let request = ReadRequest {
+        offset,
+        current_leader_epoch: None,
+        last_fetched_epoch: None,
+        log_start: Offset(-1),
+        bytes_max,
+        at_least_one: true,
+    };
+    (Reader::Consumer { only_leader: true, isolation }, request)
+}
+
+impl ReplicaManager {
+    pub fn log_start(&self, key: Key) -> Option<Offset> {
+        Some(self.partitions.get(&key)?.partition.log().log_start())
+    }
+
+    /// The offset at which a group begins that has no start offset yet.
+    pub fn share_start(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        reset: ShareOffsetReset,
+    ) -> Result<Offset, ErrorCode> {
+        let partition = &self.partitions.get(&key).ok_or(self.why_not_here(key))?.partition;
+        let isolation = Some(Isolation::ReadUncommitted);
+        let found = match reset {
+            ShareOffsetReset::Latest => partition.latest_offset(None, isolation, true).map(Some),
+            ShareOffsetReset::Earliest => partition.earliest_offset(None, true).map(Some),
+            ShareOffsetReset::ByDuration(age) => {
+                let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+                let since_ms = cx.world.wall_clock_ms().saturating_sub(age_ms).max(0);
+                partition.offset_for_timestamp(since_ms, None, isolation, true)
+            }
+        };
+        let found = found.map_err(|error| self.error_code(cx, key, error))?;
+        found.map(|it| it.offset).ok_or(ErrorCode::OffsetNotAvailable)
+    }
+
+    /// The bytes that can be read from an offset, as far as they are `wanted`. `None` if the read
+    /// would fail.
+    pub fn share_bytes(
+        &self,
+        key: Key,
+        from: Offset,
+        isolation: Isolation,
+        wanted: usize,
+    ) -> Option<usize> {
+        let (reader, request) = request(from, isolation, usize::MAX);
+        let partition = &self.partitions.get(&key)?.partition;
+        match partition.fetch_progress(reader, &request, wanted) {
+            FetchProgress::Bytes(bytes) if from <= partition.log().log_end() => Some(bytes),
+            FetchProgress::Bytes(_) | FetchProgress::Decided => None,
+        }
+    }
+
+    /// Reads whole batches with the `wanted` offsets, as far as the log and `bytes_max` allow.
+    pub fn read_shared(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        wanted: Range<Offset>,
+        isolation: Isolation,
+        bytes_max: usize,
+    ) -> Result<Vec<(LogBatch, Bytes)>, ErrorCode> {
+        let (mut read, mut next, mut room, mut step) =
+            (Vec::new(), wanted.start, bytes_max.max(1), FIRST_READ_BYTES);
+        while room > 0 && (next < wanted.end || read.is_empty()) {
+            let (reader, mut request) = request(next, isolation, room.min(step));
+            request.at_least_one = read.is_empty() || step < room;
+            let missing = self.why_not_here(key);
+            let partition = &mut self.partitions.get_mut(&key).ok_or(missing)?.partition;
+            let log_end = partition.log().log_end();
+            let fetched = partition.fetch(cx.now, &cx.env, reader, &request, false);
+            let (fetched, _) = fetched.map_err(|error| self.error_code(cx, key, error))?;
+            let batches = batch::split(&fetched.records.to_bytes(), false)
+                .map_err(|_| ErrorCode::CorruptMessage)?;
+            let aborted = fetched.aborted_transactions.unwrap_or_default();
+            if batches.is_empty() {
+                break;
+            }
+            (room, step) = (room.saturating_sub(fetched.records.len()), step.saturating_mul(2));
+            for batch in batches {
+                let header = batch.header();
+                let (first, last) = (header.base_offset, header.last_offset());
+                // A damaged header must not send the read back, or lock unwritten offsets.
+                let earliest = if read.is_empty() { Offset::ZERO } else { next };
+                if first < earliest || !(first.max(next)..log_end).contains(&last) {
+                    return Err(ErrorCode::CorruptMessage);
+                }
+                // The marker itself lies at the last offset. The client acknowledges it as a gap.
+                let is_aborted = header.is_transactional()
+                    && aborted.iter().any(|it| {
+                        it.producer_id == header.producer_id
+                            && (it.first_offset..it.last_offset).contains(&last)
+                    });
+                read.push((LogBatch { first, last, is_aborted }, batch.bytes));
+                next = last + 1;
+            }
+        }
+        Ok(read)
+    }
+}

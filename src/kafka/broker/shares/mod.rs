@@ -1,0 +1,297 @@
+//! Share groups in the broker (KIP-932). Their state lies in three places:
+//!
+//! - The group coordinator has members and assignments. `groups` connects it.
+//! - The leader of a partition has its start offset, locks and delivery counts. `partition` decides
+//!   about them, `cache` keeps them, and `requests` and `sessions` serve the members.
+//! - A share coordinator has their durable copy. `state` connects it, and `persister` calls it.
+//!
+//! `dead_letters` and `offsets` ask the leaders of other partitions.
+
+mod cache;
+mod dead_letters;
+mod offsets;
+mod partition;
+mod persister;
+mod requests;
+mod sessions;
+mod state;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_config::features::SHARE_VERSION;
+use faultline_coordinator::{AfterStateJob, ShareKey, StateJob, Ticket};
+use faultline_protocol::codec::Field;
+use faultline_protocol::rpc::{PeerId, RpcClient};
+use faultline_protocol::share::{self, StateOperation, StateResult};
+use faultline_server::ReplyTo;
+use faultline_server::metadata::ImageChanges;
+use faultline_world::{Rng, Time};
+use kafka_protocol::messages::ApiKey;
+use uuid::Uuid;
+
+use self::cache::Cached;
+use self::dead_letters::DeadLetters;
+use self::offsets::{Description, Place};
+pub(crate) use self::partition::LogBatch;
+use self::partition::Write;
+use self::persister::Persister;
+use self::requests::Pending;
+use self::sessions::Sessions;
+use self::state::StateTopic;
+use crate::Key;
+use crate::apis::{Incoming, Malformed};
+use crate::channels::{Wakeup, rpc_config};
+use crate::context::{Context, Host};
+use crate::deadline::HasDeadline;
+use crate::groups::Groups;
+
+/// The default of a broker's `request.timeout.ms`.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
+
+/// Identifies a share partition, a request or a job. A later one has a higher id.
+type Id = u64;
+
+/// The receiver of a result from a share coordinator.
+enum Caller {
+    Load(Id),
+    Write { partition: Id, write: Write, request: Option<Id> },
+    Job(Id, ShareKey),
+    Describe(Place),
+}
+
+/// A request to the leader of a partition.
+enum LeaderCall {
+    DeadLetters(DeadLetters),
+    LatestOffset(Place, i64),
+}
+
+/// A [`StateJob`] of the group coordinator that is under way.
+struct Job {
+    ticket: Ticket,
+    then: AfterStateJob,
+    calls: usize,
+    results: Vec<(ShareKey, StateResult)>,
+}
+
+pub(crate) struct Shares {
+    state: StateTopic,
+    persister: Persister<Caller>,
+    leaders: RpcClient<LeaderCall>,
+    cached: BTreeMap<Id, Cached>,
+    /// The share partitions that were not evicted.
+    current: BTreeMap<ShareKey, Id>,
+    sessions: Sessions,
+    requests: BTreeMap<Id, Pending>,
+    jobs: BTreeMap<Id, Job>,
+    descriptions: BTreeMap<Id, Description>,
+    retries: Vec<(Time, DeadLetters)>,
+    jitter: Rng,
+    last_id: Id,
+    /// Something has happened after which [`Shares::settle`] may get further.
+    has_work: bool,
+}
+
+impl HasDeadline for Shares {
+    fn next_deadline(&self) -> Option<Time> {
+        Time::earliest([
+            self.state.deadline(),
+            self.persister.deadline(),
+            self.leaders.deadline(),
+            self.earliest_lock_end(),
+            self.requests.values().filter_map(Pending::deadline).min(),
+            self.retries.iter().map(|(at, _)| *at).min(),
+        ])
+    }
+}
+
+impl Shares {
+    pub fn new(cx: &Context) -> Shares {
+        Shares {
+            state: StateTopic::new(cx),
+            persister: Persister::new(cx),
+            leaders: rpc_client(cx, "share-leaders"),
+            cached: BTreeMap::new(),
+            current: BTreeMap::new(),
+            sessions: Sessions::default(),
+            requests: BTreeMap::new(),
+            jobs: BTreeMap::new(),
+            descriptions: BTreeMap::new(),
+            retries: Vec::new(),
+            jitter: cx.world.rng("dead-letter-backoff"),
+            last_id: 0,
+            has_work: false,
+        }
+    }
+
+    /// The id of `__share_group_state`, once it exists.
+    pub fn topic(&self) -> Option<Uuid> {
+        self.state.id
+    }
+
+    pub fn has_work(&self) -> bool {
+        self.has_work
+    }
+
+    /// Whether this broker has ever had to do with a share group. Most never have, and skip this
+    /// part in every event.
+    pub fn is_in_use(&self) -> bool {
+        self.last_id > 0 || self.state.id.is_some()
+    }
+
+    fn next_id(&mut self) -> Id {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Handles a request of a member to a leader, or one to a share coordinator. Returns false for
+    /// any other API.
+    pub fn handle_request(
+        &mut self,
+        host: &mut Host<'_>,
+        groups: &mut Groups,
+        &Incoming { key, to, ref frame }: &Incoming,
+    ) -> Result<bool, Malformed> {
+        let version = to.api_version;
+        match (key, StateOperation::of_api(key)) {
+            (ApiKey::ShareFetch, _) => {
+                self.handle_fetch(host, groups, to, share::decode_request(frame, version)?)
+            }
+            (ApiKey::ShareAcknowledge, _) => {
+                self.handle_acknowledge(host.cx, groups, to, share::decode_request(frame, version)?)
+            }
+            (ApiKey::DescribeShareGroupOffsets, _) => {
+                self.describe_offsets(host.cx, groups, to, &frame.body()?)
+            }
+            (_, Some(operation)) => {
+                let request = share::decode_request(frame, operation.layout(version))?;
+                self.state.handle(host, to, operation, request);
+            }
+            (_, None) => return Ok(false),
+        }
+        self.has_work = true;
+        Ok(true)
+    }
+
+    /// Does all that has become possible.
+    pub fn settle(&mut self, host: &mut Host<'_>, groups: &mut Groups) {
+        for (ticket, StateJob { operation, calls, then }) in groups.take_state_jobs() {
+            let id = self.next_id();
+            self.jobs.insert(id, Job { ticket, then, calls: calls.len(), results: Vec::new() });
+            for (key, state) in calls {
+                self.persister.call(operation, key.clone(), state, Caller::Job(id, key));
+            }
+        }
+        for (caller, result) in self.persister.take_results() {
+            match caller {
+                Caller::Load(id) => self.on_loaded(host, groups, id, result),
+                Caller::Write { partition, write, request } => {
+                    self.on_stored(host, groups, (partition, write, request), result)
+                }
+                Caller::Job(id, key) => {
+                    self.jobs.get_mut(&id).expect("it awaits this call").results.push((key, result))
+                }
+                Caller::Describe(place) => self.on_summary(host, place, &result),
+            }
+        }
+        for (_, job) in self.jobs.extract_if(.., |_, job| job.results.len() == job.calls) {
+            groups.on_state_job_done(host, job.ticket, job.then, job.results);
+        }
+        self.complete_descriptions(host);
+        self.complete_requests(host, groups);
+        self.forget_closed_connections(host.cx, groups);
+        self.drop_evicted();
+        self.persister.send(host);
+        self.has_work = self.persister.has_results();
+    }
+
+    /// A connection that waits for a response is muted, so Kafka sees its end only after that.
+    fn forget_closed_connections(&mut self, cx: &Context, groups: &Groups) {
+        let is_muted = |conn| self.requests.values().any(|request| request.to.conn == conn);
+        let closed =
+            self.sessions.take_closed(|conn| !cx.connections.owns(conn) && !is_muted(conn));
+        for (member, has_session) in closed {
+            if has_session {
+                self.close_session(cx, groups, &member);
+            }
+            // An operator may now change the group's offsets (`onGroupEmpty`).
+            if !self.sessions.has_group(&member.0) {
+                self.current.retain(|key, _| key.group != member.0);
+            }
+        }
+    }
+
+    pub fn on_connection_closed(&mut self) {
+        self.has_work |= self.sessions.has_connections();
+    }
+
+    /// The high watermark or the leadership of a partition has changed.
+    pub fn on_partition_touched(&mut self, host: &mut Host<'_>, key: Key) {
+        if self.state.id == Some(key.0) {
+            return self.state.on_partition_touched(host, key);
+        }
+        if !host.replicas.is_leader(key) {
+            self.current.retain(|it, _| (it.topic, it.partition) != key);
+        }
+        self.has_work |= !self.requests.is_empty();
+    }
+
+    pub fn on_metadata(&mut self, host: &mut Host<'_>, changes: &ImageChanges) {
+        self.state.on_metadata(host, changes);
+        let is_enabled = is_enabled(host.cx);
+        self.current
+            .retain(|it, _| is_enabled && host.replicas.is_leader((it.topic, it.partition)));
+    }
+
+    pub fn on_io_ready(&mut self, host: &mut Host<'_>) {
+        if self.state.is_loading() {
+            self.state.on_timer(host);
+        }
+    }
+
+    pub fn on_timer(&mut self, host: &mut Host<'_>, groups: &Groups) {
+        let now = host.cx.now;
+        self.state.on_timer(host);
+        self.expire_locks(host.cx, groups);
+        for (_, letters) in Vec::from_iter(self.retries.extract_if(.., |(at, _)| *at <= now)) {
+            self.send_dead_letters(host, groups, letters);
+        }
+        self.has_work = true;
+    }
+
+    pub fn poll(&mut self, host: &mut Host<'_>, groups: &Groups, wakeup: &mut Wakeup<'_>) {
+        self.has_work |= self.persister.poll(host, wakeup);
+        for completion in wakeup.poll(host.cx.now, &mut self.leaders, host.net) {
+            let reply = completion.result.ok();
+            match completion.tag {
+                LeaderCall::DeadLetters(letters) => {
+                    self.on_dead_letters_sent(host, groups, letters, reply)
+                }
+                LeaderCall::LatestOffset(place, finished) => {
+                    self.on_latest_offset(place, finished, reply)
+                }
+            }
+            self.has_work = true;
+        }
+    }
+
+    fn leader_of(&mut self, cx: &Context, key: Key) -> Option<PeerId> {
+        let leader = cx.env.image.brokers.get(&cx.partition_state(key)?.leader)?;
+        Some(self.leaders.peer(&leader.endpoint))
+    }
+}
+
+/// Whether `share.version` allows share groups.
+pub(crate) fn is_enabled(cx: &Context) -> bool {
+    cx.env.image.level_of(SHARE_VERSION, &cx.file_config) > 0
+}
+
+fn rpc_client<T>(cx: &Context, name: &str) -> RpcClient<T> {
+    RpcClient::new(rpc_config(&cx.options, name, RECONNECT_BACKOFF), cx.world.rng(name))
+}
+
+fn respond(host: &mut Host<'_>, to: ReplyTo, response: &impl Field) {
+    let frame = share::encode_response(response, to.correlation_id, to.api_version);
+    host.cx.connections.respond_with(to, frame.into(), host.net);
+}

@@ -1,0 +1,154 @@
+//! Connects the share coordinator to the broker: its requests, elections and high watermarks.
+
+use std::collections::BTreeMap;
+
+use faultline_coordinator::{ShareCoordinator, ShareKey, StateCall, Ticket};
+use faultline_protocol::coordinators::{SHARE_STATE_TOPIC, partition_for};
+use faultline_protocol::share::{
+    StateOperation, StateRequest, StateResponse, StateResult, by_topic, flatten,
+};
+use faultline_server::ReplyTo;
+use faultline_server::metadata::ImageChanges;
+use faultline_world::{Disk, Time};
+use uuid::Uuid;
+
+use super::respond;
+use crate::Key;
+use crate::context::{Context, Host};
+use crate::replica_manager::Logs;
+
+/// Like the group coordinator, it waits for the high watermark itself.
+const ACKS_LEADER: i16 = 1;
+
+/// A request that waits for the results of its partitions.
+struct Gathering {
+    to: ReplyTo,
+    layout: i16,
+    results: Vec<(Uuid, Option<StateResult>)>,
+}
+
+pub(super) struct StateTopic {
+    coordinator: ShareCoordinator,
+    /// The id of `__share_group_state`, once it exists.
+    pub id: Option<Uuid>,
+    /// Each request by the ticket of its first partition. The other tickets follow that one.
+    waiting: BTreeMap<Ticket, Gathering>,
+    next_ticket: u64,
+    disk: Disk,
+}
+
+impl StateTopic {
+    pub fn new(cx: &Context) -> StateTopic {
+        StateTopic {
+            coordinator: ShareCoordinator::new(cx.options.config.shares.clone()),
+            id: None,
+            waiting: BTreeMap::new(),
+            next_ticket: 0,
+            disk: cx.connections.disk().clone(),
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        let loaded = self.coordinator.loading().filter_map(|wait| self.disk.over_at(wait)).min();
+        Time::earliest([self.coordinator.deadline(), loaded])
+    }
+
+    pub fn is_loading(&self) -> bool {
+        self.coordinator.loading().next().is_some()
+    }
+
+    /// Calls the coordinator with its logs, and sends the responses that are then complete.
+    fn coordinate(
+        &mut self,
+        host: &mut Host<'_>,
+        act: impl FnOnce(&mut ShareCoordinator, (Time, i64), &mut Logs<'_>),
+    ) {
+        let cx = &*host.cx;
+        host.replicas.with_logs(cx, SHARE_STATE_TOPIC, self.id, ACKS_LEADER, |logs| {
+            act(&mut self.coordinator, (cx.now, logs.wall_ms), logs)
+        });
+        for (partition, offset) in self.coordinator.take_prunable() {
+            let key = (self.id.expect("it has a loaded partition"), partition);
+            if let Err(error) = host.replicas.delete_up_to(cx, key, offset) {
+                tracing::warn!(partition, %error, "old records of __share_group_state stay");
+            }
+        }
+        for (ticket, result) in self.coordinator.take_responses() {
+            let Some((first, request)) = self.waiting.range_mut(..=ticket).next_back() else {
+                continue;
+            };
+            request.results[(ticket.0 - first.0) as usize].1 = Some(result);
+        }
+        let is_complete = |_: &_, it: &mut Gathering| it.results.iter().all(|(_, it)| it.is_some());
+        for (_, Gathering { to, layout, results }) in self.waiting.extract_if(.., is_complete) {
+            let topics = by_topic(results.into_iter().filter_map(|(id, it)| Some((id, it?))));
+            respond(host, ReplyTo { api_version: layout, ..to }, &StateResponse { topics });
+        }
+    }
+
+    pub fn handle(
+        &mut self,
+        host: &mut Host<'_>,
+        to: ReplyTo,
+        operation: StateOperation,
+        StateRequest { group, topics }: StateRequest,
+    ) {
+        let asked = Vec::from_iter(flatten(topics).filter(|_| !group.is_empty()));
+        let (first, layout) = (self.next_ticket, operation.layout(to.api_version));
+        self.next_ticket += asked.len() as u64;
+        let results = asked.iter().map(|(topic, _)| (*topic, None)).collect();
+        self.waiting.insert(Ticket(first), Gathering { to, layout, results });
+        let count = host.cx.partition_count(self.id).unwrap_or(1);
+        let calls = Vec::from_iter(asked.iter().map(|(topic, state)| {
+            let key = ShareKey { group: group.clone(), topic: *topic, partition: state.partition };
+            let exists = host.cx.partition_state((*topic, state.partition)).is_some();
+            StateCall { operation, key, exists, state }
+        }));
+        self.coordinate(host, |coordinator, moment, logs| {
+            for (ticket, call) in (first..).zip(calls) {
+                let partition = partition_for(&call.key.text(), count);
+                coordinator.handle(moment, partition, call, Ticket(ticket), logs);
+            }
+        });
+    }
+
+    /// The high watermark or the leadership of one of the topic's partitions has changed.
+    pub fn on_partition_touched(&mut self, host: &mut Host<'_>, key: Key) {
+        if let Some(offset) =
+            host.replicas.high_watermark(key).filter(|_| host.replicas.is_leader(key))
+        {
+            self.coordinate(host, |it, moment, logs| {
+                it.on_high_watermark(moment, key.1, offset, logs)
+            });
+        }
+    }
+
+    pub fn on_timer(&mut self, host: &mut Host<'_>) {
+        let disk = self.disk.clone();
+        self.coordinate(host, |coordinator, moment, logs| {
+            coordinator.on_timer(moment, logs, |wait| disk.is_over(moment.0, wait))
+        });
+    }
+
+    /// Applies elections, resignations and the deletion of topics.
+    pub fn on_metadata(&mut self, host: &mut Host<'_>, changes: &ImageChanges) {
+        let id = host.cx.env.image.topic_ids.get(SHARE_STATE_TOPIC).copied();
+        if id != self.id {
+            for partition in Vec::from_iter(self.coordinator.partitions()) {
+                self.coordinate(host, |it, moment, _| it.on_resignation(moment, partition));
+            }
+            self.id = id;
+        }
+        for &key in changes.partitions.iter().filter(|key| Some(key.0) == id) {
+            let leadership = host.replicas.leadership(host.cx, key);
+            self.coordinate(host, |coordinator, moment, logs| match leadership {
+                Some((true, epoch)) => coordinator.on_election(moment, key.1, epoch, logs),
+                Some((false, _)) | None => coordinator.on_resignation(moment, key.1),
+            });
+        }
+        if id.is_some() && !changes.removed_topics.is_empty() {
+            let deleted = Vec::from_iter(changes.removed_topics.keys().copied());
+            self.coordinate(host, |it, moment, logs| it.on_topics_deleted(moment, &deleted, logs));
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The share coordinator (`ShareCoordinatorService`, KIP-932). It keeps the durable copy of each
+//! share partition's start offset and record states. The partition's leader has them in memory, and
+//! writes every change here. `shard` decides, and `record` has the stored format.
+
+mod record;
+mod shard;
+#[cfg(test)]
+mod tests;
+
+use faultline_config::ShareCoordinatorConfig;
+use faultline_protocol::share::{PartitionState, StateOperation, StateResult};
+use faultline_protocol::{LeaderEpoch, Offset};
+use faultline_world::{IoWait, Time};
+use uuid::Uuid;
+
+pub use self::record::ShareKey;
+use self::shard::{Moment, Shard};
+use crate::runtime::Runtime;
+use crate::{CoordinatorLog, Ticket};
+
+/// One partition of a request.
+pub struct StateCall<'a> {
+    pub operation: StateOperation,
+    pub key: ShareKey,
+    /// Whether the cluster's metadata has the partition.
+    pub exists: bool,
+    pub state: &'a PartitionState,
+}
+
+/// The coordinator of one broker. Call [`ShareCoordinator::take_responses`] after the other
+/// methods. Each `moment` is the monotonic time, and the wall clock in milliseconds.
+pub struct ShareCoordinator {
+    config: ShareCoordinatorConfig,
+    runtime: Runtime<Shard>,
+}
+
+impl ShareCoordinator {
+    pub fn new(config: ShareCoordinatorConfig) -> ShareCoordinator {
+        ShareCoordinator { config, runtime: Runtime::default() }
+    }
+
+    /// Loads `partition`, because this broker leads it since `epoch`.
+    pub fn on_election(
+        &mut self,
+        moment: Moment,
+        partition: i32,
+        epoch: LeaderEpoch,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        let (shard, load_bytes) = (Shard::new(self.config.clone()), self.config.load_buffer_size);
+        self.runtime.on_election(moment, partition, epoch, shard, load_bytes, log);
+    }
+
+    pub fn on_resignation(&mut self, moment: Moment, partition: i32) {
+        self.runtime.on_resignation(moment, partition);
+    }
+
+    /// The partitions that this broker coordinates.
+    pub fn partitions(&self) -> impl Iterator<Item = i32> {
+        self.runtime.all().map(|(partition, _)| partition)
+    }
+
+    /// The disk reads that loading partitions still wait for.
+    pub fn loading(&self) -> impl Iterator<Item = IoWait> {
+        self.runtime.loading()
+    }
+
+    /// Handles a call whose key belongs to `partition`.
+    pub fn handle(
+        &mut self,
+        moment: Moment,
+        partition: i32,
+        StateCall { operation, key, exists, state }: StateCall<'_>,
+        ticket: Ticket,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        match self.runtime.active(partition) {
+            Ok(active) => {
+                let outcome =
+                    active.shard.decide(moment.1, operation, (key, exists), state, ticket);
+                active.execute(moment, log, outcome);
+            }
+            Err(error) => self.runtime.respond(ticket, StateResult::failed(key.partition, error)),
+        }
+    }
+
+    pub fn on_high_watermark(
+        &mut self,
+        moment: Moment,
+        partition: i32,
+        offset: Offset,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        self.runtime.on_high_watermark(moment, partition, offset, log);
+    }
+
+    pub fn on_topics_deleted(
+        &mut self,
+        moment: Moment,
+        ids: &[Uuid],
+        log: &mut dyn CoordinatorLog,
+    ) {
+        for context in self.runtime.all_mut().filter(|context| context.loading.is_none()) {
+            let outcome = context.shard.forget_topics(ids);
+            context.execute(moment, log, outcome);
+        }
+    }
+
+    /// The earliest deadline, as of the last [`ShareCoordinator::take_responses`].
+    pub fn deadline(&self) -> Option<Time> {
+        self.runtime.deadline()
+    }
+
+    /// Activates the partitions whose disk reads are over, and handles the passed deadlines.
+    pub fn on_timer(
+        &mut self,
+        moment: Moment,
+        log: &mut dyn CoordinatorLog,
+        is_over: impl Fn(IoWait) -> bool,
+    ) {
+        self.runtime.finish_loading(moment, log, is_over);
+        self.runtime.on_timer(moment, log);
+    }
+
+    pub fn take_responses(&mut self) -> Vec<(Ticket, StateResult)> {
+        self.runtime.take_responses()
+    }
+
+    /// The partitions whose records below an offset are no longer needed, each with that offset.
+    pub fn take_prunable(&mut self) -> Vec<(i32, Offset)> {
+        let all = self.runtime.all_mut();
+        all.filter_map(|it| Some((it.partition, it.shard.prunable.take()?))).collect()
+    }
+}
