@@ -289,10 +289,10 @@ impl ClusterState {
         // The product's word is not enough: the new leader must really have had no right to lead.
         let is_outsider =
             |broker: &BrokerId| !partition.isr.contains(broker) && !partition.elr.contains(broker);
-        // A cancellation that removes every member of the ISR puts another replica there
-        // (`PartitionReassignmentRevert`).
-        let is_forced = isr.iter().any(is_outsider)
-            && partition.replicas.len() > replicas.len()
+        // A cancellation that removes every member of the ISR, or finds it empty, puts another
+        // replica there (`PartitionReassignmentRevert`).
+        let is_forced = self.settings.may_elect_uncleanly(id)
+            && isr.iter().any(is_outsider)
             && partition.isr.iter().all(|member| !replicas.contains(member))
             && isr.len() == 1
             && *leader == BrokerId::NONE;
