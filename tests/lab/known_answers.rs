@@ -627,3 +627,24 @@ fn a_loss_with_acks_all_is_never_called_acknowledged_before_replication() {
         assert_eq!(Vec::from_iter(modes), [Some(Mode::UncleanElection)], "seed {seed}:\n{case}");
     }
 }
+
+#[test]
+fn only_a_producer_that_backdates_is_blamed_for_old_timestamps() {
+    for (first_ms, later_ms, age, expected) in [
+        (-1, 1_000, "0s", Mode::DeletedByRetention),
+        (0, 1_000, "0s", Mode::DeletedByRetention),
+        (1_000, 1_000, "0s", Mode::DeletedByRetention),
+        (600_000, 600_000, "-1h", Mode::OldTimestamps),
+    ] {
+        let case = topic(1)
+            + &format!("config = {{ 'retention.ms' = {first_ms} }}\n")
+            + &producer(10, 10, &format!("timestamp-offset = '{age}'"))
+            + &member("start = '40s'", "")
+            + "[[fault]]\nat = '2s'\ndo = 'alter-config'\ntarget = 't'\n"
+            + &format!("config = {{ 'retention.ms' = {later_ms} }}\n");
+        // The deletion and the skipped records can each have a line.
+        let mut modes = Vec::from_iter(run(&case, 1).modes.iter().filter_map(|it| it.mode));
+        modes.dedup();
+        assert_eq!(modes, [expected], "{case}");
+    }
+}

@@ -368,8 +368,10 @@ impl Story<'_, '_> {
         let retention = run.topic(partition).filter(|_| reason == LogStartReason::RetentionTime);
         if let Some(((producer, record), topic)) = run.sent_at(partition, offset).zip(retention)
             && let Some(age) = run.judge().age_when_sent(producer, record)
-            && age.as_millis() as i64
-                >= topic.effective_config(&run.variant.cluster.config).log.retention_ms
+            && let retention_ms =
+                topic.effective_config(&run.variant.cluster.config).log.retention_ms
+            && !age.is_zero()
+            && (0..=age.as_millis() as i64).contains(&retention_ms)
         {
             self.set_by(Owner::Client(producer), "timestamp-offset", at);
             return self.decide(at, Mode::OldTimestamps);

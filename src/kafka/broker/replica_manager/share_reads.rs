@@ -95,7 +95,8 @@ impl ReplicaManager {
             let batches = batch::split(&fetched.records.to_bytes(), false)
                 .map_err(|_| ErrorCode::CorruptMessage)?;
             let aborted = fetched.aborted_transactions.unwrap_or_default();
-            if batches.is_empty() {
+            // Only the first batch may exceed the limit (KIP-74).
+            if batches.is_empty() || (!read.is_empty() && fetched.records.len() > room) {
                 break;
             }
             (room, step) = (room.saturating_sub(fetched.records.len()), step.saturating_mul(2));

@@ -24,8 +24,8 @@ pub(crate) struct Transactions {
     pub all: BTreeMap<String, Transaction>,
     /// The lowest offset of a marker for a producer's last transaction in a partition.
     pub markers: BTreeMap<(TopicPartition, i64), Offset>,
-    /// The highest offset of a producer's markers in a partition, and its first append.
-    last_markers: BTreeMap<(TopicPartition, i64), (Offset, EventId)>,
+    /// The highest offset of a producer's abort markers in a partition, and its first append.
+    last_aborts: BTreeMap<(TopicPartition, i64), (Offset, EventId)>,
     /// When the outcome of a producer's last transaction in a partition was decided. Its marker is
     /// no older.
     pub ended: BTreeMap<(TopicPartition, i64), Time>,
@@ -250,11 +250,9 @@ impl ClusterState {
         }
         let lowest = self.transactions.markers.entry((partition, producer_id)).or_insert(offset);
         *lowest = offset.min(*lowest);
-        let written = (offset, self.now.event);
-        let last =
-            self.transactions.last_markers.entry((partition, producer_id)).or_insert(written);
-        if last.0 < offset {
-            *last = written;
+        let (aborts, key) = (&mut self.transactions.last_aborts, (partition, producer_id));
+        if !is_commit && aborts.get(&key).is_none_or(|(last, _)| *last < offset) {
+            aborts.insert(key, (offset, self.now.event));
         }
         self.ledger.restore(self.now, Progress, Subject::Transactions(partition, producer_id));
     }
@@ -320,7 +318,7 @@ impl ClusterState {
         // successor. They also abort records whose commit the successor may confirm.
         let undecided = coordinated.filter(|(_, it)| has_lost && it.decided.is_none());
         for ((id, transaction), (&(partition, producer), &(marker, written))) in
-            itertools::iproduct!(undecided, &self.transactions.last_markers)
+            itertools::iproduct!(undecided, &self.transactions.last_aborts)
         {
             if transaction.producer_id != Some(producer) || written < former.event {
                 continue;
