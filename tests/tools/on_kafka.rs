@@ -105,7 +105,7 @@ fn share_groups_lose_and_repeat_the_same_records() {
     }
 }
 
-/// The model once differed from Kafka in each of these.
+/// The model or its judge once differed from Kafka in each of these.
 #[test]
 #[ignore = "it needs Apache Kafka"]
 fn former_differences_are_gone() {
@@ -115,6 +115,7 @@ fn former_differences_are_gone() {
         "clock-step-on-controller",
         "crash-before-the-response",
         "work-outlasts-transaction",
+        "unverified-offsets",
     ] {
         let (code, runs) = real_runs("", name);
         let agree = !runs.is_empty() && runs.iter().all(|it| it["agreement"] == "agrees");

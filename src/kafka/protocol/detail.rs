@@ -39,6 +39,8 @@ pub enum Detail {
     /// A coordinator accepted offsets from `generation`, while the classic group was in the
     /// generation `current`.
     StaleCommit { group: Name, generation: i32, current: i32 },
+    /// A coordinator appended an offset that counts only if this producer's transaction commits.
+    OffsetPending { group: Name, producer_id: i64 },
     /// A broker heard of the deletion of a topic, so the groups that it coordinates lose their
     /// commits under that name.
     OffsetsDeleted { topic: Name },

@@ -341,6 +341,10 @@ fn observation_of(cx: &Context, event: GroupObservation) -> Option<Observation> 
                 current,
             }));
         }
+        GroupObservation::OffsetPending { group, producer_id } => {
+            let group = group.as_str().into();
+            return Some(Observation::Detail(Detail::OffsetPending { group, producer_id }));
+        }
         GroupObservation::Event(group, event) => (group, event),
         GroupObservation::OffsetExpired { group, topic, partition, offset, is_rebalancing } => {
             let partition = cx.intern_partition(&topic, partition)?;

@@ -78,6 +78,8 @@ pub enum GroupObservation {
     Replaced { group: StrBytes, instance: StrBytes },
     /// A classic group in the generation `current` has accepted offsets from another generation.
     StaleCommit { group: StrBytes, generation: i32, current: i32 },
+    /// An offset was appended in the transaction of this producer.
+    OffsetPending { group: StrBytes, producer_id: i64 },
 }
 
 impl GroupObservation {

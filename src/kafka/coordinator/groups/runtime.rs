@@ -80,6 +80,10 @@ impl CoordinatorShard for Shard {
         wall_ms: i64,
     ) {
         let producer_id = producer.map_or(NO_PRODUCER_ID, |producer| producer.id);
+        if let (Some(_), GroupRecord::OffsetCommit { group, .. }) = (producer, record) {
+            let group = group.clone();
+            self.observations.push(GroupObservation::OffsetPending { group, producer_id });
+        }
         match replay {
             true => self.replay(offset, producer_id, record.clone(), wall_ms),
             false => self.note_written(offset, record),

@@ -222,8 +222,8 @@ impl Bench {
         self.deliver();
         for news in self.coordinator.take_observations() {
             match news {
-                // The responses already show a replacement.
-                GroupObservation::Replaced { .. } => {}
+                // The responses already show a replacement and a commit.
+                GroupObservation::Replaced { .. } | GroupObservation::OffsetPending { .. } => {}
                 GroupObservation::Event(_, GroupEvent::Rebalance { client, reason }) => {
                     self.say(format_args!("rebalance: {}", reason.text(&client)));
                 }

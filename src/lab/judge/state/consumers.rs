@@ -142,6 +142,9 @@ impl ClusterState {
         let Some(group) = self.settings.clients.get(&client).and_then(|client| client.group) else {
             return;
         };
+        if let Some(evicted) = self.groups.evicted.get_mut(&group) {
+            evicted.remove(&*client);
+        }
         if self
             .groups
             .downgrades

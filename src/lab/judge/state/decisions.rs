@@ -133,6 +133,11 @@ impl ClusterState {
                     member.replacements += 1;
                 }
             }
+            Detail::OffsetPending { group, producer_id } => {
+                if let Some(log) = self.coordinator_log(OFFSETS_TOPIC, &group) {
+                    self.written_in_transaction(log.id, producer_id);
+                }
+            }
             Detail::OffsetsDeleted { topic } => self.offsets_deleted(machine, topic),
             Detail::MemberFailed { error } => {
                 self.report(

@@ -235,7 +235,8 @@ pub struct Groups {
     /// The time and generation of each group's return to the classic protocol, until it has
     /// rebalanced.
     pub(super) downgrades: BTreeMap<Name, (Time, i32)>,
-    /// The members of each group whose sessions have ended since its last other rebalance.
+    /// The members of each group whose sessions have ended since its last other rebalance, and
+    /// that have not joined again.
     pub(super) evicted: BTreeMap<Name, BTreeSet<String>>,
     pub(crate) first_started: BTreeMap<Name, Moment>,
     /// The last generation of each member, or `None` if it has restarted since.

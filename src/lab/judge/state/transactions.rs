@@ -570,6 +570,23 @@ impl ClusterState {
         }
     }
 
+    /// Notes that a log has got records or offsets of a producer. Returns whether Kafka may accept
+    /// them in a transaction from before KIP-890.
+    #[inline]
+    pub(super) fn written_in_transaction(&mut self, id: TopicPartition, producer: i64) -> bool {
+        let Some(open) = self.transactions.legacy.open.get(&producer) else { return false };
+        if !open.contains(&id) {
+            // Verification must reject such a write. It only shows that some transaction is open,
+            // though.
+            if self.settings.brokers.log.transaction_verification {
+                return false;
+            }
+            let subject = Subject::Transactions(id, producer);
+            self.ledger.begin(self.now, Progress, subject, Cause::NotVerified);
+        }
+        true
+    }
+
     /// A leader has appended a batch, perhaps after the end of its transaction.
     #[inline]
     pub(super) fn appended_in_transaction(
@@ -578,24 +595,10 @@ impl ClusterState {
         appended: &[BatchInfo],
         sequences: Option<Sequences>,
     ) {
-        let Legacy { begun, batches, open, .. } = &self.transactions.legacy;
-        let Some((producer, open)) = sequences.and_then(|of| open.get_key_value(&of.producer_id))
-        else {
+        if !sequences.is_some_and(|of| self.written_in_transaction(id, of.producer_id)) {
             return;
-        };
-        if !open.contains(&id) {
-            // Verification must reject such a batch. It only shows that some transaction is open,
-            // though.
-            if self.settings.brokers.log.transaction_verification {
-                return;
-            }
-            self.ledger.begin(
-                self.now,
-                Progress,
-                Subject::Transactions(id, *producer),
-                Cause::NotVerified,
-            );
         }
+        let Legacy { begun, batches, .. } = &self.transactions.legacy;
         if let Some((client, began, values)) =
             appended.first().and_then(|batch| batches.get(&batch.crc))
             && begun.get(client).is_some_and(|begun| begun.aborted > Some(*began))

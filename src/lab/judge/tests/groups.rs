@@ -148,10 +148,11 @@ stories! {
         group expires 20; c1 joins 2 as=new
         c1 begins 2 offset=0 {|! offset-rewind|! offset-rewind|! offset-rewind}";
 
-    an_owner_stays_removed_when_another_session_ends: "
+    an_owner_stays_removed_until_it_joins_again: "
         healthy; c1 subscribes; c1 joins 1 as=old; c1 owns 1; c1 begins 1 offset=0; c1 commits 20
-        wait 200; group evicts 1; group evicts 2; group expires 20; c1 joins 2 as=new
-        c1 begins 2 offset=0";
+        wait 200; group {evicts 1|removes 1|evicts 1|removes 2}; group evicts 2
+        {||c1 joins 2 as=back; c1 owns 2|}; group expires 20; c1 joins 3 as=new
+        c1 begins 3 offset=0 {||! offset-rewind|! offset-rewind}";
 
     a_follower_need_not_serve_if_its_leader_closes_each_waiting_fetch: r#"
         set cluster connections.max.idle.ms {500|501}; set c3 client.rack "a"

@@ -447,6 +447,15 @@ impl Story {
                     Detail::StaleCommit { group: Name::of("billing"), generation: 1, current: 2 };
                 return self.observe("broker-1", Observation::Detail(accepted));
             }
+            "holds-offset" => {
+                let (group, producer_id) = (Name::of("billing"), step.option("producer"));
+                let held = Detail::OffsetPending { group, producer_id: producer_id.unwrap_or(7) };
+                return self.observe("broker-1", Observation::Detail(held));
+            }
+            "removes" => GroupEvent::Removed {
+                client: format!("consumer-{}", step.words[2]),
+                reason: RebalanceReason::SessionExpired,
+            },
             "deleted" => GroupEvent::Deleted,
             "misses-sync" => GroupEvent::UnawaitedSync,
             "refuses-join" => GroupEvent::RefusedJoin,
@@ -454,7 +463,7 @@ impl Story {
             "downgraded" => GroupEvent::Downgraded { generation: step.at(2) },
             "awaits-clock" => GroupEvent::AssignmentAwaitsClock,
             verb @ ("evicts" | "admits") => {
-                use faultline_protocol::observe::RebalanceReason::{Joined, SessionExpired};
+                use RebalanceReason::{Joined, SessionExpired};
                 let reason = if verb == "evicts" { SessionExpired } else { Joined };
                 GroupEvent::Rebalance { client: format!("consumer-{}", step.words[2]), reason }
             }

@@ -99,6 +99,13 @@ stories! {
         aborts}
         b1 appends b@1 sequence=1 producer={7|8|7}; check readable ! unreadable{||=NotVerified}";
 
+    an_unverified_offset_after_the_end_of_its_transaction_excuses_a_group_that_waits: "
+        set cluster transaction.version 0
+        set cluster transaction.partition.verification.enable {false|true|false|false}
+        healthy; elect 1/0 1 in=offsets-0; c1 subscribes; job initialized; job begins in=offsets-0
+        {job aborts|job aborts||job aborts}; group holds-offset producer={7|7|7|8}
+        check positions ! stuck-consumer{=NotVerified|||}";
+
     a_coordinator_waits_for_its_clock_only_if_some_clock_is_wrong: "
         healthy; job initialized; {fault clock broker-1|}; job awaits-clock; check readable ! \
         unreadable{=BeganInFuture|}";
