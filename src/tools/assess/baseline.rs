@@ -160,7 +160,7 @@ fn safety(key: &str, value: &str) -> i64 {
         // A higher minimum stops a topic sooner, so the verdicts decide there.
         (MIN_ISR, Ok(minimum)) => minimum.min(2),
         (_, Ok(number @ 0..)) => number,
-        (_, Err(_)) if value == "true" => 0,
+        (_, Err(_)) if value.trim().eq_ignore_ascii_case("true") => 0,
         // These are -1, `all` and `false`.
         _ => i64::MAX,
     }

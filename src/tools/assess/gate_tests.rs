@@ -119,6 +119,7 @@ fn cases() -> [Case; 5] {
                 ("preallocate=true", "retention.bytes=1000000"),
                 ("preallocate=true", "cleanup.policy=compact"),
                 ("preallocate=true", "unclean.leader.election.enable=true"),
+                ("preallocate=true", "unclean.leader.election.enable=True"),
             ],
         ),
         case(
@@ -260,6 +261,7 @@ fn no_change_that_is_not_understood_passes_against_a_baseline() {
         (&properties, "log.dirs=/data", "replica.lag.time.max.ms=600000"),
         (&listing, "preallocate=true", "max.message.bytes=100"),
         (&producer, "retries: 5000", "retries: 1"),
+        (&producer, "  kafka:\n", "  kafka:\n    bootstrap-servers: a:9092\n"),
     ];
     let others = others.map(|(case, old, new)| (case, old, new.to_owned()));
     for (case, old, new) in service.into_iter().chain(spring).chain(others) {
@@ -368,4 +370,96 @@ fn only_a_harmless_line_may_change_without_failing_the_comparison() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// What a comparison knows of a Compose file with a further service, beside these files.
+fn unread_beside(service: &str, files: &[(&str, &str)]) -> String {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let text = format!("{}  init: {{{service}}}\n", compose());
+    for (name, text) in files.iter().chain([&("compose.yaml", &*text)]) {
+        let path = directory.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("it is in a folder")).expect("it is writable");
+        std::fs::write(&path, text).expect("it is writable");
+    }
+    let inputs = Inputs { files: vec![directory.path().join("compose.yaml")], ..Inputs::default() };
+    format!("{:?}", faultline_inventory::read(&inputs).expect("it is valid").unread)
+}
+
+/// Each way to start a script is combined with each way in which it reaches the file that decides.
+#[test]
+fn each_file_that_a_mounted_script_can_read_is_compared() {
+    let starts = [
+        ("command: sh /s/a.sh", "a.sh"),
+        ("command: [sh, -c, 'cd /s && ./a.sh']", "a.sh"),
+        ("working_dir: /s/sub, command: sh a.sh", "sub/a.sh"),
+        ("command: sh /s/env=live/a+b.sh", "env=live/a+b.sh"),
+    ];
+    // The last one computes the name, which only a folder of its own makes up for.
+    let reads = [
+        (". /s/b.sh", "b.sh"),
+        (". /s/$STAGE.sh", "prod.sh"),
+        (". /s/lib/b", "lib/b"),
+        ("xargs -L1 kafka-topics < /s/${FILE:-topics.txt}", "topics.txt"),
+        ("kafka-create $LIST", "list"),
+        ("for it in /s/topics/*.json; do kafka-create $it; done", "topics/orders.json"),
+        ("for it in /other/*; do kafka-create $it; done", "/other/orders"),
+        ("kafka-create /s/$STAGE", "prod"),
+    ];
+    for ((start, script), (text, file), source) in
+        itertools::iproduct!(starts, reads, ["init", "."])
+    {
+        let service = format!(
+            "{start}, environment: {{LIST: /s/list}}, volumes: [{{type: bind, source: {source}, \
+             target: /s}}, './other:/other']"
+        );
+        let script = format!("{source}/{script}");
+        let path = file.strip_prefix('/').map_or(format!("{source}/{file}"), str::to_owned);
+        let unread = |factor, notes| {
+            unread_beside(&service, &[(&script, text), (&path, factor), ("README.md", notes)])
+        };
+        let before = unread("kafka 3", "first");
+        assert_eq!(before, unread("kafka 3", "second"), "{text} in {service}");
+        let is_seen = (file, source) != ("prod", ".");
+        assert_eq!(before != unread("kafka 1", "first"), is_seen, "{text} in {service}");
+    }
+}
+
+#[test]
+fn credentials_data_and_scripts_that_nothing_runs_are_not_compared() {
+    let tool = "command: sh /s/a.sh, volumes: ['./s:/s']";
+    let cases = [
+        (tool, "s/broker.jks"),
+        (tool, "s/data/0.index"),
+        ("command: kafka-topics --list, volumes: ['./s:/secrets']", "s/a.sh"),
+        ("command: npm start, volumes: ['./s:/app']", "s/index.js"),
+    ];
+    for (service, file) in cases {
+        let usual = [("s/a.sh", "kafka-topics"), ("s/data/meta.properties", "")];
+        let [before, after] =
+            ["1", "2"].map(|it| unread_beside(service, &[&usual[..], &[(file, it)]].concat()));
+        assert_eq!(before, after, "{file} of {service}");
+    }
+}
+
+#[test]
+fn no_rule_passes_if_two_nodes_have_one_address() {
+    let [_, properties, _, compose, _] = cases();
+    let advertised = |addresses: [&str; 3]| {
+        (1..).zip(addresses).fold(compose.files[0].clone(), |text, (id, address)| {
+            let line = format!("KAFKA_NODE_ID: {id}\n");
+            text.replace(&line, &format!("{line}      KAFKA_ADVERTISED_LISTENERS: A://{address}\n"))
+        })
+    };
+    let files = [
+        (&properties, properties.changed(("3@c:", "3@b:")), false),
+        (&compose, compose.changed(("3@k3:", "3@k1:")), false),
+        (&compose, advertised(["k1:1", "k2:1", "k2:1"]), false),
+        (&compose, advertised(["k1:1", "k2:1", "k2:2"]), true),
+        (&compose, advertised([":1", ":1", ":1"]), true),
+        (&compose, advertised(["localhost:1"; 3]), false),
+        (&compose, advertised(["k1:1,B://localhost:2", "k2:1,B://localhost:2", "k3:1"]), true),
+    ];
+    for (case, text, passes) in files {
+        assert_eq!(case.passes(&text, &mut Vec::new()), passes, "{text}");
+    }
 }

@@ -9,6 +9,7 @@ use faultline_scenario::settings::{Entry, Refusal, is_among, listed, matters, wi
 use itertools::Itertools as _;
 
 use crate::draft::{Draft, Sign};
+use crate::scripts::Scripts;
 use crate::unread::{INPUT, NEVER_COMPARED, checksum, leaves};
 use crate::{Config, Origin, Platform, Storage};
 
@@ -103,14 +104,14 @@ impl Draft {
             }
             let settings = self.node_settings(name, service, &image)?;
             let scripts = self.scripts_of(service);
-            let mut unread =
-                Config::from_iter(scripts.iter().map(|(path, it)| (path.clone(), checksum(it))));
             let Some(mut entries) = settings else {
                 // Such a service can create topics, change settings or keep the metadata.
-                if image.name.ends_with("zookeeper") || has_kafka_tools(service, &image, &scripts) {
+                let is_zookeeper = image.name.ends_with("zookeeper");
+                if is_zookeeper || has_kafka_tools(service, &image, &scripts) {
+                    let ignored = if is_zookeeper { NEVER_COMPARED } else { CREDENTIALS };
+                    let mut unread = scripts.checksums();
                     unread.extend(leaves(service, &format!("{HARMLESS} image environment")));
-                    unread
-                        .extend(checksums_of_variables(service, |key| !is_among(CREDENTIALS, key)));
+                    unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
                     self.leave_unread_in(name, unread);
                 }
                 continue;
@@ -139,6 +140,7 @@ impl Draft {
             }
             brokers.extend(id.filter(|_| is_broker));
             let understood = format!("{READ} {HARMLESS} {COMPARED}");
+            let mut unread = scripts.checksums();
             unread.extend(leaves(service, &format!("{READ} {HARMLESS}")));
             unread.extend(checksums_of_variables(service, |key| {
                 !is_among(NEVER_COMPARED, key)
@@ -226,26 +228,11 @@ impl Draft {
         Ok(())
     }
 
-    /// The text of each mounted file that may be a script of a service, by its path there.
-    fn scripts_of(&self, service: &Yaml) -> Config {
-        let mut parts = Config::new();
-        let command = command_of(service);
-        let words =
-            Vec::from_iter(command.split(|it: char| it.is_whitespace() || ";&|'\"".contains(it)));
-        let folder = Path::new(&self.place).parent().unwrap_or(Path::new(""));
-        for (source, target) in service.at("volumes").values().map(ends_of) {
-            let working = Path::new("/").join(&service.at("working_dir").text);
-            let named = words.iter().map(|word| working.join(word));
-            let scripts = named.chain(target.ends_with(".sh").then(|| PathBuf::from(&target)));
-            for script in scripts {
-                let Ok(below) = script.strip_prefix(&target) else { continue };
-                let file = PathBuf::from_iter(folder.join(&source).join(below).components());
-                let content = file.is_file().then(|| std::fs::read(&file).ok()).flatten();
-                let content = content.map(|it| String::from_utf8_lossy(&it).into_owned());
-                parts.extend(content.map(|it| (script.display().to_string(), it)));
-            }
-        }
-        parts
+    fn scripts_of(&self, service: &Yaml) -> Scripts {
+        let variables = Vec::from_iter(service.at("environment").items.iter().map(name_and_value));
+        let command = format!("{} {}", service.at("working_dir").text, command_of(service));
+        let mounts = service.at("volumes").values().map(ends_of);
+        Scripts::of(Path::new(&self.place), mounts, &command, &variables)
     }
 
     /// Returns what the image writes into `server.properties`, or `None` if the service is no node
@@ -465,7 +452,7 @@ fn checksums_of_variables(service: &Yaml, is_wanted: impl Fn(&str) -> bool) -> C
     let compared = all.filter(|(name, _)| is_wanted(&name.to_lowercase().replace('_', ".")));
     let part = |(name, value): (&str, &str)| {
         // An unusual item may be the rest of a password that has a comma.
-        let is_usual = name.chars().all(|it| it.is_ascii_uppercase() || it == '_')
+        let is_usual = name.chars().all(|it| matches!(it, 'A'..='Z' | '0'..='9' | '_'))
             && !value.trim_start_matches('=').is_empty();
         (if is_usual { name.to_owned() } else { checksum(name) }, checksum(value))
     };
@@ -484,10 +471,11 @@ fn command_of(service: &Yaml) -> String {
 }
 
 /// Whether a service that is no node may change the cluster.
-fn has_kafka_tools(service: &Yaml, image: &Image, scripts: &Config) -> bool {
+fn has_kafka_tools(service: &Yaml, image: &Image, scripts: &Scripts) -> bool {
     creates_topics(service)
         || is_among(KAFKA_IMAGES, &image.name)
-        || scripts.values().chain([&command_of(service)]).any(|it| it.contains("kafka"))
+        || command_of(service).contains("kafka")
+        || scripts.mention("kafka")
 }
 
 /// The source and the target of a mount.

@@ -52,6 +52,8 @@ pub(crate) struct Draft {
     pub has_settings: bool,
     /// The first input that names each broker.
     pub named_by: BTreeMap<NodeId, String>,
+    /// The last node that has each address in its `advertised.listeners`.
+    advertisers: BTreeMap<String, NodeId>,
     /// The value that was first stated for each subject, with the input that stated it.
     claims: BTreeMap<String, (String, String)>,
     pub contradiction: Option<String>,
@@ -354,7 +356,31 @@ impl Draft {
             }
             self.name_voters(&name, voters);
         }
-        let addresses = |key| text(key).map_or(0, |list| list.split(',').count());
+        let voters = text("controller.quorum.voters").unwrap_or_default().split(',');
+        let voters = voters.filter_map(|voter| voter.split_once('@'));
+        if voters.map(|(_, address)| address.trim()).sorted().tuple_windows().any(|(a, b)| a == b) {
+            self.doubt("two voters have one address, so they cannot both vote.");
+        }
+        let listeners = text("advertised.listeners").unwrap_or_default().split(',');
+        let advertised = listeners.filter_map(|it| Some(it.split_once("://")?.1.trim()));
+        // A node may have a further listener for tools on its own machine.
+        let is_local = |address: &str| is_among("localhost:* 127.* [::1]:*", address);
+        let is_remote = advertised.clone().any(|it| !is_local(it));
+        // Each machine fills in a placeholder or an empty host for itself.
+        let is_own =
+            |it: &str| it.starts_with(':') || it.contains(['$', '{']) || is_remote && is_local(it);
+        for (address, id) in advertised.filter(|it| !is_own(it)).cartesian_product(id) {
+            let other = self.advertisers.insert(address.to_owned(), id);
+            if let Some(other) = other.filter(|other| *other != id) {
+                self.doubt(format!(
+                    "the nodes {other} and {id} both advertise {address}, so clients there reach \
+                     only one of them."
+                ));
+            }
+        }
+        let addresses = |key| {
+            text(key).map_or(0, |list| list.split(',').map(str::trim).sorted().dedup().count())
+        };
         self.quorum_size = self.quorum_size.max(addresses("controller.quorum.bootstrap.servers"));
         if find("process.roles").is_none() && self.zookeepers < addresses("zookeeper.connect") {
             (self.zookeepers, self.zookeepers_origin) =

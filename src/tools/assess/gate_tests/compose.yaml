@@ -20,6 +20,7 @@ services:
     hostname: zookeeper # counts
     environment:
       ZOOKEEPER_FORCE_SYNC: yes # counts
+      ZOOKEEPER_LOG4J_ROOT_LOGLEVEL: INFO # harmless
     volumes:
       - zookeeper:/var/lib/zookeeper # counts
   k1:
