@@ -51,15 +51,20 @@ impl Baseline {
         for output in &self.outputs {
             let own = self.aim_at_output(&whole, output);
             // The longest pause in the middle of its sends precedes a new batch.
-            let middle =
-                &output.sends[output.sends.len() / 4..(output.sends.len() * 3).div_ceil(4)];
+            let sends = &output.own_sends;
+            let middle = &sends[sends.len() / 4..(sends.len() * 3).div_ceil(4)];
             let send = middle.windows(2).max_by_key(|it| it[1] - it[0]).map(|it| it[1]);
-            for (number, partition) in (1..=3).zip(&output.partitions) {
+            // A leader would also reject the other writers of a topic.
+            let targets = match &output.partitions[..] {
+                [] => vec![whole["self"].clone()],
+                all => all.iter().map(|partition| format!("leader({partition})")).collect(),
+            };
+            for (number, target) in (1..=3).zip(targets) {
                 all.push(with(
                     &own,
                     [
                         ("number", Some(format!("{number}"))),
-                        ("output-partition", Some(partition.to_string())),
+                        ("later-target", Some(target)),
                         ("later-send", send.map(just_before)),
                     ],
                 ));

@@ -121,6 +121,8 @@ pub(super) struct Output {
     pub topic: String,
     /// The distinct times of its records with seed 1, counted from the start of the run.
     pub sends: Vec<Duration>,
+    /// The same for the records that the program itself has sent.
+    pub own_sends: Vec<Duration>,
     /// The partitions that have those records. It is empty if another machine writes there too.
     pub partitions: Vec<Name>,
     /// The distinct and the redundant records that each run must leave there.
@@ -347,7 +349,10 @@ impl Baseline {
         for output in &mut self.outputs {
             output.sends = trial.times_of_records(&output.topic).sorted().dedup().collect();
             let all = trial.sends().filter(|(of, _)| topic_of(of) == output.topic).collect_vec();
-            if all.iter().all(|(_, sent)| *sent.producer == *trial.name) {
+            let own = all.iter().filter(|(_, sent)| *sent.producer == *trial.name);
+            let times = own.clone().map(|(_, sent)| trial.since_start(sent.placed.at));
+            output.own_sends = times.sorted().dedup().collect();
+            if own.count() == all.len() {
                 let partitions = all.into_iter().map(|(of, _)| of);
                 output.partitions = partitions.sorted_by_key(|it| it.as_str()).dedup().collect();
             }
