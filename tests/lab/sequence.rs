@@ -10,8 +10,8 @@ use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_report::{Harm, Language, RunReport};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, load};
-use faultline_sequence::{ARROWS_MAX, Arrow, Sequence, fault_in_words};
-use faultline_testkit::sweep;
+use faultline_sequence::{ARROWS_MAX, Arrow, Sequence};
+use faultline_testkit::{is_long, sweep};
 use faultline_timeline::retention::Subject;
 use faultline_trace::TraceKind;
 use kafka_protocol::messages::ApiKey;
@@ -139,7 +139,8 @@ fn no_two_kinds_of_fault_have_the_same_words() {
     let generated = (1..=200).map(|seed| generate::scenario(Profile::All, seed));
     let all = shipped().into_iter().chain(generated).flat_map(|it| it.variants);
     for fault in all.flat_map(|it| it.faults) {
-        let [english, chinese] = Language::ALL.map(|language| fault_in_words(&fault, language));
+        let [english, chinese] =
+            Language::ALL.map(|language| faultline_explain::faults::in_words(&fault, language));
         let is_upgrade = fault.text.0.contains("upgrade");
         assert_eq!(english.contains("upgrades"), is_upgrade, "{:?}: {english}", fault.text);
         assert_eq!(chinese.contains("升级"), is_upgrade, "{:?}: {chinese}", fault.text);
@@ -169,4 +170,34 @@ fn a_lane_names_the_coordinator_of_the_beginning_and_not_its_successor() {
         let named = Vec::from_iter(lanes.filter(|it| it.contains("coordinator")));
         assert!(named.len() == 1 && named[0].contains(&crashed), "{crashed}: {mermaid}");
     }
+}
+
+/// In the first four, the record never leaves its producer. The others have planted defects whose
+/// checks name no message: an offset that the mirror computes, and a cycle of transactions.
+const WITHOUT_ARROWS: [&str; 6] = [
+    "exit-without-flush",
+    "commit-after-failed-send",
+    "compressed-but-too-large",
+    "mirror-half-transaction",
+    "mirror-defects",
+    "sends-and-polls",
+];
+
+#[test]
+#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+fn each_harm_of_a_shipped_scenario_has_a_diagram_with_an_arrow() {
+    let mut bare = Vec::new();
+    let all = shipped().into_iter().step_by(if is_long() { 1 } else { 20 });
+    for scenario in &Vec::from_iter(all.filter(|it| !WITHOUT_ARROWS.contains(&&*it.name))) {
+        for variant in 0..scenario.variants.len() {
+            let outcome = run_one(scenario, variant, scenario.seed);
+            let report = RunReport::of(scenario, variant, &outcome);
+            let has_harm = report.first_story().is_some_and(|story| story.harm.is_some());
+            let diagram = report.diagram(&outcome.witness);
+            if has_harm && diagram.is_none_or(|it| it.sequence.arrows.is_empty()) {
+                bare.push(format!("{} {}", scenario.name, report.label));
+            }
+        }
+    }
+    assert!(bare.is_empty(), "{bare:#?}");
 }

@@ -11,10 +11,11 @@ use faultline_config::{
 use faultline_config::{ShareGroupConfig, ShareOffsetReset};
 use faultline_report::{Harm, Mode, RunReport};
 use faultline_scenario::{
-    CommitStyle, FailoverOffsets, Membership, OnError, OnSendError, ProduceLoad, Topic, Variant,
-    Workload,
+    Action, CommitStyle, DiskAction, FailoverOffsets, Membership, OnError, OnSendError,
+    ProduceLoad, Topic, Variant, Workload,
 };
 use faultline_trace::outcome::DiskUse;
+use faultline_world::sim::DiskFault;
 
 use super::edit::{Change, Edit, Place};
 use super::schedule::Procedure;
@@ -542,8 +543,9 @@ pub fn named(lab: &Lab<'_>, survey: &Survey, names: &[&str]) -> Vec<(Rank, Chang
 
 /// The changes that switch the defects of a scenario off.
 pub fn fixes() -> [Change; 2] {
-    [("defects", "none"), ("kafka", "4.4")]
-        .map(|(key, value)| Change::of(vec![Edit::new(Place::Cluster, key, value)]))
+    let off =
+        Edit { caveat: Some("no-such-setting"), ..Edit::new(Place::Cluster, "defects", "none") };
+    [off, Edit::new(Place::Cluster, "kafka", "4.4")].map(|edit| Change::of(vec![edit]))
 }
 
 /// The preventions of some modes.
@@ -795,12 +797,19 @@ impl<'a> Seen<'a> {
         self.run.settings.forgets_idle_ms.map(|idle| (idle * 3 / 4).to_string())
     }
 
-    /// The bytes that one log may take, if all logs share four fifths of the disks evenly.
+    /// The bytes that one log may take, if all logs share four fifths of the disks evenly. A disk
+    /// without a size has what a `disk-full` fault leaves.
     fn disk_share(&self) -> Option<u64> {
         let (cluster, topics) = (&self.variant.cluster, self.variant.topics.iter());
         let logs: u64 = topics.map(|it| it.partitions as u64 * it.replication_factor as u64).sum();
         let disks = u64::from(cluster.brokers) * cluster.log_dirs.len() as u64;
-        Some(cluster.disk_bytes? * 4 / 5 / logs.div_ceil(disks))
+        let left = self.variant.faults.iter().filter_map(|fault| match fault.action {
+            Action::Disk { what: DiskAction::Fault(DiskFault::Full { free_bytes }), .. } => {
+                Some(free_bytes)
+            }
+            _ => None,
+        });
+        Some(cluster.disk_bytes.or(left.min())? * 4 / 5 / logs.div_ceil(disks))
     }
 
     /// A size of segments that leaves most of a log's share of the disk to its retention.

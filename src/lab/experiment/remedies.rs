@@ -53,6 +53,11 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
     ]);
     let advised = Vec::from_iter(survey.gauge.mode.and_then(Mode::advised));
     let advised = candidates::named(lab, survey, &advised);
+    let own = candidates::named(lab, survey, &candidates::preventions(survey.gauge.mode));
+    let is_of_second_mode = |change: &Change| {
+        let has = |list: &[(Rank, Change)]| list.iter().any(|(_, it)| it == change);
+        has(&all) && !has(&own)
+    };
     let (mut found, mut tried) = (Vec::<Remedy>::new(), Vec::new());
     while !found.iter().any(|it| is_enough(it, survey))
         && let Some(stage) = stages.pop_front()
@@ -71,6 +76,8 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
                 }
                 Ok(Tested::Helps(remedy)) => found.push(*remedy),
                 Ok(Tested::InVain) if change.is_combined() => experiment.others_in_vain += 1,
+                // Nobody expects a remedy for the second mode, such as a timeout, to be enough.
+                Ok(Tested::InVain) if is_of_second_mode(&change) => {}
                 Ok(Tested::InVain) => {
                     experiment.in_vain.push(change.name(lab.variant()));
                     experiment.refutes_advice |= advised.iter().any(|(_, it)| *it == change);

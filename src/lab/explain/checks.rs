@@ -1,9 +1,12 @@
 //! The stories of what the judge's checks have found.
 
-use faultline_judge::check::{Anomaly, Evidence, Jump};
+use faultline_judge::breach::Breach;
+use faultline_judge::check::{Anomaly, Evidence, Jump, TombstoneMissed};
 use faultline_judge::{Cause, Rule, Ruling, Subject, Violation};
 use faultline_statement::{Fact, Mode, Role};
 use faultline_trace::TraceKind;
+use faultline_trace::history::{EventType, Operation};
+use faultline_world::Time;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 
@@ -123,6 +126,7 @@ impl Run<'_> {
             (event.0, Story::new(self, Harm::from(*rule), subject.to_string().into()));
         let (check, demand) = (rule.name().to_owned(), Some(rule.sentence().to_owned()));
         story.say(Role::Subject, Fact::CheckFailed { check, detail: breach.to_string(), demand });
+        story.told.offset = record_of(breach);
         if let Some(partition) = subject.partition() {
             story.partition = partition.name;
             story.steps(
@@ -140,6 +144,19 @@ impl Run<'_> {
         }
         let mode = story.allowed(ruling.clone(), None);
         story.end(mode)
+    }
+}
+
+/// The offset of the one record that a breach is about, if a client has got or sent that record.
+fn record_of(breach: &Breach) -> Option<i64> {
+    use Breach::*;
+    match breach {
+        LockedTwice { offset, .. }
+        | Redelivered { offset, .. }
+        | DeliveryCount { offset, .. }
+        | NotHolder { offset, .. }
+        | TombstoneTooEarly { offset, .. } => Some(offset.0),
+        _ => None,
     }
 }
 
@@ -213,7 +230,39 @@ impl Story<'_, '_> {
                 }
             }
             Evidence::Jump(jump) if anomaly != Anomaly::IntSendSkip => self.jump(jump),
+            Evidence::TombstoneMissed(case) => {
+                self.missed_tombstone(case);
+                None
+            }
             _ => None,
+        }
+    }
+
+    /// Adds that an operation of the history has returned the record at an offset.
+    fn polled_in(&mut self, operation: Operation<'_>, offset: i64) {
+        if let Some(client) = self.run.outcome.timeline.client(operation.process) {
+            let at_ms = self.run.ms(Time::from_nanos(operation.time));
+            self.say(Role::Step, Fact::Polled { client, partition: self.partition, offset, at_ms });
+        }
+    }
+
+    /// Adds the poll of the old value, the life of its tombstone, and the poll that passed that.
+    fn missed_tombstone(&mut self, case: &TombstoneMissed) {
+        let (history, tombstone) = (&self.run.outcome.history, case.tombstone_offset);
+        let Some(first) = history.get(case.operation as usize) else { return };
+        self.polled_in(first, case.offset);
+        if let Some(copy) = case.tombstone.as_u64().and_then(|it| self.stored(it, Some(tombstone)))
+        {
+            self.copies(&copy);
+        }
+        let later = history.iter().skip(case.operation as usize);
+        let mut own = later.filter(|it| (it.process, it.kind) == (case.process, EventType::Ok));
+        let passed = own.find_map(|poll| {
+            let offsets = poll.polled().filter(|it| *it.0 == *case.key).filter_map(|it| it.1);
+            Some((poll, offsets.filter(|offset| *offset > tombstone).min()?))
+        });
+        if let Some((poll, offset)) = passed {
+            self.polled_in(poll, offset);
         }
     }
 
@@ -224,6 +273,12 @@ impl Story<'_, '_> {
             |operation: &u64| Some(run.outcome.history.get(*operation as usize)?.after_event);
         let (from, until) = (after(jump.operations.first()?)?, after(jump.operations.last()?)?);
         self.told.value = jump.values[1].as_u64();
+        let polls = [jump.operations.first()?, jump.operations.last()?];
+        for (poll, offset) in polls.into_iter().zip(jump.offsets) {
+            if let Some((poll, offset)) = run.outcome.history.get(*poll as usize).zip(offset) {
+                self.polled_in(poll, offset);
+            }
+        }
         let mut own =
             run.own(self.partition, from..until + 1).filter(|(at, _)| run.machine(*at) == reader);
         self.follow_all(

@@ -15,6 +15,7 @@ use faultline_world::name::Name;
 use indexmap::IndexSet;
 
 use crate::Run;
+use crate::faults::fields_of_start;
 
 impl Run<'_> {
     /// Returns `None` for an event that no story tells, or that needs a record to make sense.
@@ -55,21 +56,17 @@ impl Run<'_> {
                     .any(|(_, what)| *what == TraceKind::Phase(Phase::Healed)),
             },
             TraceKind::FaultStarted { index, ref targets } => {
-                let (verb, object) = &self.variant.faults.get(index)?.text;
-                let machines = IndexSet::<_, rustc_hash::FxBuildHasher>::from_iter(targets)
-                    .into_iter()
-                    .cloned()
-                    .collect();
+                let machines: Vec<String> =
+                    IndexSet::<_, rustc_hash::FxBuildHasher>::from_iter(targets)
+                        .into_iter()
+                        .cloned()
+                        .collect();
+                let action = fields_of_start(self.outcome.pinned.get(&index)?, &machines);
                 let until_ms = self
                     .fault_end(at)
                     .map(|end| self.ms(self.trace[end].at))
                     .filter(|ms| *ms > self.ms(event.at));
-                Fact::Fault {
-                    fault: index + 1,
-                    action: format!("{verb} {object}").trim().to_owned(),
-                    machines,
-                    until_ms,
-                }
+                Fact::Fault { fault: index + 1, action, machines, until_ms }
             }
             TraceKind::FaultHit { index, from, to, .. } => {
                 let (effect, name) = match &self.variant.faults.get(index)?.action {

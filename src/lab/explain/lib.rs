@@ -13,6 +13,7 @@
 mod cases;
 mod checks;
 mod events;
+pub mod faults;
 mod groups;
 mod harm;
 mod mirror;

@@ -199,6 +199,20 @@ impl Story<'_, '_> {
         self.say(Role::Step, Fact::Polled { client, partition: self.partition, offset, at_ms });
     }
 
+    /// Adds the deliveries of a record before and after the event at which its lock has ended.
+    fn deliveries_around(&mut self, shared: &Shared<'_>, expiry: usize) {
+        let run = self.run;
+        let Some(ShareStep::Changed { batches, .. }) = run.share_event(expiry).map(|it| &it.step)
+        else {
+            return;
+        };
+        let Some(offset) = batches.first().map(|it| it.first.0) else { return };
+        let all = || shared.of(offset).iter().copied().filter(|at| run.reception(*at).is_some());
+        for at in all().rfind(|at| *at < expiry).into_iter().chain(all().find(|at| *at > expiry)) {
+            self.received(at, offset);
+        }
+    }
+
     /// Decides why a share group has passed a record that nobody processed.
     pub fn share_skip(&mut self, group: Name, offset: i64, value: u64) -> Option<Mode> {
         let (run, partition) = (self.run, self.partition);
@@ -291,7 +305,8 @@ impl Story<'_, '_> {
         let shared = run.shared(group, self.partition);
         let failure = shared.of(offset).iter().rfind(is_failure).copied();
         let first = TopicPartition::new(&topic, 0);
-        let is_enabled = |it: &Topic| it.config.get(ENABLES).is_some_and(|value| value == "true");
+        let is_true = |value: &String| value.trim().eq_ignore_ascii_case("true");
+        let is_enabled = |it: &Topic| it.config.get(ENABLES).is_some_and(is_true);
         let deleted = (run.state(first.name, at).filter(|it| it.is_deleted()))
             .filter(|_| run.state(first.of_nth(2).name, at).is_none());
         if !run.topic(first.name).is_some_and(is_enabled) {
@@ -544,8 +559,11 @@ impl Story<'_, '_> {
             let lock = run.share_config(group).lock_duration;
             let expiry =
                 shared.expiries.iter().find(|at| (now..=now + lock).contains(&run.trace[**at].at));
-            if expiry.is_some() && waits.iter().all(|it| it.awaited != Awaited::Processing) {
+            if let Some(&expiry) = expiry
+                && waits.iter().all(|it| it.awaited != Awaited::Processing)
+            {
                 self.set_for_group(group, LOCK);
+                self.deliveries_around(&shared, expiry);
                 return Some(Some(Mode::WaitingForLock));
             }
             return None;

@@ -229,7 +229,11 @@ pub enum Breach {
         records_from(*.records, *.offset)
     )]
     Skipped { group: String, committed: i64, records: usize, offset: Offset },
-    #[error("group {group} with members {members:?}: owned by {owners:?}")]
+    #[error(
+        "group {group} has the members [{}], and the partition has {} owners",
+        members.join(", "),
+        owners.len()
+    )]
     Unsettled { group: String, members: Vec<String>, owners: Vec<String> },
     #[error("group {group} stays at offset {position}, and the log ends at {end}")]
     GroupBehind { group: String, position: Offset, end: Offset },

@@ -68,8 +68,10 @@ impl Diagram<'_> {
         };
         let story = Worded(run.first_story().expect("the diagram has one"), language);
         let harm = of_result.or_else(of_mode).or_else(|| run.first_line(None, language));
-        let check =
-            story.0.statements.iter().find(|it| matches!(it.fact, Fact::CheckFailed { .. }));
+        // An anomaly is worded in the operations of a history, which the picture does not show.
+        let is_rule =
+            |it: &&Statement| matches!(it.fact, Fact::CheckFailed { demand: Some(_), .. });
+        let check = story.0.statements.iter().find(is_rule);
         match (check, harm) {
             (Some(check), _) => language.fact(&check.fact),
             (None, Some(harm)) => language.paragraph([harm].into_iter().chain(story.place())),

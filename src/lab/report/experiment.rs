@@ -206,7 +206,10 @@ impl RunReport {
         mode: Option<&Occurrence>,
         story: Option<&Explanation>,
     ) -> Vec<Fact> {
-        let named = story.iter().flat_map(|it| &it.root).copied().map(Factor::Fault).collect_vec();
+        let is_bug = story.is_some_and(|it| it.mode == Some(Mode::Bug));
+        let defects = self.defects_reached.iter().copied().filter(|_| is_bug).map(Factor::Defect);
+        let faults = story.iter().flat_map(|it| &it.root).copied().map(Factor::Fault);
+        let named = defects.chain(faults).collect_vec();
         let is_told = story.is_some_and(|it| {
             it.statements.iter().any(|it| matches!(it.fact, Fact::Needed { need: Need::All, .. }))
         });
@@ -226,10 +229,12 @@ impl RunReport {
     ) -> Vec<String> {
         let advice = mode.filter(|it| *it != Mode::Bug).and_then(|it| language.mode_fix(it));
         let advice = advice.map(|text| language.say("untested", json!({ "text": text })));
-        let Some(experiment) =
-            of.and_then(|it| self.experiment_for(it)).filter(|it| it.is_testable)
-        else {
-            return Vec::from_iter(advice);
+        let experiment = of.and_then(|it| self.experiment_for(it));
+        let Some(experiment) = experiment.filter(|it| it.is_testable) else {
+            let rare = experiment.filter(|it| it.seeds > 1 && !it.is_cut_short).map(|it| {
+                language.say("too-rare-to-test", json!({ "recurs": it.recurs, "seeds": it.seeds }))
+            });
+            return rare.into_iter().chain(advice).collect();
         };
         let in_vain = experiment
             .false_remedy
@@ -342,7 +347,7 @@ impl RunReport {
         };
         Suspect {
             fault: factor.fault(),
-            action: fault.map(|it| faultline_sequence::fields_of_fault(&it.pinned)),
+            action: fault.map(|it| faultline_explain::faults::fields(&it.pinned)),
             name,
             at_ms: fault.and_then(|it| it.at_ms),
             kind: kind.to_owned(),

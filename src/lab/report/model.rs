@@ -210,7 +210,7 @@ pub struct FaultReport {
 impl FaultReport {
     /// A sentence without its full stop, such as "Power loss of broker 1".
     pub fn in_words(&self, language: crate::Language) -> String {
-        faultline_sequence::fault_in_words(&self.pinned, language)
+        faultline_explain::faults::in_words(&self.pinned, language)
     }
 
     /// The same in each language.

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use faultline_explain::faults;
 use faultline_protocol::observe::{EndedBy, Observation, RebalanceReason, ReplicaEvent};
 use faultline_protocol::reasons::DecisionReason;
 use faultline_protocol::{BrokerId, ErrorCode, Placement, machine_of};
-use faultline_statement::{Act, Call, Fact, Loss, MirrorAct, Role, Statement};
+use faultline_statement::{Act, Anchor, Call, Fact, Loss, MirrorAct, Role, Statement};
 use faultline_trace::{MemberEvent, TraceKind, broker_of, is_controller};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -14,7 +15,7 @@ use kafka_protocol::messages::ApiKey::{self, *};
 
 use crate::messages::{Detail, Message};
 use crate::notes::Scope;
-use crate::{ARROWS_MAX, Arrow, LATE, faults, period_of};
+use crate::{ARROWS_MAX, Arrow, LATE, period_of};
 
 const HEARTBEATS: &[ApiKey] = &[Heartbeat, ConsumerGroupHeartbeat, ShareGroupHeartbeat];
 const COMMITS: &[ApiKey] = &[OffsetCommit, TxnOffsetCommit, ShareAcknowledge];
@@ -62,6 +63,9 @@ pub(crate) fn choose(scope: &Scope<'_>, messages: &[Message]) -> Vec<Arrow> {
         for (note, _) in &scope.changes {
             chooser.add(Rank::Change, chooser.assignment(note.event));
         }
+    }
+    if chooser.chosen.is_empty() {
+        chooser.add(Rank::Story, chooser.nearest());
     }
     chooser.arrows()
 }
@@ -265,6 +269,35 @@ impl Chooser<'_> {
             Fact::MessageHit { .. } => self.hit_at(anchor.event - 1),
             _ => Vec::new(),
         }
+    }
+
+    /// The messages of a story whose statements have none. A client that waits has learned from
+    /// its metadata whom to ask. A rule is broken in a response, or about a record.
+    fn nearest(&self) -> Vec<usize> {
+        let Scope { story, harm, .. } = self.scope;
+        let of_statement = |statement: &Statement| match statement.fact {
+            Fact::Waited { client, from_ms, .. } => {
+                let by = Duration::from_millis(from_ms + 1);
+                self.with_request(self.reached(client, by, |it| it.api == Metadata))
+            }
+            // This is the ISR of another partition, such as the log of a coordinator.
+            Fact::Isr { .. } if let Some(Anchor { machine, ns, .. }) = statement.anchor => {
+                let at = Duration::from_nanos(ns);
+                let is_new = |it: &Message| it.arrived.is_some_and(|own| own + LATE >= at);
+                Vec::from_iter(
+                    self.reached(machine, at, |it| it.api == AlterPartition && is_new(it)),
+                )
+            }
+            Fact::CheckFailed { .. } => {
+                let has_record = |it: &Message| story.offset.is_some_and(|own| it.has_offset(own));
+                let of_record = self.all(|it| it.sent <= *harm && has_record(it));
+                let at_once = self.all(|it| it.is_own && !it.is_request && it.sent == *harm);
+                let responses = of_record.take(3).chain(at_once.take(1));
+                responses.flat_map(|it| self.with_request(Some(it))).collect()
+            }
+            _ => Vec::new(),
+        };
+        story.statements.iter().flat_map(of_statement).collect()
     }
 
     /// The response from which a member has learned its partitions, if the event changes them.

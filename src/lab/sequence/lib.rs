@@ -5,7 +5,6 @@
 //! those behind each kind of statement. Nothing here knows a scenario or a failure mode.
 
 mod arrows;
-mod faults;
 mod mermaid;
 mod messages;
 mod notes;
@@ -22,7 +21,6 @@ use faultline_timeline::retention::Subject;
 use faultline_trace::{broker_of, is_controller, on_target};
 use faultline_world::Time;
 use faultline_world::name::Name;
-pub use faults::{fault_in_words, fields as fields_of_fault};
 use itertools::Itertools as _;
 use kafka_protocol::messages::ApiKey;
 use serde_json::{Value as Json, json};

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use faultline_explain::faults;
 use faultline_explain::{Explanation, Harm, fact_of};
 use faultline_judge::Capture;
 use faultline_protocol::observe::{
@@ -12,13 +13,13 @@ use faultline_protocol::observe::{
 use faultline_protocol::reasons::DecisionReason;
 use faultline_protocol::{BrokerId, machine_of};
 use faultline_scenario::Action;
-use faultline_statement::{Anchor, Fact, Role, SendOutcome, Statement};
+use faultline_statement::{Anchor, Fact, Loss, Role, SendOutcome, Statement};
 use faultline_trace::{Because, MemberEvent, SUPERVISOR, TraceEvent, TraceKind, broker_of};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 use serde_json::json;
 
-use crate::{Arrow, LATE, Lane, Note, Text, Tone, faults, partition_of, period_of, since};
+use crate::{Arrow, LATE, Lane, Note, Text, Tone, partition_of, period_of, since};
 
 /// The most statements of a story that are drawn. Its causes go last.
 const STATEMENTS_MAX: usize = 14;
@@ -334,12 +335,19 @@ impl<'a> Scope<'a> {
         };
         let event = statement.anchor.map(|it| it.event);
         let is_decisive = event.is_some() && event == self.story.decisive;
+        // The note must not point at flushing if that does not help.
+        let mut statement = statement.clone();
+        if let Fact::CopyLost { how: how @ Loss::Unflushed, .. } = &mut statement.fact
+            && self.story.mode.is_some_and(|it| it.false_remedies().contains(&"flush.messages=1"))
+        {
+            *how = Loss::Missing;
+        }
         (is_decisive || !is_drawn).then(|| Note {
             at,
             machines: machine.into_iter().collect(),
             tone: if is_decisive { Tone::Decisive } else { Tone::Step },
             event: event.map_or(self.capture.trace.count(), |it| it) - 1,
-            text: Text::Statement(Box::new(statement.clone())),
+            text: Text::Statement(Box::new(statement)),
         })
     }
 

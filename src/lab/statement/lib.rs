@@ -157,12 +157,12 @@ pub enum Fact {
         is_read: bool,
     },
 
-    /// The fault began. `action` is its text in the scenario, and `machines` are the distinct
-    /// targets of the event. `until_ms` is its end, unless it has none or ended in the same
-    /// millisecond.
+    /// The fault began. `action` has the fields of the message of that name, and `machines` are the
+    /// distinct targets of the event. `until_ms` is its end, unless it has none or ended in the
+    /// same millisecond.
     Fault {
         fault: usize,
-        action: String,
+        action: serde_json::Value,
         machines: Vec<String>,
         until_ms: Option<u64>,
     },

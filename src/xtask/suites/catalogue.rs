@@ -407,7 +407,7 @@ pub const SUITES: &[Suite] = &[
         ]),
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
-             explanations::"],
+             explanations:: sequence::each_harm"],
     },
     Suite {
         name: "experiments",

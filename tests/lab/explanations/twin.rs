@@ -211,7 +211,7 @@ fn the_verifier_objects_to_a_change_of_any_field() {
                 for mutant in mutants(near(&value, &values[&field])) {
                     if !verifier.holds(&mutant) {
                         objected.insert(field.clone());
-                    } else if !may_stay_true(&field, (statement, &mutant), &trace) {
+                    } else if !may_stay_true(&field, (statement, &mutant), outcome, &trace) {
                         missed.insert(
                             field.clone(),
                             format!("{} became {}", json!(statement), json!(mutant)[&field.1]),
@@ -244,6 +244,7 @@ fn is_listed((kind, name): &Field) -> bool {
 fn may_stay_true(
     field: &Field,
     (old, new): (&Statement, &Statement),
+    outcome: &RunOutcome,
     trace: &faultline_trace::Trace,
 ) -> bool {
     let event = |statement: &Statement| {
@@ -253,16 +254,21 @@ fn may_stay_true(
         }
         Some(event)
     };
-    // A share consumer gets a record several times.
+    // A share consumer gets a record several times, and so does a consumer that goes back.
     let is_delivered_again = match new.fact {
-        Fact::Polled { client, offset, .. } if field.1 == "at_ms" => {
+        Fact::Polled { client, offset, at_ms, .. } if field.1 == "at_ms" => {
             let deliveries = trace.iter().filter(|event| match event.what {
                 TraceKind::Member(MemberEvent::Received { offset: at, .. }) => {
                     (event.machine, at) == (client, offset)
                 }
                 _ => false,
             });
-            deliveries.count() > 1
+            let mut polls = outcome.history.iter().filter(|poll| {
+                let at = faultline_world::Time::from_nanos(poll.time).max(outcome.started_at);
+                at.since(outcome.started_at).as_millis() == at_ms.into()
+                    && outcome.timeline.client(poll.process) == Some(client)
+            });
+            deliveries.count() > 1 || polls.any(|it| it.polled().any(|it| it.1 == Some(offset)))
         }
         _ => false,
     };

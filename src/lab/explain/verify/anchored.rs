@@ -7,6 +7,7 @@ use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, TransactionEvent,
 };
 use faultline_protocol::{BrokerId, ErrorName};
+use faultline_scenario::Fault;
 use faultline_scenario::{Action, NetworkAction, Subject};
 use faultline_statement::{Act, Call, Fact, MessageEffect, SendOutcome, Stop};
 use faultline_trace::{
@@ -17,6 +18,7 @@ use faultline_world::name::Name;
 use itertools::Itertools as _;
 
 use super::{Verifier, named_fault, same_items};
+use crate::faults::fields_of_start;
 
 impl Verifier<'_> {
     /// Whether the fact is true of `event`, which has the number `at`.
@@ -124,13 +126,13 @@ impl Verifier<'_> {
                     )
                 };
                 let end = self.after(at).find(is_end).map(|end| self.ms(end.at));
-                let text = self
-                    .variant
-                    .faults
-                    .get(*index)
-                    .map(|it| format!("{} {}", it.text.0, it.text.1));
+                let (written, pinned) =
+                    (self.variant.faults.get(*index), self.outcome.pinned.get(index));
+                let is_same = |(written, pinned): (&Fault, &Fault)| {
+                    written.text == pinned.text && fields_of_start(pinned, machines) == *action
+                };
                 *fault == index + 1
-                    && text.is_some_and(|text| text.trim() == action)
+                    && written.zip(pinned).is_some_and(is_same)
                     && same_items(machines, targets.iter().sorted().dedup())
                     && end.filter(|end| *end != self.ms(event.at)) == *until_ms
             }

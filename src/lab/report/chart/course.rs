@@ -364,10 +364,5 @@ fn lane(sheet: &mut Sheet, time: &Axis, name: &str) -> Plot {
 /// The time of a fault that took effect, and its description. A fault without an end is a moment.
 fn fault(fault: &crate::FaultReport) -> Option<(Range<f64>, String)> {
     let (from, to) = (fault.at_ms?, fault.ended_ms.or(fault.at_ms)?);
-    let text = format!("{} {}", fault.action, fault.target);
-    let is_news = !fault.resolved.is_empty() && !fault.resolved.contains(',');
-    Some((
-        from as f64 * 1e3..to as f64 * 1e3,
-        if is_news { format!("{text}: {}", fault.resolved) } else { text },
-    ))
+    Some((from as f64 * 1e3..to as f64 * 1e3, fault.in_words(crate::Language::English)))
 }

@@ -228,8 +228,8 @@ mode-invalid-record = invalid record
 mode-request-rejected = requests rejected
     .seen = Brokers rejected the requests of {$message-hit-from} with {$message-hit-name}.
     .rule = No request gets through while the brokers return that error.
-    .fix = Remove the reason for that error. An application must check each send, and commit no input whose send has
-        not succeeded.
+    .fix = Remove the reason for that error, such as a missing permission or expired credentials. An application must
+        check the result of each send and of each commit.
 
 mode-producer-gave-up = the producer stopped trying
     .rule = A producer fails a send when its retries or its time are used up.
@@ -294,7 +294,7 @@ mode-below-min-isr = below min.insync.replicas
 
 mode-waiting-for-follower = waiting for a follower
     .seen = The leader, {$lagging-machine}, had appended offset {$lagging-offset} of {$lagging-partition}, and waited
-        for broker {$lagging-follower} to fetch it.
+        for broker {$lagging-follower} to fetch it and to confirm that.
     .rule = A record is committed only when every replica in the ISR has it, however low min.insync.replicas is.
     .fix = Repair the follower, or let it leave the ISR sooner.
 

@@ -59,10 +59,7 @@ read-back = The final read of {$partition} {$is_read ->
 
 ## Faults and the cluster
 
-fault = Fault {$fault} ({$action}) {$machines_count ->
-    [0] began
-   *[other] hit {$machines}
-    }{$at}{$until_ms ->
+fault = Fault {$fault}{$at}: {$action}{$until_ms ->
     [null] {""}
    *[other] , until {$until_ms}
     }.
@@ -462,6 +459,7 @@ no-remedy = {$tried_count ->
        *[other] {" "}Combinations tried in vain: {$others}.
     }{larger-budget}
 in-vain = {$change} does not help.
+too-rare-to-test = Only {$recurs} of {$seeds} seeds show this, too few to test a cause or a remedy.
 untested = General advice, not tested here: {$text}
 needs = Needs
 also = Also
@@ -600,6 +598,7 @@ title =
 ## The known prices of remedies
 
 caveats =
+    .no-such-setting = Real Kafka has no such setting. It takes a release without the defect.
     .replica-cost = Each replica needs its own disk space and traffic.
     .still-repeats = In Kafka Connect, that is offset.flush.interval.ms. A crash still repeats the latest records.
     .stays-offline = A partition then stays offline until an in-sync replica returns.

@@ -185,7 +185,7 @@ mode-invalid-record = 消息不合法
 mode-request-rejected = 请求被拒绝
     .seen = Broker 以 {$message-hit-name} 拒绝了 {$message-hit-from} 的请求。
     .rule = 只要 Broker 还在返回该错误，请求就无法通过。
-    .fix = 消除产生该错误的原因。应用必须检查每次发送，发送未成功就不能提交对应的输入。
+    .fix = 消除产生该错误的原因，例如缺少权限或凭据过期。应用必须检查每次发送和每次提交的结果。
 
 mode-producer-gave-up = 生产者停止重试
     .rule = 重试次数或时间用完后，生产者就让发送失败。
@@ -241,7 +241,7 @@ mode-below-min-isr = 低于 min.insync.replicas
     .fix = 让 min.insync.replicas 小于副本数，并在两次重启之间等待 ISR 恢复。
 
 mode-waiting-for-follower = 等待 Follower
-    .seen = Leader {$lagging-machine} 已写入 {$lagging-partition} 的 offset {$lagging-offset}，并在等待 Broker {$lagging-follower} 拉取。
+    .seen = Leader {$lagging-machine} 已写入 {$lagging-partition} 的 offset {$lagging-offset}，并在等待 Broker {$lagging-follower} 拉取并确认。
     .rule = 无论 min.insync.replicas 多小，ISR 中的每个副本都拿到消息后才算提交。
     .fix = 修复 Follower，或让它更快退出 ISR。
 

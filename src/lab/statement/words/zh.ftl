@@ -56,10 +56,7 @@ read-back = 最后读取 {$partition} 时{$is_read ->
 
 ## Faults and the cluster
 
-fault = {$at}故障 {$fault}（{$action}）{$machines_count ->
-    [0] 开始
-   *[other] 作用于 {$machines}
-    }{$until_ms ->
+fault = {$at}故障 {$fault}：{$action}{$until_ms ->
     [null] {""}
    *[other] ，持续到 {$until_ms}
     }。
@@ -436,6 +433,7 @@ no-remedy = {$tried_count ->
        *[other] 另有 {$others} 种组合也无效。
     }{larger-budget}
 in-vain = {$change} 没有帮助。
+too-rare-to-test = {$seeds} 个种子中只有 {$recurs} 个出现这种情况，不足以验证原因或对策。
 untested = 以下建议未在此验证：{$text}
 needs = 条件
 also = 另外
@@ -550,6 +548,7 @@ title =
 ## The known prices of remedies
 
 caveats =
+    .no-such-setting = 真实的 Kafka 没有这个配置，需要换用没有该缺陷的版本。
     .replica-cost = 每个副本都要占用磁盘和流量。
     .still-repeats = 在 Kafka Connect 中对应 offset.flush.interval.ms。崩溃后最近的消息仍会重复。
     .stays-offline = 分区会一直离线，直到 ISR 中的副本恢复。

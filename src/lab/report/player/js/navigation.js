@@ -98,7 +98,9 @@ export function revealText() {
   (root.querySelector('.ask:has(button)') ?? root.querySelector('.say'))?.scrollIntoView({ block: 'nearest' });
   // On a phone, a question has scrolled the pictures away. The next step brings them back.
   const picture = root.querySelector('.groups:not(:empty)') ?? root.querySelector('.board');
-  if (innerWidth <= 640 && !root.querySelector('.ask') && picture && picture.getBoundingClientRect().top < 0) picture.scrollIntoView();
+  if (innerWidth > 640 || root.querySelector('.ask') || !picture) return;
+  if (picture.matches('.groups')) picture.scrollIntoView({ block: 'nearest' });
+  else if (picture.getBoundingClientRect().top < 0) picture.scrollIntoView();
 }
 
 /** Goes to the next stop. During an animation, it skips to the end of that. */

@@ -110,13 +110,13 @@ function logCells(state, id) {
 /** @param {Lane} lane @param {State} state @param {number} id */
 export function brokerBars(lane, { brokers, leader, stable }, id) {
   const { up, hw, log } = brokers[id];
-  const { from, partitions, details } = view.run;
+  const { from, to, log_end, partitions, details } = view.run;
   if (partitions) return;
   const expired = [...log].filter(([, { removal }]) => removal === 'expired');
   const start = lane.setBar('start', details?.includes('log-start') ? from + expired.length : null, t('logStart'));
   start?.classList.toggle('left', expired.length > 2);
   lane.setBar('lso', up && leader === id && stable != null && stable < hw ? stable : null, t('lso'));
-  const bar = lane.setBar('hw', up && isTaught('hw') ? hw : null, `${from && hw === from ? '◂ ' : ''}${leader === id ? t('hw') : ''}`);
+  const bar = lane.setBar('hw', up && isTaught('hw') ? hw : null, `${from && hw === from ? '◂ ' : ''}${leader === id ? t('hw') : ''}${hw === to && to < log_end ? ' ▸' : ''}`);
   bar?.classList.toggle('late', hw < (brokers[leader]?.hw ?? 0));
 }
 

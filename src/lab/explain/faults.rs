@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 /// A sentence without its full stop, such as "Power loss of broker 1". A fault that has begun names
 /// the machines that it has hit.
-pub fn fault_in_words(fault: &Fault, language: Language) -> String {
+pub fn in_words(fault: &Fault, language: Language) -> String {
     language.capitalized("action", fields(fault))
 }
 
@@ -24,7 +24,7 @@ fn machines(target: &Target) -> Vec<String> {
 
 /// The two sides of a fault of links or messages, or else its targets and nobody. A side is empty
 /// if it means any machine.
-pub(crate) fn sides(fault: &Fault) -> [Vec<String>; 2] {
+pub fn sides(fault: &Fault) -> [Vec<String>; 2] {
     let all = |targets: &[Target]| targets.iter().flat_map(machines).collect_vec();
     let [mut from, mut to] = match fault.action.subject() {
         Subject::Links(links) => [machines(&links.from), machines(&links.to)],
@@ -95,4 +95,14 @@ pub fn fields(fault: &Fault) -> Json {
         "verb": verb, "from": from, "to": to, "is_mutual": is_mutual,
         "what": what, "value": value, "by_ms": by,
     })
+}
+
+/// As [`fields`], with the places that the fault has hit. A node with two roles is two machines,
+/// and flipped bits are in a file.
+pub(crate) fn fields_of_start(fault: &Fault, places: &[String]) -> Json {
+    let mut fields = fields(fault);
+    if matches!(fault.action.subject(), Subject::Target) && !places.is_empty() {
+        fields["from"] = json!(places);
+    }
+    fields
 }
