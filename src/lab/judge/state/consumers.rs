@@ -423,7 +423,9 @@ impl ClusterState {
         offset: Offset,
     ) {
         self.now.at = at;
-        if let Some(rewind) = self.groups.began(who, generation, partition, offset)
+        let is_mixed = self.settings.is(Name::of(who.1), |it| !it.uses_consumer_protocol)
+            && self.settings.members(Name::of(who.0)).any(|(_, it)| it.uses_consumer_protocol);
+        if let Some(rewind) = self.groups.began(who, generation, partition, offset, is_mixed)
             && let Some(breach) = offset_rewind::check(self, who, offset, &rewind)
         {
             self.report_since(rewind.since, (*partition).into(), breach);

@@ -103,7 +103,8 @@ pub struct DeliveryGuarantee {
 ///
 /// The last acknowledged commit counts, unless an earlier one of the same generation was retried or
 /// got no response. A copy of that one may still arrive. The coordinator rejects it once another
-/// generation has begun.
+/// generation has begun. A consumer group still accepts it while its sender keeps the partition
+/// (KIP-1251, `ConsumerGroup.validateOffsetCommit`).
 #[derive(Default)]
 struct Progress {
     generation: i32,
@@ -112,6 +113,8 @@ struct Progress {
     acknowledged: Option<i64>,
     /// The lowest offset among the commits that may arrive late.
     late: Option<i64>,
+    /// The membership id of the last owner that has begun.
+    owner: Option<String>,
     /// The members that subscribed to the topic at the last acknowledged commit.
     witnesses: MemberIds,
     committed_at: Time,
@@ -152,8 +155,8 @@ impl Progress {
     }
 
     /// Notes that an owner begins at `offset`. Returns the previous bound if the offset is below
-    /// it.
-    fn begin(&mut self, generation: i32, offset: i64) -> Option<i64> {
+    /// it. `has_kept` means that its earlier commits still count.
+    fn begin(&mut self, generation: i32, offset: i64, has_kept: bool) -> Option<i64> {
         // This member does not know yet that it has lost the partition, and its commits are
         // rejected.
         if generation < self.generation {
@@ -162,7 +165,7 @@ impl Progress {
         let bound = self.bound();
         if generation > self.generation || offset < bound {
             (self.generation, self.floor) = (generation, bound.min(offset));
-            (self.acknowledged, self.late) = (None, None);
+            (self.acknowledged, self.late) = (None, self.late.filter(|_| has_kept));
         }
         (offset < bound).then_some(bound)
     }
@@ -344,20 +347,25 @@ impl Groups {
         progress.inherited.insert(member.to_owned(), progress.bound());
     }
 
-    /// Notes the first offset of a member after it was assigned the partition.
+    /// Notes the first offset of a member after it was assigned the partition. `is_mixed` means
+    /// that it is a classic member beside some of the consumer protocol.
     pub(super) fn began(
         &mut self,
         (group, member): (&str, &str),
         generation: i32,
         partition: &TopicPartition,
         offset: Offset,
+        is_mixed: bool,
     ) -> Option<Rewind> {
         let group =
             self.groups.get_mut(group).filter(|group| !group.is_of_earlier_group(member))?;
         let progress = group.progress.entry(*partition).or_default();
         let inherited = progress.inherited.remove(member);
+        let id = group.joined.get(member).map(|joined| &joined.id);
+        let has_kept = is_mixed && id.is_some() && id == progress.owner.as_ref();
+        progress.owner = id.cloned();
         let committed = progress
-            .begin(generation, offset.0)
+            .begin(generation, offset.0, has_kept)
             .filter(|_| inherited.is_none_or(|it| offset.0 < it))?;
         let (witnesses, committed_at, since) =
             (std::mem::take(&mut progress.witnesses), progress.committed_at, progress.commits[0]);

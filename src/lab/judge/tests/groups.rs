@@ -135,6 +135,12 @@ stories! {
         c1 subscribes; c1 may-commit 10; c1 commits 20; c2 begins 2 offset=20; c2 commits 30
         c1 begins 3 offset=30; c2 begins 4 offset=29 ! offset-rewind";
 
+    a_consumer_group_accepts_a_late_commit_of_a_classic_member_that_has_kept_the_partition: r#"
+        set c2 group.protocol "{consumer|classic|consumer|consumer}"
+        c1 subscribes; c1 joins 1 as=old; c1 begins 1 offset=0; c1 may-commit 10; c1 commits 10
+        c1 joins 2 as={old|old|new|old}; c1 begins 2 offset=10; c1 commits 20
+        c1 begins 3 offset={10|10|10|9} {|! offset-rewind|! offset-rewind|! offset-rewind}"#;
+
     only_the_offsets_of_a_group_that_was_empty_for_long_may_expire: "
         c1 subscribes; c1 joins 1 as=old; c1 begins 1 offset=0; c1 commits 20; c1 joins 2 \
         as={new|new|old|new|new}
