@@ -402,6 +402,9 @@ fn each_file_that_a_mounted_script_can_read_is_compared() {
         ("xargs -L1 kafka-topics < /s/${FILE:-topics.txt}", "topics.txt"),
         ("kafka-create $LIST", "list"),
         ("for it in /s/topics/*.json; do kafka-create $it; done", "topics/orders.json"),
+        ("for it in /s/topics/*; do kafka-create $it; done", "topics/orders"),
+        ("kafka-create /s/topic-*.json", "topic-orders.json"),
+        ("cd /other; kafka-create *", "/other/orders"),
         ("for it in /other/*; do kafka-create $it; done", "/other/orders"),
         ("kafka-create /s/$STAGE", "prod"),
     ];
@@ -410,34 +413,42 @@ fn each_file_that_a_mounted_script_can_read_is_compared() {
     {
         let service = format!(
             "{start}, environment: {{LIST: /s/list}}, volumes: [{{type: bind, source: {source}, \
-             target: /s}}, './other:/other']"
+             target: /s}}, './other/:/other/']"
         );
         let script = format!("{source}/{script}");
         let path = file.strip_prefix('/').map_or(format!("{source}/{file}"), str::to_owned);
         let unread = |factor, notes| {
             unread_beside(&service, &[(&script, text), (&path, factor), ("README.md", notes)])
         };
-        let before = unread("kafka 3", "first");
-        assert_eq!(before, unread("kafka 3", "second"), "{text} in {service}");
+        let before = unread("kafka-topics 3", "first");
+        assert_eq!(before, unread("kafka-topics 3", "second"), "{text} in {service}");
         let is_seen = (file, source) != ("prod", ".");
-        assert_eq!(before != unread("kafka 1", "first"), is_seen, "{text} in {service}");
+        assert_eq!(before != unread("kafka-topics 1", "first"), is_seen, "{text} in {service}");
     }
 }
 
 #[test]
-fn credentials_data_and_scripts_that_nothing_runs_are_not_compared() {
-    let tool = "command: sh /s/a.sh, volumes: ['./s:/s']";
+fn only_the_files_of_a_service_that_can_change_the_cluster_are_compared() {
+    let [shell, python] = ["sh /s/a.sh", "python /s/main.py"]
+        .map(|command| format!("command: {command}, volumes: ['./s:/s']"));
+    let hides = "command: sh /s/a.sh, volumes: ['./prod.sh:/s/a.sh', './s:/s']";
+    // Each has a service, a file that stays, a file that changes, and whether that counts.
     let cases = [
-        (tool, "s/broker.jks"),
-        (tool, "s/data/0.index"),
-        ("command: kafka-topics --list, volumes: ['./s:/secrets']", "s/a.sh"),
-        ("command: npm start, volumes: ['./s:/app']", "s/index.js"),
+        (&*shell, ("s/a.sh", "kafka-topics broker.jks"), "s/broker.jks", false),
+        (&shell, ("s/a.sh", "kafka-topics"), "s/data/0.index", false),
+        (&python, ("s/main.py", "import kafka"), "s/site.css", false),
+        (&python, ("s/main.py", "import topics"), "s/topics.py", true),
+        (hides, ("s/a.sh", "kafka-topics"), "prod.sh", true),
+        ("command: kafka-topics, volumes: ['./s:/secrets']", ("s/a.sh", "kafka"), "s/b.sh", false),
+        ("command: npm start, volumes: ['./s:/s']", ("s/a.sh", "kafka-topics"), "s/a.js", false),
+        ("volumes: ['./s:/initdb.d']", ("s/a.sh", "createuser kafka"), "s/b.sql", false),
     ];
-    for (service, file) in cases {
-        let usual = [("s/a.sh", "kafka-topics"), ("s/data/meta.properties", "")];
-        let [before, after] =
-            ["1", "2"].map(|it| unread_beside(service, &[&usual[..], &[(file, it)]].concat()));
-        assert_eq!(before, after, "{file} of {service}");
+    for (service, usual, file, counts) in cases {
+        let [before, after] = ["1", "2"].map(|it| {
+            let text = if counts { format!("NewTopic {it}") } else { it.to_owned() };
+            unread_beside(service, &[usual, ("s/data/meta.properties", ""), (file, &text)])
+        });
+        assert_eq!(before != after, counts, "{file} of {service}");
     }
 }
 

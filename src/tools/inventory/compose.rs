@@ -107,9 +107,12 @@ impl Draft {
             let Some(mut entries) = settings else {
                 // Such a service can create topics, change settings or keep the metadata.
                 let is_zookeeper = image.name.ends_with("zookeeper");
-                if is_zookeeper || has_kafka_tools(service, &image, &scripts) {
+                let files = match is_zookeeper || has_kafka_tools(service, &image) {
+                    true => Some(scripts.checksums()),
+                    false => scripts.checksums_if_tool(),
+                };
+                if let Some(mut unread) = files {
                     let ignored = if is_zookeeper { NEVER_COMPARED } else { CREDENTIALS };
-                    let mut unread = scripts.checksums();
                     unread.extend(leaves(service, &format!("{HARMLESS} image environment")));
                     unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
                     self.leave_unread_in(name, unread);
@@ -471,11 +474,10 @@ fn command_of(service: &Yaml) -> String {
 }
 
 /// Whether a service that is no node may change the cluster.
-fn has_kafka_tools(service: &Yaml, image: &Image, scripts: &Scripts) -> bool {
+fn has_kafka_tools(service: &Yaml, image: &Image) -> bool {
     creates_topics(service)
         || is_among(KAFKA_IMAGES, &image.name)
         || command_of(service).contains("kafka")
-        || scripts.mention("kafka")
 }
 
 /// The source and the target of a mount.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use faultline_scenario::settings::is_among;
+use itertools::Itertools as _;
 
 use crate::Config;
 use crate::unread::checksum;
@@ -19,9 +20,15 @@ const DEPTH_MAX: usize = 8;
 const SIGNS_OF_DATA: [&str; 3] = ["meta.properties", "myid", "version-2"];
 /// A service that monitors its host mounts these.
 const OF_HOST: [&str; 3] = ["/proc", "/sys", "/dev"];
-/// Credentials and generated files count only if a script names them.
+/// Credentials and generated files never count.
 const INCIDENTAL: &str = "*.jks *.p12 *.pfx *.pem *.key *.crt *.cer *.csr *.srl *creds *jaas.conf \
-    *password *.log .git __pycache__";
+    *password *.log *.log.* .git __pycache__";
+/// A file with one of these words can change a cluster.
+const SIGNS_OF_ADMIN: &str = "kafka-topics kafka-configs kafka-reassign AdminClient NewTopic \
+    ClusterAdmin createTopics CreateTopics create_topics kafkactl topicctl";
+
+/// The content of some files, by their paths in the container.
+type Files = BTreeMap<PathBuf, String>;
 
 /// A file or a folder of the host, and its path in the container.
 #[derive(Clone)]
@@ -31,10 +38,10 @@ struct Mount {
 }
 
 pub(crate) struct Scripts {
-    /// The content of the files that the command names, and of those that these name in turn.
-    named: BTreeMap<PathBuf, String>,
-    /// The mounts that have such a file, or whose path one of them has.
-    folders: Vec<Mount>,
+    /// The files that the command itself names.
+    direct: Files,
+    /// These, the files that they name in turn, and all files of the mounts that are no project.
+    all: Files,
 }
 
 impl Scripts {
@@ -50,69 +57,93 @@ impl Scripts {
         let mounts = mounts.filter_map(|(source, target)| {
             Some(Mount { source: folder.join(source).canonicalize().ok()?, target: target.into() })
         });
-        let mut folders = Vec::from_iter(mounts.filter(|it| !it.is_of_host()));
+        // A mount hides what a less deep one has in its place.
+        let mounts = mounts.filter(|it| !it.is_of_host());
+        let mounts = Vec::from_iter(mounts.sorted_by_key(|it| it.target.components().count()));
         let own = compose_file.canonicalize().unwrap_or_default();
-        let mut named = BTreeMap::new();
+        let named_by = |files: &Files, rest: &dyn Fn(&Mount) -> bool| {
+            named_files(&mounts, &text_of(command, files, variables), rest, &own)
+        };
+        // An image may run a script that is mounted alone, or into a folder for that purpose.
+        let direct =
+            named_by(&Files::new(), &|it| mounts.iter().any(|own| own.target == it.target));
+        let is_hook = |it: &Mount| it.target.parent().is_some_and(|it| has_ending(it, "d"));
+        let mut named = direct.clone();
         loop {
-            let more = named_files(&folders, &text_of(command, &named, variables), &named, &own);
-            if more.len() <= named.len() {
+            // A shell script may run any other one.
+            let has_shell = named.keys().any(|path| has_ending(path, "sh"));
+            let more = named_by(&named, &|it| has_shell || is_hook(it));
+            let known = named.len();
+            named.extend(more);
+            if named.len() == known {
                 break;
             }
-            named = more;
         }
-        let text = text_of(command, &named, variables);
-        folders.retain(|Mount { source, target }| {
-            let is_used = named.keys().any(|path| path.starts_with(target))
-                || text.contains(&*target.to_string_lossy());
-            is_used && !own.starts_with(source)
-        });
-        Scripts { named, folders }
+        let is_used = |it: &&Mount| {
+            !named.is_empty() || command.contains(it.target.to_string_lossy().trim_end_matches('/'))
+        };
+        let folders = mounts.iter().filter(is_used);
+        let folders = folders.filter(|it| !own.starts_with(&it.source) && !it.has_data());
+        let folders = folders.map(|it| it.files(&|it| !it.has_data(), FILES_MAX + 1));
+        let mut all = read(folders.filter(|files| files.len() <= FILES_MAX).flatten());
+        all.extend(named);
+        Scripts { direct, all }
     }
 
-    pub fn mention(&self, word: &str) -> bool {
-        self.named.values().any(|text| text.contains(word))
-    }
-
-    /// The checksum of each file that counts, by its path in the container.
+    /// The checksum of each file on which the service may depend.
     pub fn checksums(&self) -> Config {
-        let is_wanted = |it: &Mount| !it.has_data() && !is_among(INCIDENTAL, &it.name());
-        let folders = self.folders.iter().filter(|it| !it.has_data());
-        let folders = folders.map(|it| it.files(&is_wanted, FILES_MAX + 1));
-        let beside = read(folders.filter(|files| files.len() <= FILES_MAX).flatten());
-        let all = self.named.iter().chain(&beside);
-        all.map(|(path, text)| (path.display().to_string(), checksum(text))).collect()
+        checksums(&self.all)
+    }
+
+    /// The checksums for a service of which only its files can show that it works with Kafka.
+    /// `None` if they do not. A program that only names Kafka is compared without its folder.
+    pub fn checksums_if_tool(&self) -> Option<Config> {
+        let is_admin = |text: &String| SIGNS_OF_ADMIN.split(' ').any(|word| text.contains(word));
+        let mut with_kafka = self.direct.iter().filter(|(_, text)| text.contains("kafka"));
+        if self.all.values().any(is_admin) || with_kafka.clone().any(|it| has_ending(it.0, "sh")) {
+            return Some(self.checksums());
+        }
+        with_kafka.next().map(|_| checksums(&self.direct))
     }
 }
 
+fn checksums(files: &Files) -> Config {
+    files.iter().map(|(path, text)| (path.display().to_string(), checksum(text))).collect()
+}
+
+fn has_ending(path: &Path, ending: &str) -> bool {
+    path.extension().is_some_and(|it| it == ending)
+}
+
 /// The command, its known files, and the values of the variables that these use.
-fn text_of(command: &str, files: &BTreeMap<PathBuf, String>, variables: &[(&str, &str)]) -> String {
+fn text_of(command: &str, files: &Files, variables: &[(&str, &str)]) -> String {
     let text = files.values().fold(command.to_owned(), |all, file| all + " " + file);
     let used = variables.iter().filter(|it| text.contains(it.0) || it.1.ends_with(".sh"));
     used.fold(text.clone(), |all, (_, value)| all + " " + value)
 }
 
-/// The files whose names are in `text`. A shell script may run any other one.
+/// The files whose names are in `text` or match its patterns, and the shell scripts that `may_run`.
 fn named_files(
     mounts: &[Mount],
     text: &str,
-    known: &BTreeMap<PathBuf, String>,
+    may_run: &dyn Fn(&Mount) -> bool,
     compose_file: &Path,
-) -> BTreeMap<PathBuf, String> {
+) -> Files {
     let plain = text.split(|it: char| !it.is_alphanumeric() && !"._-*".contains(it));
     let unusual = text.split(|it: char| it.is_whitespace() || "/;&|'\"".contains(it));
     // The dash is that of a default, as in `${FILE:-topics.txt}`.
     let words = BTreeSet::from_iter(plain.map(|it| it.trim_start_matches('-')).chain(unusual));
-    let has_shell = known.keys().any(|path| path.extension().is_some_and(|it| it == "sh"));
+    let patterns = Vec::from_iter(words.iter().filter(|it| it.contains('*') && it.len() > 2));
+    // These folders are followed by a pattern, as in `topics/*`.
+    let before = text.split("/*").take(text.matches("/*").count());
+    let is_edge = |it: char| it.is_whitespace() || "/'\"".contains(it);
+    let whole = BTreeSet::from_iter(before.filter_map(|it| it.rsplit(is_edge).next()));
     let is_named = |place: &Mount| {
-        let name = place.name();
-        let pattern = name.rsplit_once('.').map(|(_, ending)| format!("*.{ending}"));
-        // An image may run a script that is mounted alone, or into a folder for that purpose.
-        let may_run = has_shell
-            || mounts.iter().any(|it| it.target == place.target)
-            || place.target.parent().is_some_and(|it| it.to_string_lossy().ends_with(".d"));
+        let (name, folder) = (place.name(), place.target.parent().and_then(Path::file_name));
         words.contains(&*name)
-            || pattern.is_some_and(|it| words.contains(&*it))
-            || may_run && name.ends_with(".sh")
+            || patterns.iter().any(|pattern| is_among(pattern, &name))
+            || folder.is_some_and(|it| whole.contains(&*it.to_string_lossy()))
+            || has_ending(&place.target, "sh") && may_run(place)
     };
     let is_wanted = |it: &Mount| {
         is_named(it) && it.source != compose_file && !SIGNS_OF_DATA.contains(&&*it.name())
@@ -135,6 +166,7 @@ impl Mount {
 
     /// At most `limit` files that are wanted, as are their folders below the mount.
     fn files(&self, is_wanted: &dyn Fn(&Mount) -> bool, limit: usize) -> Vec<Mount> {
+        let is_wanted = |it: &Mount| !is_among(INCIDENTAL, &it.name()) && is_wanted(it);
         let (mut open, mut files) = (vec![(0, self.clone())], Vec::new());
         while let Some((depth, place)) = open.pop().filter(|_| files.len() < limit) {
             if place.source.is_file() {
@@ -152,7 +184,7 @@ impl Mount {
 }
 
 /// A file that cannot be read is left out, so it differs from one that can.
-fn read(files: impl Iterator<Item = Mount>) -> BTreeMap<PathBuf, String> {
+fn read(files: impl Iterator<Item = Mount>) -> Files {
     let content = |Mount { source, target }| {
         Some((target, String::from_utf8_lossy(&std::fs::read(source).ok()?).into_owned()))
     };
