@@ -145,8 +145,9 @@ fn no_timeout_is_tried_against_a_refused_permission() {
     let fault = "{ at = '2s', do = 'reject-client', target = 'brokers', error = \
          'TOPIC_AUTHORIZATION_FAILED', for = '3s' }";
     let experiment = &investigated(&steady(8, fault)).experiments[0];
+    let mut tried = experiment.in_vain.iter().chain(&experiment.in_vain_for_second_mode);
     assert!(
-        experiment.is_testable && experiment.in_vain.iter().all(|change| !change.contains(".ms")),
+        experiment.is_testable && tried.all(|change| !change.contains(".ms")),
         "{experiment:?}"
     );
 }

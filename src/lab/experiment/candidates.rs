@@ -92,6 +92,12 @@ const ROWS: &[Row] = {
             |it| when(it.config.unclean_leader_election_enable, false),
         )
         .but("stays-offline"),
+        row(
+            "verification of transactions",
+            Cluster,
+            "transaction.partition.verification.enable",
+            |it| when(!it.broker().log.transaction_verification, true),
+        ),
         row("rack awareness", Cluster, "rack-aware", |it| {
             when(!it.variant.cluster.rack_aware, true)
         }),

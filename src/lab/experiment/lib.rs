@@ -350,6 +350,7 @@ fn survey<'a>(
         enlarged: None,
         false_remedy: None,
         in_vain: Vec::new(),
+        in_vain_for_second_mode: Vec::new(),
         refutes_advice: false,
         others_in_vain: 0,
         is_cut_short: true,

@@ -77,7 +77,9 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
                 Ok(Tested::Helps(remedy)) => found.push(*remedy),
                 Ok(Tested::InVain) if change.is_combined() => experiment.others_in_vain += 1,
                 // Nobody expects a remedy for the second mode, such as a timeout, to be enough.
-                Ok(Tested::InVain) if is_of_second_mode(&change) => {}
+                Ok(Tested::InVain) if is_of_second_mode(&change) => {
+                    experiment.in_vain_for_second_mode.push(change.name(lab.variant()));
+                }
                 Ok(Tested::InVain) => {
                     experiment.in_vain.push(change.name(lab.variant()));
                     experiment.refutes_advice |= advised.iter().any(|(_, it)| *it == change);

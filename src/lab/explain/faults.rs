@@ -97,12 +97,12 @@ pub fn fields(fault: &Fault) -> Json {
     })
 }
 
-/// As [`fields`], with the places that the fault has hit. A node with two roles is two machines,
-/// and flipped bits are in a file.
+/// As [`fields`], with the machines of the places that the fault has hit. A node with two roles is
+/// two machines, and bits flip only on a disk that has the file.
 pub(crate) fn fields_of_start(fault: &Fault, places: &[String]) -> Json {
     let mut fields = fields(fault);
     if matches!(fault.action.subject(), Subject::Target) && !places.is_empty() {
-        fields["from"] = json!(places);
+        fields["from"] = places.iter().filter_map(|it| it.split(':').next()).dedup().collect();
     }
     fields
 }

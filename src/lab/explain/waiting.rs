@@ -243,6 +243,20 @@ impl Story<'_, '_> {
         }
     }
 
+    /// A member gets no offset while a transaction has one of its group (KIP-447). This decides a
+    /// wait that never ends, after the judge has seen a write that no coordinator knows.
+    fn hanging_offsets(&self, wait: Period, now: Time) -> Option<Mode> {
+        let mut violations = self.run.outcome.violations.iter();
+        let hangs = violations.any(|it| {
+            let written = it.ruling.allowance().and_then(|allowance| allowance.event());
+            it.subject.partition().is_some_and(|own| own.name == self.partition)
+                && it.ruling.cause() == Some(faultline_judge::Cause::NotVerified)
+                && written.is_some_and(|event| event.0 < self.run.after(now))
+                && it.at <= wait.until
+        });
+        hangs.then_some(Mode::HangingTransaction)
+    }
+
     /// Decides the waits that producers and consumers have in common.
     pub fn client_wait(&mut self, wait: Wait, needs_isr: bool, now: Time) -> Option<Mode> {
         use Awaited::*;
@@ -258,8 +272,10 @@ impl Story<'_, '_> {
             Transaction if let Some(mode) = self.coordinator(client, true, period, now) => {
                 return Some(mode);
             }
-            Coordinator | Commit | CommittedOffset => {
-                return self.coordinator(client, false, period, now);
+            Coordinator | Commit => return self.coordinator(client, false, period, now),
+            CommittedOffset => {
+                let mode = self.coordinator(client, false, period, now);
+                return mode.or_else(|| self.hanging_offsets(period, now));
             }
             Linger => Some("linger.ms"),
             // With Kafka's defaults, no backoff is this long.

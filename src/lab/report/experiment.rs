@@ -161,6 +161,9 @@ pub struct Experiment {
     pub false_remedy: Option<String>,
     /// The single changes that did not halve the damage on every seed.
     pub in_vain: Vec<String>,
+    /// The same for changes against the second mode. The answer leaves them out.
+    #[serde(skip)]
+    pub in_vain_for_second_mode: Vec<String>,
     /// The change that the mode's general advice recommends is among them.
     #[serde(skip)]
     pub refutes_advice: bool,
@@ -206,16 +209,17 @@ impl RunReport {
         mode: Option<&Occurrence>,
         story: Option<&Explanation>,
     ) -> Vec<Fact> {
+        let named = story.iter().flat_map(|it| &it.root).copied().map(Factor::Fault).collect_vec();
         let is_bug = story.is_some_and(|it| it.mode == Some(Mode::Bug));
-        let defects = self.defects_reached.iter().copied().filter(|_| is_bug).map(Factor::Defect);
-        let faults = story.iter().flat_map(|it| &it.root).copied().map(Factor::Fault);
-        let named = defects.chain(faults).collect_vec();
+        let defects = self.defects_reached.iter().copied().map(Factor::Defect).collect_vec();
         let is_told = story.is_some_and(|it| {
             it.statements.iter().any(|it| matches!(it.fact, Fact::Needed { need: Need::All, .. }))
         });
         match mode.and_then(|it| self.experiment_for(it)) {
             Some(it) if it.causes != Causes::NotKnown => self.needs(it),
-            _ if named.is_empty() || is_told => Vec::new(),
+            _ if is_told => Vec::new(),
+            _ if is_bug && !defects.is_empty() => vec![self.needed(Need::Reached, &defects, None)],
+            _ if named.is_empty() => Vec::new(),
             _ => vec![self.needed(Need::Named, &named, None)],
         }
     }

@@ -845,7 +845,9 @@ modes! {
         words: ["KAFKA-17754", "KIP-890", "torn transaction", "transaction.version"],
     }
     HangingTransaction {
-        words: ["KAFKA-14402", "hanging transaction", "LSO stuck"],
+        scenario: "unverified-offsets",
+        prevents: ["verification of transactions"],
+        words: ["KAFKA-14402", "hanging transaction", "LSO stuck", "UNSTABLE_OFFSET_COMMIT"],
     }
     TransactionsNotIsolated {
         words: ["G0", "G1c", "write cycle", "serializable"],

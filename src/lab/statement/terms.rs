@@ -74,6 +74,8 @@ terms! {
         Defect,
         /// No experiment has decided, and the events of the story name them.
         Named,
+        /// No experiment has decided. These defects were on, and the run has reached their code.
+        Reached,
         NotKnown,
     }
 }

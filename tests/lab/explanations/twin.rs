@@ -256,7 +256,7 @@ fn may_stay_true(
     };
     // A share consumer gets a record several times, and so does a consumer that goes back.
     let is_delivered_again = match new.fact {
-        Fact::Polled { client, offset, at_ms, .. } if field.1 == "at_ms" => {
+        Fact::Polled { client, partition, offset, at_ms } if field.1 == "at_ms" => {
             let deliveries = trace.iter().filter(|event| match event.what {
                 TraceKind::Member(MemberEvent::Received { offset: at, .. }) => {
                     (event.machine, at) == (client, offset)
@@ -268,7 +268,8 @@ fn may_stay_true(
                 at.since(outcome.started_at).as_millis() == at_ms.into()
                     && outcome.timeline.client(poll.process) == Some(client)
             });
-            deliveries.count() > 1 || polls.any(|it| it.polled().any(|it| it.1 == Some(offset)))
+            deliveries.count() > 1
+                || polls.any(|it| it.polled().any(|it| (it.0, it.1) == (partition, Some(offset))))
         }
         _ => false,
     };

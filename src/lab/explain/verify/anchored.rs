@@ -7,7 +7,6 @@ use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, TransactionEvent,
 };
 use faultline_protocol::{BrokerId, ErrorName};
-use faultline_scenario::Fault;
 use faultline_scenario::{Action, NetworkAction, Subject};
 use faultline_statement::{Act, Call, Fact, MessageEffect, SendOutcome, Stop};
 use faultline_trace::{
@@ -126,13 +125,15 @@ impl Verifier<'_> {
                     )
                 };
                 let end = self.after(at).find(is_end).map(|end| self.ms(end.at));
-                let (written, pinned) =
-                    (self.variant.faults.get(*index), self.outcome.pinned.get(index));
-                let is_same = |(written, pinned): (&Fault, &Fault)| {
-                    written.text == pinned.text && fields_of_start(pinned, machines) == *action
+                let is_hit = |machine: &serde_json::Value| {
+                    let mut hit = targets.iter().filter_map(|it| it.split(':').next());
+                    targets.is_empty() || hit.any(|it| machine == it)
                 };
+                let sides = ["from", "to"].map(|side| action[side].as_array());
+                let pinned = self.outcome.pinned.get(index);
                 *fault == index + 1
-                    && written.zip(pinned).is_some_and(is_same)
+                    && pinned.is_some_and(|it| fields_of_start(it, machines) == *action)
+                    && sides.into_iter().flatten().flatten().all(is_hit)
                     && same_items(machines, targets.iter().sorted().dedup())
                     && end.filter(|end| *end != self.ms(event.at)) == *until_ms
             }

@@ -571,8 +571,8 @@ mode-late-request-in-next-transaction = a late request met the next transaction
     .fix = Use transaction.version=2, with brokers and clients from Kafka 4.0 on (KIP-890).
 
 mode-hanging-transaction = hanging transaction
-    .rule = With transaction.partition.verification.enable=false, a late batch can open a transaction that no
-        coordinator ends.
+    .rule = With transaction.partition.verification.enable=false, a late batch or offset commit can open a transaction
+        that no coordinator ends. Readers of committed data wait for it forever.
     .fix = Turn the verification on, and abort such a transaction with kafka-transactions.sh.
 
 mode-transactions-not-isolated = transactions are not isolated

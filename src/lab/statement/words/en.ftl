@@ -366,6 +366,7 @@ needed = {$need ->
            *[other] With {$factors}, it grows {$alone}.
         }
         [defect] {$factors} caused this, as experiments show.
+        [reached] Not tested. The run reached the code of {$factors}.
         [named] Not tested. The events name {$factors}.
        *[not-known] The experiments do not show which faults it needs.
     }{$release ->
@@ -598,7 +599,7 @@ title =
 ## The known prices of remedies
 
 caveats =
-    .no-such-setting = Real Kafka has no such setting. It takes a release without the defect.
+    .no-such-setting = Real Kafka has no such setting.
     .replica-cost = Each replica needs its own disk space and traffic.
     .still-repeats = In Kafka Connect, that is offset.flush.interval.ms. A crash still repeats the latest records.
     .stays-offline = A partition then stays offline until an in-sync replica returns.

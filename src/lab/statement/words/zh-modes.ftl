@@ -475,7 +475,7 @@ mode-late-request-in-next-transaction = 迟到的请求落入下一个事务
     .fix = 使用 transaction.version=2，Broker 和客户端都需要 Kafka 4.0 或更高版本（KIP-890）。
 
 mode-hanging-transaction = 悬挂事务
-    .rule = transaction.partition.verification.enable=false 时，迟到的批次可能形成悬挂事务。
+    .rule = transaction.partition.verification.enable=false 时，迟到的批次或 offset 提交可能形成悬挂事务，只读取已提交数据的消费者会一直等下去。
     .fix = 开启该校验，并用 kafka-transactions.sh 中止此类事务。
 
 mode-transactions-not-isolated = 事务之间没有隔离

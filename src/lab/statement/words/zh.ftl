@@ -343,6 +343,7 @@ needed = {$need ->
            *[other] {$factors}让损害{$alone}。
         }
         [defect] 实验表明，这是{$factors}造成的。
+        [reached] 未经实验。本次运行执行到了{$factors} 的代码。
         [named] 未经实验。事件中提到了{$factors}。
        *[not-known] 实验未能表明它需要哪些故障。
     }{$release ->
@@ -548,7 +549,7 @@ title =
 ## The known prices of remedies
 
 caveats =
-    .no-such-setting = 真实的 Kafka 没有这个配置，需要换用没有该缺陷的版本。
+    .no-such-setting = 真实的 Kafka 没有这个配置。
     .replica-cost = 每个副本都要占用磁盘和流量。
     .still-repeats = 在 Kafka Connect 中对应 offset.flush.interval.ms。崩溃后最近的消息仍会重复。
     .stays-offline = 分区会一直离线，直到 ISR 中的副本恢复。
