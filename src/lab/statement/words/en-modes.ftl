@@ -118,7 +118,7 @@ mode-committed-offset-gone = committed offset gone
     .seen = The group had committed offset {$committed-offset} of {$partition}, but {$placed-machine} no longer found
         that commit, and began at offset {$placed-offset}.
     .rule = Committed offsets are records in __consumer_offsets. They expire when a group has no members, and can be
-        lost like any record.
+        lost like any record. A late commit can overwrite a newer one.
     .fix = Keep offsets for longer than a group can be away, and on three replicas.
 
 mode-handler-gave-up = the handler skipped it

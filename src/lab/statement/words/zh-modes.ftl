@@ -93,7 +93,7 @@ mode-started-at-latest = 从最新位置开始
 
 mode-committed-offset-gone = 已提交 offset 丢失
     .seen = 消费组曾提交 {$partition} 的 offset {$committed-offset}，但 {$placed-machine} 已找不到这次提交，于是从 offset {$placed-offset} 开始。
-    .rule = 已提交的 offset 是 __consumer_offsets 里的消息。消费组没有成员时它们会过期，也会像普通消息一样丢失。
+    .rule = 已提交的 offset 是 __consumer_offsets 里的消息。消费组没有成员时它们会过期，也会像普通消息一样丢失。迟到的提交也可能覆盖较新的提交。
     .fix = 让 offset 的保留时间长于消费组可能停机的时间，并使用三个副本。
 
 mode-handler-gave-up = 处理程序放弃
