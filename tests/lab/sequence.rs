@@ -97,7 +97,7 @@ fn check(scenario: &Scenario, variant: usize) -> usize {
     // A fault that the harm needs is drawn, even if it begins after the story's last event.
     if let Some(last) = report.faults.iter().rposition(|it| it.at_ms.is_some()) {
         let sequence = Sequence::of(story, Some(&[last + 1]), &outcome.witness).expect(name);
-        let mermaid = sequence.mermaid("", Language::English);
+        let mermaid = sequence.mermaid("", Language::English).replace("<br/>", " ");
         assert!(mermaid.contains(&format!("Fault {}: ", last + 1)), "{name}: {mermaid}");
     }
     for language in Language::ALL {

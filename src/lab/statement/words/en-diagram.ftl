@@ -161,7 +161,7 @@ action = {$verb ->
     [flap] a flapping network {fault-link}
     [delay-message] a delay of {$by_ms} for {fault-messages}
     [drop-message] loss of {fault-messages}
-    [reject-client] {$value} for requests of or to {$from}
+    [reject-client] rejection of requests ({$value}) that involve {$from}
     [heal] end of all network faults
     [fsync-slow] slow flushes on {$from}
     [fsync-fail] failing flushes on {$from}
