@@ -375,7 +375,8 @@ fn only_a_harmless_line_may_change_without_failing_the_comparison() {
 /// What a comparison knows of a Compose file with a further service, beside these files.
 fn unread_beside(service: &str, files: &[(&str, &str)]) -> String {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let text = format!("{}  init: {{{service}}}\n", compose());
+    let text =
+        format!("{}  init: {{{service}}}\nconfigs: {{list: {{file: list.txt}}}}\n", compose());
     for (name, text) in files.iter().chain([&("compose.yaml", &*text)]) {
         let path = directory.path().join(name);
         std::fs::create_dir_all(path.parent().expect("it is in a folder")).expect("it is writable");
@@ -406,6 +407,9 @@ fn each_file_that_a_mounted_script_can_read_is_compared() {
         ("kafka-create /s/topic-*.json", "topic-orders.json"),
         ("cd /other; kafka-create *", "/other/orders"),
         ("for it in /other/*; do kafka-create $it; done", "/other/orders"),
+        ("python -c 'from admin.topics import create'", "admin/topics.py"),
+        ("python -m admin", "admin/__init__.py"),
+        ("node -e 'require(\"./lib/topics\")'", "lib/topics.js"),
         ("kafka-create /s/$STAGE", "prod"),
     ];
     for ((start, script), (text, file), source) in
@@ -420,35 +424,67 @@ fn each_file_that_a_mounted_script_can_read_is_compared() {
         let unread = |factor, notes| {
             unread_beside(&service, &[(&script, text), (&path, factor), ("README.md", notes)])
         };
-        let before = unread("kafka-topics 3", "first");
-        assert_eq!(before, unread("kafka-topics 3", "second"), "{text} in {service}");
+        let before = unread("kafka 3", "first");
+        assert_eq!(before, unread("kafka 3", "second"), "{text} in {service}");
         let is_seen = (file, source) != ("prod", ".");
-        assert_eq!(before != unread("kafka-topics 1", "first"), is_seen, "{text} in {service}");
+        assert_eq!(before != unread("kafka 1", "first"), is_seen, "{text} in {service}");
+    }
+}
+
+/// Each way in which a file reaches a service is combined with each place that points to Kafka.
+#[test]
+fn each_file_of_a_service_that_may_use_kafka_is_compared() {
+    let ways = [
+        ("volumes: ['./s:/s']", "s/audit.log.json"),
+        ("volumes: ['${PWD}/s:/s']", "s/list"),
+        ("volumes: ['./prod.sh:/s/a.sh', './s:/s']", "prod.sh"),
+        ("volumes: ['./state.yaml:/state.yaml']", "state.yaml"),
+        ("configs: [list]", "list.txt"),
+        ("configs: [{source: list, target: /list}]", "list.txt"),
+        ("env_file: a.env", "a.env"),
+        ("env_file: [{path: a.env}]", "a.env"),
+        ("entrypoint: make $FACTOR", ".env"),
+    ];
+    // Each has a part of the entry, the text of the file, and whether that file counts.
+    let signs = [
+        ("image: apache/kafka, command: make", "", true),
+        ("image: zookeeper", "", true),
+        ("image: ours, command: kafka-gitops apply", "", true),
+        ("image: ours, environment: {SERVERS: 'k1:9092'}", "", true),
+        ("image: ours", "resource \"kafka_topic\"", true),
+        ("image: ours", "NewTopic", true),
+        ("image: ours", "", false),
+        ("image: prom/prometheus", "kafka", false),
+    ];
+    for ((way, file), (sign, text, counts)) in itertools::iproduct!(ways, signs) {
+        let [before, after] = [3, 1].map(|factor| {
+            let files = [("s/a.sh", ""), (file, &format!("{text} {factor}"))];
+            unread_beside(&format!("{sign}, {way}"), &files)
+        });
+        assert_eq!(before != after, counts, "{file} of {sign}, {way}");
     }
 }
 
 #[test]
-fn only_the_files_of_a_service_that_can_change_the_cluster_are_compared() {
-    let [shell, python] = ["sh /s/a.sh", "python /s/main.py"]
-        .map(|command| format!("command: {command}, volumes: ['./s:/s']"));
-    let hides = "command: sh /s/a.sh, volumes: ['./prod.sh:/s/a.sh', './s:/s']";
-    // Each has a service, a file that stays, a file that changes, and whether that counts.
-    let cases = [
-        (&*shell, ("s/a.sh", "kafka-topics broker.jks"), "s/broker.jks", false),
-        (&shell, ("s/a.sh", "kafka-topics"), "s/data/0.index", false),
-        (&python, ("s/main.py", "import kafka"), "s/site.css", false),
-        (&python, ("s/main.py", "import topics"), "s/topics.py", true),
-        (hides, ("s/a.sh", "kafka-topics"), "prod.sh", true),
-        ("command: kafka-topics, volumes: ['./s:/secrets']", ("s/a.sh", "kafka"), "s/b.sh", false),
-        ("command: npm start, volumes: ['./s:/s']", ("s/a.sh", "kafka-topics"), "s/a.js", false),
-        ("volumes: ['./s:/initdb.d']", ("s/a.sh", "createuser kafka"), "s/b.sql", false),
-    ];
-    for (service, usual, file, counts) in cases {
-        let [before, after] = ["1", "2"].map(|it| {
-            let text = if counts { format!("NewTopic {it}") } else { it.to_owned() };
-            unread_beside(service, &[usual, ("s/data/meta.properties", ""), (file, &text)])
+fn keys_logs_and_data_of_a_service_are_not_compared() {
+    let service = "command: sh /s/a.sh, volumes: ['./s:/s']";
+    for file in ["broker.jks", "data/0.index", "server.log", "server.log.2026-01-01", "log4j2.yaml"]
+    {
+        let [before, after] = ["1", "2"].map(|text| {
+            let script = ("s/a.sh", "kafka-topics broker.jks");
+            let files = [script, ("s/data/meta.properties", ""), (&format!("s/{file}"), text)];
+            unread_beside(service, &files)
         });
-        assert_eq!(before != after, counts, "{file} of {service}");
+        assert_eq!(before, after, "{file}");
+    }
+}
+
+#[test]
+fn no_rule_passes_if_a_script_is_behind_a_variable() {
+    let [_, _, _, compose, _] = cases();
+    for (source, passes) in [("${SCRIPTS}", false), ("${PWD}/s", true)] {
+        let service = format!("  init: {{command: kafka-init, volumes: ['{source}:/s']}}\n");
+        assert_eq!(compose.passes(&(compose.files[0].clone() + &service), &mut Vec::new()), passes);
     }
 }
 

@@ -9,7 +9,7 @@ use faultline_scenario::settings::{Entry, Refusal, is_among, listed, matters, wi
 use itertools::Itertools as _;
 
 use crate::draft::{Draft, Sign};
-use crate::scripts::Scripts;
+use crate::scripts::{self, Files};
 use crate::unread::{INPUT, NEVER_COMPARED, checksum, leaves};
 use crate::{Config, Origin, Platform, Storage};
 
@@ -37,6 +37,12 @@ const COMPARED: &str = "build command entrypoint deploy container_name hostname 
 
 /// The variables of a script that no comparison looks at. Any other one may describe a topic.
 const CREDENTIALS: &str = "*password *secret *jaas* *credentials *.user *.username *.key";
+
+/// A service that works with Kafka has one of these in its entry or its files, in any case.
+const SIGNS_OF_KAFKA: [&str; 4] = ["kafka", "topic", "broker", ":9092"];
+
+/// These images name Kafka in their files, and only watch it.
+const MONITORS: &str = "prometheus alertmanager grafana* loki promtail *exporter";
 
 const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
 
@@ -103,15 +109,14 @@ impl Draft {
                 self.zookeeper_storage = Storage::Ephemeral;
             }
             let settings = self.node_settings(name, service, &image)?;
-            let scripts = self.scripts_of(service);
+            let files = self.files_of(file, service);
             let Some(mut entries) = settings else {
                 // Such a service can create topics, change settings or keep the metadata.
                 let is_zookeeper = image.name.ends_with("zookeeper");
-                let files = match is_zookeeper || has_kafka_tools(service, &image) {
-                    true => Some(scripts.checksums()),
-                    false => scripts.checksums_if_tool(),
-                };
-                if let Some(mut unread) = files {
+                let has_tools = has_kafka_tools(service, &image);
+                if is_zookeeper || has_tools || may_use_kafka(service, &image, &files) {
+                    self.doubt_unknown_sources(name, service, "");
+                    let mut unread = scripts::checksums(&files);
                     let ignored = if is_zookeeper { NEVER_COMPARED } else { CREDENTIALS };
                     unread.extend(leaves(service, &format!("{HARMLESS} image environment")));
                     unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
@@ -143,7 +148,8 @@ impl Draft {
             }
             brokers.extend(id.filter(|_| is_broker));
             let understood = format!("{READ} {HARMLESS} {COMPARED}");
-            let mut unread = scripts.checksums();
+            self.doubt_unknown_sources(name, service, &directory);
+            let mut unread = scripts::checksums(&files);
             unread.extend(leaves(service, &format!("{READ} {HARMLESS}")));
             unread.extend(checksums_of_variables(service, |key| {
                 !is_among(NEVER_COMPARED, key)
@@ -231,11 +237,47 @@ impl Draft {
         Ok(())
     }
 
-    fn scripts_of(&self, service: &Yaml) -> Scripts {
+    /// The files that reach a service by a volume, as a config, or as its variables.
+    fn files_of(&self, file: &Yaml, service: &Yaml) -> Files {
         let variables = Vec::from_iter(service.at("environment").items.iter().map(name_and_value));
         let command = format!("{} {}", service.at("working_dir").text, command_of(service));
-        let mounts = service.at("volumes").values().map(ends_of);
-        Scripts::of(Path::new(&self.place), mounts, &command, &variables)
+        let mut mounts = Vec::from_iter(service.at("volumes").values().map(ends_of));
+        for (source, _) in &mut mounts {
+            *source = source.replace("${PWD}", ".").replace("$PWD", ".");
+        }
+        let mut inline = Files::new();
+        for config in service.at("configs").values() {
+            let name = text_or(config, "source");
+            let (source, target) = (file.at("configs").at(name), format!("configs/{name}"));
+            mounts.push((source.at("file").text.clone(), target.clone()));
+            if source.at("content").exists() {
+                inline.insert(target.into(), source.at("content").text.clone());
+            }
+        }
+        let lists = service.at("env_file");
+        let lists = lists.values().chain([lists]).map(|it| text_or(it, "path"));
+        // Compose takes the values of `${NAME}` from `.env`.
+        let has_variable = command.replace("$$", "").contains('$')
+            || variables.iter().any(|it| it.1.contains('$'));
+        let lists = lists.chain(has_variable.then_some(".env"));
+        mounts.extend(lists.map(|path| (path.to_owned(), format!("env_file/{path}"))));
+        let mut files = scripts::files_of(Path::new(&self.place), &mounts, &command, &variables);
+        files.extend(inline);
+        files
+    }
+
+    /// The files behind a variable cannot be compared. Those of `directories` are only data.
+    fn doubt_unknown_sources(&mut self, name: &str, service: &Yaml, directories: &str) {
+        for (source, target) in service.at("volumes").values().map(ends_of) {
+            let is_data = directories.split(',').any(|it| Path::new(it).starts_with(&target));
+            let is_unknown = source.replace("${PWD}", "").replace("$PWD", "").contains('$');
+            if is_unknown && !is_data {
+                self.doubt(format!(
+                    "the service {name} mounts `{source}`, which has a variable. Give the output \
+                     of `docker compose config`."
+                ));
+            }
+        }
     }
 
     /// Returns what the image writes into `server.properties`, or `None` if the service is no node
@@ -478,6 +520,22 @@ fn has_kafka_tools(service: &Yaml, image: &Image) -> bool {
     creates_topics(service)
         || is_among(KAFKA_IMAGES, &image.name)
         || command_of(service).contains("kafka")
+}
+
+/// Whether a service has files of its own, and they or its entry point to Kafka.
+fn may_use_kafka(service: &Yaml, image: &Image, files: &Files) -> bool {
+    let entry = service.entries().into_iter().map(|it| format!("{} {}", it.key, it.value));
+    let has_sign = |text: String| SIGNS_OF_KAFKA.iter().any(|it| text.contains(it));
+    let has_files = !files.is_empty()
+        || service.at("volumes").values().map(ends_of).any(|it| it.0.contains('$'));
+    has_files
+        && !is_among(MONITORS, &image.name)
+        && entry.chain(files.values().cloned()).map(|it| it.to_lowercase()).any(has_sign)
+}
+
+/// The short form of an entry, or else the value of a key in its long form.
+fn text_or<'a>(entry: &'a Yaml, key: &str) -> &'a str {
+    if entry.at(key).exists() { &entry.at(key).text } else { &entry.text }
 }
 
 /// The source and the target of a mount.

@@ -1,7 +1,7 @@
-//! Finds the mounted files on which the command of a Compose service may depend.
+//! Finds the files of the host on which a Compose service may depend.
 //!
-//! A script can reach a file by a name that it computes, so its folder counts as a whole. In the
-//! folder of a whole project, only the files count that the command and its scripts name.
+//! A program can reach a file by a name that it computes, so a mounted folder counts as a whole. In
+//! the folder of a whole project, only the files count that the command and its scripts name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -20,15 +20,15 @@ const DEPTH_MAX: usize = 8;
 const SIGNS_OF_DATA: [&str; 3] = ["meta.properties", "myid", "version-2"];
 /// A service that monitors its host mounts these.
 const OF_HOST: [&str; 3] = ["/proc", "/sys", "/dev"];
-/// Credentials and generated files never count.
+/// Credentials, generated files and the settings of logging and metrics never count.
 const INCIDENTAL: &str = "*.jks *.p12 *.pfx *.pem *.key *.crt *.cer *.csr *.srl *creds *jaas.conf \
-    *password *.log *.log.* .git __pycache__";
-/// A file with one of these words can change a cluster.
-const SIGNS_OF_ADMIN: &str = "kafka-topics kafka-configs kafka-reassign AdminClient NewTopic \
-    ClusterAdmin createTopics CreateTopics create_topics kafkactl topicctl";
+    *password *.log .git __pycache__ *log4j* *jmx*";
+
+/// A program imports such a file without its ending.
+const MODULES: &str = "*.py *.js *.mjs *.cjs *.ts *.rb";
 
 /// The content of some files, by their paths in the container.
-type Files = BTreeMap<PathBuf, String>;
+pub(crate) type Files = BTreeMap<PathBuf, String>;
 
 /// A file or a folder of the host, and its path in the container.
 #[derive(Clone)]
@@ -37,77 +37,41 @@ struct Mount {
     target: PathBuf,
 }
 
-pub(crate) struct Scripts {
-    /// The files that the command itself names.
-    direct: Files,
-    /// These, the files that they name in turn, and all files of the mounts that are no project.
-    all: Files,
-}
-
-impl Scripts {
-    /// Each mount has a source, which counts from the folder of the Compose file, and a target.
-    pub fn of(
-        compose_file: &Path,
-        mounts: impl Iterator<Item = (String, String)>,
-        command: &str,
-        variables: &[(&str, &str)],
-    ) -> Scripts {
-        let folder = compose_file.parent().unwrap_or(Path::new(""));
-        let mounts = mounts.filter(|(source, _)| !source.is_empty());
-        let mounts = mounts.filter_map(|(source, target)| {
-            Some(Mount { source: folder.join(source).canonicalize().ok()?, target: target.into() })
-        });
-        // A mount hides what a less deep one has in its place.
-        let mounts = mounts.filter(|it| !it.is_of_host());
-        let mounts = Vec::from_iter(mounts.sorted_by_key(|it| it.target.components().count()));
-        let own = compose_file.canonicalize().unwrap_or_default();
-        let named_by = |files: &Files, rest: &dyn Fn(&Mount) -> bool| {
-            named_files(&mounts, &text_of(command, files, variables), rest, &own)
-        };
-        // An image may run a script that is mounted alone, or into a folder for that purpose.
-        let direct =
-            named_by(&Files::new(), &|it| mounts.iter().any(|own| own.target == it.target));
-        let is_hook = |it: &Mount| it.target.parent().is_some_and(|it| has_ending(it, "d"));
-        let mut named = direct.clone();
-        loop {
-            // A shell script may run any other one.
-            let has_shell = named.keys().any(|path| has_ending(path, "sh"));
-            let more = named_by(&named, &|it| has_shell || is_hook(it));
-            let known = named.len();
-            named.extend(more);
-            if named.len() == known {
-                break;
-            }
+/// Reads the files of a service. Each mount has a source, which counts from the folder of the
+/// Compose file, and a target.
+pub(crate) fn files_of(
+    compose_file: &Path,
+    mounts: &[(String, String)],
+    command: &str,
+    variables: &[(&str, &str)],
+) -> Files {
+    let folder = compose_file.parent().unwrap_or(Path::new(""));
+    let mounts = mounts.iter().filter(|(source, _)| !source.is_empty());
+    let mounts = mounts.filter_map(|(source, target)| {
+        Some(Mount { source: folder.join(source).canonicalize().ok()?, target: target.into() })
+    });
+    // A mount hides what a less deep one has in its place.
+    let mounts = mounts.filter(|it| !it.is_of_host());
+    let mounts = Vec::from_iter(mounts.sorted_by_key(|it| it.target.components().count()));
+    let own = compose_file.canonicalize().unwrap_or_default();
+    // An image may run a script that is mounted into a folder for that purpose.
+    let is_hook = |it: &Mount| it.target.parent().is_some_and(|it| has_ending(it, "d"));
+    let folders = mounts.iter().filter(|it| !own.starts_with(&it.source) && !it.has_data());
+    let folders = folders.map(|it| it.files(&|it| !it.has_data(), FILES_MAX + 1));
+    let mut all = read(folders.filter(|files| files.len() <= FILES_MAX).flatten());
+    loop {
+        // A shell script may run any other one.
+        let has_shell = all.keys().any(|path| has_ending(path, "sh"));
+        let text = text_of(command, &all, variables);
+        let known = all.len();
+        all.extend(named_files(&mounts, &text, &|it| has_shell || is_hook(it), &own));
+        if all.len() == known {
+            return all;
         }
-        let is_used = |it: &&Mount| {
-            !named.is_empty() || command.contains(it.target.to_string_lossy().trim_end_matches('/'))
-        };
-        let folders = mounts.iter().filter(is_used);
-        let folders = folders.filter(|it| !own.starts_with(&it.source) && !it.has_data());
-        let folders = folders.map(|it| it.files(&|it| !it.has_data(), FILES_MAX + 1));
-        let mut all = read(folders.filter(|files| files.len() <= FILES_MAX).flatten());
-        all.extend(named);
-        Scripts { direct, all }
-    }
-
-    /// The checksum of each file on which the service may depend.
-    pub fn checksums(&self) -> Config {
-        checksums(&self.all)
-    }
-
-    /// The checksums for a service of which only its files can show that it works with Kafka.
-    /// `None` if they do not. A program that only names Kafka is compared without its folder.
-    pub fn checksums_if_tool(&self) -> Option<Config> {
-        let is_admin = |text: &String| SIGNS_OF_ADMIN.split(' ').any(|word| text.contains(word));
-        let mut with_kafka = self.direct.iter().filter(|(_, text)| text.contains("kafka"));
-        if self.all.values().any(is_admin) || with_kafka.clone().any(|it| has_ending(it.0, "sh")) {
-            return Some(self.checksums());
-        }
-        with_kafka.next().map(|_| checksums(&self.direct))
     }
 }
 
-fn checksums(files: &Files) -> Config {
+pub(crate) fn checksums(files: &Files) -> Config {
     files.iter().map(|(path, text)| (path.display().to_string(), checksum(text))).collect()
 }
 
@@ -117,7 +81,8 @@ fn has_ending(path: &Path, ending: &str) -> bool {
 
 /// The command, its known files, and the values of the variables that these use.
 fn text_of(command: &str, files: &Files, variables: &[(&str, &str)]) -> String {
-    let text = files.values().fold(command.to_owned(), |all, file| all + " " + file);
+    let texts = files.values().filter(|it| !it.contains('\0'));
+    let text = texts.fold(command.to_owned(), |all, file| all + " " + file);
     let used = variables.iter().filter(|it| text.contains(it.0) || it.1.ends_with(".sh"));
     used.fold(text.clone(), |all, (_, value)| all + " " + value)
 }
@@ -138,9 +103,17 @@ fn named_files(
     let before = text.split("/*").take(text.matches("/*").count());
     let is_edge = |it: char| it.is_whitespace() || "/'\"".contains(it);
     let whole = BTreeSet::from_iter(before.filter_map(|it| it.rsplit(is_edge).next()));
+    let imported = BTreeSet::from_iter(words.iter().flat_map(|it| it.split('.')));
+    let is_imported = |place: &Mount| match place.name().rsplit_once('.') {
+        Some((stem, _)) if is_among(MODULES, &place.name()) => {
+            imported.contains(stem) || is_among("__init__ index", stem)
+        }
+        _ => place.source.is_dir() && imported.contains(&*place.name()),
+    };
     let is_named = |place: &Mount| {
         let (name, folder) = (place.name(), place.target.parent().and_then(Path::file_name));
         words.contains(&*name)
+            || is_imported(place)
             || patterns.iter().any(|pattern| is_among(pattern, &name))
             || folder.is_some_and(|it| whole.contains(&*it.to_string_lossy()))
             || has_ending(&place.target, "sh") && may_run(place)
@@ -156,6 +129,13 @@ impl Mount {
         self.target.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
+    fn is_incidental(&self) -> bool {
+        // A rotated log has a number or a date behind its name.
+        let name = self.name();
+        let rest = name.rsplit_once(".log.").map(|(_, rest)| rest);
+        is_among(INCIDENTAL, &name) || rest.is_some_and(|it| it.starts_with(char::is_numeric))
+    }
+
     fn has_data(&self) -> bool {
         SIGNS_OF_DATA.iter().any(|name| self.source.join(name).exists())
     }
@@ -166,7 +146,7 @@ impl Mount {
 
     /// At most `limit` files that are wanted, as are their folders below the mount.
     fn files(&self, is_wanted: &dyn Fn(&Mount) -> bool, limit: usize) -> Vec<Mount> {
-        let is_wanted = |it: &Mount| !is_among(INCIDENTAL, &it.name()) && is_wanted(it);
+        let is_wanted = |it: &Mount| !it.is_incidental() && is_wanted(it);
         let (mut open, mut files) = (vec![(0, self.clone())], Vec::new());
         while let Some((depth, place)) = open.pop().filter(|_| files.len() < limit) {
             if place.source.is_file() {
