@@ -116,6 +116,7 @@ fn former_differences_are_gone() {
         "crash-before-the-response",
         "work-outlasts-transaction",
         "unverified-offsets",
+        "late-commit-in-mixed-group",
     ] {
         let (code, runs) = real_runs("", name);
         let agree = !runs.is_empty() && runs.iter().all(|it| it["agreement"] == "agrees");

@@ -332,6 +332,9 @@ with_defaults! {
         pub offsets_topic_num_partitions: i32 = 50,
         /// `offsets.topic.replication.factor` (3)
         pub offsets_topic_replication_factor: i16 = 3,
+        /// A consumer group accepts a commit from an earlier epoch for a partition that the member
+        /// has kept (KIP-1251). It has no key, and is false before Kafka 4.3.
+        pub accepts_earlier_epochs: bool = true,
         /// `offsets.topic.segment.bytes` (104857600)
         pub offsets_topic_segment_bytes: u32 = 100 * 1024 * 1024,
         /// Known defects that are on.

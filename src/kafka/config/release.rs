@@ -24,7 +24,7 @@ const BEFORE: &[(Release, Scope, &str, &str)] = &[
 ];
 
 macro_rules! of_release {
-    ($($config:ident: $scope:expr $(, $rule:ident since $first:expr)*
+    ($($config:ident: $scope:expr $(, $($rule:ident).+ since $first:expr)*
         $(=> $level:ident rises in $from:expr)?);+) => {$(
         impl $config {
             /// Returns Kafka's defaults and rules in a release.
@@ -35,7 +35,7 @@ macro_rules! of_release {
                 for (.., key, value) in older {
                     config.set(key, value).expect("Kafka's own default is legal");
                 }
-                $(config.$rule = release >= $first;)*
+                $(config.$($rule).+ = release >= $first;)*
                 $(config.$level = $from.iter().filter(|first| release >= **first).count() as i16;)?
                 config
             }
@@ -45,6 +45,7 @@ macro_rules! of_release {
 of_release! {
     BrokerConfig: Scope::Broker, caps_min_isr since Release(3, 7),
         has_new_group_coordinator since Release(4, 0),
+        groups.accepts_earlier_epochs since Release(4, 3),
         has_short_heartbeat_timeout since Release(3, 9)
         => share_version rises in [Release(4, 2), Release(4, 4)];
     ProducerConfig: Scope::Producer;

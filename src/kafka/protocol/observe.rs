@@ -344,6 +344,8 @@ pub enum GroupEvent {
     /// `is_rebalancing` is true if the members of the classic group are joining, or wait for their
     /// assignments.
     OffsetExpired { partition: TopicPartition, offset: Offset, is_rebalancing: bool },
+    /// The coordinator accepted an OffsetCommit of `offset` in place of the higher offset `before`.
+    OffsetLowered { partition: TopicPartition, offset: Offset, before: Offset },
     /// The coordinator of a consumer group (KIP-848) reassigned a partition before its old owner
     /// confirmed giving it up.
     Unclaimed { partition: TopicPartition },
@@ -489,7 +491,9 @@ impl Observation {
             )
             | Observation::Group(
                 _,
-                GroupEvent::OffsetExpired { partition, .. } | GroupEvent::Unclaimed { partition },
+                GroupEvent::OffsetExpired { partition, .. }
+                | GroupEvent::OffsetLowered { partition, .. }
+                | GroupEvent::Unclaimed { partition },
             ) => Some(*partition),
             Observation::Controller(
                 ControllerEvent::Fenced { .. } | ControllerEvent::Unregistered { .. },
@@ -775,6 +779,12 @@ impl GroupEvent {
                     f,
                     "removed the expired commit {offset} of group {group} in \
                      {partition}{rebalancing}"
+                )
+            }
+            GroupEvent::OffsetLowered { partition, offset, before } => {
+                write!(
+                    f,
+                    "lowered the commit of group {group} in {partition} from {before} to {offset}"
                 )
             }
             GroupEvent::Unclaimed { partition } => {

@@ -40,6 +40,8 @@ pub(crate) struct Work {
     placements: Vec<(usize, i64)>,
     failures: Vec<(usize, i64, Handling)>,
     expiries: Vec<usize>,
+    /// The commits that the coordinator has stored in place of higher ones.
+    lowered: Vec<(usize, i64)>,
 }
 
 impl Work {
@@ -83,6 +85,10 @@ impl Run<'_> {
                     ref of,
                     GroupEvent::OffsetExpired { .. },
                 )) if **of == *group => work.expiries.push(at),
+                TraceKind::Observed(Observation::Group(
+                    ref of,
+                    GroupEvent::OffsetLowered { offset, .. },
+                )) if **of == *group => work.lowered.push((at, offset.0)),
                 _ if !members.contains(&self.machine(at)) => {}
                 TraceKind::Processed { offset, value, .. } => {
                     work.processed.entry((offset, value)).or_default().push(at)
@@ -312,6 +318,8 @@ impl Story<'_, '_> {
                     work.expiries.iter().copied().find(|at| commit < Some(*at) && *at < placed);
                 let earlier =
                     work.commits.iter().find(|(at, committed)| *at < placed && *committed > offset);
+                let lowered = work.lowered.iter().rfind(|(at, _)| *at < placed);
+                let lowered = lowered.filter(|(_, stored)| *stored == to);
                 // If the group went back behind a commit, the story is about that one.
                 let own = earlier.map(|it| it.0).filter(|_| {
                     by == Placement::Committed
@@ -328,6 +336,14 @@ impl Story<'_, '_> {
                     }
                     // The member did not live to see the response to its commit.
                     Placement::Committed if to > offset => Mode::CommitBeforeProcessing,
+                    Placement::Committed if let Some(&(lowered, _)) = lowered => {
+                        // A higher commit that ended later may have been stored later, and lost.
+                        if work.commit_at(placed).is_some_and(|it| it.0 > lowered && it.1 > to) {
+                            return None;
+                        }
+                        self.follow(lowered);
+                        Mode::CommitOverwritten
+                    }
                     Placement::Committed if earlier.is_some() => Mode::CommittedOffsetGone,
                     Placement::Latest | Placement::Earliest if commit.is_some() => {
                         Mode::CommittedOffsetGone

@@ -120,7 +120,9 @@ impl Topics {
             )
             | Observation::Group(
                 _,
-                GroupEvent::OffsetExpired { partition, .. } | GroupEvent::Unclaimed { partition },
+                GroupEvent::OffsetExpired { partition, .. }
+                | GroupEvent::OffsetLowered { partition, .. }
+                | GroupEvent::Unclaimed { partition },
             ) => *partition = self.latest(*partition),
             Observation::Detail(Detail::Decided(decision)) => {
                 for of in &mut decision.partitions {

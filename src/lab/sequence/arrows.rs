@@ -219,6 +219,9 @@ impl Chooser<'_> {
                 let mut own = self.all(|it| is_it(it) && it.sent <= at);
                 self.exchange(own.next_back())
             }
+            Fact::CommitRemoved { lower: Some(offset), .. } => {
+                one(self.trigger(machine, at, |it| it.detail == Detail::Commit(offset)))
+            }
             Fact::Program { act: Act::AskedToCommit | Act::AskedToAccept, .. } => {
                 self.exchange(self.next(machine, at, |it| request(COMMITS)(it) && it.is_own))
             }

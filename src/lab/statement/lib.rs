@@ -366,11 +366,12 @@ pub enum Fact {
         partition: Name,
         offset: i64,
     },
-    /// The coordinator removed a commit for its age.
-    OffsetExpired {
+    /// The coordinator removed a commit for its age, or stored the `lower` offset in its place.
+    CommitRemoved {
         group: Name,
         partition: Name,
         offset: i64,
+        lower: Option<i64>,
     },
     /// The coordinator began a rebalance, or removed a member during one, for a reason that
     /// concerns `client`.

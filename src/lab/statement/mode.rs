@@ -235,6 +235,11 @@ modes! {
             "consumer starts over", "reads from the beginning",
         ],
     }
+    CommitOverwritten {
+        scenario: "late-commit-in-mixed-group",
+        does_not: ["longer offsets.retention.minutes"],
+        words: ["offset goes backwards", "commit out of order", "late commit", "KIP-1251"],
+    }
     HandlerGaveUp {
         scenario: "poison-record-skipped",
         prevents: ["more attempts", "retry in place", "a dead letter topic"],

@@ -350,6 +350,11 @@ fn observation_of(cx: &Context, event: GroupObservation) -> Option<Observation> 
             let partition = cx.intern_partition(&topic, partition)?;
             (group, GroupEvent::OffsetExpired { partition, offset: Offset(offset), is_rebalancing })
         }
+        GroupObservation::OffsetLowered { group, topic, partition, offset, before } => {
+            let partition = cx.intern_partition(&topic, partition)?;
+            let (offset, before) = (Offset(offset), Offset(before));
+            (group, GroupEvent::OffsetLowered { partition, offset, before })
+        }
         GroupObservation::Unclaimed { group, topic, partition } => {
             (group, GroupEvent::Unclaimed { partition: cx.intern_partition(&topic, partition)? })
         }

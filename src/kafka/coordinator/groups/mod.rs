@@ -74,6 +74,8 @@ pub enum GroupObservation {
         offset: i64,
         is_rebalancing: bool,
     },
+    /// An OffsetCommit has replaced the higher offset `before`.
+    OffsetLowered { group: StrBytes, topic: StrBytes, partition: i32, offset: i64, before: i64 },
     /// A JoinGroup without a member id has taken the place of this static member.
     Replaced { group: StrBytes, instance: StrBytes },
     /// A classic group in the generation `current` has accepted offsets from another generation.

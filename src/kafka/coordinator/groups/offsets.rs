@@ -262,6 +262,7 @@ impl Shard {
                 &mut records,
             )
         });
+        self.observe_lowered(&records);
         Ok(Outcome::write(records, ticket, Response::Commit(response)))
     }
 
@@ -374,6 +375,7 @@ impl Shard {
                     member_id,
                     generation,
                     partitions,
+                    self.config.accepts_earlier_epochs,
                 );
             }
             None => {
@@ -410,6 +412,24 @@ impl Shard {
         {
             let (group, current) = (group.clone(), known.generation);
             self.observations.push(GroupObservation::StaleCommit { group, generation, current });
+        }
+    }
+
+    fn observe_lowered(&mut self, records: &[GroupRecord]) {
+        for record in records {
+            if let GroupRecord::OffsetCommit { group, topic, partition, value: Some(new) } = record
+                && let Some(old) =
+                    self.offsets.get(group, topic, *partition).and_then(Written::latest)
+                && new.offset < old.offset
+            {
+                self.observations.push(GroupObservation::OffsetLowered {
+                    group: group.clone(),
+                    topic: topic.clone(),
+                    partition: *partition,
+                    offset: new.offset,
+                    before: old.offset,
+                });
+            }
         }
     }
 

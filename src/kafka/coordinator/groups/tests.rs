@@ -252,9 +252,11 @@ impl Bench {
         (self.now, 1_000_000 + i64::try_from(self.now.as_millis()).unwrap())
     }
 
-    /// `coordinator [KEY=VALUE] [defects=NAME]`: all is new.
+    /// `coordinator [KEY=VALUE] [defects=NAME] [kafka=RELEASE]`: all is new.
     fn coordinator(&mut self, args: &Args<'_>) {
-        let mut config = without_interval();
+        let release = args.named.iter().find(|(key, _)| **key == "kafka");
+        let mut config = release
+            .map_or_else(without_interval, |(_, it)| BrokerConfig::of_release(it.parse().unwrap()));
         for (key, value) in args.named.iter().filter(|(key, _)| key.contains('.')) {
             config.set(key, value).unwrap();
         }

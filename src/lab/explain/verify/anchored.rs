@@ -253,11 +253,21 @@ impl Verifier<'_> {
             {
                 Fact::Placed { partition: partition.name, offset: start.0, by, is_shared: true }
             }
+            Observation::Group(
+                ref group,
+                GroupEvent::OffsetLowered { partition, offset, before },
+            ) => Fact::CommitRemoved {
+                group: Name::of(group),
+                partition: partition.name,
+                offset: before.0,
+                lower: Some(offset.0),
+            },
             Observation::Group(ref group, GroupEvent::OffsetExpired { partition, offset, .. }) => {
-                Fact::OffsetExpired {
+                Fact::CommitRemoved {
                     group: Name::of(group),
                     partition: partition.name,
                     offset: offset.0,
+                    lower: None,
                 }
             }
             Observation::Group(ref group, GroupEvent::Rebalance { ref client, reason }) => {

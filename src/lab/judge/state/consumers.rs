@@ -41,6 +41,8 @@ impl ClusterState {
                 };
                 self.report(partition, is_rebalancing.then_some(breach));
             }
+            // The rule `offset-rewind` judges what the members make of it.
+            GroupEvent::OffsetLowered { .. } => {}
             GroupEvent::Downgraded { generation } => {
                 self.groups.downgrades.insert(Name::of(group), (self.now.at, generation));
             }
@@ -423,7 +425,8 @@ impl ClusterState {
         offset: Offset,
     ) {
         self.now.at = at;
-        let is_mixed = self.settings.is(Name::of(who.1), |it| !it.uses_consumer_protocol)
+        let is_mixed = self.settings.brokers.groups.accepts_earlier_epochs
+            && self.settings.is(Name::of(who.1), |it| !it.uses_consumer_protocol)
             && self.settings.members(Name::of(who.0)).any(|(_, it)| it.uses_consumer_protocol);
         if let Some(rewind) = self.groups.began(who, generation, partition, offset, is_mixed)
             && let Some(breach) = offset_rewind::check(self, who, offset, &rewind)

@@ -348,7 +348,7 @@ impl Groups {
     }
 
     /// Notes the first offset of a member after it was assigned the partition. `is_mixed` means
-    /// that it is a classic member beside some of the consumer protocol.
+    /// that it is a classic member beside some of the consumer protocol, in Kafka 4.3 or later.
     pub(super) fn began(
         &mut self,
         (group, member): (&str, &str),
@@ -363,7 +363,9 @@ impl Groups {
         let inherited = progress.inherited.remove(member);
         let id = group.joined.get(member).map(|joined| &joined.id);
         let has_kept = is_mixed && id.is_some() && id == progress.owner.as_ref();
-        progress.owner = id.cloned();
+        if generation >= progress.generation {
+            progress.owner = id.cloned();
+        }
         let committed = progress
             .begin(generation, offset.0, has_kept)
             .filter(|_| inherited.is_none_or(|it| offset.0 < it))?;

@@ -141,6 +141,12 @@ stories! {
         c1 joins 2 as={old|old|new|old}; c1 begins 2 offset=10; c1 commits 20
         c1 begins 3 offset={10|10|10|9} {|! offset-rewind|! offset-rewind|! offset-rewind}"#;
 
+    before_kafka_4_3_no_group_accepts_a_late_commit_of_an_earlier_generation: r#"
+        set matrix kafka {["4.3"]|["4.2"]}; set c2 group.protocol "consumer"
+        c1 subscribes; c1 joins 1 as=old; c1 begins 1 offset=0; c1 may-commit 10; c1 commits 10
+        c1 joins 2 as=old; c1 begins 2 offset=10; c1 commits 20
+        c1 begins 3 offset=10 {|! offset-rewind}"#;
+
     only_the_offsets_of_a_group_that_was_empty_for_long_may_expire: "
         c1 subscribes; c1 joins 1 as=old; c1 begins 1 offset=0; c1 commits 20; c1 joins 2 \
         as={new|new|old|new|new}

@@ -118,8 +118,15 @@ mode-committed-offset-gone = committed offset gone
     .seen = The group had committed offset {$committed-offset} of {$partition}, but {$placed-machine} no longer found
         that commit, and began at offset {$placed-offset}.
     .rule = Committed offsets are records in __consumer_offsets. They expire when a group has no members, and can be
-        lost like any record. A late commit can overwrite a newer one.
+        lost like any record.
     .fix = Keep offsets for longer than a group can be away, and on three replicas.
+
+mode-commit-overwritten = commit overwritten by a lower one
+    .seen = A commit of offset {$commit-removed-lower} replaced the commit {$commit-removed-offset} of {$partition}, so
+        {$placed-machine} went back to offset {$placed-offset}.
+    .rule = The coordinator keeps the commit that arrives last, and not the highest. The first copy of a retried
+        commit can arrive after newer ones.
+    .fix = Make processing idempotent. A request.timeout.ms above the longest delay avoids such copies.
 
 mode-handler-gave-up = the handler skipped it
     .seen = {$processing-failed-machine} could not process offset {$processing-failed-offset} of {$partition}, and
@@ -572,7 +579,8 @@ mode-late-request-in-next-transaction = a late request met the next transaction
 
 mode-hanging-transaction = hanging transaction
     .rule = With transaction.partition.verification.enable=false, a late batch or offset commit can open a transaction
-        that no coordinator ends. Readers of committed data wait for it forever.
+        that no coordinator ends. Readers of committed data wait forever behind such a batch. Behind such a commit,
+        a group cannot fetch its offsets, whatever its isolation.level.
     .fix = Turn the verification on, and abort such a transaction with kafka-transactions.sh.
 
 mode-transactions-not-isolated = transactions are not isolated

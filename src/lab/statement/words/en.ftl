@@ -214,7 +214,10 @@ position-reset = {$machine} reset its position in {$partition} from {$from} to {
    *[stale-leader] a leader with an older epoch reported a truncation
     }.
 offset-reset = An operator reset the offset of group {$group} in {$partition} to {$offset}{$at}.
-offset-expired = The committed offset {$offset} of group {$group} in {$partition} expired{$at}.
+commit-removed = The committed offset {$offset} of group {$group} in {$partition} {$lower ->
+    [null] expired
+   *[other] was replaced by a commit of offset {$lower}
+    }{$at}.
 rebalanced = Group {$group} {$is_removal ->
     [true] removed a member
    *[false] began a rebalance

@@ -93,8 +93,13 @@ mode-started-at-latest = 从最新位置开始
 
 mode-committed-offset-gone = 已提交 offset 丢失
     .seen = 消费组曾提交 {$partition} 的 offset {$committed-offset}，但 {$placed-machine} 已找不到这次提交，于是从 offset {$placed-offset} 开始。
-    .rule = 已提交的 offset 是 __consumer_offsets 里的消息。消费组没有成员时它们会过期，也会像普通消息一样丢失。迟到的提交也可能覆盖较新的提交。
+    .rule = 已提交的 offset 是 __consumer_offsets 里的消息。消费组没有成员时它们会过期，也会像普通消息一样丢失。
     .fix = 让 offset 的保留时间长于消费组可能停机的时间，并使用三个副本。
+
+mode-commit-overwritten = 提交被更小的 offset 覆盖
+    .seen = offset {$commit-removed-lower} 的提交覆盖了 {$partition} 已提交的 {$commit-removed-offset}，于是 {$placed-machine} 回到 offset {$placed-offset}。
+    .rule = 协调者保留最后到达的提交，而不是最大的。提交重试之后，先发出的那一份可能比更新的提交更晚到达。
+    .fix = 让处理具有幂等性。request.timeout.ms 大于最长延迟时，就不会出现这样的重试。
 
 mode-handler-gave-up = 处理程序放弃
     .seen = {$processing-failed-machine} 无法处理 {$partition} 的 offset {$processing-failed-offset}，第 {$processing-failed-attempt} 次尝试后便继续往下。
@@ -475,7 +480,7 @@ mode-late-request-in-next-transaction = 迟到的请求落入下一个事务
     .fix = 使用 transaction.version=2，Broker 和客户端都需要 Kafka 4.0 或更高版本（KIP-890）。
 
 mode-hanging-transaction = 悬挂事务
-    .rule = transaction.partition.verification.enable=false 时，迟到的批次或 offset 提交可能形成悬挂事务，只读取已提交数据的消费者会一直等下去。
+    .rule = transaction.partition.verification.enable=false 时，迟到的批次或 offset 提交可能形成悬挂事务。只读取已提交数据的消费者会一直停在这样的批次之前；这样的提交则让消费组取不到 offset，与 isolation.level 无关。
     .fix = 开启该校验，并用 kafka-transactions.sh 中止此类事务。
 
 mode-transactions-not-isolated = 事务之间没有隔离

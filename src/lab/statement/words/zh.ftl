@@ -200,7 +200,10 @@ position-reset = {$at}{$machine} 把 {$partition} 的消费位置从 {$from} 重
    *[stale-leader] 一个 epoch 较旧的 Leader 报告了日志截断
     }。
 offset-reset = {$at}运维人员把消费组 {$group} 在 {$partition} 的 offset 重置为 {$offset}。
-offset-expired = {$at}消费组 {$group} 在 {$partition} 提交的 offset {$offset} 过期。
+commit-removed = {$at}消费组 {$group} 在 {$partition} 提交的 offset {$offset} {$lower ->
+    [null] 过期
+   *[other] 被 offset {$lower} 的提交覆盖
+    }。
 rebalanced = {$at}消费组 {$group} {$is_removal ->
     [true] 移除了一个成员
    *[false] 开始再均衡

@@ -282,6 +282,7 @@ impl ConsumerGroup {
         member: &StrBytes,
         epoch: i32,
         partitions: impl IntoIterator<Item = (Uuid, i32)>,
+        accepts_earlier_epochs: bool,
     ) -> Result<(), ErrorCode> {
         /// The first version with member epochs.
         const KNOWS_MEMBER_EPOCH: i16 = 9;
@@ -300,7 +301,10 @@ impl ConsumerGroup {
                 .get(&partition)
                 .is_some_and(|assigned_in| *assigned_in <= epoch)
         };
-        if epoch < member.current.member_epoch && partitions.into_iter().all(has_had_since) {
+        if accepts_earlier_epochs
+            && epoch < member.current.member_epoch
+            && partitions.into_iter().all(has_had_since)
+        {
             return Ok(());
         }
         validate_member_epoch(member, epoch)
