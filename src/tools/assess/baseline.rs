@@ -295,7 +295,8 @@ impl Baseline {
             };
             for key in std::collections::BTreeSet::from_iter(before.keys().chain(after.keys())) {
                 let [old, new] = [before, after].map(|it| it.get(key).map_or("-", String::as_str));
-                changed.extend((old != new).then(|| format!("{owner}: {key} ({old} → {new})")));
+                let may_differ = old != new || new == faultline_inventory::UNKNOWN;
+                changed.extend(may_differ.then(|| format!("{owner}: {key} ({old} → {new})")));
             }
         }
         changed

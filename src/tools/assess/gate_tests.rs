@@ -435,7 +435,7 @@ fn each_file_that_a_mounted_script_can_read_is_compared() {
 #[test]
 fn each_file_of_a_service_that_may_use_kafka_is_compared() {
     let ways = [
-        ("volumes: ['./s:/s']", "s/audit.log.json"),
+        ("volumes: ['./s:/s']", "s/audit.log.1.json"),
         ("volumes: ['${PWD}/s:/s']", "s/list"),
         ("volumes: ['./prod.sh:/s/a.sh', './s:/s']", "prod.sh"),
         ("volumes: ['./state.yaml:/state.yaml']", "state.yaml"),
@@ -443,7 +443,10 @@ fn each_file_of_a_service_that_may_use_kafka_is_compared() {
         ("configs: [{source: list, target: /list}]", "list.txt"),
         ("env_file: a.env", "a.env"),
         ("env_file: [{path: a.env}]", "a.env"),
-        ("entrypoint: make $FACTOR", ".env"),
+        ("env_file: '${PWD}/a.env'", "a.env"),
+        ("volumes: ['${SCRIPTS}:/s']", "s/start-with-jmx.sh"),
+        ("volumes: ['${SCRIPTS:-./other}:/s']", "s/jmx-metrics.json"),
+        ("volumes: ['${UNSET:-./s}:/s:ro']", "s/list"),
     ];
     // Each has a part of the entry, the text of the file, and whether that file counts.
     let signs = [
@@ -452,13 +455,15 @@ fn each_file_of_a_service_that_may_use_kafka_is_compared() {
         ("image: ours, command: kafka-gitops apply", "", true),
         ("image: ours, environment: {SERVERS: 'k1:9092'}", "", true),
         ("image: ours", "resource \"kafka_topic\"", true),
-        ("image: ours", "NewTopic", true),
+        ("image: our-exporter", "NewTopic", true),
+        ("image: redis, networks: [kafka]", "", false),
         ("image: ours", "", false),
         ("image: prom/prometheus", "kafka", false),
     ];
     for ((way, file), (sign, text, counts)) in itertools::iproduct!(ways, signs) {
         let [before, after] = [3, 1].map(|factor| {
-            let files = [("s/a.sh", ""), (file, &format!("{text} {factor}"))];
+            let files =
+                [("s/a.sh", ""), (".env", "SCRIPTS=./s"), (file, &format!("{text} {factor}"))];
             unread_beside(&format!("{sign}, {way}"), &files)
         });
         assert_eq!(before != after, counts, "{file} of {sign}, {way}");
@@ -467,9 +472,15 @@ fn each_file_of_a_service_that_may_use_kafka_is_compared() {
 
 #[test]
 fn keys_logs_and_data_of_a_service_are_not_compared() {
-    let service = "command: sh /s/a.sh, volumes: ['./s:/s']";
-    for file in ["broker.jks", "data/0.index", "server.log", "server.log.2026-01-01", "log4j2.yaml"]
-    {
+    let service = "command: sh /s/a.sh, volumes: ['./s:/s', './keys:/etc/secrets']";
+    for file in [
+        "../keys/client.properties",
+        "broker.jks",
+        "data/0.index",
+        "server.log",
+        "server.log.2026-01-01",
+        "log4j2.yaml",
+    ] {
         let [before, after] = ["1", "2"].map(|text| {
             let script = ("s/a.sh", "kafka-topics broker.jks");
             let files = [script, ("s/data/meta.properties", ""), (&format!("s/{file}"), text)];
@@ -480,11 +491,32 @@ fn keys_logs_and_data_of_a_service_are_not_compared() {
 }
 
 #[test]
-fn no_rule_passes_if_a_script_is_behind_a_variable() {
-    let [_, _, _, compose, _] = cases();
-    for (source, passes) in [("${SCRIPTS}", false), ("${PWD}/s", true)] {
-        let service = format!("  init: {{command: kafka-init, volumes: ['{source}:/s']}}\n");
-        assert_eq!(compose.passes(&(compose.files[0].clone() + &service), &mut Vec::new()), passes);
+fn the_entry_of_a_service_is_compared_as_far_as_it_is_about_kafka() {
+    // Each has an entry and a file `.env`, in one of which `@` changes, and whether that counts.
+    let cases = [
+        ("command: rpk topic create orders -r @", "", true),
+        ("environment: {CONNECT_OFFSET_STORAGE_REPLICATION_FACTOR: @}", "", true),
+        ("environment: {SPRING_KAFKA_PRODUCER_ACKS: @}", "", true),
+        ("environment: {KAFKA_SERVERS: k1, WORKERS: @}", "", false),
+        ("command: kafka-init $FACTOR", "FACTOR=@", true),
+        ("command: kafka-init, environment: [FACTOR]", "FACTOR=@", true),
+        ("command: kafka-init, environment: {FACTOR: }", "FACTOR=@", true),
+        ("command: kafka-init $FACTOR", "FACTOR=3\nOTHER=@", false),
+        ("command: kafka-init $DB_PASSWORD", "DB_PASSWORD=@", false),
+    ];
+    for (service, values, counts) in cases {
+        let [before, after] = ["3", "1"].map(|it| {
+            unread_beside(&service.replace('@', it), &[(".env", &values.replace('@', it))])
+        });
+        assert_eq!(before != after, counts, "{service} with {values}");
+    }
+}
+
+#[test]
+fn a_mount_behind_an_unknown_variable_is_not_found() {
+    for (mount, is_unknown) in [("$A:/s", true), ("${PWD}/s:/s", false), ("$A:/secrets", false)] {
+        let unread = unread_beside(&format!("command: kafka-init, volumes: ['{mount}']"), &[]);
+        assert_eq!(unread.contains(faultline_inventory::UNKNOWN), is_unknown, "{mount}");
     }
 }
 

@@ -39,10 +39,11 @@ const COMPARED: &str = "build command entrypoint deploy container_name hostname 
 const CREDENTIALS: &str = "*password *secret *jaas* *credentials *.user *.username *.key";
 
 /// A service that works with Kafka has one of these in its entry or its files, in any case.
-const SIGNS_OF_KAFKA: [&str; 4] = ["kafka", "topic", "broker", ":9092"];
+const SIGNS_OF_KAFKA: &str = "kafka topic broker 9092 adminclient replication acks";
 
 /// These images name Kafka in their files, and only watch it.
-const MONITORS: &str = "prometheus alertmanager grafana* loki promtail *exporter";
+const MONITORS: &str = "prometheus alertmanager grafana* loki promtail kafka-exporter \
+    kafka-lag-exporter node-exporter jmx-exporter kafka-ui kafdrop";
 
 const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
 
@@ -109,18 +110,20 @@ impl Draft {
                 self.zookeeper_storage = Storage::Ephemeral;
             }
             let settings = self.node_settings(name, service, &image)?;
-            let files = self.files_of(file, service);
             let Some(mut entries) = settings else {
                 // Such a service can create topics, change settings or keep the metadata.
                 let is_zookeeper = image.name.ends_with("zookeeper");
-                let has_tools = has_kafka_tools(service, &image);
-                if is_zookeeper || has_tools || may_use_kafka(service, &image, &files) {
-                    self.doubt_unknown_sources(name, service, "");
+                let files = self.files_of(file, service, image.data_directory());
+                let is_monitor = is_among(MONITORS, &image.name);
+                if is_zookeeper || !is_monitor && may_change_kafka(service, &image, &files) {
                     let mut unread = scripts::checksums(&files);
                     let ignored = if is_zookeeper { NEVER_COMPARED } else { CREDENTIALS };
                     unread.extend(leaves(service, &format!("{HARMLESS} image environment")));
                     unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
                     self.leave_unread_in(name, unread);
+                } else if !is_monitor {
+                    let is_wanted = |key: &str| has_sign(key) && !is_among(CREDENTIALS, key);
+                    self.leave_unread_in(name, checksums_of_variables(service, is_wanted));
                 }
                 continue;
             };
@@ -148,8 +151,7 @@ impl Draft {
             }
             brokers.extend(id.filter(|_| is_broker));
             let understood = format!("{READ} {HARMLESS} {COMPARED}");
-            self.doubt_unknown_sources(name, service, &directory);
-            let mut unread = scripts::checksums(&files);
+            let mut unread = scripts::checksums(&self.files_of(file, service, &directory));
             unread.extend(leaves(service, &format!("{READ} {HARMLESS}")));
             unread.extend(checksums_of_variables(service, |key| {
                 !is_among(NEVER_COMPARED, key)
@@ -237,47 +239,41 @@ impl Draft {
         Ok(())
     }
 
-    /// The files that reach a service by a volume, as a config, or as its variables.
-    fn files_of(&self, file: &Yaml, service: &Yaml) -> Files {
-        let variables = Vec::from_iter(service.at("environment").items.iter().map(name_and_value));
-        let command = format!("{} {}", service.at("working_dir").text, command_of(service));
-        let mut mounts = Vec::from_iter(service.at("volumes").values().map(ends_of));
-        for (source, _) in &mut mounts {
-            *source = source.replace("${PWD}", ".").replace("$PWD", ".");
-        }
-        let mut inline = Files::new();
+    /// What reaches a service by a volume, a config or a file of variables. The mounts of
+    /// `directories` hold only data.
+    fn files_of(&self, file: &Yaml, service: &Yaml, directories: &str) -> Files {
+        let mut mounts = Vec::from_iter(service.at("volumes").values().map(written_ends_of));
+        let mut files = Files::new();
         for config in service.at("configs").values() {
             let name = text_or(config, "source");
             let (source, target) = (file.at("configs").at(name), format!("configs/{name}"));
             mounts.push((source.at("file").text.clone(), target.clone()));
             if source.at("content").exists() {
-                inline.insert(target.into(), source.at("content").text.clone());
+                files.insert(target.into(), Some(source.at("content").text.clone()));
             }
         }
         let lists = service.at("env_file");
         let lists = lists.values().chain([lists]).map(|it| text_or(it, "path"));
-        // Compose takes the values of `${NAME}` from `.env`.
-        let has_variable = command.replace("$$", "").contains('$')
-            || variables.iter().any(|it| it.1.contains('$'));
-        let lists = lists.chain(has_variable.then_some(".env"));
         mounts.extend(lists.map(|path| (path.to_owned(), format!("env_file/{path}"))));
-        let mut files = scripts::files_of(Path::new(&self.place), &mounts, &command, &variables);
-        files.extend(inline);
-        files
-    }
-
-    /// The files behind a variable cannot be compared. Those of `directories` are only data.
-    fn doubt_unknown_sources(&mut self, name: &str, service: &Yaml, directories: &str) {
-        for (source, target) in service.at("volumes").values().map(ends_of) {
-            let is_data = directories.split(',').any(|it| Path::new(it).starts_with(&target));
-            let is_unknown = source.replace("${PWD}", "").replace("$PWD", "").contains('$');
-            if is_unknown && !is_data {
-                self.doubt(format!(
-                    "the service {name} mounts `{source}`, which has a variable. Give the output \
-                     of `docker compose config`."
-                ));
+        mounts.retain(|(source, target)| {
+            !source.contains('$')
+                || !directories.split(',').any(|it| Path::new(it).starts_with(target))
+        });
+        let compose_file = Path::new(&self.place);
+        let entries = service.entries().into_iter().flat_map(|it| [it.key, it.value]);
+        let entry = entries.chain(files.values().flatten().cloned()).join(" ");
+        let words = BTreeSet::from_iter(entry.split(|it: char| !it.is_alphanumeric() && it != '_'));
+        for (name, value) in scripts::dotenv(compose_file) {
+            let key = name.to_lowercase().replace('_', ".");
+            let is_used = words.contains(&*name) || service.at("environment").at(&name).exists();
+            if is_used && !is_among(CREDENTIALS, &key) {
+                files.insert(format!(".env/{name}").into(), Some(value));
             }
         }
+        let variables = Vec::from_iter(service.at("environment").items.iter().map(name_and_value));
+        let command = format!("{} {}", service.at("working_dir").text, command_of(service));
+        files.extend(scripts::files_of(compose_file, &mounts, &command, &variables));
+        files
     }
 
     /// Returns what the image writes into `server.properties`, or `None` if the service is no node
@@ -515,22 +511,20 @@ fn command_of(service: &Yaml) -> String {
     nodes.iter().flat_map(|it| it.values().chain([*it])).map(|word| &word.text).join(" ")
 }
 
-/// Whether a service that is no node may change the cluster.
-fn has_kafka_tools(service: &Yaml, image: &Image) -> bool {
+/// Whether a service that is no node runs a tool of Kafka, or has files that may be about Kafka.
+fn may_change_kafka(service: &Yaml, image: &Image, files: &Files) -> bool {
+    let variables = service.at("environment").items.iter().map(name_and_value);
+    let mut texts = variables.flat_map(|(name, value)| [name, value]).chain([&*image.name]);
     creates_topics(service)
         || is_among(KAFKA_IMAGES, &image.name)
-        || command_of(service).contains("kafka")
+        || has_sign(&command_of(service))
+        || files.values().flatten().any(|it| has_sign(it))
+        || !files.is_empty() && texts.any(has_sign)
 }
 
-/// Whether a service has files of its own, and they or its entry point to Kafka.
-fn may_use_kafka(service: &Yaml, image: &Image, files: &Files) -> bool {
-    let entry = service.entries().into_iter().map(|it| format!("{} {}", it.key, it.value));
-    let has_sign = |text: String| SIGNS_OF_KAFKA.iter().any(|it| text.contains(it));
-    let has_files = !files.is_empty()
-        || service.at("volumes").values().map(ends_of).any(|it| it.0.contains('$'));
-    has_files
-        && !is_among(MONITORS, &image.name)
-        && entry.chain(files.values().cloned()).map(|it| it.to_lowercase()).any(has_sign)
+fn has_sign(text: &str) -> bool {
+    let text = text.to_lowercase();
+    SIGNS_OF_KAFKA.split(' ').any(|it| text.contains(it))
 }
 
 /// The short form of an entry, or else the value of a key in its long form.
@@ -538,12 +532,17 @@ fn text_or<'a>(entry: &'a Yaml, key: &str) -> &'a str {
     if entry.at(key).exists() { &entry.at(key).text } else { &entry.text }
 }
 
-/// The source and the target of a mount.
+/// The source and the target of a mount, with the defaults of its variables.
 fn ends_of(volume: &Yaml) -> (String, String) {
-    match with_defaults(&volume.text, ":-").split_once(':') {
-        Some((source, rest)) => {
-            (source.to_owned(), rest.split(':').next().unwrap_or(rest).to_owned())
-        }
+    let (source, target) = written_ends_of(volume);
+    (with_defaults(&source, ":-"), with_defaults(&target, ":-"))
+}
+
+fn written_ends_of(volume: &Yaml) -> (String, String) {
+    // The colon of a default separates nothing.
+    let text = volume.text.replace(":-", "\0");
+    match text.split(':').map(|it| it.replace('\0', ":-")).next_tuple() {
+        Some(ends) => ends,
         None => (volume.at("source").text.clone(), volume.at("target").text.clone()),
     }
 }

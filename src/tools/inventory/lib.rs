@@ -22,6 +22,7 @@ mod unread;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+pub use self::unread::UNKNOWN;
 use faultline_config::ClientProfile;
 use faultline_scenario::settings;
 pub use model::*;

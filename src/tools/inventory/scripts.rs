@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use faultline_scenario::settings::is_among;
+use faultline_scenario::settings::{is_among, with_defaults};
 use itertools::Itertools as _;
 
 use crate::Config;
-use crate::unread::checksum;
+use crate::unread::{UNKNOWN, checksum};
 
 /// A folder with more files is a project, in which something changes with every commit.
 const FILES_MAX: usize = 200;
@@ -20,15 +20,19 @@ const DEPTH_MAX: usize = 8;
 const SIGNS_OF_DATA: [&str; 3] = ["meta.properties", "myid", "version-2"];
 /// A service that monitors its host mounts these.
 const OF_HOST: [&str; 3] = ["/proc", "/sys", "/dev"];
-/// Credentials, generated files and the settings of logging and metrics never count.
+/// Credentials, generated files, dependencies and the settings of logging never count.
 const INCIDENTAL: &str = "*.jks *.p12 *.pfx *.pem *.key *.crt *.cer *.csr *.srl *creds *jaas.conf \
-    *password *.log .git __pycache__ *log4j* *jmx*";
+    *password *.log *log4j.properties log4j2.* .git __pycache__ node_modules venv .venv \
+    site-packages";
+/// In a mount below one of these folders, only the files count that are named.
+const OF_OPERATIONS: &str = "logs secrets prometheus jmx*";
 
 /// A program imports such a file without its ending.
 const MODULES: &str = "*.py *.js *.mjs *.cjs *.ts *.rb";
 
-/// The content of some files, by their paths in the container.
-pub(crate) type Files = BTreeMap<PathBuf, String>;
+/// The content of some files, by their paths in the container. It is `None` for a mount whose
+/// source has a variable without a known value.
+pub(crate) type Files = BTreeMap<PathBuf, Option<String>>;
 
 /// A file or a folder of the host, and its path in the container.
 #[derive(Clone)]
@@ -46,9 +50,14 @@ pub(crate) fn files_of(
     variables: &[(&str, &str)],
 ) -> Files {
     let folder = compose_file.parent().unwrap_or(Path::new(""));
+    let values = dotenv(compose_file);
     let mounts = mounts.iter().filter(|(source, _)| !source.is_empty());
-    let mounts = mounts.filter_map(|(source, target)| {
-        Some(Mount { source: folder.join(source).canonicalize().ok()?, target: target.into() })
+    let (unknown, mounts): (Vec<_>, Vec<_>) = mounts
+        .map(|(source, target)| (resolved(source, &values), PathBuf::from(target)))
+        .partition(|(source, _)| source.contains('$'));
+    let unknown = unknown.into_iter().filter(|(_, target)| !is_of_operations(target));
+    let mounts = mounts.into_iter().filter_map(|(source, target)| {
+        Some(Mount { source: folder.join(source).canonicalize().ok()?, target })
     });
     // A mount hides what a less deep one has in its place.
     let mounts = mounts.filter(|it| !it.is_of_host());
@@ -57,8 +66,13 @@ pub(crate) fn files_of(
     // An image may run a script that is mounted into a folder for that purpose.
     let is_hook = |it: &Mount| it.target.parent().is_some_and(|it| has_ending(it, "d"));
     let folders = mounts.iter().filter(|it| !own.starts_with(&it.source) && !it.has_data());
+    let folders = folders.filter(|it| match it.source.is_file() {
+        true => !it.target.parent().is_some_and(is_of_operations),
+        false => !is_of_operations(&it.target),
+    });
     let folders = folders.map(|it| it.files(&|it| !it.has_data(), FILES_MAX + 1));
     let mut all = read(folders.filter(|files| files.len() <= FILES_MAX).flatten());
+    all.extend(unknown.map(|(source, _)| (source.into(), None)));
     loop {
         // A shell script may run any other one.
         let has_shell = all.keys().any(|path| has_ending(path, "sh"));
@@ -72,7 +86,46 @@ pub(crate) fn files_of(
 }
 
 pub(crate) fn checksums(files: &Files) -> Config {
-    files.iter().map(|(path, text)| (path.display().to_string(), checksum(text))).collect()
+    let part = |(path, text): (&PathBuf, &Option<String>)| {
+        (path.display().to_string(), text.as_ref().map_or(UNKNOWN.to_owned(), checksum))
+    };
+    files.iter().map(part).collect()
+}
+
+/// The variables in the file `.env` beside a Compose file.
+pub(crate) fn dotenv(compose_file: &Path) -> Config {
+    let text = std::fs::read_to_string(compose_file.with_file_name(".env")).unwrap_or_default();
+    let variable = |line: &str| {
+        let (name, value) = line.trim().trim_start_matches("export ").split_once('=')?;
+        Some((name.trim().to_owned(), value.trim().trim_matches(['"', '\'']).to_owned()))
+    };
+    text.lines().filter_map(variable).collect()
+}
+
+/// A path with the values of its variables, or else their defaults.
+fn resolved(path: &str, values: &Config) -> String {
+    let mut parts = path.split('$');
+    let first = parts.next().unwrap_or_default();
+    let first = match (first.strip_prefix('~'), std::env::home_dir()) {
+        (Some(rest), Some(home)) => format!("{}{rest}", home.display()),
+        _ => first.to_owned(),
+    };
+    let path = parts.fold(first, |all, part| {
+        let (name, rest) = match part.strip_prefix('{').and_then(|it| it.split_once('}')) {
+            Some((inner, rest)) => (inner.split([':', '-', '?']).next().unwrap_or(inner), rest),
+            None => part.split_at(part.find('/').unwrap_or(part.len())),
+        };
+        match values.get(name) {
+            _ if name == "PWD" => all + "." + rest,
+            Some(value) => all + value + rest,
+            None => all + "$" + part,
+        }
+    });
+    with_defaults(&path, ":-")
+}
+
+fn is_of_operations(folder: &Path) -> bool {
+    folder.iter().any(|it| is_among(OF_OPERATIONS, &it.to_string_lossy()))
 }
 
 fn has_ending(path: &Path, ending: &str) -> bool {
@@ -81,7 +134,7 @@ fn has_ending(path: &Path, ending: &str) -> bool {
 
 /// The command, its known files, and the values of the variables that these use.
 fn text_of(command: &str, files: &Files, variables: &[(&str, &str)]) -> String {
-    let texts = files.values().filter(|it| !it.contains('\0'));
+    let texts = files.values().flatten().filter(|it| !it.contains('\0'));
     let text = texts.fold(command.to_owned(), |all, file| all + " " + file);
     let used = variables.iter().filter(|it| text.contains(it.0) || it.1.ends_with(".sh"));
     used.fold(text.clone(), |all, (_, value)| all + " " + value)
@@ -133,7 +186,7 @@ impl Mount {
         // A rotated log has a number or a date behind its name.
         let name = self.name();
         let rest = name.rsplit_once(".log.").map(|(_, rest)| rest);
-        is_among(INCIDENTAL, &name) || rest.is_some_and(|it| it.starts_with(char::is_numeric))
+        is_among(INCIDENTAL, &name) || rest.is_some_and(|it| !it.contains(char::is_alphabetic))
     }
 
     fn has_data(&self) -> bool {
@@ -166,7 +219,7 @@ impl Mount {
 /// A file that cannot be read is left out, so it differs from one that can.
 fn read(files: impl Iterator<Item = Mount>) -> Files {
     let content = |Mount { source, target }| {
-        Some((target, String::from_utf8_lossy(&std::fs::read(source).ok()?).into_owned()))
+        Some((target, Some(String::from_utf8_lossy(&std::fs::read(source).ok()?).into_owned())))
     };
     files.filter_map(content).collect()
 }
