@@ -50,6 +50,20 @@ impl Work {
         self.commits[..self.commits.partition_point(|(at, _)| *at < before)].last().copied()
     }
 
+    /// The first reset or move of a position that went back over a processed offset before an
+    /// event. A member that resumes from a commit goes back only if a higher one had ended.
+    fn move_back(&self, run: &Run<'_>, offset: i64, before: usize) -> Option<usize> {
+        let (_, processed) = self.first_processing(offset)?;
+        let passed = self.commits.iter().find(|it| it.1 > offset)?.0;
+        let goes_back = |at: &usize| match run.trace[*at].what {
+            TraceKind::Committed { .. } => false,
+            TraceKind::Member(MemberEvent::Placed { by: Placement::Committed, .. }) => *at > passed,
+            _ => *at > processed,
+        };
+        let moves = self.placements.iter().chain(&self.commits);
+        moves.filter(|it| it.0 < before && it.1 <= offset).map(|it| it.0).filter(goes_back).min()
+    }
+
     fn failure(&self, offset: i64, counts: impl Fn(Handling) -> bool) -> Option<usize> {
         self.failures
             .iter()
@@ -318,8 +332,8 @@ impl Story<'_, '_> {
                     work.expiries.iter().copied().find(|at| commit < Some(*at) && *at < placed);
                 let earlier =
                     work.commits.iter().find(|(at, committed)| *at < placed && *committed > offset);
-                let lowered = work.lowered.iter().rfind(|(at, _)| *at < placed);
-                let lowered = lowered.filter(|(_, stored)| *stored == to);
+                let lowered = work.lowered.iter().rfind(|it| it.0 < placed && it.1 <= to);
+                let lowered = lowered.filter(|it| earlier.is_some() && it.1 <= offset);
                 // If the group went back behind a commit, the story is about that one.
                 let own = earlier.map(|it| it.0).filter(|_| {
                     by == Placement::Committed
@@ -336,9 +350,17 @@ impl Story<'_, '_> {
                     }
                     // The member did not live to see the response to its commit.
                     Placement::Committed if to > offset => Mode::CommitBeforeProcessing,
-                    Placement::Committed if let Some(&(lowered, _)) = lowered => {
+                    Placement::Committed if let Some(&(lowered, stored)) = lowered => {
+                        // The commit has only followed a position or an operator that went back.
+                        if let Some(moved) = work.move_back(run, offset, placed) {
+                            return match is_reset(&moved) {
+                                true => self.decide(moved, Mode::OffsetsMoved),
+                                false => self.placement(group, moved, offset),
+                            };
+                        }
                         // A higher commit that ended later may have been stored later, and lost.
-                        if work.commit_at(placed).is_some_and(|it| it.0 > lowered && it.1 > to) {
+                        let last = work.commit_at(placed);
+                        if stored != to || last.is_some_and(|it| it.0 > lowered && it.1 > to) {
                             return None;
                         }
                         self.follow(lowered);

@@ -121,3 +121,44 @@ fn a_lag_that_stays_is_put_down_to_markers() {
     );
     assert!(text.contains("only markers of transactions"), "{text}");
 }
+
+#[test]
+fn a_commit_that_follows_a_seek_has_overwritten_nothing() {
+    let mut repeated = 0;
+    for end in (8_050..9_500).step_by(200) {
+        let text = format!(
+            r#"# A member seeks back, and crashes.
+            topic = [{{ name = "orders", replication-factor = 3 }}]
+            [[workload]]
+            kind = "produce"
+            topic = "orders"
+            records = 20
+            rate = 5
+            acks = "all"
+            [[workload]]
+            kind = "consume"
+            topic = "orders"
+            group = "billing"
+            commit = "after"
+            processing = "200ms"
+            seek-at = "8s"
+            seek-to = "beginning"
+            end = "crash"
+            end-at = "{end}ms"
+            back-after = "1s"
+            [workload.config]
+            "enable.auto.commit" = false
+            "auto.offset.reset" = "earliest"
+            "max.poll.records" = 1
+            "session.timeout.ms" = 6000"#
+        );
+        let scenario = faultline_scenario::parse("a", "a", &text).expect("it is valid");
+        let outcome = run_one(&scenario, 0, 1);
+        let report = RunReport::of(&scenario, 0, &outcome);
+        for it in report.modes.iter().filter(|it| it.harm == faultline_report::Harm::Reprocessed) {
+            assert_eq!(it.name, "offsets-moved", "after a crash at {end} ms");
+            repeated += it.amount;
+        }
+    }
+    assert!(repeated > 50, "{repeated}");
+}
