@@ -66,7 +66,12 @@ impl ClusterState {
             | GroupEvent::Removed { reason: RebalanceReason::SessionExpired, ref client } => {
                 self.groups.evicted.entry(Name::of(group)).or_default().insert(client.clone());
             }
-            GroupEvent::Rebalance { .. } => _ = self.groups.evicted.remove(&Name::of(group)),
+            GroupEvent::Rebalance { reason, ref client } => {
+                self.groups.evicted.remove(&Name::of(group));
+                if let Some(member) = self.decisions.members.get_mut(&Name::of(client)) {
+                    member.is_admitted |= reason == RebalanceReason::Joined;
+                }
+            }
             GroupEvent::Removed { .. } => {}
         }
     }

@@ -34,6 +34,8 @@ pub(crate) struct Member {
     pub has_predecessor: bool,
     /// How often the coordinator has replaced the member id of its instance since it started.
     pub replacements: u32,
+    /// The coordinator has added it to the group since it started. It may not know that.
+    pub is_admitted: bool,
     pub has_joined: bool,
     pub is_group_deleted: bool,
 }
@@ -120,6 +122,7 @@ impl ClusterState {
                     started: self.now,
                     has_predecessor: members.contains_key(&machine),
                     replacements: 0,
+                    is_admitted: false,
                     has_joined: false,
                     is_group_deleted: false,
                 };

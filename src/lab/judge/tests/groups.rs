@@ -255,6 +255,11 @@ stories! {
         set c2 group.protocol "consumer"; set c2 request.timeout.ms {1000|3000}; c2 is-static; wait 2
         c2 fails UnreleasedInstanceId {|! fatal-error}"#;
 
+    a_lone_static_member_meets_a_first_attempt_that_the_coordinator_has_stored: r#"
+        set c2 group.protocol "consumer"; c2 is-static; c2 subscribes
+        group admits {2|1|2}; {||c2 joins 1}; wait 1
+        c2 fails UnreleasedInstanceId {|! fatal-error|! fatal-error}"#;
+
     a_commit_for_a_deleted_topic_may_overwrite_one_for_the_next: "
         healthy; c1 subscribes; c1 processes a@0 b@1; delete; elect 1/0 1 in=orders#2-0; c1 \
         commits 9 in=orders#2-0

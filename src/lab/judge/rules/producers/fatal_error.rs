@@ -66,14 +66,15 @@ pub fn check_member(state: &ClusterState, client: Name, error: i16) -> Option<Br
         ErrorCode::FencedInstanceId => {
             has_twin || own.replacements > u32::from(own.has_predecessor)
         }
-        // Its first join can meet a predecessor, or its own attempt that has timed out (pull
-        // request 23542).
+        // Its first join can meet a predecessor, or its own attempt that has failed or timed out
+        // (pull request 23542).
         ErrorCode::UnreleasedInstanceId => {
             let timeout = state.settings.clients[&client]
                 .request_timeout
                 .min(state.settings.brokers.groups.offsets_commit_timeout);
-            let has_tried_before =
-                own.has_predecessor || state.now.at.since(own.started.at) >= timeout;
+            let has_tried_before = own.has_predecessor
+                || own.is_admitted
+                || state.now.at.since(own.started.at) >= timeout;
             own.instance.is_some()
                 && !is_classic(client)
                 && (has_twin || (has_tried_before && !own.has_joined))
