@@ -306,6 +306,10 @@ impl Timeline {
             let (place @ (partition, offset), first) = records[0];
             let stayed = records.iter().map(|(_, it)| it).filter(|it| it.is_read_back);
             let is_empty = stayed.clone().next().is_none();
+            // A record that was read back is still due, even if its own copy has replaced it.
+            if is_empty && is_replaced(partition, offset) {
+                continue;
+            }
             // A deleted record needs no commit, as long as the group still reads its partition.
             let is_deleted = is_empty && self.records.deleted(partition, offset).is_some();
             // Nobody owns the partitions of a deleted topic.
@@ -316,7 +320,7 @@ impl Timeline {
             for group in self.groups.groups.iter().filter(|it| it.reads(partition)) {
                 let progress = group.partitions.get(&partition).unwrap_or(&untouched);
                 let is_passed = offset < progress.committed || (is_deleted && is_reading(group));
-                if !is_passed || progress.is_at_work(offset) || is_replaced(partition, offset) {
+                if !is_passed || progress.is_at_work(offset) {
                     continue;
                 }
                 let missed = stayed.clone().filter(|it| self.finished(group.name, it).is_none());

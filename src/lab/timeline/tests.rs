@@ -151,10 +151,33 @@ fn a_group_skips_what_it_commits_past_and_has_not_reached_the_rest() {
         9 ends, 10 found a 0, 10 found a 1, 10 found a 2";
     let timeline = after(script);
     assert_eq!(Vec::from_iter(timeline.skipped(|_, _| false).iter().map(|it| it.value)), [Some(1)]);
-    assert_eq!(timeline.skipped(|_, offset| offset == 1), [], "compaction has replaced it");
     let consumers = timeline.consumers(&[]);
     assert_eq!((consumers.partitions[0].unprocessed, consumers.partitions[0].lag), (1, 3));
     assert_eq!(consumers.stalls[0].unread_ms, 7_000);
+}
+
+/// Compaction can replace a record by its own duplicate, which the final read then returns.
+#[test]
+fn compaction_excuses_a_skip_only_if_no_copy_of_the_record_is_left() {
+    for case in 0..16 {
+        let [is_processed, is_passed, is_replaced, is_found] = [1, 2, 4, 8].map(|it| case & it > 0);
+        let steps = [
+            (true, "1 written a 0"),
+            (is_processed, "2 processes a 0"),
+            (is_passed, "3 commits a 2"),
+            (true, "9 ends"),
+            (is_found, "10 found a 0"),
+        ];
+        let script = Vec::from_iter(steps.iter().filter(|it| it.0).map(|it| it.1)).join(",");
+        let timeline = after(&script);
+        let skipped = timeline.skipped(|_, _| is_replaced).len() as u64;
+        if is_found {
+            let unprocessed = timeline.consumers(&[]).partitions[0].unprocessed;
+            assert_eq!(u64::from(is_processed) + skipped + unprocessed, 1, "{script}");
+        } else {
+            assert_eq!(skipped, u64::from(is_passed && !is_processed && !is_replaced), "{script}");
+        }
+    }
 }
 
 #[test]
