@@ -44,6 +44,8 @@ pub enum Detail {
     /// A broker heard of the deletion of a topic, so the groups that it coordinates lose their
     /// commits under that name.
     OffsetsDeleted { topic: Name },
+    /// A member's request to join a consumer group (KIP-848) failed, but may have been stored.
+    JoinInDoubt,
     /// A member of a group stopped with a fatal error.
     MemberFailed { error: i16 },
 }

@@ -980,7 +980,11 @@ impl MemberProcess {
 
     fn note_notices(&mut self, now: Time) {
         for notice in self.consumer.take_notices() {
-            self.trace(now, event_of(notice));
+            if notice == GroupNotice::JoinInDoubt {
+                self.recorder.state().note(now, self.spec.name, Detail::JoinInDoubt);
+            } else if let Some(event) = event_of(notice) {
+                self.trace(now, event);
+            }
         }
     }
 
@@ -1056,13 +1060,15 @@ pub(super) fn draw_processing(member: &Membership, rng: &mut Rng) -> Duration {
     }
 }
 
-pub(super) fn event_of(notice: GroupNotice) -> MemberEvent {
+/// `None` for a notice that only the judge reads.
+pub(super) fn event_of(notice: GroupNotice) -> Option<MemberEvent> {
     match notice {
-        GroupNotice::PollOverdue => MemberEvent::PollOverdue,
-        GroupNotice::Coordinator(broker) => MemberEvent::Coordinator { broker },
+        GroupNotice::PollOverdue => Some(MemberEvent::PollOverdue),
+        GroupNotice::Coordinator(broker) => Some(MemberEvent::Coordinator { broker }),
         GroupNotice::NoCoordinator(error) => {
-            MemberEvent::NoCoordinator { error: error.map(Into::into) }
+            Some(MemberEvent::NoCoordinator { error: error.map(Into::into) })
         }
+        GroupNotice::JoinInDoubt => None,
     }
 }
 

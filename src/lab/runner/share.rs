@@ -277,8 +277,8 @@ impl ShareProcess {
         if self.activity == Activity::Down {
             return;
         }
-        for notice in self.consumer.take_notices() {
-            self.trace(event_of(notice), None);
+        for event in self.consumer.take_notices().into_iter().filter_map(event_of) {
+            self.trace(event, None);
         }
         let owned = self.consumer.assignment();
         if owned != self.owned {

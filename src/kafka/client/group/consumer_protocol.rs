@@ -184,11 +184,13 @@ impl Membership for ConsumerMembershipManager {
         let Some(response) =
             reply.and_then(|reply| reply.decode::<ConsumerGroupHeartbeatRequest>().ok())
         else {
+            self.note_unknown_outcome(cx);
             return self.heartbeat.back_off(now, cx);
         };
         match ErrorCode::try_from_code(response.error_code) {
             None => self.on_heartbeat_success(now, cx, &response),
             Some(ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable) => {
+                self.note_unknown_outcome(cx);
                 cx.coordinator.mark_unknown();
                 self.heartbeat.back_off(now, cx);
                 // The heartbeat goes out as soon as the new coordinator is known.
@@ -240,6 +242,12 @@ impl ConsumerMembershipManager {
                 false
             }
             State::Joining | State::Reconciling | State::Acknowledging | State::Stable => true,
+        }
+    }
+
+    fn note_unknown_outcome(&self, cx: &mut Context) {
+        if self.state == State::Joining {
+            cx.application.notices.push(super::GroupNotice::JoinInDoubt);
         }
     }
 

@@ -62,6 +62,8 @@ pub enum GroupNotice {
     NoCoordinator(Option<ErrorCode>),
     /// FindCoordinator has succeeded after a failure, or has named another broker than before.
     Coordinator(BrokerId),
+    /// A request to join a consumer group (KIP-848) has failed, but may have been stored.
+    JoinInDoubt,
 }
 
 /// A fatal error of a group member. The consumer stays out of the group from then on.

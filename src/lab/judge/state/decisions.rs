@@ -34,8 +34,10 @@ pub(crate) struct Member {
     pub has_predecessor: bool,
     /// How often the coordinator has replaced the member id of its instance since it started.
     pub replacements: u32,
-    /// The coordinator has added it to the group since it started. It may not know that.
+    /// The coordinator has added it to the group since it started.
     pub is_admitted: bool,
+    /// Its join has failed after that admission, so it does not know that it is in the group.
+    pub has_missed_admission: bool,
     pub has_joined: bool,
     pub is_group_deleted: bool,
 }
@@ -123,6 +125,7 @@ impl ClusterState {
                     has_predecessor: members.contains_key(&machine),
                     replacements: 0,
                     is_admitted: false,
+                    has_missed_admission: false,
                     has_joined: false,
                     is_group_deleted: false,
                 };
@@ -142,6 +145,12 @@ impl ClusterState {
                 }
             }
             Detail::OffsetsDeleted { topic } => self.offsets_deleted(machine, topic),
+            Detail::JoinInDoubt => {
+                if let Some(member) = members.get_mut(&machine) {
+                    // A run on Kafka does not see the decisions of a coordinator.
+                    member.has_missed_admission |= member.is_admitted || self.is_real;
+                }
+            }
             Detail::MemberFailed { error } => {
                 self.report(
                     Subject::Client(machine),

@@ -257,7 +257,12 @@ stories! {
 
     a_lone_static_member_meets_a_first_attempt_that_the_coordinator_has_stored: r#"
         set c2 group.protocol "consumer"; c2 is-static; c2 subscribes
-        group admits {2|1|2}; {||c2 joins 1}; wait 1
+        group admits {2|1|2}; c2 join-fails; {||c2 joins 1}; wait 1
+        c2 fails UnreleasedInstanceId {|! fatal-error|! fatal-error}"#;
+
+    a_lone_static_member_meets_itself_only_if_its_join_failed_after_its_admission: r#"
+        set c2 group.protocol "consumer"; c2 is-static; c2 subscribes
+        {||c2 join-fails}; group admits 2; {c2 join-fails||}; wait 1
         c2 fails UnreleasedInstanceId {|! fatal-error|! fatal-error}"#;
 
     a_commit_for_a_deleted_topic_may_overwrite_one_for_the_next: "

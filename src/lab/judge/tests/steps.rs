@@ -749,6 +749,7 @@ impl Story {
                 state.groups.joined(who, step.at(2), &membership, coordinator, now);
                 self.push(who.1, TraceKind::Joined { generation: step.at(2) });
             }
+            "join-fails" => self.observe(who.1, Observation::Detail(Detail::JoinInDoubt)),
             "is-static" => {
                 let started = Detail::MemberStarted {
                     group: Name::of(group),

@@ -73,7 +73,7 @@ pub fn check_member(state: &ClusterState, client: Name, error: i16) -> Option<Br
                 .request_timeout
                 .min(state.settings.brokers.groups.offsets_commit_timeout);
             let has_tried_before = own.has_predecessor
-                || own.is_admitted
+                || own.has_missed_admission
                 || state.now.at.since(own.started.at) >= timeout;
             own.instance.is_some()
                 && !is_classic(client)
