@@ -279,7 +279,8 @@ impl Baseline {
             own.map(|(gap, _)| gap.text.clone()),
             former.map(|gap| say!("changed-gap", why = gap.text)),
             gone.map(|names| say!("changed-gone", names)),
-            some(self.changed_unjudged(&now), 20).map(|names| say!("changed-unjudged", names))
+            some(self.changed_unjudged(&now), 20).map(|names| say!("changed-unjudged", names)),
+            some(now.unknown_files(), 20).map(|names| say!("changed-unknown", names))
         )
         .collect();
         comparison
@@ -295,11 +296,18 @@ impl Baseline {
             };
             for key in std::collections::BTreeSet::from_iter(before.keys().chain(after.keys())) {
                 let [old, new] = [before, after].map(|it| it.get(key).map_or("-", String::as_str));
-                let may_differ = old != new || new == faultline_inventory::UNKNOWN;
-                changed.extend(may_differ.then(|| format!("{owner}: {key} ({old} → {new})")));
+                changed.extend((old != new).then(|| format!("{owner}: {key} ({old} → {new})")));
             }
         }
         changed
+    }
+
+    /// Each as `node 1: /scripts`. Such files may have changed, even if both sides lack them.
+    fn unknown_files(&self) -> impl Iterator<Item = String> {
+        self.cluster.unjudged.iter().flat_map(|(owner, parts)| {
+            let unknown = parts.iter().filter(|(_, it)| *it == faultline_inventory::UNKNOWN);
+            unknown.map(move |(path, _)| format!("{owner}: {path}"))
+        })
     }
 
     /// Topics without a producer of their own have the common one.

@@ -14,7 +14,6 @@ pub mod live;
 mod model;
 mod node;
 mod origin;
-mod scripts;
 mod strimzi;
 mod tables;
 mod unread;

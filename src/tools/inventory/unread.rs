@@ -20,8 +20,8 @@ pub(crate) const NEVER_COMPARED: &str = "node.id broker.id process.roles client.
     *metric* *telemetry* *jmx* *log4j* *schema.registry.* *serializer spring.json.* *.threads \
     *buffer* queued.max.requests *compression.* debug log_level statistics.interval.ms";
 
-/// This stands for the checksum of a part that cannot be found, so no comparison passes with it.
-pub const UNKNOWN: &str = "not found without `docker compose config`";
+/// This stands for the checksum of a part that cannot be read, so no comparison passes with it.
+pub const UNKNOWN: &str = "#unknown";
 
 /// `#` and eight hexadecimal digits.
 pub(crate) fn checksum(value: impl AsRef<[u8]>) -> String {

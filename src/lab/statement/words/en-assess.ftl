@@ -562,6 +562,9 @@ assess-cannot-tell = Cannot tell
 assess-changed-gap = The baseline lacked what this assessment has, so make it again with the same inputs. It said: {$why}
 assess-changed-unjudged = No incident shows whether these changes are less safe: {$names}. If you accept them, make
     the baseline again.
+assess-changed-unknown = These files cannot be compared: {$names}. They need a variable or another Compose
+    file, are unreadable, or are too many. Give the output of `docker compose config`, with the
+    names of the services that make up the cluster.
 assess-changed-gone = No input has these topics of the baseline: {$names}. If they were deleted on purpose, make
     the baseline again.
 

@@ -502,6 +502,7 @@ assess-changed-storage = 这些节点的数据现在{$storage ->
 assess-cannot-tell = 无法判断
 assess-changed-gap = 基线缺少本次评估具备的信息，请用同样的输入重新生成基线。基线中写道：{$why}
 assess-changed-unjudged = 没有哪种事故能说明这些改动是否更不安全：{$names}。如果可以接受，请重新生成基线。
+assess-changed-unknown = 无法比较这些文件：{$names}。它们依赖变量或其他 Compose 文件，或者无法读取、数量过多。请运行 `docker compose config` 并指定组成集群的服务，再提供它的输出。
 assess-changed-gone = 输入中没有基线里的这些 Topic：{$names}。如果是有意删除的，请重新生成基线。
 
 ## `faultline durability` 的报告

@@ -1,6 +1,10 @@
 //! Reads the Kafka and ZooKeeper services of a Compose file, for the images of Apache, Confluent
 //! and Bitnami.
 
+mod dotenv;
+mod files;
+mod sources;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -8,8 +12,9 @@ use faultline_scenario::settings::yaml::Yaml;
 use faultline_scenario::settings::{Entry, Refusal, is_among, listed, matters, with_defaults};
 use itertools::Itertools as _;
 
+use self::files::{Host, Mention};
+use self::sources::text_of;
 use crate::draft::{Draft, Sign};
-use crate::scripts::{self, Files};
 use crate::unread::{INPUT, NEVER_COMPARED, checksum, leaves};
 use crate::{Config, Origin, Platform, Storage};
 
@@ -35,15 +40,15 @@ const COMPARED: &str = "build command entrypoint deploy container_name hostname 
     networks network_mode links external_links extra_hosts dns* restart user group_add working_dir \
     ulimits sysctls cap_* security_opt privileged init platform stop_* mem* cpu* shm_size";
 
-/// The variables of a script that no comparison looks at. Any other one may describe a topic.
-const CREDENTIALS: &str = "*password *secret *jaas* *credentials *.user *.username *.key";
+/// These variables of a client are credentials, or set its logging. Any other one may describe a
+/// topic.
+const INCIDENTAL_VARIABLES: &str = "*password *secret *jaas* *credentials *.username *api.key \
+    *access.key *secret.key *log.level *loglevel *log4j* logging.level.*";
 
-/// A service that works with Kafka has one of these in its entry or its files, in any case.
-const SIGNS_OF_KAFKA: &str = "kafka topic broker 9092 adminclient replication acks";
-
-/// These images name Kafka in their files, and only watch it.
-const MONITORS: &str = "prometheus alertmanager grafana* loki promtail kafka-exporter \
-    kafka-lag-exporter node-exporter jmx-exporter kafka-ui kafdrop";
+/// These images only watch Kafka, or do not know it.
+const UNRELATED_IMAGES: &str = "prometheus alertmanager grafana* loki promtail kafka-exporter \
+    kafka-lag-exporter node-exporter jmx-exporter kafka-ui kafdrop postgres mysql mariadb mongo \
+    redis";
 
 const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
 
@@ -77,6 +82,8 @@ impl Draft {
             self.doubt(format!("`{key}` is not read. Give the output of `docker compose config`."));
         }
         self.leave_unread(INPUT, leaves(file, UNDERSTOOD_AT_TOP));
+        let host = Host::of(Path::new(&self.place));
+        self.leave_unread(INPUT, host.files_of_project(file).checksums);
         // The options of a driver can put a volume into memory, or on a shared disk.
         let is_plain = |it: &Entry| {
             is_among("name external* labels*", &it.key)
@@ -111,20 +118,7 @@ impl Draft {
             }
             let settings = self.node_settings(name, service, &image)?;
             let Some(mut entries) = settings else {
-                // Such a service can create topics, change settings or keep the metadata.
-                let is_zookeeper = image.name.ends_with("zookeeper");
-                let files = self.files_of(file, service, image.data_directory());
-                let is_monitor = is_among(MONITORS, &image.name);
-                if is_zookeeper || !is_monitor && may_change_kafka(service, &image, &files) {
-                    let mut unread = scripts::checksums(&files);
-                    let ignored = if is_zookeeper { NEVER_COMPARED } else { CREDENTIALS };
-                    unread.extend(leaves(service, &format!("{HARMLESS} image environment")));
-                    unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
-                    self.leave_unread_in(name, unread);
-                } else if !is_monitor {
-                    let is_wanted = |key: &str| has_sign(key) && !is_among(CREDENTIALS, key);
-                    self.leave_unread_in(name, checksums_of_variables(service, is_wanted));
-                }
+                self.leave_unread_in(name, unread_of_other(&host, file, service, &image));
                 continue;
             };
             let has_id = entries
@@ -151,7 +145,9 @@ impl Draft {
             }
             brokers.extend(id.filter(|_| is_broker));
             let understood = format!("{READ} {HARMLESS} {COMPARED}");
-            let mut unread = scripts::checksums(&self.files_of(file, service, &directory));
+            let directories = Vec::from_iter(directory.split(','));
+            let mut unread = host.files_of(file, service, &directories).checksums;
+            unread.extend(host.files_of_image(service, Mention::Nothing).checksums);
             unread.extend(leaves(service, &format!("{READ} {HARMLESS}")));
             unread.extend(checksums_of_variables(service, |key| {
                 !is_among(NEVER_COMPARED, key)
@@ -237,43 +233,6 @@ impl Draft {
         }
         self.close_roster(&self.place.clone(), brokers);
         Ok(())
-    }
-
-    /// What reaches a service by a volume, a config or a file of variables. The mounts of
-    /// `directories` hold only data.
-    fn files_of(&self, file: &Yaml, service: &Yaml, directories: &str) -> Files {
-        let mut mounts = Vec::from_iter(service.at("volumes").values().map(written_ends_of));
-        let mut files = Files::new();
-        for config in service.at("configs").values() {
-            let name = text_or(config, "source");
-            let (source, target) = (file.at("configs").at(name), format!("configs/{name}"));
-            mounts.push((source.at("file").text.clone(), target.clone()));
-            if source.at("content").exists() {
-                files.insert(target.into(), Some(source.at("content").text.clone()));
-            }
-        }
-        let lists = service.at("env_file");
-        let lists = lists.values().chain([lists]).map(|it| text_or(it, "path"));
-        mounts.extend(lists.map(|path| (path.to_owned(), format!("env_file/{path}"))));
-        mounts.retain(|(source, target)| {
-            !source.contains('$')
-                || !directories.split(',').any(|it| Path::new(it).starts_with(target))
-        });
-        let compose_file = Path::new(&self.place);
-        let entries = service.entries().into_iter().flat_map(|it| [it.key, it.value]);
-        let entry = entries.chain(files.values().flatten().cloned()).join(" ");
-        let words = BTreeSet::from_iter(entry.split(|it: char| !it.is_alphanumeric() && it != '_'));
-        for (name, value) in scripts::dotenv(compose_file) {
-            let key = name.to_lowercase().replace('_', ".");
-            let is_used = words.contains(&*name) || service.at("environment").at(&name).exists();
-            if is_used && !is_among(CREDENTIALS, &key) {
-                files.insert(format!(".env/{name}").into(), Some(value));
-            }
-        }
-        let variables = Vec::from_iter(service.at("environment").items.iter().map(name_and_value));
-        let command = format!("{} {}", service.at("working_dir").text, command_of(service));
-        files.extend(scripts::files_of(compose_file, &mounts, &command, &variables));
-        files
     }
 
     /// Returns what the image writes into `server.properties`, or `None` if the service is no node
@@ -506,30 +465,31 @@ fn creates_topics(service: &Yaml) -> bool {
         || service.at("environment/KAFKA_CREATE_TOPICS").exists()
 }
 
-fn command_of(service: &Yaml) -> String {
-    let nodes = ["entrypoint", "command"].map(|key| service.at(key));
-    nodes.iter().flat_map(|it| it.values().chain([*it])).map(|word| &word.text).join(" ")
-}
-
-/// Whether a service that is no node runs a tool of Kafka, or has files that may be about Kafka.
-fn may_change_kafka(service: &Yaml, image: &Image, files: &Files) -> bool {
-    let variables = service.at("environment").items.iter().map(name_and_value);
-    let mut texts = variables.flat_map(|(name, value)| [name, value]).chain([&*image.name]);
-    creates_topics(service)
-        || is_among(KAFKA_IMAGES, &image.name)
-        || has_sign(&command_of(service))
-        || files.values().flatten().any(|it| has_sign(it))
-        || !files.is_empty() && texts.any(has_sign)
-}
-
-fn has_sign(text: &str) -> bool {
-    let text = text.to_lowercase();
-    SIGNS_OF_KAFKA.split(' ').any(|it| text.contains(it))
-}
-
-/// The short form of an entry, or else the value of a key in its long form.
-fn text_or<'a>(entry: &'a Yaml, key: &str) -> &'a str {
-    if entry.at(key).exists() { &entry.at(key).text } else { &entry.text }
+/// The checksums of a service that is no node. It has some if it keeps the metadata, or may create
+/// topics or change settings.
+fn unread_of_other(host: &Host, file: &Yaml, service: &Yaml, image: &Image) -> Config {
+    if is_among(UNRELATED_IMAGES, &image.name) {
+        return Config::new();
+    }
+    let is_zookeeper = image.name.ends_with("zookeeper");
+    let (least, ignored) = match is_zookeeper {
+        true => (Mention::Nothing, NEVER_COMPARED),
+        false => (Mention::Settings, INCIDENTAL_VARIABLES),
+    };
+    let mut files = host.files_of(file, service, &[]);
+    files.merge(host.files_of_image(service, least));
+    let entry = ["image", "entrypoint", "command", "environment"].map(|it| text_of(service.at(it)));
+    let may_use_kafka = is_zookeeper
+        || image.is_confluent()
+        || creates_topics(service)
+        || files.mention.max(Mention::of(&entry.concat())) > Mention::Nothing;
+    if !may_use_kafka {
+        return Config::new();
+    }
+    let mut unread = files.checksums;
+    unread.extend(leaves(service, &format!("{HARMLESS} image environment")));
+    unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
+    unread
 }
 
 /// The source and the target of a mount, with the defaults of its variables.
@@ -539,9 +499,13 @@ fn ends_of(volume: &Yaml) -> (String, String) {
 }
 
 fn written_ends_of(volume: &Yaml) -> (String, String) {
-    // The colon of a default separates nothing.
-    let text = volume.text.replace(":-", "\0");
-    match text.split(':').map(|it| it.replace('\0', ":-")).next_tuple() {
+    // A colon within a variable separates nothing.
+    let mut depth = 0;
+    let parts = volume.text.split(|it| {
+        depth += i32::from(it == '{') - i32::from(it == '}');
+        it == ':' && depth == 0
+    });
+    match parts.map(str::to_owned).next_tuple() {
         Some(ends) => ends,
         None => (volume.at("source").text.clone(), volume.at("target").text.clone()),
     }
@@ -577,9 +541,10 @@ fn mounts(service: &Yaml) -> Vec<(String, bool)> {
         .chain([tmpfs])
         .map(|node| (node.text.split(':').next().unwrap_or_default().to_owned(), true));
     let volumes = service.at("volumes").values().map(|volume| {
-        let short = with_defaults(&volume.text, ":-");
-        let target = short.split(':').nth(1).unwrap_or(&short);
-        (format!("{target}{}", volume.at("target").text), volume.at("type").text == "tmpfs")
+        let (_, target) = ends_of(volume);
+        // An anonymous volume is only its target.
+        let target = if target.is_empty() { with_defaults(&volume.text, ":-") } else { target };
+        (target, volume.at("type").text == "tmpfs")
     });
     in_memory.chain(volumes).filter(|(target, _)| !target.is_empty()).collect()
 }

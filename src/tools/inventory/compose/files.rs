@@ -1,0 +1,230 @@
+//! Takes checksums of the files of the host on which a Compose service may depend.
+//!
+//! A program can reach a file by a name that it computes, so a folder counts as a whole. Only a
+//! file that is known to be incidental is left out. A folder that cannot be read is [`UNKNOWN`].
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use faultline_scenario::settings::is_among;
+use itertools::Itertools as _;
+
+use super::dotenv::Dotenv;
+use crate::Config;
+use crate::unread::{UNKNOWN, checksum};
+
+/// These limits for one folder keep the report below a megabyte, and the reading within seconds.
+const FILES_MAX: usize = 5_000;
+const BYTES_MAX: u64 = 256 << 20;
+
+/// A service that works with Kafka has one of these in its entry or its files, in any case.
+const SIGNS_OF_KAFKA: &str = "kafka topic broker 9092 bootstrap_server";
+/// A program that creates topics or decides about durability has one of these, or the word `acks`.
+const SIGNS_OF_SETTINGS: [&str; 13] = [
+    "replica",
+    "retention",
+    "insync",
+    "unclean",
+    "idempoten",
+    "requiredacks",
+    "kafka-topics",
+    "kafka-configs",
+    "rpk ",
+    "adminclient",
+    "newtopic",
+    "createtopic",
+    "create_topic",
+];
+
+/// A service that monitors its host mounts these.
+const OF_HOST: [&str; 6] = ["/proc", "/sys", "/dev", "/run", "/var/log", "/var/lib/docker"];
+/// Key stores, documents, pictures, dependencies, the settings of logging, and ZooKeeper's data.
+const INCIDENTAL: &str = "*.jks *.p12 *.pfx *.pem *.crt *.cer *.csr *.srl *jaas.conf *.md *.css \
+    *.png *.jpg *.svg *log4j.properties log4j2.* .git __pycache__ node_modules venv .venv \
+    site-packages version-2";
+/// A folder with one of these is a cache, or holds the data of PostgreSQL, MySQL or MongoDB.
+const SIGNS_OF_DATA: [&str; 4] = ["CACHEDIR.TAG", "PG_VERSION", "ibdata1", "WiredTiger"];
+/// Kafka writes these into a log directory, beside the folders of its partitions.
+const OF_LOG_DIRECTORY: &str =
+    "meta.properties *checkpoint .lock .kafka_cleanshutdown *-delete *-future *-stray";
+/// `faultline assess` writes these beside its `report.json`.
+const OF_REPORT: &str = "report.html runs fixes.sh reassignment.json snapshot.json";
+
+/// How much a text says about Kafka, the least first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(super) enum Mention {
+    #[default]
+    Nothing,
+    Kafka,
+    /// It may create topics, or set what protects their records.
+    Settings,
+}
+
+impl Mention {
+    pub fn of(text: &str) -> Mention {
+        let text = text.to_ascii_lowercase();
+        let begins_word = |(at, _): (usize, _)| !text[..at].ends_with(char::is_alphabetic);
+        let has_acks = text.match_indices("acks").any(begins_word);
+        if has_acks || SIGNS_OF_SETTINGS.iter().any(|it| text.contains(it)) {
+            Mention::Settings
+        } else if SIGNS_OF_KAFKA.split(' ').any(|it| text.contains(it)) {
+            Mention::Kafka
+        } else {
+            Mention::Nothing
+        }
+    }
+}
+
+/// Some files of one service.
+#[derive(Default)]
+pub(super) struct Files {
+    /// By the paths in the container.
+    pub checksums: Config,
+    /// The most that one of them says.
+    pub mention: Mention,
+}
+
+impl Files {
+    /// Files that nobody has read may say anything.
+    pub fn unknown(path: &str) -> Files {
+        let checksums = Config::from([(path.to_owned(), UNKNOWN.to_owned())]);
+        Files { checksums, mention: Mention::Settings }
+    }
+
+    pub fn add(&mut self, path: String, content: impl AsRef<[u8]>) {
+        if self.mention < Mention::Settings {
+            let own = Mention::of(&String::from_utf8_lossy(content.as_ref()));
+            self.mention = self.mention.max(own);
+        }
+        self.checksums.insert(path, checksum(content));
+    }
+
+    /// A file of `other` hides one with the same path.
+    pub fn merge(&mut self, other: Files) {
+        self.checksums.extend(other.checksums);
+        self.mention = self.mention.max(other.mention);
+    }
+}
+
+/// The surroundings of a Compose file.
+pub(super) struct Host {
+    folder: PathBuf,
+    /// `None` if it is a pipe.
+    compose_file: Option<PathBuf>,
+    pub dotenv: Dotenv,
+}
+
+impl Host {
+    pub fn of(compose_file: &Path) -> Host {
+        let folder = compose_file.parent().filter(|_| compose_file.is_file());
+        let folder = Path::new(".").join(folder.unwrap_or(Path::new("")));
+        Host { dotenv: Dotenv::of(&folder), folder, compose_file: compose_file.canonicalize().ok() }
+    }
+
+    /// Reads a file or a folder, which has the path `target` in the container. `source` is written
+    /// as in the Compose file. A source that does not exist has no files.
+    pub fn read(&self, source: &str, target: &str) -> Files {
+        if source.is_empty() {
+            return Files::default();
+        }
+        let path = self.dotenv.resolve(source).map(|it| self.folder.join(it));
+        let files = path.and_then(|it| self.walk(it, target.into()).ok());
+        files.unwrap_or_else(|| Files::unknown(target))
+    }
+
+    pub fn text_of_file(&self, source: &str) -> Option<String> {
+        std::fs::read_to_string(self.folder.join(self.dotenv.resolve(source)?)).ok()
+    }
+
+    fn walk(&self, source: PathBuf, target: PathBuf) -> std::io::Result<Files> {
+        let (mut files, mut bytes) = (Files::default(), 0);
+        let (mut open, mut folders) = (vec![(source, target)], BTreeSet::new());
+        while let Some((written, target)) = open.pop() {
+            let source = match written.canonicalize() {
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                result => result?,
+            };
+            if is_incidental(&source) || Some(&source) == self.compose_file.as_ref() {
+                continue;
+            }
+            if source.is_file() {
+                bytes += source.metadata()?.len();
+                if bytes > BYTES_MAX || files.checksums.len() >= FILES_MAX {
+                    return Err(ErrorKind::FileTooLarge.into());
+                }
+                let content = std::fs::read(&source)?;
+                if !has_incidental_content(&name_of(&source), &content) {
+                    files.add(target.display().to_string(), content);
+                }
+            } else if source.is_dir() {
+                // A link can lead to a folder a second time, so only the link itself counts then.
+                if let Ok(link) = written.read_link() {
+                    files.add(target.display().to_string(), link.as_os_str().as_encoded_bytes());
+                }
+                if folders.insert(source.clone()) {
+                    let entries = entries_of(&source)?.into_iter();
+                    open.extend(entries.map(|it| (it.clone(), target.join(name_of(&it)))));
+                }
+            }
+        }
+        Ok(files)
+    }
+}
+
+/// The sorted entries of a folder, without those that Kafka or an assessment has written.
+fn entries_of(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let mut entries: Vec<_> = folder.read_dir()?.map_ok(|it| it.path()).try_collect()?;
+    if folder.join("meta.properties").exists() {
+        let is_partition = |it: &Path| {
+            it.is_dir()
+                && name_of(it).rsplit_once('-').is_some_and(|it| it.1.parse::<u32>().is_ok())
+        };
+        entries.retain(|it| !is_partition(it) && !is_among(OF_LOG_DIRECTORY, &name_of(it)));
+    }
+    if folder.join("version-2").exists() {
+        entries.retain(|it| name_of(it) != "myid");
+    }
+    if std::fs::read(folder.join("report.json")).is_ok_and(|it| is_report(&it)) {
+        entries.retain(|it| !is_among(OF_REPORT, &name_of(it)));
+    }
+    entries.sort();
+    Ok(entries)
+}
+
+fn name_of(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn is_incidental(path: &Path) -> bool {
+    path.parent().is_none()
+        || OF_HOST.iter().any(|it| path.starts_with(it))
+        || is_among(INCIDENTAL, &name_of(path))
+        || SIGNS_OF_DATA.iter().any(|name| path.join(name).exists())
+}
+
+/// A file may be named after a topic such as `audit.log`, so these kinds also need their content.
+fn has_incidental_content(name: &str, content: &[u8]) -> bool {
+    let first_line = content.split(|it| *it == b'\n').next().unwrap_or_default();
+    let has_time = || {
+        let is_time = |it: &[u8]| {
+            matches!(it, [b'0'..=b'2', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9', b':', ..])
+        };
+        first_line.windows(6).any(is_time)
+    };
+    if name.ends_with(".json") {
+        // The shell has created the empty file to which this assessment is redirected.
+        content.is_empty() || is_report(content)
+    } else if is_among("*.log *.log.*", name) {
+        content.is_empty() || !content.starts_with(b"#") && has_time()
+    } else if is_among("*creds *password *password.txt", name) {
+        !content.trim_ascii().iter().any(|it| b" \n=:".contains(it))
+    } else {
+        content.starts_with(b"-----BEGIN ")
+    }
+}
+
+fn is_report(content: &[u8]) -> bool {
+    let json = serde_json::from_slice::<serde_json::Value>(content);
+    json.is_ok_and(|it| it.pointer("/cluster/unjudged").is_some())
+}

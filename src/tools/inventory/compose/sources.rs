@@ -1,0 +1,116 @@
+//! Finds the keys of a Compose file by which files and variables of the host reach its services.
+
+use std::path::Path;
+
+use faultline_scenario::settings::is_among;
+use faultline_scenario::settings::yaml::Yaml;
+use itertools::Itertools as _;
+
+use super::files::{Files, Host, Mention};
+use super::{INCIDENTAL_VARIABLES, written_ends_of};
+
+/// Compose merges such a file into the one beside it, unless its command names the files.
+const OVERRIDES: &str = "compose.override.yaml compose.override.yml docker-compose.override.yaml \
+    docker-compose.override.yml";
+
+/// These variables of `.env` choose the services that run, and the names of their volumes.
+const OF_PROJECT: &str = "COMPOSE_PROJECT_NAME COMPOSE_FILE COMPOSE_PROFILES";
+
+impl Host {
+    /// What belongs to no single service: other Compose files, and variables at the top level.
+    pub fn files_of_project(&self, file: &Yaml) -> Files {
+        let mut files = Files::default();
+        for name in OVERRIDES.split(' ') {
+            files.merge(self.read(name, name));
+        }
+        let extended = file.at("services").values().map(|it| it.at("extends/file"));
+        let included = file.at("include").values().flat_map(|it| [it, it.at("path")]);
+        let others = included.flat_map(|it| it.values().chain([it])).chain(extended);
+        // Another Compose file has mounts of its own, which are not followed.
+        for Yaml { text: path, .. } in others {
+            if !self.read(path, path).checksums.is_empty() {
+                files.merge(Files::unknown(path));
+            }
+        }
+        let text = ["name", "volumes"].map(|key| text_of(file.at(key))).join(" ");
+        for (name, value) in self.dotenv.used_in(&format!("{text} {OF_PROJECT}")) {
+            files.add(format!(".env/{name}"), value);
+        }
+        files
+    }
+
+    /// What reaches a service by a volume, a config, a secret or a variable. The mounts of
+    /// `log_directories` hold only data.
+    pub fn files_of(&self, file: &Yaml, service: &Yaml, log_directories: &[&str]) -> Files {
+        let mut files = Files::default();
+        // A mount hides what a less deep one has in its place.
+        let mounts = service.at("volumes").values().map(written_ends_of);
+        for (source, target) in mounts.sorted_by_key(|it| Path::new(&it.1).components().count()) {
+            if log_directories.iter().any(|it| Path::new(it).starts_with(&target))
+                && self.dotenv.resolve(&source).is_none()
+            {
+                continue;
+            }
+            let named = file.at("volumes").items.iter().find(|(name, _)| *name == source);
+            let source = named.map_or(&source, |(_, it)| &it.at("driver_opts/device").text);
+            files.merge(self.read(source, &target));
+        }
+        let mut text = text_of(service);
+        for kind in ["configs", "secrets"] {
+            for name in service.at(kind).values().map(|it| text_or(it, "source")) {
+                let (source, target) = (file.at(kind).at(name), format!("{kind}/{name}"));
+                files.merge(self.read(&source.at("file").text, &target));
+                if !source.at("file").exists() {
+                    files.add(target, text_of(source));
+                }
+                text += &text_of(source);
+            }
+        }
+        let lists = service.at("env_file");
+        for path in lists.values().chain([lists]).map(|it| text_or(it, "path")) {
+            files.merge(self.read(path, &format!("env_file/{path}")));
+            // Compose also puts the variables of `.env` into such a file.
+            text += &self.text_of_file(path).unwrap_or_default();
+        }
+        let of_mounts = self.dotenv.used_in(&text_of(service.at("volumes")));
+        for (name, value) in self.dotenv.used_in(&text) {
+            let key = name.to_lowercase().replace('_', ".");
+            if of_mounts.contains_key(&name) || !is_among(INCIDENTAL_VARIABLES, &key) {
+                files.add(format!(".env/{name}"), value);
+            }
+        }
+        files
+    }
+
+    /// The files from which the image of a service is built, if they mention at least this much.
+    pub fn files_of_image(&self, service: &Yaml, least: Mention) -> Files {
+        let build = service.at("build");
+        let mut files = Files::default();
+        if !build.exists() {
+            return files;
+        }
+        let or = |text, default| Path::new(if str::is_empty(text) { default } else { text });
+        let context = or(text_or(build, "context"), ".");
+        let dockerfile = context.join(or(&build.at("dockerfile").text, "Dockerfile"));
+        match build.at("dockerfile_inline") {
+            inline if inline.exists() => files.add("Dockerfile".to_owned(), &inline.text),
+            _ => files = self.read(&dockerfile.to_string_lossy(), "Dockerfile"),
+        }
+        // Without a Dockerfile, the Compose file is a copy that is not in its project.
+        if !files.checksums.is_empty() {
+            files.merge(self.read(&context.to_string_lossy(), "context"));
+        }
+        if files.mention >= least { files } else { Files::default() }
+    }
+}
+
+/// All keys and values below a node, each followed by a space.
+pub(super) fn text_of(node: &Yaml) -> String {
+    let items = node.items.iter().map(|(key, item)| format!("{key} {}", text_of(item)));
+    format!("{} {}", node.text, items.format(""))
+}
+
+/// The short form of an entry, or else the value of a key in its long form.
+fn text_or<'a>(entry: &'a Yaml, key: &str) -> &'a str {
+    if entry.at(key).exists() { &entry.at(key).text } else { &entry.text }
+}
