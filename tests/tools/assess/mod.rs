@@ -321,3 +321,30 @@ fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
         );
     }
 }
+
+/// The service mounts the whole project, so it also gets the reports of earlier assessments.
+#[test]
+fn a_project_passes_against_its_baseline_until_a_mounted_file_changes() {
+    let project = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(project.path().join(name), text).unwrap();
+    let code = |line: &str| {
+        let script = format!("assess() {{ \"$0\" assess --seeds 1 --png \"$@\"; }}; {line}");
+        let mut shell = Command::new("sh");
+        shell.current_dir(project.path()).args(["-c", &script, crate::FAULTLINE]);
+        shell.output().unwrap().status.code().unwrap()
+    };
+    write(
+        "compose.yaml",
+        "services:\n  kafka: {image: 'apache/kafka:4.1.0'}\n  \
+         init: {command: sh /s/a.sh, volumes: ['.:/s']}\n",
+    );
+    write("a.sh", "kafka-topics --create $(cat /s/$STAGE)");
+    write("prod", "--config retention.ms=-1");
+    assert_eq!(code("assess compose.yaml --format json >main.json"), 0);
+    assert_eq!(code("assess compose.yaml --baseline main.json"), 0);
+    // A pipe does not say from which folder its paths count.
+    assert_eq!(code("cat compose.yaml | assess /dev/stdin --format json >piped.json"), 0);
+    assert_eq!(code("cat compose.yaml | assess /dev/stdin --baseline piped.json"), 2);
+    write("prod", "--config retention.ms=1000");
+    assert_eq!(code("assess compose.yaml --baseline main.json"), 2);
+}

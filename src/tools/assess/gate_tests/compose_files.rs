@@ -11,7 +11,7 @@ struct Project {
 
 impl Project {
     fn of(service: &str, files: &[(&str, &str)]) -> Project {
-        let lists = "configs: {list: {file: list.txt}}\nsecrets: {list: {file: secret.txt}}";
+        let lists = "configs: {list: {file: list.txt}}\nsecrets: {list: {file: hidden.txt}}";
         let text = format!("{}  init: {{{service}}}\n{lists}\n", super::compose());
         let all = [("compose.yaml", &*text)].into_iter().chain(files.iter().copied());
         Project { files: all.map(|(name, text)| (name.to_owned(), text.to_owned())).collect() }
@@ -93,7 +93,7 @@ fn each_file_of_a_service_that_may_use_kafka_is_compared() {
         ("volumes: ['./state.yaml:/state.yaml']", "state.yaml"),
         ("configs: [list]", "list.txt"),
         ("configs: [{source: list, target: /list}]", "list.txt"),
-        ("secrets: [list]", "secret.txt"),
+        ("secrets: [list]", "hidden.txt"),
         ("env_file: a.env", "a.env"),
         ("env_file: [{path: a.env}]", "a.env"),
         ("env_file: '${PWD}/a.env'", "a.env"),
@@ -132,11 +132,15 @@ fn the_sources_of_an_image_are_compared_if_they_may_configure_kafka() {
         ("build: .", "Dockerfile", "prod"),
         ("build: ./s", "s/Dockerfile", "s/prod"),
         ("build: {context: s, dockerfile: ../init.docker}", "init.docker", "s/prod"),
+        ("build: ./s", "s/dockerfile", "s/prod"),
+        ("build: {context: s, additional_contexts: {more: t}}", "s/Dockerfile", "t/prod"),
+        ("build: {context: s, additional_contexts: [more=t]}", "s/Dockerfile", "t/prod"),
         ("build: {dockerfile: s/Dockerfile}", "s/Dockerfile", "prod"),
     ];
     let texts = [
         ("RUN kafka-topics $(cat prod)", "%", true),
         ("ENV KAFKA_MIN_INSYNC_REPLICAS=%", "x", true),
+        ("CMD tool -b kafka:9092 -r %", "x", true),
         ("COPY . .", "NewTopic('orders', 1, %)", true),
         ("COPY . .", "Producer(acks=%)", true),
         ("COPY . .", "consume('kafka:9092', callbacks=%)", false),
@@ -144,6 +148,10 @@ fn the_sources_of_an_image_are_compared_if_they_may_configure_kafka() {
     for ((build, dockerfile, file), (steps, text, counts)) in iproduct!(builds, texts) {
         let project = Project::of(build, &[(dockerfile, steps), (file, text)]);
         assert_eq!(project.shows_change(), counts, "{steps} and {text} in {build}");
+        let service = format!("{build}, environment: {{RF: %}}");
+        let [steps, text] = [steps, text].map(|it| it.replace('%', "$RF"));
+        let project = Project::of(&service, &[(dockerfile, &steps), (file, &text)]);
+        assert!(project.shows_change(), "{steps} and {text} in {service}");
     }
 }
 
@@ -165,15 +173,15 @@ fn keys_logs_data_documents_and_our_own_reports_are_not_compared() {
         (".git/index", "%"),
         ("baseline-%.json", report),
         ("redirected-%.json", ""),
-        ("out/runs/%.toml", "%"),
-        ("out/fixes.sh", "%"),
+        ("redirected-%.xml", ""),
+        ("kafka.keytab", "%"),
+        ("db_secret.txt", "secret%"),
     ];
     for (file, source) in iproduct!(files, ["./s", "."]) {
         let usual = [
             ("a.sh", "kafka-topics broker.jks"),
             ("data/meta.properties", ""),
             ("database/PG_VERSION", "17"),
-            ("out/report.json", report),
         ];
         let mut project = Project::of(&format!("volumes: ['{source}:/s']"), &[]);
         let all = usual.into_iter().chain([file]);
@@ -196,6 +204,9 @@ fn the_entry_of_a_service_that_may_use_kafka_is_compared() {
         ("environment: {SERVERS: $A, RF: %}", "A=k1:9092", true),
         ("command: kafka-init $FACTOR", "FACTOR=%", true),
         ("command: kafka-init $FACTOR", "FACTOR: %", true),
+        ("command: kafka-init $FACTOR", "\u{feff}FACTOR=%", true),
+        ("command: kafka-init, ports: ['$PORT:80']", "PORT=%", false),
+        ("command: kafka-init $DB_PASS", "DB_PASS=%", false),
         ("command: kafka-init $FACTOR", "USUAL=%\nFACTOR=${USUAL}", true),
         ("command: kafka-init $LIST", "LIST=\"orders 3\npayments %\"", true),
         ("command: kafka-init, environment: [FACTOR]", "FACTOR=%", true),
@@ -222,6 +233,7 @@ fn files_behind_an_unknown_variable_or_another_compose_file_are_unknown() {
         ("command: kafka-init, volumes: ['$A:/tmp']", "", true),
         ("command: sh /s/a.sh, volumes: ['$A:/s'], depends_on: [k1]", "", true),
         ("command: kafka-init, volumes: ['${PWD}/s:/s']", "", false),
+        ("command: kafka-init, volumes: ['${HOME}/no-such-folder:/s']", "", false),
         ("image: redis, volumes: ['$A:/data']", "", false),
         ("extends: {file: other.yaml, service: init}", "", true),
         ("image: redis", "include: [other.yaml]", true),
@@ -231,7 +243,12 @@ fn files_behind_an_unknown_variable_or_another_compose_file_are_unknown() {
         let project = Project::of(service, &[("other.yaml", "services:")]).with_top_level(line);
         assert_eq!(project.has_unknown_files(), is_unknown, "{service} with {line}");
     }
-    assert!(Project::of("image: redis", &[("compose.override.yml", "%")]).shows_change());
+    for file in [("compose.override.yml", "x"), (".env", "COMPOSE_FILE=compose.yaml:prod.yaml")] {
+        let project = Project::of("image: redis", &[file, ("prod.yaml", "x")]);
+        assert!(project.has_unknown_files(), "{file:?}");
+        assert_eq!(project.read("3").unclear.len(), 1, "no rule may pass with {file:?}");
+    }
+    assert_eq!(Project::of("image: redis", &[]).read("3").unclear, []);
 }
 
 #[test]

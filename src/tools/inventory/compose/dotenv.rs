@@ -13,7 +13,7 @@ impl Dotenv {
     /// It is empty if `folder` has no such file.
     pub fn of(folder: &Path) -> Dotenv {
         let bytes = std::fs::read(folder.join(".env")).unwrap_or_default();
-        let text = String::from_utf8_lossy(&bytes);
+        let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "");
         let (mut values, mut lines) = (Config::new(), text.lines().map(str::trim));
         while let Some(line) = lines.next() {
             let pair = line.trim_start_matches("export ").split_once(['=', ':']);
@@ -22,6 +22,10 @@ impl Dotenv {
             }
         }
         Dotenv(values)
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     /// The variables that `text` names, and those that their values name.
@@ -51,7 +55,8 @@ impl Dotenv {
                 Some((inner, rest)) => (&inner[..name_of(inner)], rest),
                 None => part.split_at(name_of(part)),
             };
-            match self.0.get(name).filter(|value| !value.is_empty()) {
+            match self.get(name) {
+                _ if name == "HOME" && all.is_empty() => all + "~" + rest,
                 _ if name == "PWD" => all + "." + rest,
                 Some(value) => all + value + rest,
                 None => all + "$" + part,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, absolute};
 
 use faultline_scenario::settings::is_among;
 use itertools::Itertools as _;
@@ -21,7 +21,7 @@ const BYTES_MAX: u64 = 256 << 20;
 /// A service that works with Kafka has one of these in its entry or its files, in any case.
 const SIGNS_OF_KAFKA: &str = "kafka topic broker 9092 bootstrap_server";
 /// A program that creates topics or decides about durability has one of these, or the word `acks`.
-const SIGNS_OF_SETTINGS: [&str; 13] = [
+const SIGNS_OF_SETTINGS: [&str; 14] = [
     "replica",
     "retention",
     "insync",
@@ -31,6 +31,7 @@ const SIGNS_OF_SETTINGS: [&str; 13] = [
     "kafka-topics",
     "kafka-configs",
     "rpk ",
+    "topic create",
     "adminclient",
     "newtopic",
     "createtopic",
@@ -38,18 +39,21 @@ const SIGNS_OF_SETTINGS: [&str; 13] = [
 ];
 
 /// A service that monitors its host mounts these.
-const OF_HOST: [&str; 6] = ["/proc", "/sys", "/dev", "/run", "/var/log", "/var/lib/docker"];
-/// Key stores, documents, pictures, dependencies, the settings of logging, and ZooKeeper's data.
-const INCIDENTAL: &str = "*.jks *.p12 *.pfx *.pem *.crt *.cer *.csr *.srl *jaas.conf *.md *.css \
-    *.png *.jpg *.svg *log4j.properties log4j2.* .git __pycache__ node_modules venv .venv \
-    site-packages version-2";
+const OF_HOST: &str = "/ /proc /proc/* /sys /sys/* /dev /dev/disk /run /var/run /var/log \
+    /var/log/* /var/lib/docker /var/lib/docker/containers";
+/// Key stores, documents, pictures, dependencies, caches, the settings of logging, and ZooKeeper's
+/// data.
+const INCIDENTAL: &str = "*.jks *.p12 *.pfx *.pem *.crt *.cer *.csr *.srl *.keytab *.keystore \
+    *.truststore *jaas.conf *.md *.css *.png *.jpg *.svg .git node_modules venv .venv \
+    site-packages __pycache__ .next .gradle .idea .DS_Store lost+found *log4j.properties log4j2.* \
+    version-2";
 /// A folder with one of these is a cache, or holds the data of PostgreSQL, MySQL or MongoDB.
 const SIGNS_OF_DATA: [&str; 4] = ["CACHEDIR.TAG", "PG_VERSION", "ibdata1", "WiredTiger"];
 /// Kafka writes these into a log directory, beside the folders of its partitions.
 const OF_LOG_DIRECTORY: &str =
     "meta.properties *checkpoint .lock .kafka_cleanshutdown *-delete *-future *-stray";
 /// `faultline assess` writes these beside its `report.json`.
-const OF_REPORT: &str = "report.html runs fixes.sh reassignment.json snapshot.json";
+const OF_REPORT: &str = "report.html cluster.toml runs fixes.sh reassignment.json snapshot.json";
 
 /// How much a text says about Kafka, the least first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -109,35 +113,45 @@ impl Files {
 
 /// The surroundings of a Compose file.
 pub(super) struct Host {
-    folder: PathBuf,
-    /// `None` if it is a pipe.
-    compose_file: Option<PathBuf>,
+    /// `None` if it is a pipe, so that nobody knows where its relative paths begin.
+    pub compose_file: Option<PathBuf>,
     pub dotenv: Dotenv,
 }
 
 impl Host {
-    pub fn of(compose_file: &Path) -> Host {
-        let folder = compose_file.parent().filter(|_| compose_file.is_file());
-        let folder = Path::new(".").join(folder.unwrap_or(Path::new("")));
-        Host { dotenv: Dotenv::of(&folder), folder, compose_file: compose_file.canonicalize().ok() }
+    pub fn of(path: &Path) -> Host {
+        // Compose does not follow a link to its file, but `/dev/stdin` has no folder of its own.
+        let path = if path.starts_with("/dev") { path.canonicalize() } else { absolute(path) };
+        let compose_file = path.ok().filter(|it| it.is_file());
+        let folder = compose_file.as_deref().and_then(Path::parent);
+        Host { dotenv: Dotenv::of(folder.unwrap_or(Path::new("."))), compose_file }
+    }
+
+    /// The place of a path of the Compose file, if that is known.
+    pub fn locate(&self, source: &str) -> Option<PathBuf> {
+        let path = PathBuf::from(self.dotenv.resolve(source)?);
+        if path.is_absolute() {
+            return Some(path);
+        }
+        Some(self.compose_file.as_ref()?.parent()?.join(path))
     }
 
     /// Reads a file or a folder, which has the path `target` in the container. `source` is written
     /// as in the Compose file. A source that does not exist has no files.
     pub fn read(&self, source: &str, target: &str) -> Files {
-        if source.is_empty() {
+        if source.is_empty() || is_of_host(Path::new(source)) {
             return Files::default();
         }
-        let path = self.dotenv.resolve(source).map(|it| self.folder.join(it));
-        let files = path.and_then(|it| self.walk(it, target.into()).ok());
+        let files = self.locate(source).and_then(|it| self.walk(it, target.into()).ok());
         files.unwrap_or_else(|| Files::unknown(target))
     }
 
     pub fn text_of_file(&self, source: &str) -> Option<String> {
-        std::fs::read_to_string(self.folder.join(self.dotenv.resolve(source)?)).ok()
+        std::fs::read_to_string(self.locate(source)?).ok()
     }
 
     fn walk(&self, source: PathBuf, target: PathBuf) -> std::io::Result<Files> {
+        let compose_file = self.compose_file.as_ref().map(|it| it.canonicalize()).transpose()?;
         let (mut files, mut bytes) = (Files::default(), 0);
         let (mut open, mut folders) = (vec![(source, target)], BTreeSet::new());
         while let Some((written, target)) = open.pop() {
@@ -145,7 +159,7 @@ impl Host {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 result => result?,
             };
-            if is_incidental(&source) || Some(&source) == self.compose_file.as_ref() {
+            if is_incidental(&source) || Some(&source) == compose_file.as_ref() {
                 continue;
             }
             if source.is_file() {
@@ -153,7 +167,11 @@ impl Host {
                 if bytes > BYTES_MAX || files.checksums.len() >= FILES_MAX {
                     return Err(ErrorKind::FileTooLarge.into());
                 }
-                let content = std::fs::read(&source)?;
+                let content = match std::fs::read(&source) {
+                    // Only its owner may read a private key.
+                    Err(_) if name_of(&source).ends_with(".key") => continue,
+                    result => result?,
+                };
                 if !has_incidental_content(&name_of(&source), &content) {
                     files.add(target.display().to_string(), content);
                 }
@@ -196,10 +214,12 @@ fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
+fn is_of_host(path: &Path) -> bool {
+    is_among(OF_HOST, &PathBuf::from_iter(path).to_string_lossy())
+}
+
 fn is_incidental(path: &Path) -> bool {
-    path.parent().is_none()
-        || OF_HOST.iter().any(|it| path.starts_with(it))
-        || is_among(INCIDENTAL, &name_of(path))
+    is_among(INCIDENTAL, &name_of(path))
         || SIGNS_OF_DATA.iter().any(|name| path.join(name).exists())
 }
 
@@ -212,12 +232,14 @@ fn has_incidental_content(name: &str, content: &[u8]) -> bool {
         };
         first_line.windows(6).any(is_time)
     };
-    if name.ends_with(".json") {
-        // The shell has created the empty file to which this assessment is redirected.
-        content.is_empty() || is_report(content)
+    if content.is_empty() {
+        // The shell has created the file to which this assessment is redirected.
+        is_among("*.json *.xml *.txt *.log *.log.*", name)
+    } else if name.ends_with(".json") {
+        is_report(content)
     } else if is_among("*.log *.log.*", name) {
-        content.is_empty() || !content.starts_with(b"#") && has_time()
-    } else if is_among("*creds *password *password.txt", name) {
+        !content.starts_with(b"#") && has_time()
+    } else if is_among("*creds *password *password.txt *secret *secret.txt", name) {
         !content.trim_ascii().iter().any(|it| b" \n=:".contains(it))
     } else {
         content.starts_with(b"-----BEGIN ")

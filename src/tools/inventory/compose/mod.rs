@@ -43,12 +43,12 @@ const COMPARED: &str = "build command entrypoint deploy container_name hostname 
 /// These variables of a client are credentials, or set its logging. Any other one may describe a
 /// topic.
 const INCIDENTAL_VARIABLES: &str = "*password *secret *jaas* *credentials *.username *api.key \
-    *access.key *secret.key *log.level *loglevel *log4j* logging.level.*";
+    *access.key *secret.key *.pass *token *log.level *loglevel *log4j* logging.level.*";
 
 /// These images only watch Kafka, or do not know it.
 const UNRELATED_IMAGES: &str = "prometheus alertmanager grafana* loki promtail kafka-exporter \
     kafka-lag-exporter node-exporter jmx-exporter kafka-ui kafdrop postgres mysql mariadb mongo \
-    redis";
+    redis minio nginx";
 
 const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
 
@@ -84,6 +84,11 @@ impl Draft {
         self.leave_unread(INPUT, leaves(file, UNDERSTOOD_AT_TOP));
         let host = Host::of(Path::new(&self.place));
         self.leave_unread(INPUT, host.files_of_project(file).checksums);
+        for other in host.overrides() {
+            self.doubt(format!(
+                "Compose merges {other} with this file. Give the output of `docker compose config`."
+            ));
+        }
         // The options of a driver can put a volume into memory, or on a shared disk.
         let is_plain = |it: &Entry| {
             is_among("name external* labels*", &it.key)
@@ -118,7 +123,7 @@ impl Draft {
             }
             let settings = self.node_settings(name, service, &image)?;
             let Some(mut entries) = settings else {
-                self.leave_unread_in(name, unread_of_other(&host, file, service, &image));
+                self.leave_unread_in(name, unread_of_other(&host, file, name, service, &image));
                 continue;
             };
             let has_id = entries
@@ -467,7 +472,7 @@ fn creates_topics(service: &Yaml) -> bool {
 
 /// The checksums of a service that is no node. It has some if it keeps the metadata, or may create
 /// topics or change settings.
-fn unread_of_other(host: &Host, file: &Yaml, service: &Yaml, image: &Image) -> Config {
+fn unread_of_other(host: &Host, file: &Yaml, name: &str, service: &Yaml, image: &Image) -> Config {
     if is_among(UNRELATED_IMAGES, &image.name) {
         return Config::new();
     }
@@ -478,11 +483,12 @@ fn unread_of_other(host: &Host, file: &Yaml, service: &Yaml, image: &Image) -> C
     };
     let mut files = host.files_of(file, service, &[]);
     files.merge(host.files_of_image(service, least));
-    let entry = ["image", "entrypoint", "command", "environment"].map(|it| text_of(service.at(it)));
+    let entry = ["image", "build", "entrypoint", "command", "environment"]
+        .map(|it| text_of(service.at(it)));
     let may_use_kafka = is_zookeeper
         || image.is_confluent()
         || creates_topics(service)
-        || files.mention.max(Mention::of(&entry.concat())) > Mention::Nothing;
+        || files.mention.max(Mention::of(&(entry.concat() + name))) > Mention::Nothing;
     if !may_use_kafka {
         return Config::new();
     }

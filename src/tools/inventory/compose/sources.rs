@@ -7,9 +7,11 @@ use faultline_scenario::settings::yaml::Yaml;
 use itertools::Itertools as _;
 
 use super::files::{Files, Host, Mention};
-use super::{INCIDENTAL_VARIABLES, written_ends_of};
+use super::{HARMLESS, INCIDENTAL_VARIABLES, name_and_value, written_ends_of};
 
-/// Compose merges such a file into the one beside it, unless its command names the files.
+/// Unless its command names the files, Compose reads one of the first kind and merges one of the
+/// second kind into it.
+const DEFAULT_NAMES: &str = "compose.yaml compose.yml docker-compose.yaml docker-compose.yml";
 const OVERRIDES: &str = "compose.override.yaml compose.override.yml docker-compose.override.yaml \
     docker-compose.override.yml";
 
@@ -17,20 +19,32 @@ const OVERRIDES: &str = "compose.override.yaml compose.override.yml docker-compo
 const OF_PROJECT: &str = "COMPOSE_PROJECT_NAME COMPOSE_FILE COMPOSE_PROFILES";
 
 impl Host {
+    /// The existing files that Compose merges with this one, although this one does not name them.
+    pub fn overrides(&self) -> Vec<&str> {
+        let Some(own) = &self.compose_file else { return Vec::new() };
+        let is_own = |path: &str| self.locate(path).as_ref() == Some(own);
+        let all = match self.dotenv.get("COMPOSE_FILE") {
+            Some(list) if list.split([':', ';']).any(is_own) => list.split([':', ';']).collect(),
+            None if DEFAULT_NAMES.split(' ').any(is_own) => OVERRIDES.split(' ').collect(),
+            Some(_) | None => Vec::new(),
+        };
+        all.into_iter().filter(|it| !is_own(it) && self.may_exist(it)).collect()
+    }
+
+    fn may_exist(&self, path: &str) -> bool {
+        !path.is_empty() && self.locate(path).is_none_or(|it| it.exists())
+    }
+
     /// What belongs to no single service: other Compose files, and variables at the top level.
     pub fn files_of_project(&self, file: &Yaml) -> Files {
         let mut files = Files::default();
-        for name in OVERRIDES.split(' ') {
-            files.merge(self.read(name, name));
-        }
         let extended = file.at("services").values().map(|it| it.at("extends/file"));
         let included = file.at("include").values().flat_map(|it| [it, it.at("path")]);
-        let others = included.flat_map(|it| it.values().chain([it])).chain(extended);
-        // Another Compose file has mounts of its own, which are not followed.
-        for Yaml { text: path, .. } in others {
-            if !self.read(path, path).checksums.is_empty() {
-                files.merge(Files::unknown(path));
-            }
+        let named = included.flat_map(|it| it.values().chain([it])).chain(extended);
+        let named = named.map(|it| it.text.as_str()).filter(|it| self.may_exist(it));
+        // Another Compose file has mounts and variables of its own, which are not followed.
+        for path in named.chain(self.overrides()) {
+            files.merge(Files::unknown(path));
         }
         let text = ["name", "volumes"].map(|key| text_of(file.at(key))).join(" ");
         for (name, value) in self.dotenv.used_in(&format!("{text} {OF_PROJECT}")) {
@@ -47,7 +61,7 @@ impl Host {
         let mounts = service.at("volumes").values().map(written_ends_of);
         for (source, target) in mounts.sorted_by_key(|it| Path::new(&it.1).components().count()) {
             if log_directories.iter().any(|it| Path::new(it).starts_with(&target))
-                && self.dotenv.resolve(&source).is_none()
+                && self.locate(&source).is_none()
             {
                 continue;
             }
@@ -55,7 +69,8 @@ impl Host {
             let source = named.map_or(&source, |(_, it)| &it.at("driver_opts/device").text);
             files.merge(self.read(source, &target));
         }
-        let mut text = text_of(service);
+        let compared = service.items.iter().filter(|(key, _)| !is_among(HARMLESS, key));
+        let mut text = String::from_iter(compared.map(|(_, it)| text_of(it)));
         for kind in ["configs", "secrets"] {
             for name in service.at(kind).values().map(|it| text_or(it, "source")) {
                 let (source, target) = (file.at(kind).at(name), format!("{kind}/{name}"));
@@ -82,25 +97,38 @@ impl Host {
         files
     }
 
-    /// The files from which the image of a service is built, if they mention at least this much.
+    /// The files from which the image of a service is built. Those beside the Dockerfile have
+    /// checksums only if some file mentions at least this much.
     pub fn files_of_image(&self, service: &Yaml, least: Mention) -> Files {
         let build = service.at("build");
         let mut files = Files::default();
         if !build.exists() {
             return files;
         }
-        let or = |text, default| Path::new(if str::is_empty(text) { default } else { text });
-        let context = or(text_or(build, "context"), ".");
-        let dockerfile = context.join(or(&build.at("dockerfile").text, "Dockerfile"));
-        match build.at("dockerfile_inline") {
-            inline if inline.exists() => files.add("Dockerfile".to_owned(), &inline.text),
-            _ => files = self.read(&dockerfile.to_string_lossy(), "Dockerfile"),
+        let context = Some(text_or(build, "context")).filter(|it| !it.is_empty()).unwrap_or(".");
+        let names = match build.at("dockerfile") {
+            name if name.exists() => vec![name.text.as_str()],
+            _ => vec!["dockerfile", "Dockerfile"],
+        };
+        for name in names {
+            files.merge(self.read(&Path::new(context).join(name).to_string_lossy(), "Dockerfile"));
+        }
+        if build.at("dockerfile_inline").exists() {
+            files.add("Dockerfile".to_owned(), &build.at("dockerfile_inline").text);
         }
         // Without a Dockerfile, the Compose file is a copy that is not in its project.
-        if !files.checksums.is_empty() {
-            files.merge(self.read(&context.to_string_lossy(), "context"));
+        if files.checksums.is_empty() {
+            return files;
         }
-        if files.mention >= least { files } else { Files::default() }
+        let mut sources = self.read(context, "context");
+        for (name, path) in build.at("additional_contexts").items.iter().map(name_and_value) {
+            sources.merge(self.read(path, name));
+        }
+        if files.mention.max(sources.mention) < least {
+            sources.checksums.clear();
+        }
+        files.merge(sources);
+        files
     }
 }
 
