@@ -514,3 +514,14 @@ fn a_wait_that_never_ends_counts_until_the_run_does() {
     assert!(checked(&fixture("never-gets-its-id"), 1).unavailable_ms > 3_000_000);
     assert!(checked(&fixture("group-at-corrupt-batch"), 1).unread_ms > Some(290_000));
 }
+
+/// Each send of kafkajs has its own retries, which last about 9 s.
+#[test]
+fn all_sends_of_kafkajs_that_were_in_flight_fail_in_a_long_outage() {
+    for in_flight in [1, 5, 20] {
+        let producer = format!("client = 'kafkajs'\nrecords = {}\nrate = 10", 11 + in_flight);
+        let pause = "[[fault]]\nat = '1050ms'\ndo = 'pause'\ntarget = 'brokers'\n";
+        let scenario = own(&format!("{producer}\nacks = 'all'"), &format!("{pause}{OUTAGE}"));
+        assert_eq!(checked(&scenario, 1).counts.acked, 11, "{in_flight} in flight");
+    }
+}

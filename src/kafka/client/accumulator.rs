@@ -603,6 +603,9 @@ impl RecordAccumulator {
     /// Counts a failure for the first batch of each partition that is due, and for which `error`
     /// has a reason not to send it. Returns the batches that have no retry left, and the time of
     /// the next count.
+    ///
+    /// The batches that were in flight with it use up their retries in the same time, because each
+    /// send of kafkajs has its own `retrier`. They fail in the order of the queue.
     pub fn count_unreachable(
         &mut self,
         now: Time,
@@ -610,25 +613,26 @@ impl RecordAccumulator {
         error: impl Fn(&TopicName, i32) -> Option<ErrorCode>,
     ) -> (Vec<(ProducerBatch, ErrorCode)>, Option<Time>) {
         let (mut failed, mut next) = (Vec::new(), None);
+        let due_at = |batch: &ProducerBatch| batch.counts_again_at.max(batch.created + self.linger);
         for (name, queues) in &mut self.topics {
             for queue in queues.partitions.iter_mut().filter(|queue| !queue.muted) {
-                let Some(batch) = queue.batches.front_mut() else { continue };
-                let Some(code) = error(name, batch.partition) else { continue };
-                if batch.counts_again_at.max(batch.created + self.linger) <= now {
-                    if batch.retries_used >= retries {
-                        self.queued -= 1;
-                        failed.extend(queue.batches.pop_front().map(|batch| (batch, code)));
-                        continue;
-                    }
-                    // Simulated time would stand still without a backoff.
-                    let backoff = self.retry_backoff.after(batch.retries_used, &mut self.rng);
-                    batch.counts_again_at = now + backoff.max(Duration::from_millis(1));
-                    (batch.retries_used, batch.closed) = (batch.retries_used + 1, true);
+                let Some(first) = queue.batches.front() else { continue };
+                let Some(code) = error(name, first.partition) else { continue };
+                if due_at(first) <= now && first.retries_used >= retries {
+                    self.queued -= 1;
+                    failed.extend(queue.batches.pop_front().map(|batch| (batch, code)));
+                    continue;
                 }
-                next = Time::earliest([
-                    next,
-                    Some(batch.counts_again_at.max(batch.created + self.linger)),
-                ]);
+                let retried = queue.batches.iter().take_while(|it| it.attempts > 0).count();
+                for batch in queue.batches.iter_mut().take(retried.max(1)) {
+                    if due_at(batch) <= now && batch.retries_used < retries {
+                        // Simulated time would stand still without a backoff.
+                        let backoff = self.retry_backoff.after(batch.retries_used, &mut self.rng);
+                        batch.counts_again_at = now + backoff.max(Duration::from_millis(1));
+                        (batch.retries_used, batch.closed) = (batch.retries_used + 1, true);
+                    }
+                    next = Time::earliest([next, Some(due_at(batch)).filter(|at| *at > now)]);
+                }
             }
         }
         (failed, next)
