@@ -117,6 +117,7 @@ fn former_differences_are_gone() {
         "work-outlasts-transaction",
         "unverified-offsets",
         "late-commit-in-mixed-group",
+        "replaced-by-own-duplicate",
     ] {
         let (code, runs) = real_runs("", name);
         let agree = !runs.is_empty() && runs.iter().all(|it| it["agreement"] == "agrees");

@@ -64,7 +64,11 @@ pub const SUITES: &[Suite] = &[
         about: "each client profile does the same damage as the real client",
         schedule: Rotation(&[PROGRAM, "tests/suites/clients"]),
         needs: &["go", "mvn", "node", "npm"],
-        steps: &[KAFKA, "tests/suites/clients/profiles/confirm"],
+        steps: &[
+            KAFKA,
+            "tests/suites/clients/profiles/inside",
+            "tests/suites/clients/profiles/confirm",
+        ],
     },
     Suite {
         name: "librdkafka",
@@ -137,7 +141,7 @@ pub const SUITES: &[Suite] = &[
             "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 \
              composed handlers",
             "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 gates \
-             searched late impatient_flushes halfway evidence refusals",
+             searched late impatient_flushes halfway evidence unfinished_search refusals",
         ],
     },
     Suite {
@@ -221,6 +225,13 @@ pub const SUITES: &[Suite] = &[
         schedule: Rotation(&[SERVER, "tests/suites/kafka"]),
         needs: &["mvn"],
         steps: &[KAFKA, "tests/suites/kafka/directories/run $FAULTLINE"],
+    },
+    Suite {
+        name: "kafka-full-disk",
+        about: "Apache Kafka fills its disk as the scenario retention-is-per-partition says",
+        schedule: Rotation(&["tests/suites/kafka"]),
+        needs: &["mvn"],
+        steps: &[KAFKA, "tests/suites/kafka/full-disk"],
     },
     Suite {
         name: "kafka-assess",
