@@ -342,9 +342,18 @@ fn a_project_passes_against_its_baseline_until_a_mounted_file_changes() {
     write("prod", "--config retention.ms=-1");
     assert_eq!(code("assess compose.yaml --format json >main.json"), 0);
     assert_eq!(code("assess compose.yaml --baseline main.json"), 0);
-    // A pipe does not say from which folder its paths count.
-    assert_eq!(code("cat compose.yaml | assess /dev/stdin --format json >piped.json"), 0);
-    assert_eq!(code("cat compose.yaml | assess /dev/stdin --baseline piped.json"), 2);
+    assert_eq!(
+        code("export COMPOSE_FILE=compose.yaml:b; assess compose.yaml --baseline main.json"),
+        2
+    );
+    // A pipe does not say which folder has its mounts and its `.env`.
+    for (key, expected) in [("volumes: [./s:/tmp]", 2), ("user: $A", 2), ("user: kafka", 0)] {
+        let file = format!("services:\n  kafka: {{image: apache/kafka, {key}}}");
+        let piped = |rest| code(&format!("echo '{file}' | assess /dev/stdin {rest}"));
+        assert_eq!(piped("--format json >piped.json"), 0, "{key}");
+        assert_eq!(piped("--baseline piped.json"), expected, "{key}");
+    }
+    assert_eq!(code("assess compose.yaml --baseline main.json"), 0);
     write("prod", "--config retention.ms=1000");
     assert_eq!(code("assess compose.yaml --baseline main.json"), 2);
 }

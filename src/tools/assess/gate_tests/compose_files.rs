@@ -141,6 +141,7 @@ fn the_sources_of_an_image_are_compared_if_they_may_configure_kafka() {
         ("RUN kafka-topics $(cat prod)", "%", true),
         ("ENV KAFKA_MIN_INSYNC_REPLICAS=%", "x", true),
         ("CMD tool -b kafka:9092 -r %", "x", true),
+        ("FROM python:3.1%", "consume('kafka:9092')", false),
         ("COPY . .", "NewTopic('orders', 1, %)", true),
         ("COPY . .", "Producer(acks=%)", true),
         ("COPY . .", "consume('kafka:9092', callbacks=%)", false),
@@ -234,6 +235,7 @@ fn files_behind_an_unknown_variable_or_another_compose_file_are_unknown() {
         ("command: sh /s/a.sh, volumes: ['$A:/s'], depends_on: [k1]", "", true),
         ("command: kafka-init, volumes: ['${PWD}/s:/s']", "", false),
         ("command: kafka-init, volumes: ['${HOME}/no-such-folder:/s']", "", false),
+        ("image: netdata, volumes: ['${PROC:-/proc}:/host/proc']", "", false),
         ("image: redis, volumes: ['$A:/data']", "", false),
         ("extends: {file: other.yaml, service: init}", "", true),
         ("image: redis", "include: [other.yaml]", true),
@@ -243,7 +245,11 @@ fn files_behind_an_unknown_variable_or_another_compose_file_are_unknown() {
         let project = Project::of(service, &[("other.yaml", "services:")]).with_top_level(line);
         assert_eq!(project.has_unknown_files(), is_unknown, "{service} with {line}");
     }
-    for file in [("compose.override.yml", "x"), (".env", "COMPOSE_FILE=compose.yaml:prod.yaml")] {
+    for file in [
+        ("compose.override.yml", "x"),
+        (".env", "COMPOSE_FILE=compose.yaml:prod.yaml"),
+        (".env", "COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=./compose.yaml,prod.yaml"),
+    ] {
         let project = Project::of("image: redis", &[file, ("prod.yaml", "x")]);
         assert!(project.has_unknown_files(), "{file:?}");
         assert_eq!(project.read("3").unclear.len(), 1, "no rule may pass with {file:?}");

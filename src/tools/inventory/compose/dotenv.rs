@@ -7,6 +7,7 @@ use faultline_scenario::settings::with_defaults;
 
 use crate::Config;
 
+#[derive(Default)]
 pub(super) struct Dotenv(Config);
 
 impl Dotenv {

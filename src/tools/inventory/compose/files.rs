@@ -40,7 +40,7 @@ const SIGNS_OF_SETTINGS: [&str; 14] = [
 
 /// A service that monitors its host mounts these.
 const OF_HOST: &str = "/ /proc /proc/* /sys /sys/* /dev /dev/disk /run /var/run /var/log \
-    /var/log/* /var/lib/docker /var/lib/docker/containers";
+    /var/log/* /run/log/* /var/lib/docker /var/lib/docker/containers /var/lib/docker/volumes";
 /// Key stores, documents, pictures, dependencies, caches, the settings of logging, and ZooKeeper's
 /// data.
 const INCIDENTAL: &str = "*.jks *.p12 *.pfx *.pem *.crt *.cer *.csr *.srl *.keytab *.keystore \
@@ -124,7 +124,7 @@ impl Host {
         let path = if path.starts_with("/dev") { path.canonicalize() } else { absolute(path) };
         let compose_file = path.ok().filter(|it| it.is_file());
         let folder = compose_file.as_deref().and_then(Path::parent);
-        Host { dotenv: Dotenv::of(folder.unwrap_or(Path::new("."))), compose_file }
+        Host { dotenv: folder.map(Dotenv::of).unwrap_or_default(), compose_file }
     }
 
     /// The place of a path of the Compose file, if that is known.
@@ -139,10 +139,11 @@ impl Host {
     /// Reads a file or a folder, which has the path `target` in the container. `source` is written
     /// as in the Compose file. A source that does not exist has no files.
     pub fn read(&self, source: &str, target: &str) -> Files {
-        if source.is_empty() || is_of_host(Path::new(source)) {
+        let path = self.locate(source);
+        if source.is_empty() || path.as_deref().is_some_and(is_of_host) {
             return Files::default();
         }
-        let files = self.locate(source).and_then(|it| self.walk(it, target.into()).ok());
+        let files = path.and_then(|it| self.walk(it, target.into()).ok());
         files.unwrap_or_else(|| Files::unknown(target))
     }
 

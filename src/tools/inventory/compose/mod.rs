@@ -48,7 +48,7 @@ const INCIDENTAL_VARIABLES: &str = "*password *secret *jaas* *credentials *.user
 /// These images only watch Kafka, or do not know it.
 const UNRELATED_IMAGES: &str = "prometheus alertmanager grafana* loki promtail kafka-exporter \
     kafka-lag-exporter node-exporter jmx-exporter kafka-ui kafdrop postgres mysql mariadb mongo \
-    redis minio nginx";
+    redis minio";
 
 const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
 

@@ -6,6 +6,7 @@ use faultline_scenario::settings::is_among;
 use faultline_scenario::settings::yaml::Yaml;
 use itertools::Itertools as _;
 
+use super::dotenv::Dotenv;
 use super::files::{Files, Host, Mention};
 use super::{HARMLESS, INCIDENTAL_VARIABLES, name_and_value, written_ends_of};
 
@@ -19,16 +20,28 @@ const OVERRIDES: &str = "compose.override.yaml compose.override.yml docker-compo
 const OF_PROJECT: &str = "COMPOSE_PROJECT_NAME COMPOSE_FILE COMPOSE_PROFILES";
 
 impl Host {
-    /// The existing files that Compose merges with this one, although this one does not name them.
-    pub fn overrides(&self) -> Vec<&str> {
+    /// The files that Compose merges with this one, although this one does not name them.
+    pub fn overrides(&self) -> Vec<String> {
         let Some(own) = &self.compose_file else { return Vec::new() };
-        let is_own = |path: &str| self.locate(path).as_ref() == Some(own);
-        let all = match self.dotenv.get("COMPOSE_FILE") {
-            Some(list) if list.split([':', ';']).any(is_own) => list.split([':', ';']).collect(),
-            None if DEFAULT_NAMES.split(' ').any(is_own) => OVERRIDES.split(' ').collect(),
-            Some(_) | None => Vec::new(),
-        };
-        all.into_iter().filter(|it| !is_own(it) && self.may_exist(it)).collect()
+        let (folder, here) = (own.with_file_name(""), Path::new("."));
+        let is_own = |path: &Path| path.canonicalize().ok() == own.canonicalize().ok();
+        let mut all = Vec::new();
+        if DEFAULT_NAMES.split(' ').any(|it| is_own(&folder.join(it))) {
+            all.extend(OVERRIDES.split(' ').filter(|it| self.may_exist(it)).map(str::to_owned));
+        }
+        let lists = [
+            (&*folder, self.dotenv.get("COMPOSE_FILE").map(str::to_owned)),
+            (here, Dotenv::of(here).get("COMPOSE_FILE").map(str::to_owned)),
+            (here, std::env::var("COMPOSE_FILE").ok()),
+        ];
+        for (start, list) in lists {
+            let names = list.iter().flat_map(|it| it.split([':', ';', ',']));
+            let (own, others): (Vec<_>, Vec<_>) = names.partition(|it| is_own(&start.join(it)));
+            if !own.is_empty() {
+                all.extend(others.into_iter().map(str::to_owned));
+            }
+        }
+        all
     }
 
     fn may_exist(&self, path: &str) -> bool {
@@ -41,10 +54,13 @@ impl Host {
         let extended = file.at("services").values().map(|it| it.at("extends/file"));
         let included = file.at("include").values().flat_map(|it| [it, it.at("path")]);
         let named = included.flat_map(|it| it.values().chain([it])).chain(extended);
-        let named = named.map(|it| it.text.as_str()).filter(|it| self.may_exist(it));
+        let named = named.map(|it| it.text.clone()).filter(|it| self.may_exist(it));
         // Another Compose file has mounts and variables of its own, which are not followed.
         for path in named.chain(self.overrides()) {
-            files.merge(Files::unknown(path));
+            files.merge(Files::unknown(&path));
+        }
+        if self.compose_file.is_none() && text_of(file).replace("$$", "").contains('$') {
+            files.merge(Files::unknown(".env"));
         }
         let text = ["name", "volumes"].map(|key| text_of(file.at(key))).join(" ");
         for (name, value) in self.dotenv.used_in(&format!("{text} {OF_PROJECT}")) {
@@ -60,7 +76,7 @@ impl Host {
         // A mount hides what a less deep one has in its place.
         let mounts = service.at("volumes").values().map(written_ends_of);
         for (source, target) in mounts.sorted_by_key(|it| Path::new(&it.1).components().count()) {
-            if log_directories.iter().any(|it| Path::new(it).starts_with(&target))
+            if log_directories.iter().any(|it| Path::new(it) == Path::new(&target))
                 && self.locate(&source).is_none()
             {
                 continue;
@@ -97,8 +113,8 @@ impl Host {
         files
     }
 
-    /// The files from which the image of a service is built. Those beside the Dockerfile have
-    /// checksums only if some file mentions at least this much.
+    /// The files from which the image of a service is built. They have checksums only if one of
+    /// them mentions at least this much. A Dockerfile that mentions Kafka always has one.
     pub fn files_of_image(&self, service: &Yaml, least: Mention) -> Files {
         let build = service.at("build");
         let mut files = Files::default();
@@ -126,6 +142,9 @@ impl Host {
         }
         if files.mention.max(sources.mention) < least {
             sources.checksums.clear();
+            if files.mention == Mention::Nothing {
+                files.checksums.clear();
+            }
         }
         files.merge(sources);
         files
