@@ -112,6 +112,11 @@ impl Opening {
                     + &harm.unwrap_or_default()
             }
         };
+        // The harm that a run had until then does not explain its panic.
+        if run.verdict == Verdict::Panicked {
+            let why = (language.say("why", json!({})), run.problems.join(" "));
+            return Opening { harm, parts: vec![why] };
+        }
 
         let (first, story) = (run.first_occurrence(), run.first_story());
         // The title of a failed run does not name the mode.

@@ -517,6 +517,17 @@ fn a_run_that_panicked_or_did_not_finish_is_not_judged_further() {
 }
 
 #[test]
+fn a_panic_is_explained_by_its_message_and_not_by_a_harm() {
+    for loses_tail in [false, true] {
+        let mut outcome = RunOf { acks: "1", loses_tail }.outcome();
+        outcome.end = End::Panicked("at src/x.rs:3".to_owned());
+        let runs = [RunReport::of(&scenario(), 1, &outcome)];
+        let opening = crate::answer::Opening::of(&runs[0], &runs, crate::Language::English);
+        assert_eq!(opening.parts, [("Why".to_owned(), "panicked: at src/x.rs:3".to_owned())]);
+    }
+}
+
+#[test]
 fn a_pause_runs_from_the_first_wish_to_the_next_acknowledgement() {
     let scenario = scenario();
     let history = &mut Vec::new();
