@@ -644,6 +644,11 @@ impl GroupUpdate<'_> {
     /// The initial rebalance is extended while members keep joining
     /// (`tryCompleteInitialRebalanceElseSchedule`).
     pub fn on_join_timer(&mut self) -> Outcome {
+        // An upgrade does not cancel this timer, so it can reach a later classic group with the
+        // same id. Kafka's `ClassicGroup.transitionTo` then throws an exception.
+        if self.group.state != ClassicGroupState::PreparingRebalance {
+            return Outcome::default();
+        }
         let Some(InitialDelay { delay_ms, remaining_ms }) = self.group.initial_delay.take() else {
             return self.complete_join_phase();
         };
