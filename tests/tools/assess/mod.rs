@@ -347,7 +347,9 @@ fn a_project_passes_against_its_baseline_until_a_mounted_file_changes() {
         2
     );
     // A pipe does not say which folder has its mounts and its `.env`.
-    for (key, expected) in [("volumes: [./s:/tmp]", 2), ("user: $A", 2), ("user: kafka", 0)] {
+    for (key, expected) in
+        [("volumes: [./s:/tmp]", 2), ("user: $A", 2), ("environment: [A]", 2), ("user: kafka", 0)]
+    {
         let file = format!("services:\n  kafka: {{image: apache/kafka, {key}}}");
         let piped = |rest| code(&format!("echo '{file}' | assess /dev/stdin {rest}"));
         assert_eq!(piped("--format json >piped.json"), 0, "{key}");
@@ -356,4 +358,11 @@ fn a_project_passes_against_its_baseline_until_a_mounted_file_changes() {
     assert_eq!(code("assess compose.yaml --baseline main.json"), 0);
     write("prod", "--config retention.ms=1000");
     assert_eq!(code("assess compose.yaml --baseline main.json"), 2);
+    // The `.env` that names a file in another folder also has its variables.
+    fs::create_dir(project.path().join("d")).unwrap();
+    write("d/k.yaml", "services:\n  kafka: {image: apache/kafka, user: $A}\n");
+    write(".env", "COMPOSE_FILE=d/k.yaml\nA=1");
+    assert_eq!(code("assess d/k.yaml --format json >main.json"), 0);
+    assert_eq!(code("assess d/k.yaml --baseline main.json"), 0);
+    assert_eq!(code("echo 0 >>.env; assess d/k.yaml --baseline main.json"), 2);
 }

@@ -141,7 +141,7 @@ fn the_sources_of_an_image_are_compared_if_they_may_configure_kafka() {
         ("RUN kafka-topics $(cat prod)", "%", true),
         ("ENV KAFKA_MIN_INSYNC_REPLICAS=%", "x", true),
         ("CMD tool -b kafka:9092 -r %", "x", true),
-        ("FROM python:3.1%", "consume('kafka:9092')", false),
+        ("ENV RF=%", "tool -b kafka:9092 -r $RF", true),
         ("COPY . .", "NewTopic('orders', 1, %)", true),
         ("COPY . .", "Producer(acks=%)", true),
         ("COPY . .", "consume('kafka:9092', callbacks=%)", false),
@@ -149,6 +149,8 @@ fn the_sources_of_an_image_are_compared_if_they_may_configure_kafka() {
     for ((build, dockerfile, file), (steps, text, counts)) in iproduct!(builds, texts) {
         let project = Project::of(build, &[(dockerfile, steps), (file, text)]);
         assert_eq!(project.shows_change(), counts, "{steps} and {text} in {build}");
+        let service = format!("{build}, command: kafka-topics");
+        assert!(Project::of(&service, &[(dockerfile, steps), (file, text)]).shows_change());
         let service = format!("{build}, environment: {{RF: %}}");
         let [steps, text] = [steps, text].map(|it| it.replace('%', "$RF"));
         let project = Project::of(&service, &[(dockerfile, &steps), (file, &text)]);
@@ -248,6 +250,7 @@ fn files_behind_an_unknown_variable_or_another_compose_file_are_unknown() {
     for file in [
         ("compose.override.yml", "x"),
         (".env", "COMPOSE_FILE=compose.yaml:prod.yaml"),
+        (".env", "COMPOSE_FILE=${PWD}/compose.yaml:${PWD}/prod.yaml"),
         (".env", "COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=./compose.yaml,prod.yaml"),
     ] {
         let project = Project::of("image: redis", &[file, ("prod.yaml", "x")]);

@@ -25,6 +25,11 @@ impl Dotenv {
         Dotenv(values)
     }
 
+    /// Adds the variables of `other`, which win.
+    pub fn merge(&mut self, other: Dotenv) {
+        self.0.extend(other.0);
+    }
+
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }

@@ -21,7 +21,7 @@ const BYTES_MAX: u64 = 256 << 20;
 /// A service that works with Kafka has one of these in its entry or its files, in any case.
 const SIGNS_OF_KAFKA: &str = "kafka topic broker 9092 bootstrap_server";
 /// A program that creates topics or decides about durability has one of these, or the word `acks`.
-const SIGNS_OF_SETTINGS: [&str; 14] = [
+const SIGNS_OF_SETTINGS: [&str; 15] = [
     "replica",
     "retention",
     "insync",
@@ -32,6 +32,7 @@ const SIGNS_OF_SETTINGS: [&str; 14] = [
     "kafka-configs",
     "rpk ",
     "topic create",
+    "create topic",
     "adminclient",
     "newtopic",
     "createtopic",
@@ -116,6 +117,8 @@ pub(super) struct Host {
     /// `None` if it is a pipe, so that nobody knows where its relative paths begin.
     pub compose_file: Option<PathBuf>,
     pub dotenv: Dotenv,
+    /// The other files of a `COMPOSE_FILE` that names this one.
+    pub listed_files: Vec<String>,
 }
 
 impl Host {
@@ -123,8 +126,27 @@ impl Host {
         // Compose does not follow a link to its file, but `/dev/stdin` has no folder of its own.
         let path = if path.starts_with("/dev") { path.canonicalize() } else { absolute(path) };
         let compose_file = path.ok().filter(|it| it.is_file());
-        let folder = compose_file.as_deref().and_then(Path::parent);
-        Host { dotenv: folder.map(Dotenv::of).unwrap_or_default(), compose_file }
+        let mut host = Host { compose_file, dotenv: Dotenv::default(), listed_files: Vec::new() };
+        let Some(own) = &host.compose_file else { return host };
+        let folder = own.with_file_name("");
+        host.dotenv = Dotenv::of(&folder);
+        // `COMPOSE_FILE` also lets Compose start in another folder, with that folder's `.env`.
+        let exported = std::env::var("COMPOSE_FILE").ok();
+        for start in [&*folder, Path::new(".")] {
+            let dotenv = Dotenv::of(start);
+            let is_own = |name: &String| {
+                let path = dotenv.resolve(name).and_then(|it| start.join(it).canonicalize().ok());
+                path == own.canonicalize().ok()
+            };
+            let lists = exported.as_deref().into_iter().chain(dotenv.get("COMPOSE_FILE"));
+            let names = lists.flat_map(|it| it.split([':', ';', ','])).map(str::to_owned);
+            let (own_names, others): (Vec<_>, Vec<_>) = names.partition(is_own);
+            if !own_names.is_empty() {
+                host.listed_files.extend(others);
+                host.dotenv.merge(dotenv);
+            }
+        }
+        host
     }
 
     /// The place of a path of the Compose file, if that is known.

@@ -86,7 +86,7 @@ impl Draft {
         self.leave_unread(INPUT, host.files_of_project(file).checksums);
         for other in host.overrides() {
             self.doubt(format!(
-                "Compose merges {other} with this file. Give the output of `docker compose config`."
+                "Compose may merge {other} into it. Give the output of `docker compose config`."
             ));
         }
         // The options of a driver can put a volume into memory, or on a shared disk.
@@ -477,18 +477,15 @@ fn unread_of_other(host: &Host, file: &Yaml, name: &str, service: &Yaml, image: 
         return Config::new();
     }
     let is_zookeeper = image.name.ends_with("zookeeper");
-    let (least, ignored) = match is_zookeeper {
-        true => (Mention::Nothing, NEVER_COMPARED),
-        false => (Mention::Settings, INCIDENTAL_VARIABLES),
-    };
+    let ignored = if is_zookeeper { NEVER_COMPARED } else { INCIDENTAL_VARIABLES };
     let mut files = host.files_of(file, service, &[]);
+    let keys = ["image", "build", "entrypoint", "command", "environment"];
+    let entry = keys.map(|it| text_of(service.at(it))).concat() + name;
+    files.mention = files.mention.max(Mention::of(&entry));
+    let sets_kafka = is_zookeeper || creates_topics(service) || files.mention == Mention::Settings;
+    let least = if sets_kafka { Mention::Nothing } else { Mention::Settings };
     files.merge(host.files_of_image(service, least));
-    let entry = ["image", "build", "entrypoint", "command", "environment"]
-        .map(|it| text_of(service.at(it)));
-    let may_use_kafka = is_zookeeper
-        || image.is_confluent()
-        || creates_topics(service)
-        || files.mention.max(Mention::of(&(entry.concat() + name))) > Mention::Nothing;
+    let may_use_kafka = sets_kafka || image.is_confluent() || files.mention > Mention::Nothing;
     if !may_use_kafka {
         return Config::new();
     }

@@ -6,7 +6,6 @@ use faultline_scenario::settings::is_among;
 use faultline_scenario::settings::yaml::Yaml;
 use itertools::Itertools as _;
 
-use super::dotenv::Dotenv;
 use super::files::{Files, Host, Mention};
 use super::{HARMLESS, INCIDENTAL_VARIABLES, name_and_value, written_ends_of};
 
@@ -20,26 +19,12 @@ const OVERRIDES: &str = "compose.override.yaml compose.override.yml docker-compo
 const OF_PROJECT: &str = "COMPOSE_PROJECT_NAME COMPOSE_FILE COMPOSE_PROFILES";
 
 impl Host {
-    /// The files that Compose merges with this one, although this one does not name them.
+    /// The files that Compose may merge with this one, although this one does not name them.
     pub fn overrides(&self) -> Vec<String> {
-        let Some(own) = &self.compose_file else { return Vec::new() };
-        let (folder, here) = (own.with_file_name(""), Path::new("."));
-        let is_own = |path: &Path| path.canonicalize().ok() == own.canonicalize().ok();
-        let mut all = Vec::new();
-        if DEFAULT_NAMES.split(' ').any(|it| is_own(&folder.join(it))) {
+        let name = self.compose_file.as_deref().and_then(Path::file_name);
+        let mut all = self.listed_files.clone();
+        if name.is_some_and(|it| is_among(DEFAULT_NAMES, &it.to_string_lossy())) {
             all.extend(OVERRIDES.split(' ').filter(|it| self.may_exist(it)).map(str::to_owned));
-        }
-        let lists = [
-            (&*folder, self.dotenv.get("COMPOSE_FILE").map(str::to_owned)),
-            (here, Dotenv::of(here).get("COMPOSE_FILE").map(str::to_owned)),
-            (here, std::env::var("COMPOSE_FILE").ok()),
-        ];
-        for (start, list) in lists {
-            let names = list.iter().flat_map(|it| it.split([':', ';', ',']));
-            let (own, others): (Vec<_>, Vec<_>) = names.partition(|it| is_own(&start.join(it)));
-            if !own.is_empty() {
-                all.extend(others.into_iter().map(str::to_owned));
-            }
         }
         all
     }
@@ -59,7 +44,7 @@ impl Host {
         for path in named.chain(self.overrides()) {
             files.merge(Files::unknown(&path));
         }
-        if self.compose_file.is_none() && text_of(file).replace("$$", "").contains('$') {
+        if self.compose_file.is_none() && needs_dotenv(file) {
             files.merge(Files::unknown(".env"));
         }
         let text = ["name", "volumes"].map(|key| text_of(file.at(key))).join(" ");
@@ -113,8 +98,8 @@ impl Host {
         files
     }
 
-    /// The files from which the image of a service is built. They have checksums only if one of
-    /// them mentions at least this much. A Dockerfile that mentions Kafka always has one.
+    /// The files from which the image of a service is built. Those beside the Dockerfile have
+    /// checksums only if some file mentions at least this much.
     pub fn files_of_image(&self, service: &Yaml, least: Mention) -> Files {
         let build = service.at("build");
         let mut files = Files::default();
@@ -142,13 +127,19 @@ impl Host {
         }
         if files.mention.max(sources.mention) < least {
             sources.checksums.clear();
-            if files.mention == Mention::Nothing {
-                files.checksums.clear();
-            }
         }
         files.merge(sources);
         files
     }
+}
+
+/// Whether a file has a placeholder, a variable without a value, or profiles.
+fn needs_dotenv(file: &Yaml) -> bool {
+    let is_open = |service: &Yaml| {
+        let mut variables = service.at("environment").items.iter().map(name_and_value);
+        service.at("profiles").exists() || variables.any(|(_, value)| value.is_empty())
+    };
+    text_of(file).replace("$$", "").contains('$') || file.at("services").values().any(is_open)
 }
 
 /// All keys and values below a node, each followed by a space.
