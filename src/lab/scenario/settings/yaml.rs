@@ -12,11 +12,13 @@ use super::{Entry, Refusal};
 pub struct Yaml {
     pub line: usize,
     pub text: String,
+    /// This tells a null from an empty text in quotes.
+    pub is_null: bool,
     /// The items of a list have empty keys.
     pub items: Vec<(String, Yaml)>,
 }
 
-static ABSENT: Yaml = Yaml { line: 0, text: String::new(), items: Vec::new() };
+static ABSENT: Yaml = Yaml { line: 0, text: String::new(), is_null: false, items: Vec::new() };
 
 /// Aliases can multiply the size of a document, and nesting uses the stack. Real files stay far
 /// below both limits.
@@ -121,8 +123,8 @@ impl Reader<'_> {
                 0
             }
             Event::Scalar(text, style, anchor, _) => {
-                let is_null = style == ScalarStyle::Plain && ["~", "null"].contains(&&*text);
-                node.text = if is_null { String::new() } else { text.trim().to_owned() };
+                node.is_null = style == ScalarStyle::Plain && ["", "~", "null"].contains(&&*text);
+                node.text = if node.is_null { String::new() } else { text.trim().to_owned() };
                 anchor
             }
             Event::SequenceStart(anchor, _) => {

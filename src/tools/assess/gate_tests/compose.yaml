@@ -56,7 +56,7 @@ services:
     volumes:
       - d3:/data
   topics:
-    image: example/tools:1
+    image: example/tools:1 # counts
     entrypoint: sh /scripts/topics.sh # counts
     environment:
       FACTOR: 3 # counts
@@ -67,7 +67,7 @@ services:
     volumes:
       - .:/scripts # counts
   console:
-    image: example/console:2 # harmless
+    image: provectuslabs/kafka-ui:v0.7.2
     environment:
       PORT: 8080 # harmless
 volumes:

@@ -1,6 +1,8 @@
 //! Changes the files beside a Compose file, and checks which changes a comparison sees.
 
-use faultline_inventory::{Inputs, UNKNOWN};
+use std::path::PathBuf;
+
+use faultline_inventory::{Inputs, Inventory, UNKNOWN};
 use itertools::iproduct;
 
 /// A Compose file with a further service, and the files beside it. In all of them, `%` stands for a
@@ -22,15 +24,14 @@ impl Project {
         self
     }
 
-    fn read(&self, value: &str) -> faultline_inventory::Inventory {
+    fn read(&self, value: &str) -> Inventory {
         let directory = tempfile::tempdir().expect("a temporary directory");
         for (name, text) in &self.files {
             let path = directory.path().join(name.replace('%', value));
             std::fs::create_dir_all(path.parent().expect("it has one")).expect("it is writable");
             std::fs::write(&path, text.replace('%', value)).expect("it is writable");
         }
-        let files = vec![directory.path().join("compose.yaml")];
-        faultline_inventory::read(&Inputs { files, ..Inputs::default() }).expect("it is valid")
+        inventory_of(directory.path().join("compose.yaml"))
     }
 
     fn shows_change(&self) -> bool {
@@ -40,8 +41,17 @@ impl Project {
     }
 
     fn has_unknown_files(&self) -> bool {
-        self.read("3").unread.values().flatten().any(|(_, it)| it == UNKNOWN)
+        has_unknown_parts(&self.read("3"))
     }
+}
+
+fn inventory_of(file: PathBuf) -> Inventory {
+    let inputs = Inputs { files: vec![file], ..Inputs::default() };
+    faultline_inventory::read(&inputs).expect("it is valid")
+}
+
+fn has_unknown_parts(cluster: &Inventory) -> bool {
+    cluster.unread.values().flatten().any(|(_, it)| it == UNKNOWN)
 }
 
 /// A script can compute the name of a file. So neither that name nor the mount may matter.
@@ -82,7 +92,25 @@ fn a_large_folder_is_compared_or_unknown() {
     }
 }
 
-/// Each way in which a file reaches a service is combined with each place that points to Kafka.
+/// Each has a part of an entry, and whether that service may change the cluster.
+const SERVICES: [(&str, bool); 14] = [
+    ("image: apache/kafka, command: make", true),
+    ("image: zookeeper", true),
+    ("image: ours", true),
+    ("image: our-exporter", true),
+    ("image: ours/console", true),
+    ("image: postgres, command: sh /s/a.sh", true),
+    ("image: postgres, entrypoint: [/s/a.sh]", true),
+    ("image: postgres, post_start: [{command: /s/a.sh}]", true),
+    ("image: postgres, healthcheck: {test: /s/a.sh}", true),
+    ("image: redis, build: .", true),
+    ("image: postgres, command: postgres -c fsync=on, healthcheck: {test: pg_isready}", false),
+    ("image: redis, command: [redis-server, --save]", false),
+    ("image: prom/prometheus, command: [--config.file=/s/list]", false),
+    ("image: redpandadata/console, restart: always", false),
+];
+
+/// No word in these files points to Kafka, because a script needs none to create a topic.
 #[test]
 fn each_file_of_a_service_that_may_use_kafka_is_compared() {
     let ways = [
@@ -105,56 +133,83 @@ fn each_file_of_a_service_that_may_use_kafka_is_compared() {
         ("volumes: ['${SCRIPTS:?set it}:/s']", "s/list"),
         ("volumes: ['bound:/s']", "s/list"),
     ];
-    // Each has a part of the entry, the text of the file, and whether that file counts.
-    let signs = [
-        ("image: apache/kafka, command: make", "", true),
-        ("image: zookeeper", "", true),
-        ("image: ours, command: kafka-gitops apply", "", true),
-        ("image: ours, environment: {SERVERS: 'k1:9092'}", "", true),
-        ("image: ours", "resource \"kafka_topic\"", true),
-        ("image: our-exporter", "NewTopic", true),
-        ("image: ours, networks: [kafka]", "", false),
-        ("image: ours", "", false),
-        ("image: prom/prometheus", "kafka", false),
-    ];
     let values = "SCRIPTS=./s\nEMPTY=\nCOMMENTED=./s # for now";
-    for ((way, file), (sign, text, counts)) in iproduct!(ways, signs) {
-        let files = [("s/a.sh", ""), (".env", values), (file, &format!("{text} %"))];
-        let project = Project::of(&format!("{sign}, {way}"), &files)
+    for ((way, file), (service, counts)) in iproduct!(ways, SERVICES) {
+        let files = [("s/a.sh", ""), (".env", values), (file, "%")];
+        let project = Project::of(&format!("{service}, {way}"), &files)
             .with_top_level("volumes: {bound: {driver_opts: {o: bind, device: ./s}}}");
-        assert_eq!(project.shows_change(), counts, "{file} of {sign}, {way}");
+        assert_eq!(project.shows_change(), counts, "{file} of {service}, {way}");
     }
 }
 
 #[test]
-fn the_sources_of_an_image_are_compared_if_they_may_configure_kafka() {
+fn each_source_of_an_image_is_compared() {
     let builds = [
         ("build: .", "Dockerfile", "prod"),
         ("build: ./s", "s/Dockerfile", "s/prod"),
         ("build: {context: s, dockerfile: ../init.docker}", "init.docker", "s/prod"),
         ("build: ./s", "s/dockerfile", "s/prod"),
+        ("build: ./s", "s/Containerfile", "s/prod"),
         ("build: {context: s, additional_contexts: {more: t}}", "s/Dockerfile", "t/prod"),
         ("build: {context: s, additional_contexts: [more=t]}", "s/Dockerfile", "t/prod"),
         ("build: {dockerfile: s/Dockerfile}", "s/Dockerfile", "prod"),
     ];
-    let texts = [
-        ("RUN kafka-topics $(cat prod)", "%", true),
-        ("ENV KAFKA_MIN_INSYNC_REPLICAS=%", "x", true),
-        ("CMD tool -b kafka:9092 -r %", "x", true),
-        ("ENV RF=%", "tool -b kafka:9092 -r $RF", true),
-        ("COPY . .", "NewTopic('orders', 1, %)", true),
-        ("COPY . .", "Producer(acks=%)", true),
-        ("COPY . .", "consume('kafka:9092', callbacks=%)", false),
-    ];
-    for ((build, dockerfile, file), (steps, text, counts)) in iproduct!(builds, texts) {
-        let project = Project::of(build, &[(dockerfile, steps), (file, text)]);
-        assert_eq!(project.shows_change(), counts, "{steps} and {text} in {build}");
-        let service = format!("{build}, command: kafka-topics");
-        assert!(Project::of(&service, &[(dockerfile, steps), (file, text)]).shows_change());
-        let service = format!("{build}, environment: {{RF: %}}");
-        let [steps, text] = [steps, text].map(|it| it.replace('%', "$RF"));
-        let project = Project::of(&service, &[(dockerfile, &steps), (file, &text)]);
+    let changes = [["%", "x", "x"], ["x", "%", "x"], ["x", "x", "%"]];
+    for ((build, dockerfile, file), [steps, text, value]) in iproduct!(builds, changes) {
+        let service = format!("{build}, environment: {{RF: {value}}}");
+        let project = Project::of(&service, &[(dockerfile, steps), (file, text)]);
         assert!(project.shows_change(), "{steps} and {text} in {service}");
+    }
+}
+
+#[test]
+fn an_image_is_compared_unless_its_program_is_known() {
+    let roles = ["command: --help", "environment: {KAFKA_NODE_ID: 4}"];
+    let images = [
+        ("ours/init:%", true),
+        ("ours/kafka:4.1.0-%", true),
+        ("ours/init:1@sha256:%", true),
+        ("apache/kafka:4.1.%", false),
+        ("confluentinc/cp-kafka:8.1.%", false),
+    ];
+    for (role, (image, counts)) in iproduct!(roles, images) {
+        let project = Project::of(&format!("image: '{image}', {role}"), &[]);
+        assert_eq!(project.shows_change(), counts, "{image} with {role}");
+    }
+    for image in ["zookeeper:3.9.%", "postgres:1%", "provectuslabs/kafka-ui:v0.%"] {
+        assert!(!Project::of(&format!("image: '{image}'"), &[]).shows_change(), "{image}");
+    }
+}
+
+/// Some files create their topics in a health check, so that clients can wait for them.
+#[test]
+fn a_health_check_is_compared_unless_it_only_reads() {
+    let commands = [
+        ("kafka-topics --create --if-not-exists --replication-factor VALUE", true),
+        ("kafka-topics --list && kafka-topics --create --replication-factor VALUE", true),
+        ("nc -z k1 9092; /init.sh VALUE", true),
+        ("echo $$(/init.sh VALUE)", true),
+        ("curl -sd replication_factor=VALUE rest/topics", true),
+        ("curl -fsS localhost:808VALUE/health", false),
+        ("/opt/kafka/bin/kafka-topics.sh --bootstrap-server kVALUE --list >/dev/null 2>&1", false),
+        ("echo ruok | nc -w VALUE localhost 2181 || exit 1", false),
+    ];
+    let forms = ["'TEST'", "[CMD-SHELL, 'TEST']", "[CMD, /bin/bash, -c, 'TEST']"];
+    let services = ["image: ours", "image: apache/kafka, environment: {KAFKA_NODE_ID: 4}"];
+    for ((command, counts), form, service, value) in
+        iproduct!(commands, forms, services, ["%", "${A}"])
+    {
+        let test = form.replace("TEST", &command.replace("VALUE", value));
+        let service = format!("{service}, healthcheck: {{test: {test}}}");
+        assert_eq!(Project::of(&service, &[(".env", "A=%")]).shows_change(), counts, "{service}");
+    }
+}
+
+#[test]
+fn a_database_is_compared_if_another_service_takes_its_mounts() {
+    for way in ["extends: db", "extends: {service: db}", "volumes_from: ['db:ro']"] {
+        let both = format!("command: /s/a.sh, {way}}}\n  db: {{image: redis, volumes: ['./s:/s']");
+        assert!(Project::of(&both, &[("s/a.sh", "%")]).shows_change(), "{way}");
     }
 }
 
@@ -203,7 +258,7 @@ fn the_entry_of_a_service_that_may_use_kafka_is_compared() {
         ("environment: {KAFKA_SERVERS: k1, RF: %}", "", true),
         ("environment: {KAFKA_SERVERS: k1, CONFIG_KEY: %}", "", true),
         ("environment: {KAFKA_SERVERS: k1, LOG_LEVEL: %}", "", false),
-        ("environment: {DATABASE: db, WORKERS: %}", "", false),
+        ("environment: {DATABASE: db, WORKERS: %}", "", true),
         ("environment: {SERVERS: $A, RF: %}", "A=k1:9092", true),
         ("command: kafka-init $FACTOR", "FACTOR=%", true),
         ("command: kafka-init $FACTOR", "FACTOR: %", true),
@@ -240,6 +295,7 @@ fn files_behind_an_unknown_variable_or_another_compose_file_are_unknown() {
         ("image: netdata, volumes: ['${PROC:-/proc}:/host/proc']", "", false),
         ("image: redis, volumes: ['$A:/data']", "", false),
         ("extends: {file: other.yaml, service: init}", "", true),
+        ("extends: {file: ./compose.yaml, service: k1}", "", false),
         ("image: redis", "include: [other.yaml]", true),
         ("image: redis", "include: [{path: [other.yaml]}]", true),
     ];
@@ -247,17 +303,60 @@ fn files_behind_an_unknown_variable_or_another_compose_file_are_unknown() {
         let project = Project::of(service, &[("other.yaml", "services:")]).with_top_level(line);
         assert_eq!(project.has_unknown_files(), is_unknown, "{service} with {line}");
     }
-    for file in [
-        ("compose.override.yml", "x"),
-        (".env", "COMPOSE_FILE=compose.yaml:prod.yaml"),
-        (".env", "COMPOSE_FILE=${PWD}/compose.yaml:${PWD}/prod.yaml"),
-        (".env", "COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=./compose.yaml,prod.yaml"),
-    ] {
-        let project = Project::of("image: redis", &[file, ("prod.yaml", "x")]);
-        assert!(project.has_unknown_files(), "{file:?}");
-        assert_eq!(project.read("3").unclear.len(), 1, "no rule may pass with {file:?}");
+}
+
+/// `docker compose config` of Compose 5.5.1 merges a second file in the same cases.
+#[test]
+fn no_gate_passes_if_compose_merges_a_second_file() {
+    // Each has a file `.env`, and whether it lists a second file. Without a list, that is `None`.
+    let lists = [
+        ("", None),
+        ("COMPOSE_FILE=compose.yaml", Some(false)),
+        ("COMPOSE_FILE=compose.yaml:prod.yaml", Some(true)),
+        ("COMPOSE_FILE=${PWD}/compose.yaml:${PWD}/prod.yaml", Some(true)),
+        ("COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=./compose.yaml,prod.yaml", Some(true)),
+    ];
+    let others = [
+        ("compose.override.yml", true),
+        ("docker-compose.override.yaml", true),
+        ("compose.test.yaml", false),
+    ];
+    for ((values, is_listed), (other, is_default)) in iproduct!(lists, others) {
+        let files = [(".env", values), (other, "x"), ("prod.yaml", "x")];
+        let project = Project::of("image: redis", &files);
+        let is_merged = is_listed.unwrap_or(is_default);
+        assert_eq!(project.has_unknown_files(), is_merged, "{files:?}");
+        assert_eq!(project.read("3").unclear.len(), usize::from(is_merged), "{files:?}");
     }
-    assert_eq!(Project::of("image: redis", &[]).read("3").unclear, []);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_piped_file_has_unknown_parts_only_if_it_needs_its_folder() {
+    use std::io::Write as _;
+    use std::os::fd::AsRawFd as _;
+
+    let parts = [
+        ("environment: {A: ''}", false),
+        ("environment: [A=]", false),
+        ("command: echo $$A", false),
+        ("volumes: ['/no/such/folder:/s']", false),
+        ("environment: {A: }", true),
+        ("environment: {A: null}", true),
+        ("environment: [A]", true),
+        ("command: echo $A", true),
+        ("volumes: ['./s:/s']", true),
+        ("build: .", true),
+    ];
+    for (image, (part, is_unknown)) in iproduct!(["ours", "zookeeper"], parts) {
+        let project = Project::of(&format!("image: {image}, {part}"), &[])
+            .with_top_level("volumes: {d1: {}, d2: {}, d3: {}}");
+        let (reader, mut writer) = std::io::pipe().expect("a pipe");
+        writer.write_all(project.files[0].1.as_bytes()).expect("it fits into the pipe");
+        drop(writer);
+        let cluster = inventory_of(format!("/dev/fd/{}", reader.as_raw_fd()).into());
+        assert_eq!(has_unknown_parts(&cluster), is_unknown, "{part} of {image}");
+    }
 }
 
 #[test]

@@ -18,27 +18,6 @@ use crate::unread::{UNKNOWN, checksum};
 const FILES_MAX: usize = 5_000;
 const BYTES_MAX: u64 = 256 << 20;
 
-/// A service that works with Kafka has one of these in its entry or its files, in any case.
-const SIGNS_OF_KAFKA: &str = "kafka topic broker 9092 bootstrap_server";
-/// A program that creates topics or decides about durability has one of these, or the word `acks`.
-const SIGNS_OF_SETTINGS: [&str; 15] = [
-    "replica",
-    "retention",
-    "insync",
-    "unclean",
-    "idempoten",
-    "requiredacks",
-    "kafka-topics",
-    "kafka-configs",
-    "rpk ",
-    "topic create",
-    "create topic",
-    "adminclient",
-    "newtopic",
-    "createtopic",
-    "create_topic",
-];
-
 /// A service that monitors its host mounts these.
 const OF_HOST: &str = "/ /proc /proc/* /sys /sys/* /dev /dev/disk /run /var/run /var/log \
     /var/log/* /run/log/* /var/lib/docker /var/lib/docker/containers /var/lib/docker/volumes";
@@ -56,60 +35,12 @@ const OF_LOG_DIRECTORY: &str =
 /// `faultline assess` writes these beside its `report.json`.
 const OF_REPORT: &str = "report.html cluster.toml runs fixes.sh reassignment.json snapshot.json";
 
-/// How much a text says about Kafka, the least first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(super) enum Mention {
-    #[default]
-    Nothing,
-    Kafka,
-    /// It may create topics, or set what protects their records.
-    Settings,
-}
+/// Checksums, by the paths in the container. A later file hides one with the same path.
+pub(super) type Files = Config;
 
-impl Mention {
-    pub fn of(text: &str) -> Mention {
-        let text = text.to_ascii_lowercase();
-        let begins_word = |(at, _): (usize, _)| !text[..at].ends_with(char::is_alphabetic);
-        let has_acks = text.match_indices("acks").any(begins_word);
-        if has_acks || SIGNS_OF_SETTINGS.iter().any(|it| text.contains(it)) {
-            Mention::Settings
-        } else if SIGNS_OF_KAFKA.split(' ').any(|it| text.contains(it)) {
-            Mention::Kafka
-        } else {
-            Mention::Nothing
-        }
-    }
-}
-
-/// Some files of one service.
-#[derive(Default)]
-pub(super) struct Files {
-    /// By the paths in the container.
-    pub checksums: Config,
-    /// The most that one of them says.
-    pub mention: Mention,
-}
-
-impl Files {
-    /// Files that nobody has read may say anything.
-    pub fn unknown(path: &str) -> Files {
-        let checksums = Config::from([(path.to_owned(), UNKNOWN.to_owned())]);
-        Files { checksums, mention: Mention::Settings }
-    }
-
-    pub fn add(&mut self, path: String, content: impl AsRef<[u8]>) {
-        if self.mention < Mention::Settings {
-            let own = Mention::of(&String::from_utf8_lossy(content.as_ref()));
-            self.mention = self.mention.max(own);
-        }
-        self.checksums.insert(path, checksum(content));
-    }
-
-    /// A file of `other` hides one with the same path.
-    pub fn merge(&mut self, other: Files) {
-        self.checksums.extend(other.checksums);
-        self.mention = self.mention.max(other.mention);
-    }
+/// The entry of [`Files`] for a path that cannot be read.
+pub(super) fn unknown(path: &str) -> (String, String) {
+    (path.to_owned(), UNKNOWN.to_owned())
 }
 
 /// The surroundings of a Compose file.
@@ -117,8 +48,8 @@ pub(super) struct Host {
     /// `None` if it is a pipe, so that nobody knows where its relative paths begin.
     pub compose_file: Option<PathBuf>,
     pub dotenv: Dotenv,
-    /// The other files of a `COMPOSE_FILE` that names this one.
-    pub listed_files: Vec<String>,
+    /// The other files of a `COMPOSE_FILE` that names this one, or `None` if none does.
+    pub listed_files: Option<Vec<String>>,
 }
 
 impl Host {
@@ -126,7 +57,7 @@ impl Host {
         // Compose does not follow a link to its file, but `/dev/stdin` has no folder of its own.
         let path = if path.starts_with("/dev") { path.canonicalize() } else { absolute(path) };
         let compose_file = path.ok().filter(|it| it.is_file());
-        let mut host = Host { compose_file, dotenv: Dotenv::default(), listed_files: Vec::new() };
+        let mut host = Host { compose_file, dotenv: Dotenv::default(), listed_files: None };
         let Some(own) = &host.compose_file else { return host };
         let folder = own.with_file_name("");
         host.dotenv = Dotenv::of(&folder);
@@ -142,7 +73,7 @@ impl Host {
             let names = lists.flat_map(|it| it.split([':', ';', ','])).map(str::to_owned);
             let (own_names, others): (Vec<_>, Vec<_>) = names.partition(is_own);
             if !own_names.is_empty() {
-                host.listed_files.extend(others);
+                host.listed_files.get_or_insert_default().extend(others);
                 host.dotenv.merge(dotenv);
             }
         }
@@ -166,7 +97,7 @@ impl Host {
             return Files::default();
         }
         let files = path.and_then(|it| self.walk(it, target.into()).ok());
-        files.unwrap_or_else(|| Files::unknown(target))
+        files.unwrap_or_else(|| Files::from([unknown(target)]))
     }
 
     pub fn text_of_file(&self, source: &str) -> Option<String> {
@@ -187,7 +118,7 @@ impl Host {
             }
             if source.is_file() {
                 bytes += source.metadata()?.len();
-                if bytes > BYTES_MAX || files.checksums.len() >= FILES_MAX {
+                if bytes > BYTES_MAX || files.len() >= FILES_MAX {
                     return Err(ErrorKind::FileTooLarge.into());
                 }
                 let content = match std::fs::read(&source) {
@@ -196,12 +127,13 @@ impl Host {
                     result => result?,
                 };
                 if !has_incidental_content(&name_of(&source), &content) {
-                    files.add(target.display().to_string(), content);
+                    files.insert(target.display().to_string(), checksum(content));
                 }
             } else if source.is_dir() {
                 // A link can lead to a folder a second time, so only the link itself counts then.
                 if let Ok(link) = written.read_link() {
-                    files.add(target.display().to_string(), link.as_os_str().as_encoded_bytes());
+                    let link = link.as_os_str().as_encoded_bytes();
+                    files.insert(target.display().to_string(), checksum(link));
                 }
                 if folders.insert(source.clone()) {
                     let entries = entries_of(&source)?.into_iter();

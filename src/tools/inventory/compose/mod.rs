@@ -3,6 +3,7 @@
 
 mod dotenv;
 mod files;
+mod harmless;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,8 +13,8 @@ use faultline_scenario::settings::yaml::Yaml;
 use faultline_scenario::settings::{Entry, Refusal, is_among, listed, matters, with_defaults};
 use itertools::Itertools as _;
 
-use self::files::{Host, Mention};
-use self::sources::text_of;
+use self::files::Host;
+use self::harmless::{INCIDENTAL_VARIABLES, harmless_keys, is_unrelated};
 use crate::draft::{Draft, Sign};
 use crate::unread::{INPUT, NEVER_COMPARED, checksum, leaves};
 use crate::{Config, Origin, Platform, Storage};
@@ -30,25 +31,11 @@ const DECISIVE: &str = "process.roles controller.quorum.voters broker.rack";
 /// The keys of a node's service that are read.
 const READ: &str = "image environment volumes tmpfs scale";
 
-/// The keys that cannot change whether a service runs, its settings or its data.
-const HARMLESS: &str = "ports expose depends_on healthcheck labels annotations logging tty \
-    stdin_open pull_policy << x-*";
-
 /// An assessment does not depend on these keys, but a change of one can make a node fail. A key
-/// that is in none of these lists makes the file one that was only partly understood.
+/// that is neither read, compared nor harmless makes the file only partly understood.
 const COMPARED: &str = "build command entrypoint deploy container_name hostname domainname \
     networks network_mode links external_links extra_hosts dns* restart user group_add working_dir \
-    ulimits sysctls cap_* security_opt privileged init platform stop_* mem* cpu* shm_size";
-
-/// These variables of a client are credentials, or set its logging. Any other one may describe a
-/// topic.
-const INCIDENTAL_VARIABLES: &str = "*password *secret *jaas* *credentials *.username *api.key \
-    *access.key *secret.key *.pass *token *log.level *loglevel *log4j* logging.level.*";
-
-/// These images only watch Kafka, or do not know it.
-const UNRELATED_IMAGES: &str = "prometheus alertmanager grafana* loki promtail kafka-exporter \
-    kafka-lag-exporter node-exporter jmx-exporter kafka-ui kafdrop postgres mysql mariadb mongo \
-    redis minio";
+    ulimits sysctls cap_* security_opt privileged init platform stop_* mem* cpu* shm_size healthcheck";
 
 const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
 
@@ -83,7 +70,7 @@ impl Draft {
         }
         self.leave_unread(INPUT, leaves(file, UNDERSTOOD_AT_TOP));
         let host = Host::of(Path::new(&self.place));
-        self.leave_unread(INPUT, host.files_of_project(file).checksums);
+        self.leave_unread(INPUT, host.files_of_project(file));
         for other in host.overrides() {
             self.doubt(format!(
                 "Compose may merge {other} into it. Give the output of `docker compose config`."
@@ -123,7 +110,9 @@ impl Draft {
             }
             let settings = self.node_settings(name, service, &image)?;
             let Some(mut entries) = settings else {
-                self.leave_unread_in(name, unread_of_other(&host, file, name, service, &image));
+                if !is_unrelated(services, name, &image) {
+                    self.leave_unread_in(name, unread_of_other(&host, file, service, &image));
+                }
                 continue;
             };
             let has_id = entries
@@ -149,11 +138,13 @@ impl Draft {
                 ));
             }
             brokers.extend(id.filter(|_| is_broker));
-            let understood = format!("{READ} {HARMLESS} {COMPARED}");
+            let harmless = harmless_keys(service);
+            let understood = format!("{READ} {harmless} {COMPARED}");
             let directories = Vec::from_iter(directory.split(','));
-            let mut unread = host.files_of(file, service, &directories).checksums;
-            unread.extend(host.files_of_image(service, Mention::Nothing).checksums);
-            unread.extend(leaves(service, &format!("{READ} {HARMLESS}")));
+            let mut unread = host.files_of(file, service, &directories);
+            unread.extend(host.files_of_image(service));
+            unread.extend(image.unread());
+            unread.extend(leaves(service, &format!("{READ} {harmless}")));
             unread.extend(checksums_of_variables(service, |key| {
                 !is_among(NEVER_COMPARED, key)
                     && key.strip_prefix("kafka.").is_none_or(|key| is_among(OF_IMAGE, key))
@@ -356,6 +347,8 @@ impl Draft {
 /// `confluentinc/cp-kafka:7.6.0` has the path `confluentinc/cp-kafka`, the name `cp-kafka` and the
 /// tag `7.6.0`.
 struct Image {
+    /// All of it, with its digest.
+    reference: String,
     path: String,
     name: String,
     tag: String,
@@ -363,14 +356,15 @@ struct Image {
 
 impl Image {
     fn of(service: &Yaml) -> Image {
-        let whole = with_defaults(&service.at("image").text, ":-");
-        let whole = whole.split('@').next().unwrap_or_default();
+        let reference = with_defaults(&service.at("image").text, ":-");
+        let whole = reference.split('@').next().unwrap_or_default();
         let (path, tag) =
             whole.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((whole, ""));
         Image {
             path: path.to_owned(),
             name: path.rsplit('/').next().unwrap_or(path).to_owned(),
             tag: tag.to_owned(),
+            reference,
         }
     }
 
@@ -380,6 +374,16 @@ impl Image {
 
     fn is_official(&self) -> bool {
         self.is_confluent() || self.path.contains("apache/")
+    }
+
+    fn has_known_maker(&self) -> bool {
+        self.is_official()
+            || is_among("*bitnami* *wurstmeister* zookeeper */library/zookeeper", &self.path)
+    }
+
+    /// A new tag of somebody's own image may bring other scripts or settings.
+    fn unread(&self) -> Option<(String, String)> {
+        (!self.has_known_maker()).then(|| ("image".to_owned(), checksum(&self.reference)))
     }
 
     fn data_directory(&self) -> &'static str {
@@ -400,12 +404,7 @@ impl Image {
         let tag = match self.tag.split_once('-') {
             // The version of Scala comes first.
             Some((_, kafka)) if self.path.contains("wurstmeister") => kafka,
-            _ if self.is_official()
-                || self.path.contains("bitnami")
-                || self.path.contains("wurstmeister") =>
-            {
-                &self.tag
-            }
+            _ if self.has_known_maker() => &self.tag,
             _ => return None,
         };
         let mut numbers = tag.split(['.', '-']).map(str::parse::<u8>);
@@ -470,27 +469,15 @@ fn creates_topics(service: &Yaml) -> bool {
         || service.at("environment/KAFKA_CREATE_TOPICS").exists()
 }
 
-/// The checksums of a service that is no node. It has some if it keeps the metadata, or may create
-/// topics or change settings.
-fn unread_of_other(host: &Host, file: &Yaml, name: &str, service: &Yaml, image: &Image) -> Config {
-    if is_among(UNRELATED_IMAGES, &image.name) {
-        return Config::new();
-    }
+/// The checksums of a service that is no node. It may keep the metadata, create topics or change
+/// settings.
+fn unread_of_other(host: &Host, file: &Yaml, service: &Yaml, image: &Image) -> Config {
     let is_zookeeper = image.name.ends_with("zookeeper");
     let ignored = if is_zookeeper { NEVER_COMPARED } else { INCIDENTAL_VARIABLES };
-    let mut files = host.files_of(file, service, &[]);
-    let keys = ["image", "build", "entrypoint", "command", "environment"];
-    let entry = keys.map(|it| text_of(service.at(it))).concat() + name;
-    files.mention = files.mention.max(Mention::of(&entry));
-    let sets_kafka = is_zookeeper || creates_topics(service) || files.mention == Mention::Settings;
-    let least = if sets_kafka { Mention::Nothing } else { Mention::Settings };
-    files.merge(host.files_of_image(service, least));
-    let may_use_kafka = sets_kafka || image.is_confluent() || files.mention > Mention::Nothing;
-    if !may_use_kafka {
-        return Config::new();
-    }
-    let mut unread = files.checksums;
-    unread.extend(leaves(service, &format!("{HARMLESS} image environment")));
+    let mut unread = host.files_of(file, service, &[]);
+    unread.extend(host.files_of_image(service));
+    unread.extend(image.unread());
+    unread.extend(leaves(service, &format!("{} image environment", harmless_keys(service))));
     unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
     unread
 }
