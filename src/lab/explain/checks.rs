@@ -88,6 +88,7 @@ pub fn mode_of(cause: Cause) -> Option<Mode> {
         Cause::StaleCoordinator => DeposedTransactionCoordinator,
         Cause::EpochBumpForgotten => EpochBumpForgotten,
         Cause::MemberIdForgotten => MemberIdForgotten,
+        Cause::JoinRetryRejected => JoinRetryRejected,
         Cause::RetriedTooLate => RetriedTooLate,
         Cause::ExpiredInFlight => ExpiredInFlight,
         Cause::MarkerMissed => MarkerMissed,

@@ -198,6 +198,9 @@ causes! {
     /// A coordinator stores a member id only with an assignment
     /// (`GroupMetadataManager.completeClassicGroupJoin`).
     MemberIdForgotten: KnownDefect("unconfirmed");
+    /// A coordinator treats the retry of a static member's join as a second member
+    /// (`GroupMetadataManager.throwIfInstanceIdIsUnreleased`, pull request 23542).
+    JoinRetryRejected: KnownDefect("unconfirmed");
     /// The limit of requests in flight counts for each broker, and a leader knows five batches of a
     /// producer (`RecordAccumulator.shouldStopDrainBatchesForPartition`, `ProducerStateEntry`).
     RetriedTooLate: KnownDefect("unconfirmed");

@@ -974,6 +974,10 @@ modes! {
         scenario: "member-id-forgotten",
         defect: Confirmed::Nowhere,
     }
+    JoinRetryRejected {
+        scenario: "static-member-meets-itself",
+        defect: Confirmed::Nowhere,
+    }
     RetriedTooLate {
         scenario: "retried-too-late",
         defect: Confirmed::Nowhere,

@@ -146,6 +146,7 @@ impl ClusterState {
 
     pub(super) fn generation_joined(&mut self, client: Name, generation: i32) {
         self.decisions.members.entry(client).and_modify(|member| member.has_joined = true);
+        self.set_join_in_doubt(client, false);
         let Some(group) = self.settings.clients.get(&client).and_then(|client| client.group) else {
             return;
         };

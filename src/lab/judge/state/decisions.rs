@@ -36,8 +36,6 @@ pub(crate) struct Member {
     pub replacements: u32,
     /// The coordinator has added it to the group since it started.
     pub is_admitted: bool,
-    /// Its join has failed after that admission, so it does not know that it is in the group.
-    pub has_missed_admission: bool,
     pub has_joined: bool,
     pub is_group_deleted: bool,
 }
@@ -125,11 +123,11 @@ impl ClusterState {
                     has_predecessor: members.contains_key(&machine),
                     replacements: 0,
                     is_admitted: false,
-                    has_missed_admission: false,
                     has_joined: false,
                     is_group_deleted: false,
                 };
                 members.insert(machine, member);
+                self.set_join_in_doubt(machine, false);
             }
             Detail::MemberReplaced { group, instance } => {
                 let replaced = members
@@ -146,9 +144,14 @@ impl ClusterState {
             }
             Detail::OffsetsDeleted { topic } => self.offsets_deleted(machine, topic),
             Detail::JoinInDoubt => {
-                if let Some(member) = members.get_mut(&machine) {
-                    // A run on Kafka does not see the decisions of a coordinator.
-                    member.has_missed_admission |= member.is_admitted || self.is_real;
+                // A run on Kafka does not see the decisions of a coordinator.
+                let may_hold_its_id = |member: &Member| {
+                    member.instance.is_some()
+                        && !member.has_joined
+                        && (member.is_admitted || self.is_real)
+                };
+                if members.get(&machine).is_some_and(may_hold_its_id) {
+                    self.set_join_in_doubt(machine, true);
                 }
             }
             Detail::MemberFailed { error } => {
@@ -158,6 +161,12 @@ impl ClusterState {
                 );
             }
         }
+    }
+
+    /// While a static member does not know of its admission, its retry counts as a second member.
+    pub(super) fn set_join_in_doubt(&mut self, member: Name, is_in_doubt: bool) {
+        let (subject, cause) = (Subject::Client(member), Cause::JoinRetryRejected);
+        self.ledger.set(self.now, NoDuplicates, subject, cause, is_in_doubt);
     }
 
     fn controller_decided(&mut self, controller: Name, decision: &Decision) {

@@ -258,12 +258,21 @@ stories! {
     a_lone_static_member_meets_a_first_attempt_that_the_coordinator_has_stored: r#"
         set c2 group.protocol "consumer"; c2 is-static; c2 subscribes
         group admits {2|1|2}; c2 join-fails; {||c2 joins 1}; wait 1
-        c2 fails UnreleasedInstanceId {|! fatal-error|! fatal-error}"#;
+        c2 fails UnreleasedInstanceId ! fatal-error{=JoinRetryRejected||}"#;
 
     a_lone_static_member_meets_itself_only_if_its_join_failed_after_its_admission: r#"
         set c2 group.protocol "consumer"; c2 is-static; c2 subscribes
         {||c2 join-fails}; group admits 2; {c2 join-fails||}; wait 1
-        c2 fails UnreleasedInstanceId {|! fatal-error|! fatal-error}"#;
+        c2 fails UnreleasedInstanceId ! fatal-error{=JoinRetryRejected||}"#;
+
+    a_failed_join_is_named_before_and_after_the_timeout: r#"
+        set c2 group.protocol "consumer"; c2 is-static; c2 subscribes; group admits 2; c2 join-fails
+        wait {1|6}; c2 fails UnreleasedInstanceId ! fatal-error=JoinRetryRejected"#;
+
+    on_kafka_a_lone_static_member_meets_itself_only_after_its_own_failed_join: r#"
+        set c2 group.protocol "consumer"; on kafka; c2 is-static; c2 subscribes
+        {c2 join-fails||c1 join-fails|c2 join-fails; c2 joins 1}; wait 1
+        c2 fails UnreleasedInstanceId ! fatal-error{=JoinRetryRejected|||}"#;
 
     a_commit_for_a_deleted_topic_may_overwrite_one_for_the_next: "
         healthy; c1 subscribes; c1 processes a@0 b@1; delete; elect 1/0 1 in=orders#2-0; c1 \

@@ -303,6 +303,10 @@ fn story_of(cause: Cause) -> Option<&'static str> {
              c2 joins 3 as=new under=1; {|c2 stored 3}; *elect 2/1 2 in=offsets-0; c2 fails \
              FencedInstanceId ! fatal-error"
         }
+        Cause::JoinRetryRejected => {
+            r#"set c2 group.protocol "consumer"; c2 is-static; c2 subscribes; group admits 2
+               {*c2 join-fails|}; c2 fails UnreleasedInstanceId ! fatal-error"#
+        }
         Cause::RemovedLeaderNeeded => {
             "healthy; isr 1/0 1; q1 elected 1 0; *q1 keeps 2; q1 stores 1 1; {|q2 stores 1 1}; q1 \
              resigns 1

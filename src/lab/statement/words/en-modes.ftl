@@ -712,6 +712,9 @@ mode-epoch-bump-forgotten = a new coordinator took a retry for a rival
 mode-member-id-forgotten = a new coordinator fenced a static member
     .rule = A new coordinator may know only the old id of a static member.
 
+mode-join-retry-rejected = a static member's own join held its instance id
+    .rule = The coordinator stored a join that failed for the member, and treats its retry as a second member.
+
 mode-retried-too-late = a leader no longer knew a retried batch
     .rule = A leader remembers five batches of a producer, and does not recognize the retry of an older one.
 

@@ -607,6 +607,9 @@ mode-epoch-bump-forgotten = 新协调器把重试当成了另一个生产者
 mode-member-id-forgotten = 新协调器隔离了静态成员
     .rule = 新协调器可能只知道静态成员的旧 ID。
 
+mode-join-retry-rejected = 静态成员的实例 ID 被自己的加入请求占用
+    .rule = 成员以为加入失败，协调器却已保存该请求，于是把重试当成了另一个成员。
+
 mode-retried-too-late = Leader 已不认得重试的批次
     .rule = Leader 只记住每个生产者最近五个批次，无法识别更早批次的重试。
 

@@ -66,15 +66,15 @@ pub fn check_member(state: &ClusterState, client: Name, error: i16) -> Option<Br
         ErrorCode::FencedInstanceId => {
             has_twin || own.replacements > u32::from(own.has_predecessor)
         }
-        // Its first join can meet a predecessor, or its own attempt that has failed or timed out
-        // (pull request 23542).
+        // Its first join can meet a predecessor, or its own attempt that was admitted only after it
+        // had timed out. The ledger has the attempts that failed after their admission.
         ErrorCode::UnreleasedInstanceId => {
             let timeout = state.settings.clients[&client]
                 .request_timeout
                 .min(state.settings.brokers.groups.offsets_commit_timeout);
-            let has_tried_before = own.has_predecessor
-                || own.has_missed_admission
-                || state.now.at.since(own.started.at) >= timeout;
+            let may_have_timed_out = state.now.at.since(own.started.at) >= timeout;
+            let has_tried_before =
+                own.has_predecessor || may_have_timed_out && join_in_doubt(state, client).is_none();
             own.instance.is_some()
                 && !is_classic(client)
                 && (has_twin || (has_tried_before && !own.has_joined))
@@ -123,6 +123,7 @@ fn origin(state: &ClusterState, client: Name, error: i16) -> Option<Allowance> {
     ];
     codes.into_iter().find_map(|code| state.rejection(client, code?)).or_else(|| match error {
         ErrorCode::FencedInstanceId => id_forgotten(state, client),
+        ErrorCode::UnreleasedInstanceId => join_in_doubt(state, client),
         _ => {
             let id = Subject::TransactionalId(Name::of(
                 state.settings.clients[&client].transactional_id.as_ref()?,
@@ -130,6 +131,10 @@ fn origin(state: &ClusterState, client: Name, error: i16) -> Option<Allowance> {
             state.suspension(Progress, id).since(*state.transactions.calls.get(&client)?).find()
         }
     })
+}
+
+fn join_in_doubt(state: &ClusterState, client: Name) -> Option<Allowance> {
+    state.suspension(NoDuplicates, Subject::Client(client)).by(Cause::JoinRetryRejected).find()
 }
 
 /// A static member got a new id, and another coordinator took over before that id was stored with
