@@ -610,6 +610,7 @@ fn only_the_disk_with_the_last_copy_of_the_metadata_ends_the_cluster() {
             let is_named = report.modes.iter().any(|it| it.mode == Some(Mode::ClusterMetadataLost));
             let has_bug = report.findings.iter().any(|it| it.ruling.is_bug());
             assert_eq!((is_named, has_bug), (is_lost, false), "{case}{:?}", report.findings);
+            assert!(!is_lost || !report.result().contains("nothing lost"), "{case}");
         }
     }
 }

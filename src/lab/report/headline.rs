@@ -2,7 +2,7 @@
 //! whether that was expected. The two never mix.
 
 use faultline_judge::check::Anomaly;
-use faultline_judge::{Damage, Finding, Ruling};
+use faultline_judge::{Cause, Damage, Finding, Ruling};
 use faultline_timeline::Figure;
 use itertools::Itertools as _;
 
@@ -163,6 +163,9 @@ impl RunReport {
 
     /// What happened to the data if no record was harmed.
     fn without_harm(&self) -> String {
+        if self.findings.iter().any(|it| it.ruling.cause() == Some(Cause::MetadataLost)) {
+            return "all topics lost with the metadata".to_owned();
+        }
         if self.aborted_reads() > 0 && self.broken_rule().is_none() {
             return format!("{} read", count(self.aborted_reads(), "aborted record"));
         }
