@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use faultline_inventory::{Config, INTERNAL, Inventory, Known, NodeId, Partition, Storage, Team};
+use faultline_inventory::{
+    Config, INTERNAL, Inventory, Known, NodeId, Origin, Partition, Storage, Team,
+};
+use faultline_protocol::defect::Release;
 use faultline_report::Language;
 use faultline_scenario::settings::is_among;
 use indexmap::IndexMap;
@@ -26,6 +29,7 @@ pub struct Baseline {
 
 #[derive(Deserialize)]
 struct Shape {
+    kafka: String,
     spare_votes: isize,
     storage: BTreeMap<String, Storage>,
     unjudged: BTreeMap<String, Config>,
@@ -107,22 +111,38 @@ const PRODUCER: &str = "producer of";
 
 /// All other given settings, by their owner. Nothing says which of two values is the safer one.
 pub(super) fn unjudged(cluster: &Inventory) -> BTreeMap<String, Config> {
+    // A key of a profile that is not assessed follows its place, as in `profile dev: linger.ms`.
+    let is_tuning = |key: &str| is_among(TUNING, key.rsplit(": ").next().unwrap_or(key));
     let own = |config: &Config, unread: Option<&Config>| {
         let all = config.iter().chain(unread.into_iter().flatten());
-        let all = all.filter(|(key, _)| !is_among(JUDGED, key) && !is_among(TUNING, key));
+        let all = all.filter(|(key, _)| !is_among(JUDGED, key) && !is_tuning(key));
         Config::from_iter(all.map(|(key, value)| (key.clone(), value.clone())))
     };
     let teams = cluster.teams.iter().map(|Team { pattern, producers, .. }| {
         let unread = Some(&producers.unread_of_producer);
         (format!("{PRODUCER} {pattern}"), own(&producers.producer, unread))
     });
-    let topics = (cluster.topics.iter())
-        .map(|it| (format!("topic {}", it.name), own(&it.config, Some(&it.unread))));
+    let topics = cluster.topics.iter().map(|topic| {
+        let mut parts = own(&topic.config, Some(&topic.unread));
+        parts.extend(assumed_settings(cluster, topic));
+        (format!("topic {}", topic.name), parts)
+    });
     let common = [
         (format!("{PRODUCER} *"), own(&cluster.producer, Some(&cluster.unread_of_producer))),
         ("broker".to_owned(), own(&cluster.config, None)),
     ];
     itertools::chain!(teams, topics, common, cluster.unread.clone()).collect()
+}
+
+/// The values of [`protection`] that a topic inherits from brokers whose settings no input has.
+fn assumed_settings(cluster: &Inventory, topic: &faultline_inventory::Topic) -> Config {
+    let is_assumed = |key: &str| match key {
+        "replication.factor" | "acks" => false,
+        "compaction" => cluster.origin_of(topic, "cleanup.policy") == Origin::Assumed,
+        _ => cluster.origin_of(topic, key) == Origin::Assumed,
+    };
+    let assumed = protection(cluster, topic).into_iter().filter(|(key, _)| is_assumed(key));
+    assumed.map(|(key, value)| (format!("assumed {key}"), value)).collect()
 }
 
 /// What protects a topic that is created later, by its name. A listing does not show this.
@@ -155,10 +175,10 @@ pub(super) fn defaults(cluster: &Inventory) -> BTreeMap<String, Config> {
 }
 
 /// Orders the values of a key of [`protection`], the safest last.
-fn safety(key: &str, value: &str) -> i64 {
+fn safety(key: &str, value: &str, replicas: i64) -> i64 {
     match (key, value.parse::<i64>()) {
-        // A higher minimum stops a topic sooner, so the verdicts decide there.
-        (MIN_ISR, Ok(minimum)) => minimum.min(2),
+        // A minimum that leaves no replica to spare stops a topic, so the verdicts decide there.
+        (MIN_ISR, Ok(minimum)) => minimum.min((replicas - 1).max(2)),
         (_, Ok(number @ 0..)) => number,
         (_, Err(_)) if value.trim().eq_ignore_ascii_case("true") => 0,
         // These are -1, `all` and `false`.
@@ -168,6 +188,8 @@ fn safety(key: &str, value: &str) -> i64 {
 
 /// Each value of [`protection`] that differs, and whether that is for the worse.
 fn changed_protection(old: Option<&Config>, new: &Config) -> Vec<(bool, Text)> {
+    let replicas = new["replication.factor"].parse().expect("it is a count");
+    let safety = |key: &str, value: &str| safety(key, value, replicas);
     let change = |(key, after): (&String, &String)| {
         let before = old?.get(key).filter(|it| safety(key, it) != safety(key, after))?;
         let text = say!("changed-verdict", kind = key, before, after);
@@ -288,7 +310,13 @@ impl Baseline {
 
     /// Each as `broker: key (1 → 2)`. A setting that is not given is `-`.
     fn changed_unjudged(&self, now: &Baseline) -> Vec<String> {
-        let mut changed = Vec::new();
+        // A node may leave with replicas that no input shows.
+        let gone = self.cluster.storage.keys().filter(|id| !now.cluster.storage.contains_key(*id));
+        let mut changed = Vec::from_iter(gone.map(|id| format!("node ({id} → -)")));
+        let [before, after] = [self, now].map(|it| &it.cluster.kafka);
+        if after.parse::<Release>().ok() < before.parse().ok() {
+            changed.push(format!("Kafka ({before} → {after})"));
+        }
         let owners = self.cluster.unjudged.keys().chain(now.cluster.unjudged.keys());
         for owner in std::collections::BTreeSet::from_iter(owners) {
             let [Some(before), Some(after)] = [self, now].map(|it| it.unjudged_of(owner)) else {

@@ -58,6 +58,8 @@ pub enum Missing {
     Quorum,
     /// A listing differs from the `KafkaTopic`.
     Agreement,
+    /// The Topic Operator may not apply a `KafkaTopic`.
+    Operator,
     Settings,
     Zones,
     Release,
@@ -149,6 +151,7 @@ pub fn gaps(cluster: &Inventory, question: &Question<'_>) -> Vec<Gap> {
             || topic.partitions.iter().any(|it| it.missing().count() > 0)
     };
     add(Missing::Agreement, &|topic| topic.has_drifted);
+    add(Missing::Operator, &|topic| topic.may_be_unapplied);
     add(Missing::Settings, &|topic| {
         !is_read(topic, MIN_ISR) || !is_read(topic, UNCLEAN) && may_elect_uncleanly(topic)
     });

@@ -7,6 +7,7 @@ use faultline_scenario::settings::is_among;
 use super::*;
 
 mod compose_files;
+mod signs;
 
 const RULE: &str = "led* survives any disk";
 
@@ -44,6 +45,7 @@ kind: Kafka
 metadata:
   name: main
 spec:
+  entityOperator: {topicOperator: {}}
   kafka:
     config:
       offsets.topic.num.partitions: 1
@@ -63,6 +65,7 @@ apiVersion: kafka.strimzi.io/v1
 kind: KafkaTopic
 metadata:
   name: ledger
+  labels: {strimzi.io/cluster: main}
 spec:
   replicas:  3
   config:

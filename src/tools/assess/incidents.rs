@@ -76,16 +76,17 @@ pub struct Incident {
 impl Incident {
     /// Whether it empties the disks of all these nodes.
     pub(super) fn destroys(&self, cluster: &Inventory, holders: &[NodeId]) -> bool {
+        let is_hit = |node: &Node| self.nodes.contains(&node.id);
         let is_emptied = |node: &Node| match self.kind {
-            Kind::Disk => true,
-            Kind::Broker | Kind::Zone | Kind::AllPower => node.is_ephemeral(),
+            Kind::Disk => is_hit(node),
+            Kind::Broker | Kind::Zone | Kind::AllPower => is_hit(node) && node.is_ephemeral(),
+            // It reaches every node, and each has time to copy from the others.
+            Kind::Restart => holders.len() == 1 && node.is_ephemeral(),
             // These hit brokers by their roles, or stop no machine.
-            Kind::Restart | Kind::TwoBrokers | Kind::LastReplica | Kind::CutOff | Kind::Split => {
-                false
-            }
+            Kind::TwoBrokers | Kind::LastReplica | Kind::CutOff | Kind::Split => false,
         };
         let mut nodes = cluster.machines().filter(|node| holders.contains(&node.id));
-        nodes.all(|node| self.nodes.contains(&node.id) && is_emptied(node))
+        nodes.all(is_emptied)
     }
 }
 

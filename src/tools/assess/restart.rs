@@ -217,10 +217,12 @@ fn doubt(cluster: &Inventory, node: &Node, hosted: &[&Served<'_>]) -> Option<Tex
             hosted.iter().filter(|it| it.needed.is_none()).map(|it| &it.topic.name).dedup();
         let drifted =
             cluster.topics.iter().filter(|topic| topic.has_drifted).map(|topic| &topic.name);
+        let is_unplaced =
+            |topic: &&Topic| topic.partitions.is_assumed() && !cluster.topics.is_read();
+        let unlisted = cluster.topics.iter().filter(|it| is_unplaced(it) && !it.is_assumed());
         // Some restart stops such a topic if it exists, and no input says which.
         let is_fragile = |topic: &&Topic| {
-            topic.partitions.is_assumed()
-                && !cluster.topics.is_read()
+            is_unplaced(topic)
                 && cluster.origin_of(topic, MIN_ISR) == Origin::Read
                 && topic.replication_factor()
                     <= Settings::of(cluster, topic).needed(&topic.partitions[0])
@@ -232,6 +234,9 @@ fn doubt(cluster: &Inventory, node: &Node, hosted: &[&Served<'_>]) -> Option<Tex
                     "restart-unplaced",
                     names = some(cluster.topics.iter().filter(is_fragile).map(|it| &it.name), 3)?
                 ))
+            })
+            .or_else(|| {
+                Some(say!("restart-unlisted", names = some(unlisted.map(|it| &it.name), 3)?))
             })
     };
     let are_votes_sure = cluster.controllers.is_read()

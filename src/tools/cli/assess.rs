@@ -16,6 +16,7 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
         inform("--consumer is ignored, because an assessment no longer simulates a group.");
     }
     let baseline = args.baseline.as_deref().map(baseline).transpose()?;
+    let out = folder_of_report(args);
     let node = args
         .restart
         .as_deref()
@@ -42,12 +43,12 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
         .map_err(|it| anyhow!(it))?;
     assessment.comparison = baseline.map(|baseline| baseline.compare(&assessment));
     let view = View {
-        directory: args.out.display().to_string(),
+        directory: out.display().to_string(),
         is_verbose: args.verbose,
         language: stdout_look().language,
     };
-    write(args, &assessment, &view)
-        .with_context(|| format!("cannot write to {}", args.out.display()))?;
+    write(args, &out, &assessment, &view)
+        .with_context(|| format!("cannot write to {}", out.display()))?;
     print(&match args.format {
         Format::Human | Format::Markdown if let Some(changes) = assessment.changes(&view) => {
             changes
@@ -57,12 +58,21 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
         Format::Json => to_json(&assessment)?,
         Format::Junit => assessment.junit()?,
     })?;
-    announce_report(&args.out.join("report.html"), args.open);
+    announce_report(&out.join("report.html"), args.open);
     Ok(match (assessment.fails(), assessment.cannot_tell()) {
         (true, _) => Exit::Unexpected,
         (false, true) => Exit::Usage,
         (false, false) => Exit::AsExpected,
     })
+}
+
+/// The baseline must not be overwritten, or the same comparison would pass the second time.
+fn folder_of_report(args: &AssessArgs) -> PathBuf {
+    let baseline = args.baseline.as_ref().and_then(|it| it.canonicalize().ok());
+    if baseline.is_some() && baseline == args.out.join("report.json").canonicalize().ok() {
+        return args.out.join("compared");
+    }
+    args.out.clone()
 }
 
 fn restart(restarts: &Restarts, format: Format) -> anyhow::Result<Exit> {
@@ -195,10 +205,15 @@ fn origin(args: &AssessArgs) -> Origin {
     }
 }
 
-fn write(args: &AssessArgs, assessment: &Assessment, view: &View) -> anyhow::Result<()> {
-    fs::create_dir_all(args.out.join("runs"))?;
+fn write(
+    args: &AssessArgs,
+    out: &Path,
+    assessment: &Assessment,
+    view: &View,
+) -> anyhow::Result<()> {
+    fs::create_dir_all(out.join("runs"))?;
     // The fixes of an earlier assessment must not be taken for those of this one.
-    for stale in ["fixes.sh", "reassignment.json"].map(|name| args.out.join(name)) {
+    for stale in ["fixes.sh", "reassignment.json"].map(|name| out.join(name)) {
         if stale.exists()
             && !args
                 .files
@@ -216,14 +231,14 @@ fn write(args: &AssessArgs, assessment: &Assessment, view: &View) -> anyhow::Res
     for (name, text) in
         assessment.files.iter().cloned().chain(reports.map(|(name, text)| (name.to_owned(), text)))
     {
-        fs::write(args.out.join(&name), text)?;
+        fs::write(out.join(&name), text)?;
         #[cfg(unix)]
         if name == "fixes.sh" {
             fs::set_permissions(
-                args.out.join(name),
+                out.join(name),
                 std::os::unix::fs::PermissionsExt::from_mode(0o755),
             )?;
         }
     }
-    Ok(assessment.picture().save(&args.out, "topics", args.png)?)
+    Ok(assessment.picture().save(out, "topics", args.png)?)
 }

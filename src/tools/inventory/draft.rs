@@ -47,6 +47,8 @@ pub(crate) struct Draft {
     /// The running nodes that fetch the metadata log without a vote. They are brokers, or else
     /// future voters.
     pub observers: BTreeSet<NodeId>,
+    /// The observers that have stopped fetching. It is `None` without the quorum's table.
+    pub silent_observers: Option<BTreeSet<NodeId>>,
     pub has_all_voters: bool,
     pub has_all_topics: bool,
     pub has_settings: bool,
@@ -88,9 +90,6 @@ const EXPECTED: &str = "Give the output of `kafka-topics --describe`, or use --b
     `faultline help operators.md`";
 const CLIENT_HINT: &str = "these are the settings of a client. Give the file with --producer";
 
-/// The keys of Spring Cloud Stream, Quarkus and Camel. The first two default to `acks=1`.
-const FRAMEWORKS: &str = "spring.cloud.stream.* mp.messaging.* camel.component.kafka.*";
-
 /// `server` reads these keys itself.
 const SHAPE: &str = "broker.rack controller.quorum.voters controller.quorum.bootstrap.servers \
      metadata.log.dir log.dir";
@@ -113,7 +112,9 @@ impl Draft {
     }
 
     pub fn read_producer(&mut self, path: &Path) -> Result<(), Error> {
-        self.read_file(path, |draft, text, _| draft.producer(text).map(|()| "producer's settings"))
+        self.read_file(path, |draft, _, whole| {
+            draft.producer(whole).map(|()| "producer's settings")
+        })
     }
 
     /// `read` gets the text without its comments and with them, and returns what the file is.
@@ -411,7 +412,9 @@ impl Draft {
                     let part = ("address".to_owned(), checksum(address.trim()));
                     self.leave_unread(&format!("voter {} of {owner}", voter.trim()), [part]);
                 }
-            } else if is_among("*log.dir* *.bootstrap.servers", key) {
+            } else if is_among("*log.dir* *.bootstrap.servers", key)
+                || key == "broker.rack" && (id.is_none() || rack.is_none())
+            {
                 self.leave_unread(&owner, [(key.clone(), checksum(value))]);
             }
         }
@@ -478,105 +481,11 @@ impl Draft {
             _ => Err(Refusal::new(first, format!("expected a setting of a broker. {EXPECTED}"))),
         }
     }
-
-    fn producer(&mut self, text: &str) -> Result<(), Refusal> {
-        let scope = Scope::Producer;
-        let entries =
-            if is_yaml(text) { self.client_yaml(scope, text)? } else { settings::parse(text)? };
-        if settings::check_scope(scope, &entries).is_err() {
-            let message = format!(
-                "expected the settings of a {scope}, as Java, librdkafka or Spring Boot name them"
-            );
-            return Err(Refusal::new(
-                entries[0].line,
-                format!("{message}. {}", settings::FRAMEWORK_HINT),
-            ));
-        }
-        let of_frameworks = entries.iter().filter(|it| is_among(FRAMEWORKS, &it.key));
-        let parts = of_frameworks.clone().map(|it| (it.key.clone(), checksum(&it.value)));
-        self.inventory.unread_of_producer = parts.collect();
-        if let Some(Entry { line, .. }) = of_frameworks.clone().next() {
-            self.doubt(format!(
-                "line {line} is for a framework that has its own settings and defaults for \
-                 producers. {}.",
-                settings::FRAMEWORK_HINT
-            ));
-        }
-        let (config, unread) = self.sort(scope, entries)?;
-        self.inventory.unread_of_producer.extend(unread);
-        if let Some(key) = self.sorter.defaulted.iter().find(|key| settings::matters(key)) {
-            self.doubt(format!("`{key}` is a placeholder, whose default is assumed. Fill it in."));
-        }
-        if let Some(client) = self.sorter.client.filter(|_| self.inventory.client.is_none()) {
-            self.inventory.client = Some(Known::assumed(client.name.to_owned()));
-        }
-        if let Some((line, key)) = &self.sorter.acks {
-            let key = if key == "acks" { String::new() } else { format!(", {key}") };
-            self.inventory.acks_place = Some(format!("{} (line {line}{key})", self.place));
-        }
-        self.inventory.producer = Known::read(config);
-        Ok(())
-    }
-
-    /// Returns the entries of the documents that apply. If the file names no active profile of
-    /// Spring, then no profile may change a modelled key.
-    fn client_yaml(&mut self, scope: Scope, text: &str) -> Result<Vec<Entry>, Refusal> {
-        let documents = yaml::parse(text)?;
-        let mut all: Vec<Entry> = Vec::new();
-        for entries in documents.iter().map(yaml::Yaml::entries) {
-            let profile = entries
-                .iter()
-                .find(|entry| is_among("spring.profiles spring.config.activate.*", &entry.key));
-            // Groups and includes switch on further profiles.
-            let has_more = all.iter().any(|entry| {
-                entry.key.starts_with("spring.profiles.") && entry.key != "spring.profiles.active"
-            });
-            let active = all.iter().find(|it| it.key == "spring.profiles.active" && !has_more);
-            match (profile, active.map(|entry| settings::with_defaults(&entry.value, ":"))) {
-                (Some(profile), Some(active))
-                    if !active.contains('$') && !profile.value.contains(['!', '&', '|']) =>
-                {
-                    self.note(format!(
-                        "the active profile is assumed to be {active}, as the file says."
-                    ));
-                    if !profile
-                        .value
-                        .split(',')
-                        .any(|name| active.split(',').any(|other| other.trim() == name.trim()))
-                    {
-                        continue;
-                    }
-                }
-                (Some(profile), _) if documents.len() > 1 => {
-                    // The first entry makes both lists Spring's, so that they get the same
-                    // defaults.
-                    let mark = [Entry {
-                        line: 0,
-                        key: "spring.kafka.client-id".to_owned(),
-                        value: String::new(),
-                    }];
-                    let sorted = |more: &[Entry]| {
-                        Sorter::default().sort(scope, [&mark, &all[..], more].concat())
-                    };
-                    if sorted(&entries)? != sorted(&[])? {
-                        let message = format!(
-                            "this profile changes the {scope}. Name all active profiles in \
-                             spring.profiles.active above it, without groups or includes"
-                        );
-                        return Err(Refusal::new(profile.line, message));
-                    }
-                }
-                _ => {}
-            }
-            all.extend(entries);
-        }
-        Ok(all)
-    }
 }
 
 /// YAML has a key with nothing after its colon, which a properties file has not, or is a resource
 /// of Kubernetes. JSON is YAML too.
-fn is_yaml(text: &str) -> bool {
+pub(crate) fn is_yaml(text: &str) -> bool {
     let opens = |line: &str| {
         let line = line.split(" #").next().unwrap_or(line).trim_end();
         line.starts_with("apiVersion: ") || line.ends_with(':') && !line.contains(['=', ' '])

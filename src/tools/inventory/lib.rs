@@ -14,6 +14,7 @@ pub mod live;
 mod model;
 mod node;
 mod origin;
+mod producer;
 mod strimzi;
 mod tables;
 mod unread;

@@ -223,6 +223,9 @@ pub struct Topic {
     /// It has the values of its `KafkaTopic`, and a listing shows others.
     #[serde(skip)]
     pub has_drifted: bool,
+    /// Only a `KafkaTopic` shows it, and the Topic Operator may not apply that resource.
+    #[serde(skip)]
+    pub may_be_unapplied: bool,
     /// The checksums of its settings that are not simulated.
     #[serde(skip_serializing_if = "Config::is_empty")]
     pub unread: Config,

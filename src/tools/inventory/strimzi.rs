@@ -11,7 +11,7 @@ use faultline_scenario::settings::{Entry, Refusal, is_among, listed, matters};
 use crate::complete::Settings;
 use crate::draft::{Draft, Sign};
 use crate::unread::leaves;
-use crate::{Config, Known, NodeId, Origin, Platform, Storage, Topic};
+use crate::{Config, Doubt, Known, NodeId, Origin, Platform, Storage, Topic};
 
 const SOURCE: &str = "Strimzi's resources";
 const READ_KINDS: &str = "Kafka KafkaNodePool KafkaTopic";
@@ -34,6 +34,23 @@ pub(crate) struct Resources {
     /// The `Kafka` has `rack.topologyKey`.
     pub is_rack_aware: bool,
     pub topics: Vec<Declared>,
+    /// The kinds and names of the `Kafka` and the pools.
+    names: BTreeSet<String>,
+    has_topic_operator: bool,
+    /// The Topic Operator watches only this namespace.
+    watched_namespace: Option<String>,
+}
+
+impl Resources {
+    /// Whether nothing shows that the Topic Operator ignores or has rejected a `KafkaTopic`.
+    pub fn applies(&self, topic: &Declared) -> bool {
+        let namespaces = self.watched_namespace.as_ref().zip(topic.namespace.as_ref());
+        topic.resource.is_some()
+            && topic.has_cluster_label
+            && !topic.is_rejected
+            && (self.has_topic_operator || !self.has_kafka)
+            && namespaces.is_none_or(|(watched, own)| watched == own)
+    }
 }
 
 /// The parts of a `spec` that are read, or that cannot change what a failure does. The parts of
@@ -54,6 +71,10 @@ pub(crate) struct Declared {
     /// The name of the resource, unless an annotation tells the Topic Operator to leave the topic
     /// alone.
     pub resource: Option<String>,
+    namespace: Option<String>,
+    has_cluster_label: bool,
+    /// Its status says that it is not ready.
+    is_rejected: bool,
 }
 
 struct Pool {
@@ -128,14 +149,18 @@ impl Draft {
                     "expected one cluster, and this resource belongs to a second one",
                 ));
             }
-            let mut unread = leaves(spec, UNDERSTOOD);
-            let annotations = leaves(resource.at("metadata/annotations"), "").into_iter();
-            unread.extend(annotations.filter(|(key, _)| key.starts_with("strimzi.io/")));
+            let mut unread = unread_of(resource);
             if kind != "KafkaTopic" {
-                self.leave_unread_in(&format!("{kind} {name}"), std::mem::take(&mut unread));
+                let title = format!("{kind} {name}");
+                self.leave_unread_in(&title, std::mem::take(&mut unread));
+                if !self.strimzi.names.insert(title.clone()) {
+                    let message =
+                        format!("the {title} occurs twice. Give the output of `kubectl kustomize`");
+                    return Err(Refusal::new(resource.line, message));
+                }
             }
             match kind {
-                "Kafka" => self.strimzi_kafka(spec)?,
+                "Kafka" => self.strimzi_kafka(resource)?,
                 "KafkaNodePool" => {
                     let has_role =
                         |role: &str| spec.at("roles").values().any(|node| node.text == role);
@@ -159,15 +184,15 @@ impl Draft {
                     let (config, unread_config) = self.sort(Scope::Topic, config(spec)?)?;
                     unread.extend(unread_config);
                     self.strimzi.topics.push(Declared {
-                        name: Some(&spec.at("topicName").text)
-                            .filter(|name| !name.is_empty())
-                            .unwrap_or(name)
-                            .clone(),
+                        name: text_at(spec, "topicName").unwrap_or_else(|| name.clone()),
                         partitions: spec.count("partitions")?,
                         replicas: spec.count("replicas")?,
                         config,
                         unread,
                         resource: is_managed(resource).then(|| name.clone()),
+                        namespace: text_at(resource, "metadata/namespace"),
+                        has_cluster_label: label.is_some(),
+                        is_rejected: is_rejected(resource),
                     });
                 }
             }
@@ -186,13 +211,14 @@ impl Draft {
             pools.extend(self.strimzi.unpooled.take());
         }
         if !pools.iter().any(|pool| pool.is_broker && pool.size > 0) {
-            let is_missing = self.strimzi.has_kafka && self.brokers.is_empty();
-            return if is_missing {
-                Err("Strimzi's Kafka has no brokers. Give its KafkaNodePool resources too"
-                    .to_owned())
-            } else {
-                Ok(())
-            };
+            if self.strimzi.has_kafka {
+                let reason = "Strimzi's Kafka has no brokers. Give its KafkaNodePool resources too";
+                if self.brokers.is_empty() {
+                    return Err(reason.to_owned());
+                }
+                self.inventory.unclear.push(Doubt { file: None, reason: format!("{reason}.") });
+            }
+            return Ok(());
         }
         pools.sort_by(|one, other| one.name.cmp(&other.name));
         let taken: BTreeSet<i32> = pools.iter().flat_map(|pool| pool.ids.clone()).collect();
@@ -229,7 +255,12 @@ impl Draft {
         Ok(())
     }
 
-    fn strimzi_kafka(&mut self, spec: &Yaml) -> Result<(), Refusal> {
+    fn strimzi_kafka(&mut self, resource: &Yaml) -> Result<(), Refusal> {
+        let spec = resource.at("spec");
+        let operator = spec.at("entityOperator/topicOperator");
+        self.strimzi.has_topic_operator = operator.exists();
+        self.strimzi.watched_namespace =
+            text_at(operator, "watchedNamespace").or(text_at(resource, "metadata/namespace"));
         let kafka = spec.at("kafka");
         self.server(self.place.clone(), config(kafka)?)?;
         if kafka.at("version").exists() {
@@ -320,6 +351,29 @@ impl Draft {
         topic.unread.extend(declared.unread);
         differences
     }
+}
+
+fn text_at(node: &Yaml, path: &str) -> Option<String> {
+    Some(node.at(path).text.clone()).filter(|text| !text.is_empty())
+}
+
+/// A resource with a new name or place replaces the old one, and has none of its data.
+fn unread_of(resource: &Yaml) -> Config {
+    let mut unread = leaves(resource.at("metadata"), "");
+    unread.retain(|key, _| {
+        is_among("name namespace labels.strimzi.io/* annotations.strimzi.io/*", key)
+    });
+    unread.extend(leaves(resource.at("spec"), UNDERSTOOD));
+    unread
+}
+
+fn is_rejected(topic: &Yaml) -> bool {
+    topic.at("status/conditions").values().any(|it| {
+        matches!(
+            (&*it.at("type").text, &*it.at("status").text),
+            ("Ready", "False") | ("NotReady", "True")
+        )
+    })
 }
 
 fn is_managed(topic: &Yaml) -> bool {

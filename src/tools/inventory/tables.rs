@@ -105,6 +105,7 @@ impl Draft {
         let [leader] = leaders[..] else { return Err(Refusal::new(1, hint)) };
         let time = |row: &Row, column: &str| Ok::<_, Refusal>(row.number(column)?.unwrap_or(-1));
         let (now, mut ids) = (time(leader, "LastCaughtUpTimestamp")?, Vec::new());
+        let silent = self.silent_observers.get_or_insert_default();
         for (row, is_voter) in
             voters.iter().map(|row| (row, true)).chain(observers.iter().map(|row| (row, false)))
         {
@@ -117,7 +118,11 @@ impl Draft {
             );
             if !is_voter {
                 // The leader still lists an observer for minutes after it was removed.
-                self.observers.extend((*state != State::Down).then_some(id));
+                if *state == State::Down {
+                    silent.insert(id)
+                } else {
+                    self.observers.insert(id)
+                };
                 continue;
             } else if row.line == leader.line {
                 (self.inventory.active_controller, state) = (Some(id), Known::read(State::Up));

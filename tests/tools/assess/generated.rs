@@ -96,6 +96,9 @@ impl Cluster {
             let at = if self.votes(id) { 90_000 } else { 1_000 };
             quorum += &format!("{id} {at} {at} {}\n", if nth == 0 { "Leader" } else { "Follower" });
         }
+        for id in self.nodes().difference(&self.dead).filter(|id| !self.voters.contains(id)) {
+            quorum += &format!("{id} 90000 90000 Observer\n");
+        }
         let directory = tempfile::tempdir().unwrap();
         for (name, text) in
             [("topics", listing), ("quorum", quorum), ("producer", format!("acks={}", self.acks))]

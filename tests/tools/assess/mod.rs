@@ -357,6 +357,10 @@ fn a_project_passes_against_its_baseline_until_a_mounted_file_changes() {
     }
     assert_eq!(code("assess compose.yaml --baseline main.json"), 0);
     write("prod", "--config retention.ms=1000");
+    // A comparison must not overwrite its own baseline.
+    for folder in ["reports/assess", "./reports/../reports/assess", "$PWD/reports/assess"] {
+        assert_eq!(code(&format!("assess compose.yaml --baseline {folder}/report.json")), 2);
+    }
     assert_eq!(code("assess compose.yaml --baseline main.json"), 2);
     // The `.env` that names a file in another folder also has its variables.
     fs::create_dir(project.path().join("d")).unwrap();

@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use faultline_config::{ClientProfile, ConfigError, Scope, canonical_name, check, unknown_key};
 use itertools::Itertools as _;
 
+pub use self::spellings::is_spring;
+
 /// One key of a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
@@ -237,7 +239,7 @@ pub fn matters(key: &str) -> bool {
 /// is a producer's.
 pub fn check_scope(scope: Scope, entries: &[Entry]) -> Result<(), Option<Scope>> {
     let is_client = matches!(scope, Scope::Producer | Scope::Consumer);
-    if spellings::is_spring(entries) {
+    if is_spring(entries) {
         return if is_client { Ok(()) } else { Err(Some(Scope::Producer)) };
     }
     let count = |scope: Scope| {

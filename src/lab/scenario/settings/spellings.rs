@@ -83,6 +83,7 @@ pub(super) fn to_java(
             let kind = if is_among(LIBRDKAFKA_HARMLESS, key) {
                 &mut sorter.harmless
             } else {
+                sorter.unread.insert(key.clone(), value.clone());
                 &mut sorter.not_simulated
             };
             kind.insert(key.clone());
@@ -104,7 +105,8 @@ pub(super) fn to_java(
     (entries, &[])
 }
 
-pub(super) fn is_spring(entries: &[Entry]) -> bool {
+/// Returns whether the entries configure Spring Boot's clients.
+pub fn is_spring(entries: &[Entry]) -> bool {
     entries.iter().any(|entry| entry.key.starts_with("spring.kafka."))
 }
 
@@ -133,6 +135,7 @@ fn from_spring(scope: Scope, entry: Entry, sorter: &mut Sorter) -> Option<(u8, E
         if lower.ends_with("acks") && super::matters(&lower) {
             return Some((0, entry));
         } else if lower.contains("kafka") && !lower.starts_with("logging.") {
+            sorter.unread.insert(lower, entry.value);
             sorter.unknown.insert(whole);
         }
         return None;
@@ -152,6 +155,8 @@ fn from_spring(scope: Scope, entry: Entry, sorter: &mut Sorter) -> Option<(u8, E
     {
         return None;
     } else if is_among("listener.* retry.* streams.*", rest) {
+        // Kafka Streams has producers, and creates topics.
+        sorter.unread.extend(rest.starts_with("streams.").then(|| (whole.clone(), value)));
         sorter.not_simulated.extend((scope == Scope::Consumer).then_some(whole));
         return None;
     } else {

@@ -28,7 +28,7 @@ const DEPTH_MAX: usize = 100;
 /// Returns the documents of a file that are not empty.
 ///
 /// # Errors
-/// The text is no YAML, or is nested too deeply.
+/// The text is no YAML, is nested too deeply, or repeats a key at the top of a document.
 pub fn parse(text: &str) -> Result<Vec<Yaml>, Refusal> {
     let mut reader =
         Reader { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), copies: 0 };
@@ -157,6 +157,10 @@ impl Reader<'_> {
                         .into_iter()
                         .flat_map(|item| if item.0.is_empty() { item.1.items } else { vec![item] }),
                 );
+            } else if depth == 1 && items.iter().any(|item| item.0 == key.text) {
+                let message =
+                    "this key occurs twice. If two documents were joined, put `---` between them";
+                return Err(Refusal::new(key.line, message));
             } else {
                 items.retain(|item| item.0 != key.text);
                 items.push((key.text, value));

@@ -257,6 +257,7 @@ assess-restart-needs-quorum = The state of the other voters is not known. Add th
     describe --replication`.
 assess-restart-unplaced = The settings leave {$names} no replica to spare, and no input shows where they are.
     Use --bootstrap-server.
+assess-restart-unlisted = The listing lacks {$names}, which a KafkaTopic declares. List all topics.
 assess-restart-only-listed = Only the listed topics were checked{$has_internal ->
     [true] {""}
    *[false] , and __consumer_offsets is not among them
@@ -464,6 +465,8 @@ assess-assumed-part = {$part ->
     }
 assess-gap = {$kind ->
     [agreement] {assess-doubt-drift}
+    [operator] The Topic Operator may not apply the KafkaTopic of {$names}. Check its cluster label, namespace,
+        annotations and status, and the Kafka's topicOperator. Or add the output of `kafka-topics --describe`.
     [settings] {assess-doubt-settings}
     [release] The release decides whether {$names} can take writes. Give it with --kafka.
     [topics] No input shows a topic of yours. Add the output of `kafka-topics --describe`, or ask about the brokers'

@@ -233,6 +233,7 @@ assess-restart-no-such-node = 输入中没有节点 {$node}。请列出全部 To
 assess-restart-needs-listing = 输入中看不到它所在的 ISR。请提供全部 Topic 的 `kafka-topics --describe` 输出。
 assess-restart-needs-quorum = 其他投票节点的状态未知。请补充 `kafka-metadata-quorum describe --replication` 的输出。
 assess-restart-unplaced = 按配置，{$names} 没有冗余副本，且输入中看不到副本位置。请使用 --bootstrap-server。
+assess-restart-unlisted = 列表中缺少 KafkaTopic 声明的 {$names}。请列出全部 Topic。
 assess-restart-only-listed = 只检查了已列出的 Topic{$has_internal ->
     [true] {""}
    *[false] ，其中没有 __consumer_offsets
@@ -413,6 +414,7 @@ assess-assumed-part = {$part ->
     }
 assess-gap = {$kind ->
     [agreement] {assess-doubt-drift}
+    [operator] Topic Operator 可能不会应用 {$names} 的 KafkaTopic。请检查它的集群标签、命名空间、注解和状态，以及 Kafka 的 topicOperator；或补充 `kafka-topics --describe` 的输出。
     [settings] {assess-doubt-settings}
     [release] {$names} 能否写入取决于 Kafka 版本。请用 --kafka 指定。
     [topics] 输入中没有业务 Topic。请补充 `kafka-topics --describe` 的输出；如果只想检查 Broker 的默认值，请在规则中写 new-topic。

@@ -169,6 +169,8 @@ fn an_image_is_compared_unless_its_program_is_known() {
         ("ours/init:%", true),
         ("ours/kafka:4.1.0-%", true),
         ("ours/init:1@sha256:%", true),
+        ("ours/bitnami-kafka:4.1.%", true),
+        ("apache/tool-%:4.1.0", true),
         ("apache/kafka:4.1.%", false),
         ("confluentinc/cp-kafka:8.1.%", false),
     ];

@@ -1,7 +1,8 @@
 apiVersion: kafka.strimzi.io/v1
 kind: Kafka
 metadata:
-  name: main
+  name: main # counts
+  namespace: kafka # counts
   annotations:
     strimzi.io/skip-broker-scaledown-check: false # counts
     example.org/owner: shop # harmless
@@ -26,7 +27,10 @@ spec:
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaNodePool
 metadata:
-  name: nodes
+  name: nodes # counts
+  namespace: kafka # counts
+  labels:
+    strimzi.io/cluster: main # counts
 spec:
   replicas: 3 # counts
   roles: [broker, controller]
@@ -60,10 +64,13 @@ spec:
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaTopic
 metadata:
-  name: ledger
+  name: ledger # counts
+  namespace: shop # counts
   labels:
+    strimzi.io/cluster: main # counts
     team: shop # harmless
 spec:
+  topicName: ledger
   replicas: 3 # counts
   partitions: 3 # harmless
   config:

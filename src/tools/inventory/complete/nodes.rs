@@ -6,7 +6,7 @@ use faultline_scenario::settings::listed;
 
 use super::USUAL;
 use crate::draft::{Draft, node};
-use crate::{Known, Node, NodeId, Origin, Partition, Role, State};
+use crate::{Doubt, Known, Node, NodeId, Origin, Partition, Role, State};
 
 type Racks = BTreeMap<NodeId, String>;
 
@@ -28,6 +28,7 @@ impl Draft {
         self.complete_brokers(&racks, default_factor)?;
         self.complete_controllers(&racks)?;
         self.complete_racks(&racks)?;
+        self.apply_observers();
         self.complete_states();
         Ok(())
     }
@@ -155,8 +156,10 @@ impl Draft {
                     "No rack is known for the brokers {unknown}, so all are ignored."
                 ));
             }
-            for node in self.brokers.values_mut().chain(self.controllers.values_mut()) {
-                node.rack = None;
+            let nodes = self.brokers.values_mut().chain(self.controllers.values_mut());
+            for (id, rack) in Vec::from_iter(nodes.filter_map(|it| Some((it.id, it.rack.take()?))))
+            {
+                self.leave_unread(&format!("node {id}"), [("broker.rack".to_owned(), rack.value)]);
             }
             return Ok(());
         }
@@ -202,6 +205,30 @@ impl Draft {
             ));
         }
         Ok(())
+    }
+
+    /// Every running broker fetches the metadata log, so the quorum's table shows it.
+    fn apply_observers(&mut self) {
+        let Some(silent) = &self.silent_observers else { return };
+        // A node with a new disk has a second row.
+        let has_other_row =
+            |id: &NodeId| self.observers.contains(id) || self.controllers.contains_key(id);
+        for broker in self.brokers.values_mut() {
+            if silent.contains(&broker.id) && !has_other_row(&broker.id) {
+                broker.state = Known::read(State::Down);
+            }
+        }
+        let partitions = self.inventory.topics.iter().flat_map(|topic| topic.partitions.iter());
+        let serving = BTreeSet::from_iter(partitions.flat_map(Partition::serving));
+        let absent =
+            listed(serving.into_iter().filter(|id| !has_other_row(id) && !silent.contains(id)));
+        if !absent.is_empty() {
+            let reason = format!(
+                "The quorum's table has no row for the brokers {absent}, so it may be cut off. \
+                 Give the whole output."
+            );
+            self.inventory.unclear.push(Doubt { file: None, reason });
+        }
     }
 
     /// Takes the state of each broker from its ISRs. A broker is also down if the controller in its

@@ -1,18 +1,21 @@
 //! Completes the topics: those that only a `KafkaTopic` declares, a new one if there is none, and
 //! the internal ones.
 
+use std::collections::BTreeSet;
+
 use indexmap::IndexMap;
 
 use super::{Settings, USUAL, are_replicas, count_of};
 use crate::draft::Draft;
 use crate::strimzi::Declared;
-use crate::{Config, INTERNAL, Known, NodeId, Origin, Partition, State, Topic};
+use crate::{Config, Doubt, INTERNAL, Known, NodeId, Origin, Partition, State, Topic};
 
 impl Draft {
     pub(super) fn complete_topics(&mut self, settings: &Settings) -> Result<(), String> {
         self.check_listed_topics()?;
         self.inventory.topics.origin =
             if self.has_all_topics { Origin::Read } else { Origin::AtLeast };
+        self.note_unlisted_topics();
         self.add_declared_topics(settings)?;
         if self.inventory.topics.iter().all(Topic::is_internal) {
             self.add_new_topic(settings);
@@ -51,6 +54,20 @@ impl Draft {
         Ok(())
     }
 
+    /// Kafka deletes the offsets of a topic with it, so a topic with offsets exists.
+    fn note_unlisted_topics(&mut self) {
+        let listed = BTreeSet::from_iter(self.inventory.topics.iter().map(|topic| &topic.name));
+        let positions = self.inventory.groups.iter().flatten().flat_map(|group| &group.positions);
+        let mut unlisted = positions.map(|it| &it.topic).filter(|name| !listed.contains(name));
+        let is_declared = |name: &String| self.strimzi.topics.iter().any(|it| it.name == *name);
+        if !self.has_all_topics
+            && let Some(name) = unlisted.find(|name| !is_declared(name))
+        {
+            let reason = format!("A group reads {name}, which is in no listing. List all topics.");
+            self.inventory.filters.push(Doubt { file: None, reason });
+        }
+    }
+
     fn add_declared_topics(&mut self, settings: &Settings) -> Result<(), String> {
         let listed = std::mem::take(&mut self.inventory.topics.value).into_iter();
         let mut topics: IndexMap<String, Topic> =
@@ -84,7 +101,11 @@ impl Draft {
                     differences
                 }
                 None => {
-                    let Declared { config, unread, resource, partitions, .. } = declared;
+                    let may_be_unapplied = !self.strimzi.applies(&declared);
+                    let Declared { config, mut unread, resource, partitions, .. } = declared;
+                    if declared.replicas.is_none() && self.inventory.config.is_assumed() {
+                        unread.insert("assumed replicas".to_owned(), factor.to_string());
+                    }
                     let count = partitions.unwrap_or(count_of(settings, "num.partitions"));
                     let (config, partitions) =
                         (Known::at_least(config), self.place_replicas(first, count, factor));
@@ -93,7 +114,15 @@ impl Draft {
                     );
                     topics.insert(
                         name.clone(),
-                        Topic { name, config, unread, partitions, resource, ..Topic::default() },
+                        Topic {
+                            name,
+                            config,
+                            unread,
+                            partitions,
+                            resource,
+                            may_be_unapplied,
+                            ..Topic::default()
+                        },
                     );
                     Vec::from_iter(has_listing.then_some(missing))
                 }
@@ -112,7 +141,7 @@ impl Draft {
                 "default.replication.factor={factor} exceeds the known brokers, so a topic needs \
                  its own factor."
             );
-            self.inventory.unclear.push(crate::Doubt { file: None, reason });
+            self.inventory.unclear.push(Doubt { file: None, reason });
         }
         // Without any settings the question is about a usual cluster, and not about Kafka's default
         // of one replica.

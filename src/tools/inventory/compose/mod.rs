@@ -22,6 +22,9 @@ use crate::{Config, Origin, Platform, Storage};
 const KAFKA_IMAGES: &str =
     "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka confluent-local";
 
+/// The tags of their images are only versions.
+const MAKERS: &str = "apache confluentinc bitnami bitnamilegacy wurstmeister";
+
 /// A service with one of these keys is a node of Kafka, whatever its image.
 const IDENTITY: &str = "node.id broker.id process.roles advertised.listeners advertised.host.name";
 
@@ -35,7 +38,8 @@ const READ: &str = "image environment volumes tmpfs scale";
 /// that is neither read, compared nor harmless makes the file only partly understood.
 const COMPARED: &str = "build command entrypoint deploy container_name hostname domainname \
     networks network_mode links external_links extra_hosts dns* restart user group_add working_dir \
-    ulimits sysctls cap_* security_opt privileged init platform stop_* mem* cpu* shm_size healthcheck";
+    ulimits sysctls cap_* security_opt privileged init platform stop_* mem* cpu* shm_size \
+    healthcheck";
 
 const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
 
@@ -143,7 +147,7 @@ impl Draft {
             let directories = Vec::from_iter(directory.split(','));
             let mut unread = host.files_of(file, service, &directories);
             unread.extend(host.files_of_image(service));
-            unread.extend(image.unread());
+            unread.extend([image.unread()]);
             unread.extend(leaves(service, &format!("{READ} {harmless}")));
             unread.extend(checksums_of_variables(service, |key| {
                 !is_among(NEVER_COMPARED, key)
@@ -376,14 +380,12 @@ impl Image {
         self.is_confluent() || self.path.contains("apache/")
     }
 
-    fn has_known_maker(&self) -> bool {
-        self.is_official()
-            || is_among("*bitnami* *wurstmeister* zookeeper */library/zookeeper", &self.path)
-    }
-
     /// A new tag of somebody's own image may bring other scripts or settings.
-    fn unread(&self) -> Option<(String, String)> {
-        (!self.has_known_maker()).then(|| ("image".to_owned(), checksum(&self.reference)))
+    fn unread(&self) -> (String, String) {
+        let maker = self.path.rsplit('/').nth(1).unwrap_or("library");
+        let is_published =
+            is_among(MAKERS, maker) || (maker, &*self.name) == ("library", "zookeeper");
+        ("image".to_owned(), checksum(if is_published { &self.path } else { &self.reference }))
     }
 
     fn data_directory(&self) -> &'static str {
@@ -404,7 +406,12 @@ impl Image {
         let tag = match self.tag.split_once('-') {
             // The version of Scala comes first.
             Some((_, kafka)) if self.path.contains("wurstmeister") => kafka,
-            _ if self.has_known_maker() => &self.tag,
+            _ if self.is_official()
+                || self.path.contains("bitnami")
+                || self.path.contains("wurstmeister") =>
+            {
+                &self.tag
+            }
             _ => return None,
         };
         let mut numbers = tag.split(['.', '-']).map(str::parse::<u8>);
@@ -476,7 +483,7 @@ fn unread_of_other(host: &Host, file: &Yaml, service: &Yaml, image: &Image) -> C
     let ignored = if is_zookeeper { NEVER_COMPARED } else { INCIDENTAL_VARIABLES };
     let mut unread = host.files_of(file, service, &[]);
     unread.extend(host.files_of_image(service));
-    unread.extend(image.unread());
+    unread.extend([image.unread()]);
     unread.extend(leaves(service, &format!("{} image environment", harmless_keys(service))));
     unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
     unread
