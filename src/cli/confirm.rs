@@ -43,18 +43,16 @@ pub fn blame(
     for (index, fault) in &outcome.pinned {
         faults[*index] = fault.clone();
     }
-    report.blame_wrong_results(|service| {
-        let is_right_without = |index: &usize| {
-            let mut trial = scenario.clone();
-            trial.variants[variant].faults = without(&faults, &[*index], &outcome.faults);
-            let (mut other, _) = crate::logging::captured(|| {
-                run_without_results(Options::default(), &trial, variant, outcome.seed)
-            });
-            reference.judge(&trial.variants[variant], &mut other);
-            let name = trial.variants[variant].services()[service].machines[0];
-            let own = other.results.iter().filter(|it| it.service == name);
-            own.filter_map(|it| ResultReport::of(it).is_right).min() == Some(true)
-        };
-        outcome.pinned.keys().copied().filter(is_right_without).map(|index| index + 1).collect()
+    let fired = Vec::from_iter(outcome.pinned.keys().copied());
+    report.blame_wrong_results(&fired, |service, left_out| {
+        let mut trial = scenario.clone();
+        trial.variants[variant].faults = without(&faults, left_out, &outcome.faults);
+        let (mut other, _) = crate::logging::captured(|| {
+            run_without_results(Options::default(), &trial, variant, outcome.seed)
+        });
+        reference.judge(&trial.variants[variant], &mut other);
+        let name = trial.variants[variant].services()[service].machines[0];
+        let own = other.results.iter().filter(|it| it.service == name);
+        own.filter_map(|it| ResultReport::of(it).is_right).min()
     });
 }

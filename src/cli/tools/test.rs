@@ -26,8 +26,8 @@ Examples:
 Exit codes:
   0  the program passed every incident that happened, and the search
   1  it failed one
-  2  wrong usage, the check is inconclusive, no incident happened, or the program cannot be
-     simulated here
+  2  wrong usage, the check is inconclusive, no incident happened, no run could have shown
+     skipped input, or the program cannot be simulated here
   3  a run could not finish")]
 pub struct TestArgs {
     /// A shell command that prints the program's result. It runs at the end of each run, with the
@@ -75,8 +75,8 @@ pub struct TestArgs {
     /// several times.
     #[arg(long, value_name = "NAME")]
     pub create_topic: Vec<String>,
-    /// The number of distinct records that it must leave in the topic that it writes most. 0 checks
-    /// none [default: as many as without faults]
+    /// The number of distinct records that it must leave in the topic that it writes most. Other
+    /// topics are still counted, and 0 counts none [default: as many as without faults]
     #[arg(long, value_name = "N")]
     pub outputs: Option<u64>,
     /// Also fail if an output topic repeats a record. Without --check, also if a record is

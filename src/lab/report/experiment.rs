@@ -305,16 +305,25 @@ impl RunReport {
         }
     }
 
-    /// Gives a cause to each wrong result that has none. `experiment` receives the index of a
-    /// service, and returns the numbers of the faults without any one of which its result is right.
-    pub fn blame_wrong_results(&mut self, experiment: impl Fn(usize) -> Vec<usize>) {
+    /// Gives a cause to each wrong result that has none. `fired` has the indexes of the faults that
+    /// took effect. `is_right_without` runs a service without some faults, all by their indexes. It
+    /// returns `None` if that result cannot be judged.
+    pub fn blame_wrong_results(
+        &mut self,
+        fired: &[usize],
+        is_right_without: impl Fn(usize, &[usize]) -> Option<bool>,
+    ) {
         for index in 0..self.applications.len() {
             let application = &self.applications[index];
             let is_wrong = application.results.iter().any(crate::ResultReport::is_wrong);
             let Some(mut story) = application.told.clone().filter(|_| is_wrong) else { continue };
-            let needed = experiment(index);
+            let needed = fired.iter().filter(|it| is_right_without(index, &[**it]) == Some(true));
+            let needed = Vec::from_iter(needed.map(|it| it + 1));
+            let all = Vec::from_iter(0..self.faults.len());
             let fits = |it: &&Explanation| match it.mode {
-                Some(Mode::ConcurrentInstances) => needed.is_empty() && self.faults.len() == 1,
+                Some(Mode::ConcurrentInstances) => {
+                    needed.is_empty() && is_right_without(index, &all) == Some(false)
+                }
                 _ => !needed.is_empty() && it.root.iter().all(|fault| needed.contains(fault)),
             };
             let possible = application.possible.iter().filter(|_| story.mode.is_none());

@@ -141,7 +141,8 @@ pub const SUITES: &[Suite] = &[
             "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 \
              composed handlers",
             "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 gates \
-             searched late impatient_flushes halfway evidence unfinished_search refusals",
+             searched late impatient_flushes halfway evidence rare_calls counted stuck \
+             unfinished_search refusals",
         ],
     },
     Suite {

@@ -171,12 +171,19 @@ impl Baseline {
                 ("companion", Some(target)),
                 ("calls-when", Some(when)),
                 ("calls", Some(after)),
+                ("batch", self.longest_batch().map(|it| format!("{}s", it.as_secs() + 2))),
                 ("response", Some(if *flushes { "TcpAfterFsync" } else { "Tcp" }.to_owned())),
                 ("call", call.map(just_before)),
                 ("call-hangs", call.map(hangs)),
                 ("call-is-passed", call.map(|at| just_after(self.after_next_commit(at)))),
             ],
         )
+    }
+
+    /// The longest wait for a commit. An outage that lasts longer meets the calls of some batch.
+    fn longest_batch(&self) -> Option<Duration> {
+        let starts = [&self.origin].into_iter().chain(&self.commit_requests);
+        starts.zip(&self.commit_requests).map(|(start, end)| *end - *start).max()
     }
 
     /// A call shortly before a commit, so that it has no time to expire. Other calls follow it.

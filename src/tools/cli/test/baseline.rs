@@ -395,12 +395,13 @@ impl Baseline {
         trial: &Trial,
         length: Duration,
     ) -> anyhow::Result<()> {
-        if self.outputs.is_empty() {
+        if let Some(records @ 1..) = args.outputs {
+            self.outputs[0].expected = Some((records, 0));
+        }
+        if self.outputs.iter().all(|it| it.expected.is_some()) {
             return Ok(());
         } else if args.outputs == Some(0) {
             self.uncounted = Some("--outputs is 0");
-        } else if let Some(records) = args.outputs {
-            self.outputs[0].expected = Some((records, 0));
         } else if self.is_endless {
             self.uncounted = Some("the records were still coming after 60 s");
         } else {
@@ -411,7 +412,8 @@ impl Baseline {
                 None => counts(&Trial::run(args, self, &self.short_pause(args), length)?),
             };
             for Output { topic, expected, .. } in &mut self.outputs {
-                *expected = calm.get(topic).copied().filter(|of| paused.get(topic) == Some(of));
+                let steady = calm.get(topic).copied().filter(|of| paused.get(topic) == Some(of));
+                *expected = expected.or(steady);
             }
             let is_unsteady = self.outputs.iter().any(|of| of.expected.is_none());
             self.uncounted =

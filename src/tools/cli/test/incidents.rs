@@ -8,6 +8,7 @@
 //! | `name` | its name, if that is not the file's |
 //! | `needs` | words for what a program must have, so that it applies |
 //! | `lasts` | the time that its faults add to a run |
+//! | `longer` | further values for `lasts` and the first fault's `for`, until it has happened |
 //! | `seeds`, `seed` | the number of its runs, or the only seed for which its times hold |
 //! | `occurs` | conditions that must hold at the end. Every fault must also have taken effect |
 //! | `second-instance` | the start of a second instance |
@@ -19,7 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_scenario::{Condition, parse_condition, parse_duration};
+use faultline_scenario::{Condition, format_duration, parse_condition, parse_duration};
 use itertools::Itertools as _;
 use toml_edit::{DocumentMut, Item, Table};
 
@@ -49,6 +50,7 @@ const FILES: &[File] = files!(
     "acknowledgement-is-lost" "one-send-fails" "a-later-send-fails"
     "crash-during-a-send" "crash-while-sends-fail"
     "companion-crashes" "companion-is-cut-off" "companion-returns-errors"
+    "companion-returns-errors-for-a-batch" "calls-fail-for-a-batch"
     "calls-fail" "calls-fail-for-long" "crash-while-calls-fail" "companion-response-is-lost"
     "crash-during-a-call" "one-call-hangs" "crash-after-a-call"
     "commit-ahead-of-work" "and-one-send-fails" "short-pause"
@@ -68,6 +70,7 @@ pub(super) struct Incident {
     /// The first line of its file.
     pub summary: String,
     pub lasts: Duration,
+    pub longer: Vec<Duration>,
     /// The text of each `[[fault]]`.
     pub faults: Vec<String>,
     pub seeds: Seeds,
@@ -130,14 +133,21 @@ impl File {
             (1..).zip(tables.into_iter().flatten()).map(|(nth, it)| (nth, filled(it, aim)));
         let faults =
             faults.filter(|(nth, it)| it.is_some() || number("optional-fault") != Some(*nth));
-        let occurs = head.get("occurs").and_then(Item::as_array).into_iter().flatten();
+        let list = |key: &str| {
+            head.get(key)
+                .and_then(Item::as_array)
+                .into_iter()
+                .flatten()
+                .filter_map(|it| it.as_str())
+        };
         Some(Incident {
             name: text("name").unwrap_or(self.name).to_owned(),
             summary: self.text.lines().next()?.trim_start_matches("# ").to_owned(),
             lasts: time("lasts")?,
+            longer: list("longer").map(|it| parse_duration(it).expect("it is a time")).collect(),
             faults: faults.map(|(_, it)| it).collect::<Option<_>>()?,
             seeds: number("seed").map_or(Seeds::Any(number("seeds").unwrap_or(1)), Seeds::Only),
-            occurs: occurs.filter_map(|it| it.as_str()).map(parse_condition).try_collect().ok()?,
+            occurs: list("occurs").map(parse_condition).try_collect().ok()?,
             topic: aim.get("new-output").cloned(),
             second_instance: time("second-instance"),
             input_delay: time("input-delay").unwrap_or_default(),
@@ -168,6 +178,16 @@ impl Incident {
         all.filter(|it| names.insert(it.name.clone())).collect()
     }
 
+    /// The next attempt, if this one may have ended before a rare call or a long session.
+    pub fn lengthened(&self) -> Option<Incident> {
+        let lasts = *self.longer.iter().find(|it| **it > self.lasts)?;
+        let mut faults = self.faults.clone();
+        let mut first: DocumentMut = faults[0].parse().expect("it was a table");
+        first["for"] = toml_edit::value(format_duration(lasts));
+        faults[0] = first.to_string();
+        Some(Incident { lasts, faults, ..self.clone() })
+    }
+
     /// Adds the faults of another file to the run of this incident with one seed.
     pub fn and(&self, file: &str, aim: &Aim, seed: u64) -> Incident {
         let added = File::named(file).incident(aim).expect("the aim has its placeholders");
@@ -175,6 +195,7 @@ impl Incident {
             name: added.name,
             summary: format!("{} {}", self.summary, added.summary),
             lasts: self.lasts.max(added.lasts),
+            longer: Vec::new(),
             faults: [&self.faults[..], &added.faults].concat(),
             seeds: Seeds::Only(seed),
             topic: added.topic,

@@ -26,8 +26,8 @@ use itertools::Itertools as _;
 
 use self::baseline::Baseline;
 use self::incidents::{COMMIT_AHEAD, FAILED_HANDLER, File, Incident, NO_FAULT, SEARCH, Seeds};
-use self::run::{Run, Status};
-use self::summary::Summary;
+use self::run::{Run, Status, by_incident};
+use self::summary::{Omitted, Summary};
 
 /// The search tries at least this many schedules, however few incidents there were.
 const SCHEDULES_MIN: u64 = 20;
@@ -64,13 +64,6 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
     if let Some(exit) = failed.map(|run| Exit::of_verdict(run.report.verdict)).max() {
         return Ok(exit);
     }
-    let is_judged =
-        |run: &Run| run.report.results().all(|it| it.topic.is_some() || it.is_right.is_some());
-    ensure!(
-        runs.iter().all(is_judged),
-        "faults changed the input, so the check could not rule. Let --input send with acks=all and \
-         idempotence"
-    );
     summary.check_evidence()?;
     Ok(Exit::AsExpected)
 }
@@ -81,6 +74,10 @@ fn check_names(args: &TestArgs) -> anyhow::Result<()> {
         let names = File::public().map(|file| file.name);
         bail!("there is no incident `{unknown}`. Choose from {}", names.chain([SEARCH]).join(", "));
     }
+    ensure!(
+        args.processed.is_some() || args.incident.iter().all(|it| it != COMMIT_AHEAD),
+        "the incident `{COMMIT_AHEAD}` needs --processed, which shows when the work is done"
+    );
     Ok(())
 }
 
@@ -92,9 +89,9 @@ fn is_selected(args: &TestArgs, name: &str) -> bool {
     (args.incident.is_empty() || is_among(&args.incident, name)) && !is_among(&args.skip, name)
 }
 
-/// Runs the selected incidents, and then those that follow from their runs. Also returns the
-/// names of those that were left out, because the program exits before their moment.
-fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Run>, Vec<String>)> {
+/// Runs the selected incidents, and then those that follow from their runs. Also returns those
+/// that were left out.
+fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Run>, Vec<Omitted>)> {
     let aims = baseline.aims(args);
     let all = Incident::all(&aims);
     let mut selected = Vec::from_iter(all.iter().filter(|it| is_selected(args, &it.name)));
@@ -127,11 +124,15 @@ fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Ru
         let mut waited = runs.iter().filter(has_passed).filter(|run| !run.has_exited);
         waited.any(|run| it.follows.as_ref() == Some(&run.incident.name))
     };
-    let (longer, mut omitted): (Vec<_>, Vec<_>) = longer.into_iter().partition(has_waited);
-    let has_exited = |source: &String| {
-        runs.iter().filter(has_passed).any(|run| run.has_exited && run.incident.name == *source)
-    };
-    omitted.retain(|it| it.follows.as_ref().is_some_and(has_exited));
+    let (longer, omitted): (Vec<_>, Vec<_>) = longer.into_iter().partition(has_waited);
+    let omitted = Vec::from_iter(omitted.into_iter().map(|Incident { name, follows, .. }| {
+        let mut passed = runs.iter().filter(has_passed);
+        let why = match passed.any(|run| follows.as_ref() == Some(&run.incident.name)) {
+            true => "the program exits early in such an outage",
+            false => "a shorter outage has not passed",
+        };
+        Omitted { name, why }
+    }));
     runs.extend(run_all(args, baseline, &longer)?);
     // The code that handles an error can fail too.
     let mut added = Vec::new();
@@ -154,10 +155,27 @@ fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Ru
     }
     added.retain(|it| !is_among(&args.skip, &it.name));
     runs.extend(run_all(args, baseline, &added)?);
-    Ok((runs, omitted.into_iter().map(|it| it.name).collect()))
+    Ok((runs, omitted))
 }
 
+/// Runs each incident. One that did not happen with any seed runs again for longer, if it can.
 fn run_all(
+    args: &TestArgs,
+    baseline: &Baseline,
+    incidents: &[Incident],
+) -> anyhow::Result<Vec<Run>> {
+    let mut runs = run_once(args, baseline, incidents)?;
+    let missed = by_incident(&runs).filter(|own| !own.iter().any(Run::is_tried));
+    let longer = Vec::from_iter(missed.filter_map(|own| own[0].incident.lengthened()));
+    if !longer.is_empty() {
+        runs.retain(|run| longer.iter().all(|it| it.name != run.incident.name));
+        runs.extend(run_all(args, baseline, &longer)?);
+        runs.sort_by_key(|run| incidents.iter().position(|it| it.name == run.incident.name));
+    }
+    Ok(runs)
+}
+
+fn run_once(
     args: &TestArgs,
     baseline: &Baseline,
     incidents: &[Incident],

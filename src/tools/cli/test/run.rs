@@ -37,6 +37,16 @@ pub(super) struct Run {
     pub new_outputs: Vec<String>,
 }
 
+impl Run {
+    pub fn is_tried(&self) -> bool {
+        !matches!(self.status, Status::NotTried(_))
+    }
+}
+
+pub(super) fn by_incident(runs: &[Run]) -> impl Iterator<Item = &[Run]> {
+    runs.chunk_by(|one, next| one.incident.name == next.incident.name)
+}
+
 impl Baseline {
     pub fn outcome(&self, scenario: &Scenario, seed: u64) -> RunOutcome {
         let mut outcome = run_without_results(Options::default(), scenario, 0, seed);
@@ -47,18 +57,30 @@ impl Baseline {
     pub fn run(&self, incident: &Incident, scenario: &Scenario, seed: u64) -> Run {
         let outcome = self.outcome(scenario, seed);
         let mut report = RunReport::of(scenario, 0, &outcome);
-        let mut status = status(incident, &report, &outcome);
+        let mut status = status_of(incident, &report, &outcome);
         if status == Status::Failed && self.may_be_late(&report) {
             let longer = Scenario {
                 duration: scenario.duration.map(|it| it + PATIENCE),
                 ..scenario.clone()
             };
-            let later = RunReport::of(&longer, 0, &self.outcome(&longer, seed));
-            if !has_failed(&later) {
-                (report, status) = (later, Status::Late);
+            let outcome = self.outcome(&longer, seed);
+            let later = RunReport::of(&longer, 0, &outcome);
+            match status_of(incident, &later, &outcome) {
+                Status::Failed => {}
+                Status::Passed | Status::Late => (report, status) = (later, Status::Late),
+                missed @ Status::NotTried(_) => (report, status) = (later, missed),
             }
         }
-        let name = scenario.variants[0].services()[0].machines[0];
+        let machines = &scenario.variants[0].services()[0].machines;
+        // Only the run without faults shows whether the program commits at all.
+        if report.missing() > 0
+            && self.commit.is_some()
+            && outcome.timeline.program(machines).activity().commits.is_empty()
+        {
+            let remark = format!("never finished {}, and committed no offset", self.main_topic());
+            report.applications[0].remarks.push(remark);
+        }
+        let name = machines[0];
         let program = || outcome.timeline.program(&[name]);
         let has_exited = (program().events().map(|(_, what)| what))
             .take_while(|what| **what != CommandEvent::Terminated)
@@ -103,7 +125,7 @@ pub(super) fn has_failed(report: &RunReport) -> bool {
     }
 }
 
-fn status(incident: &Incident, report: &RunReport, outcome: &RunOutcome) -> Status {
+fn status_of(incident: &Incident, report: &RunReport, outcome: &RunOutcome) -> Status {
     let holds = |condition: &&Condition| {
         matches!(condition, Condition::Acts { machine, act, compare, value }
             if compare.holds(outcome.timeline.acts(machine, *act), *value))

@@ -2,15 +2,15 @@
 
 use anyhow::{bail, ensure};
 use faultline_cli::{RunFormat, inform, print, stdout_look};
-use faultline_report::{Figure, Report, RunReport, count, junit_report, wrap, write_failure};
+use faultline_report::{Report, RunReport, count, junit_report, wrap, write_failure};
 use faultline_services::QUICK_JVM;
 use itertools::Itertools as _;
-use quick_junit::{TestCase, TestCaseStatus, TestSuite};
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde_json::json;
 
 use super::baseline::{Baseline, Companion};
 use super::incidents::{COMMIT_AHEAD, SEARCH};
-use super::run::{PATIENCE, Run, Status};
+use super::run::{PATIENCE, Run, Status, by_incident};
 use super::search::{Search, UNFINISHED};
 use super::{TestArgs, machine_name};
 
@@ -20,12 +20,17 @@ pub(super) struct Summary<'a> {
     /// The run without faults.
     pub calm: &'a RunReport,
     pub runs: &'a [Run],
-    /// The incidents that were not run, because the program exits when its calls or sends fail.
-    pub omitted: Vec<String>,
+    pub omitted: Vec<Omitted>,
     /// The index of the failed run that the report explains.
     pub explained: Option<usize>,
     /// `None` if there was no search.
     pub search: Option<Search>,
+}
+
+/// An incident that was not run.
+pub(super) struct Omitted {
+    pub name: String,
+    pub why: &'static str,
 }
 
 pub(super) fn of_baseline(args: &TestArgs, baseline: &Baseline) -> String {
@@ -81,10 +86,22 @@ impl Summary<'_> {
 
     /// A test without a failure passes only if what it was asked for has happened.
     pub fn check_evidence(&self) -> anyhow::Result<()> {
-        let tried = self.runs.iter().filter(|run| !matches!(run.status, Status::NotTried(_)));
+        let is_judged =
+            |run: &Run| run.report.results().all(|it| it.topic.is_some() || it.is_right.is_some());
+        ensure!(
+            self.runs.iter().all(is_judged),
+            "faults changed the input, so the check could not rule. Let --input send with acks=all \
+             and idempotence"
+        );
+        let tried = self.runs.iter().filter(|run| run.is_tried());
         let searched = self.search.as_ref().filter(|it| it.schedules > 0).map(|_| SEARCH);
         let tried = Vec::from_iter(tried.map(|run| run.incident.name.as_str()).chain(searched));
         ensure!(!tried.is_empty(), "none of the selected incidents happened, so nothing passed");
+        ensure!(
+            !self.misses_skips() || self.args.outputs == Some(0),
+            "no run could have shown skipped input, so the program has not passed. Give --check \
+             or --processed. --outputs 0 accepts this limit"
+        );
         // A crash after an early commit exists only for a program that has such a commit.
         for wanted in self.args.incident.iter().filter(|it| *it != COMMIT_AHEAD) {
             ensure!(
@@ -108,14 +125,13 @@ impl Summary<'_> {
 
     /// The reports of the runs in which the incident happened.
     fn reports(&self) -> Vec<RunReport> {
-        let tried = self.runs.iter().filter(|run| !matches!(run.status, Status::NotTried(_)));
+        let tried = self.runs.iter().filter(|run| run.is_tried());
         tried.map(|run| run.report.clone()).collect()
     }
 
     /// The incidents that happened in none of their runs, each with the reason.
     fn missed(&self) -> impl Iterator<Item = (&str, &str)> {
-        let why = "the program exits early in such an outage";
-        let omitted = self.omitted.iter().map(move |name| (name.as_str(), why));
+        let omitted = self.omitted.iter().map(|it| (it.name.as_str(), it.why));
         let missed = by_incident(self.runs).filter_map(|runs| {
             let reasons = runs.iter().map(|run| match &run.status {
                 Status::NotTried(why) => Some(why.as_str()),
@@ -152,6 +168,13 @@ impl Summary<'_> {
                 if has_passed { TestCaseStatus::success() } else { TestCaseStatus::skipped() },
             );
         }
+        if self.explained.is_none()
+            && let Err(why) = self.check_evidence()
+        {
+            let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+            status.set_message(why.to_string());
+            add("evidence", status);
+        }
         Ok(report.to_string()?)
     }
 
@@ -181,6 +204,9 @@ impl Summary<'_> {
         let tried = self.reports().len();
         let verdict = match (failed, tried, self.missed().count() as u64) {
             (1.., ..) => format!("{name} failed {failed} of {tried} runs."),
+            _ if self.check_evidence().is_err() => {
+                format!("No run failed, but that is not enough for {name} to pass.")
+            }
             (0, 0, 0) => String::new(),
             (0, 1, 0) => format!("{name} passed its run."),
             (0, _, 0) => format!("{name} passed all {tried} runs."),
@@ -214,22 +240,33 @@ impl Summary<'_> {
         text
     }
 
+    /// Only the busiest topic says something about the input. Another may have one status record.
+    fn is_output_counted(&self) -> bool {
+        self.baseline.outputs.first().is_some_and(|of| of.expected.is_some())
+    }
+
+    /// Whether the program could skip its input, and no run would show that.
+    fn misses_skips(&self) -> bool {
+        let busiest = self.baseline.outputs.first().map(|it| it.topic.as_str());
+        let mut judged = self.calm.results().filter(|it| it.is_right.is_some());
+        self.baseline.input.is_some()
+            && self.args.processed.is_none()
+            && !self.is_output_counted()
+            && !judged.any(|it| it.topic.is_none() || it.topic.as_deref() == busiest)
+    }
+
     /// What a program could get wrong in these runs, and still pass.
     fn blind_spots(&self) -> Vec<&'static str> {
         let Summary { args, baseline, .. } = self;
-        let is_counted = baseline.outputs.iter().any(|of| of.expected.is_some());
-        let sees_skips = args.processed.is_some()
-            || is_counted
-            || self.calm.figure(Figure::WrongResults).is_some();
         let spots = [
             (args.check.is_none(), "its database, its files and its other effects (--check)"),
-            (baseline.input.is_some() && !sees_skips, "skipped records (--processed)"),
+            (self.misses_skips(), "skipped records (--processed)"),
             (
                 !args.exactly_once && args.check.is_none(),
                 "work that is done twice (--exactly-once)",
             ),
             (
-                args.exactly_once && !baseline.outputs.is_empty() && !is_counted,
+                args.exactly_once && !baseline.outputs.is_empty() && !self.is_output_counted(),
                 "repetitions in its output",
             ),
             (args.incident.len() + args.skip.len() > 0, "the other incidents"),
@@ -293,8 +330,9 @@ impl Summary<'_> {
             ));
         }
         if let Some(why) = baseline.uncounted {
-            notes
-                .push(format!("Its output was not counted, because {why}. --outputs N counts it."));
+            let topics = baseline.outputs.iter().filter(|it| it.expected.is_none());
+            let topics = topics.map(|it| &it.topic).join(", ");
+            notes.push(format!("Its output was not counted in {topics}, because {why}."));
         } else if !baseline.outputs.is_empty() && args.outputs.is_none() {
             notes.push(
                 "If its output already misses records without faults, say --outputs N.".to_owned(),
@@ -333,10 +371,6 @@ fn processor_seconds() -> Option<f64> {
         .take(4)
         .map(|ticks| ticks.parse::<f64>().ok());
     Some(ticks.sum::<Option<f64>>()? / 100.0)
-}
-
-fn by_incident(runs: &[Run]) -> impl Iterator<Item = &[Run]> {
-    runs.chunk_by(|one, next| one.incident.name == next.incident.name)
 }
 
 /// One row for each incident, with the worst figure of its runs.
