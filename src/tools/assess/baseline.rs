@@ -104,8 +104,8 @@ pub(super) const JUDGED: &str = "acks min.insync.replicas unclean.leader.electio
 
 /// The settings that only tune throughput.
 const TUNING: &str = "*num.partitions *compression.* linger.ms batch.size buffer.memory client.id \
-    num.*.threads num.replica.fetchers *segment.bytes *index.* preallocate \
-    log.retention.check.interval.ms";
+    num.*.threads num.replica.fetchers *segment.bytes *index.bytes *index.interval.bytes \
+    *index.size.max.bytes preallocate log.retention.check.interval.ms";
 
 const PRODUCER: &str = "producer of";
 

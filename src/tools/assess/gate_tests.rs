@@ -7,6 +7,7 @@ use faultline_scenario::settings::is_among;
 use super::*;
 
 mod compose_files;
+mod on_spring;
 mod signs;
 
 const RULE: &str = "led* survives any disk";

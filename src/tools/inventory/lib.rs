@@ -15,6 +15,7 @@ mod model;
 mod node;
 mod origin;
 mod producer;
+mod spring;
 mod strimzi;
 mod tables;
 mod unread;

@@ -56,7 +56,7 @@ impl Draft {
         let mut unread = std::mem::take(&mut self.sorter.unread);
         // A key that is harmless in a run, such as an address, can still break a real node.
         for Entry { key, value, .. } in entries {
-            if self.sorter.harmless.contains(&key) || key.ends_with("bootstrap-servers") {
+            if self.sorter.harmless.contains(&key) {
                 unread.insert(key, value);
             }
         }

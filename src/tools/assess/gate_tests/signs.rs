@@ -1,5 +1,7 @@
 //! Gives a passing input each sign that it is not what runs, and checks that its gate then stops.
 
+use std::path::Path;
+
 use itertools::{Itertools as _, iproduct};
 
 use super::*;
@@ -11,7 +13,7 @@ fn read(files: &[&str]) -> Option<Inventory> {
 }
 
 /// Whether the inputs are accepted, and lack nothing for a rule on every topic.
-fn is_evidence(cluster: Option<Inventory>) -> bool {
+pub(super) fn is_evidence(cluster: Option<Inventory>) -> bool {
     cluster.is_some_and(|it| doubts::gaps(&it, &Question::whole(&[])).is_empty())
 }
 
@@ -30,10 +32,13 @@ fn resources() -> [&'static str; 4] {
     STRIMZI.split("---\n").collect_array().expect("there are four")
 }
 
-/// Reads files with their names. The first one is given as the producer's.
 fn with_producer(files: &[(String, String)]) -> Option<Inventory> {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let path = |name: &str| directory.path().join(name);
+    read_project(tempfile::tempdir().expect("a temporary directory").path(), files)
+}
+
+/// Writes files with their names, and reads them. The first one is given as the producer's.
+pub(super) fn read_project(directory: &Path, files: &[(String, String)]) -> Option<Inventory> {
+    let path = |name: &str| directory.join(name);
     let all = files.iter().map(|(name, text)| (&**name, &**text));
     for (name, text) in all.chain([("topics", LISTING), ("quorum", QUORUM)]) {
         std::fs::create_dir_all(path(name).with_file_name("")).expect("it is writable");
@@ -136,10 +141,15 @@ fn each_document_that_spring_loads_with_the_given_file_counts() {
     let projects = [
         ("application.yml", "", "application.properties"),
         ("application.yml", "", "config/application.properties"),
+        ("config/application.yml", "", "application.properties"),
+        ("config/application.yml", "", "config/eu/application.properties"),
+        ("config/shop/application.yml", "", "config/shop/config/application.properties"),
+        ("src/main/resources/application.yml", "", "config/application.properties"),
         ("application.yml", "", "application-prod.properties"),
         ("application-prod.yml", "", "application.properties"),
         ("application-prod.yml", "", "config/application-prod.properties"),
         ("shop.yml", "config.import: kafka.properties", "kafka.properties"),
+        ("shop.yml", "config.import: 'file:./conf/*/k.properties'", "conf/a/k.properties"),
         ("shop.yml", "config.import: [a.yml, 'optional:classpath:/d/k[.properties]']", "d/k"),
     ];
     for ((given, line, loaded), rest) in iproduct!(projects, ["", later]) {
@@ -159,7 +169,9 @@ fn each_document_that_spring_loads_with_the_given_file_counts() {
 #[test]
 fn another_file_counts_if_it_chooses_profiles_or_fills_a_placeholder() {
     let project = |given: &str, acks: &str, other: &str| {
-        let own = format!("spring:\n  kafka.producer.acks: {acks}\n");
+        // The file's name or this line rules out the other profiles.
+        let profile = if given == "application.yml" { "profiles.active: dev" } else { "" };
+        let own = format!("spring:\n  kafka.producer.acks: {acks}\n  {profile}\n");
         [(given.to_owned(), own), ("application.properties".to_owned(), other.to_owned())]
     };
     let changes = [
@@ -178,6 +190,67 @@ fn another_file_counts_if_it_chooses_profiles_or_fills_a_placeholder() {
         let files = project("application.yml", "all", &format!("spring.config.import={location}"));
         let parts = filled(&files, "").unread_of_producer;
         assert_eq!(parts.values().contains(&faultline_inventory::UNKNOWN.to_owned()), is_unknown);
+    }
+}
+
+#[test]
+fn an_ordinary_neighbour_stops_no_rule_but_an_unreadable_one_does() {
+    let own = "spring:\n  application.name: @project.name@\n  kafka:\n    producer.acks: all\n    \
+        consumer: {group-id: a, group.id: b}\n";
+    let given = ["application.yml", "config/application-prod.yml"];
+    let neighbours = [
+        ("src/main/resources/application-context.xml", "<beans><entry key='a'/></beans>", true),
+        ("bootstrap.yml", "spring:\n  application:\n    name: @project.name@ # Maven's\n", true),
+        ("src/main/resources/application.properties", "spring.kafka.producer.acks=1", true),
+        ("bootstrap.properties", "spring.profiles.active=dev", true),
+        ("application.xml", "<properties><entry key='a'>1</entry></properties>", false),
+        // A folder cannot be read as a file, even by root.
+        ("application.properties/a", "", false),
+    ];
+    for (given, (name, text, passes)) in iproduct!(given, neighbours) {
+        let files = [(given.into(), own.into()), (name.into(), text.into())];
+        assert_eq!(is_evidence(with_producer(&files)), passes, "{files:?}");
+    }
+    let conditions = ["on-profile: prod", "on-profile: prod | eu", "on-cloud-platform: kubernetes"];
+    let usual = ["src/main/resources/application.yml", "bootstrap.yml", "application.yml"];
+    for (condition, name) in iproduct!(conditions, usual) {
+        let files = [
+            ("application-prod.yml".into(), format!("{own}  config.activate.{condition}\n")),
+            (name.into(), "spring.profiles.active: dev\n".into()),
+        ];
+        assert!(is_evidence(with_producer(&files)), "{files:?}");
+    }
+}
+
+#[test]
+fn a_chain_of_placeholders_is_followed_through_all_documents_and_files() {
+    // Each has a placeholder, and a key that Spring finds for it.
+    let links =
+        [("${first}", "first"), ("${ack-level:all}", "ackLevel"), ("${app.${X:x}}", "app.x")];
+    // These are the given file, its inactive profile, and two other files.
+    let places = || 0..4;
+    for (start, homes) in iproduct!(places(), (0..3).map(|_| places()).multi_cartesian_product()) {
+        let mut texts = [
+            "spring.profiles.active=dev\nspring.kafka.producer.acks=all\n",
+            "#---\nspring.config.activate.on-profile=prod\n",
+            "",
+            "",
+        ]
+        .map(str::to_owned);
+        texts[start] += "spring.kafka.producer.retries=${first:9}\n";
+        let values = links.iter().skip(1).map(|it| it.0).chain(["%"]);
+        for ((home, (_, key)), value) in homes.iter().zip(links).zip(values) {
+            texts[*home] += &format!("{key}={value}\n");
+        }
+        let files = |texts: [String; 4]| {
+            let [common, profile, beside, below] = texts;
+            let names = ["application", "application-eu", "config/application"];
+            let names = names.map(|it| format!("{it}.properties")).into_iter();
+            names.zip([common + &profile, beside, below]).collect_vec()
+        };
+        assert!(shows_change(&files(texts.clone())), "{texts:?}");
+        let unused = texts.map(|it| it.replace("${first:9}", "9"));
+        assert!(!shows_change(&files(unused.clone())), "{unused:?}");
     }
 }
 
