@@ -176,9 +176,10 @@ fn the_second_opinion_notices_each_figure_that_is_wrong() {
     let scenario = read(BACKLOG);
     let outcome = run_one(&scenario, 1, 1);
     type Figure = fn(&mut Failover) -> &mut u64;
-    let figures: [(&str, Figure); 16] = [
+    let figures: [(&str, Figure); 17] = [
         ("failover-at", |it| it.at_ms.get_or_insert(0)),
         ("mirror-written", |it| &mut it.written),
+        ("mirror-written", |it| it.written_to_source.get_or_insert(0)),
         ("mirror-missing", |it| &mut it.missing),
         ("rpo", |it| &mut it.rpo_ms),
         ("rto", |it| it.rto_ms.get_or_insert(0)),
@@ -434,6 +435,26 @@ fn no_written_topic_is_silently_left_out_of_the_comparison() {
             "{topic} with {release}: {refusal:?}"
         );
         assert!(refusal.is_none_or(|said| said.contains(&format!("does not copy `{topic}`"))));
+    }
+}
+
+#[test]
+fn a_loss_at_a_failover_is_a_part_of_the_records_written_to_the_source() {
+    // The producer sends 50 records a second from 5 s on, and the source fails at 20 s.
+    for records in [800, 1000, 1200] {
+        let cut =
+            "[[fault]]\nat = '19s'\ndo = 'partition'\ngroups = [['cluster(east)'], ['mirror']]\n";
+        let (head, _) = BACKLOG.split_once("[expect]").expect("it has expectations");
+        let text = head.replace("records = 700", &format!("records = {records}")) + cut;
+        let report = checked(&read(&text), 1);
+        let Failover { missing, written, written_to_source, .. } = report.failover.clone().unwrap();
+        let of_source = written_to_source.expect("the target loses nothing");
+        assert!((745..=751).contains(&of_source) && (records < 1000 || written > of_source));
+        let harm = report.answer(Language::English).harm.expect("records are lost");
+        assert!(
+            harm.contains(&format!("{missing} of {of_source} records written to east")),
+            "{harm}"
+        );
     }
 }
 

@@ -92,6 +92,8 @@ impl RunReport {
             "harm": kind,
             "amount": amount,
             "written": it.written,
+            "source": it.source,
+            "of_source": it.written_to_source,
         });
         Some(language.say("mirror-harm", fields))
     }

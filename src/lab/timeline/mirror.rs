@@ -25,6 +25,8 @@ pub struct Failover {
     pub at_ms: Option<u64>,
     /// The records of mirrored topics that their producers treat as written, on either cluster.
     pub written: u64,
+    /// Those of them that were written to the source. `None` if one of the others is missing.
+    pub written_to_source: Option<u64>,
     pub missing: u64,
     pub rpo_ms: u64,
     /// `None` without a group that failed over, or if one never continued on the target.
@@ -366,11 +368,14 @@ impl Timeline {
             .filter_map(|it| Some(on_source.get(&it.value)?.sent?.wanted_at))
             .min();
         let window = oldest.zip(on_source.values().filter_map(|it| Some(it.written?.at)).max());
+        let of_source = on_source.values().filter(|it| it.outcome >= Some(Outcome::Assumed));
+        let are_all_of_source = with(mirror.absence()).all(|it| on_source.contains_key(&it.value));
         Some(Failover {
             source: mirror.names.0.clone(),
             target: mirror.names.1.clone(),
             at_ms: mirror.failed_over.map(|at| mirror.ms(at)),
             written: count(sent.values().filter(|is_written| **is_written)),
+            written_to_source: are_all_of_source.then(|| count(of_source)),
             missing: count(with(mirror.absence())),
             rpo_ms: window.map_or(0, |(from, to)| {
                 to.since(from.min(to)).as_nanos().div_ceil(1_000_000) as u64

@@ -51,6 +51,7 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &RunReport) -> Option<Failure
         unprocessed: of.unprocessed,
         rto_ms: own_rto(&of.group),
     });
+    let of_source = both.with(is_written);
     let figures = [
         differs(
             "failover-at",
@@ -58,6 +59,11 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &RunReport) -> Option<Failure
             failed_over.map(|at| at.since(run.trace[run.began].at).as_millis() as u64),
         ),
         differs("mirror-written", it.written, size(written)),
+        differs(
+            "mirror-written",
+            it.written_to_source,
+            missing.is_subset(&of_source).then(|| size(&of_source)),
+        ),
         differs("mirror-missing", it.missing, size(&missing)),
         differs("rpo", it.rpo_ms, both.rpo_ms(&missing).unwrap_or(0)),
         wrong_rto,

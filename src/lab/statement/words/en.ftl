@@ -654,7 +654,10 @@ caveats =
 
 mirror-harm = {$harm ->
    *[mirror-missing] Cluster {$target} lacks {$amount} of {$written} written records
-    [lost] {$amount} of {$written} written records {were} lost at the failover to {$target}
+    [lost] {$of_source ->
+        [null] {$amount} of {$written} written records
+       *[other] {$amount} of {$of_source} records written to {$source}
+        } {were} lost at the failover to {$target}
     [skipped] Groups skipped {records} at the failover to {$target}
     [reprocessed] Groups reprocessed {records} after the failover to {$target}
     [unprocessed] Groups did not reach {records} on {$target}

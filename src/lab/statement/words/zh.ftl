@@ -604,7 +604,10 @@ mirror-harm = {$variant ->
     [null] {""}
    *[other] {$variant} 时，
     }{$harm ->
-    [lost] 切换到集群 {$target} 时，{$written} 条已写入的消息中丢失了 {$amount} 条
+    [lost] 切换到集群 {$target} 时，{$of_source ->
+        [null] {$written} 条已写入的消息
+       *[other] 写入集群 {$source} 的 {$of_source} 条消息
+        }中丢失了 {$amount} 条
     [mirror-missing] {$written} 条已写入的消息中，集群 {$target} 缺少 {$amount} 条
    *[other] {damage}（目标集群为 {$target}）
     }。
