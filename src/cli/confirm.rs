@@ -1,14 +1,25 @@
-//! Runs a failing seed of a command again: once as it is, and once without each fault.
+//! Runs a failing seed of a command again: once as it is, and then with one thing changed.
 
+use std::time::Duration;
+
+use faultline_explain::explain_result;
 use faultline_fuzz::shrink::without;
 use faultline_judge::RunOutcome;
-use faultline_report::{ResultReport, RunReport, Verdict};
+use faultline_report::{Mode, ResultReport, RunReport, Trial, Verdict};
 use faultline_runner::results::Reference;
 use faultline_runner::run::{Options, run_without_results};
-use faultline_scenario::Scenario;
+use faultline_scenario::{
+    Fault, ProcessAction, Scenario, Service, Target, Variant, When, Workload, parse_condition,
+};
 
 /// Each fault costs a run of the program, so longer schedules are left to `faultline shrink`.
 const FAULTS_MAX: usize = 4;
+/// One run can miss a race between two instances.
+const SETTLED_SEEDS: u64 = 3;
+/// A cooperative rebalance takes up to three heartbeats, and those of KIP-848 are 5 s apart.
+const LONGEST_REBALANCE: Duration = Duration::from_secs(16);
+/// With a heartbeat every 3 s, a pause of this length does not end the shortest session of 6 s.
+const BACKLOG: Duration = Duration::from_millis(2_500);
 
 /// Runs a failing seed of a command again, because a program can see things that no seed decides.
 /// Returns that run if it went the same way.
@@ -28,7 +39,7 @@ pub fn confirm(scenario: &Scenario, variant: usize, report: &mut RunReport) -> O
     (!report.is_unrepeatable).then_some(again)
 }
 
-/// Finds the faults that a wrong result needs.
+/// Finds the faults that a wrong result needs, and its mechanism.
 pub fn blame(
     scenario: &Scenario,
     variant: usize,
@@ -39,20 +50,116 @@ pub fn blame(
     if outcome.pinned.len() > FAULTS_MAX {
         return;
     }
-    let mut faults = scenario.variants[variant].faults.clone();
+    let mut pinned = scenario.clone();
     for (index, fault) in &outcome.pinned {
-        faults[*index] = fault.clone();
+        pinned.variants[variant].faults[*index] = fault.clone();
     }
+    let services = scenario.variants[variant].services();
     let fired = Vec::from_iter(outcome.pinned.keys().copied());
-    report.blame_wrong_results(&fired, |service, left_out| {
-        let mut trial = scenario.clone();
-        trial.variants[variant].faults = without(&faults, left_out, &outcome.faults);
-        let (mut other, _) = crate::logging::captured(|| {
-            run_without_results(Options::default(), &trial, variant, outcome.seed)
-        });
-        reference.judge(&trial.variants[variant], &mut other);
-        let name = trial.variants[variant].services()[service].machines[0];
-        let own = other.results.iter().filter(|it| it.service == name);
-        own.filter_map(|it| ResultReport::of(it).is_right).min()
+    report.blame_wrong_results(&fired, |index, trial| {
+        let service = &services[index];
+        Failure { scenario: &pinned, variant, service, outcome, reference }.is_right(trial)
     });
+}
+
+/// The run in which a service had a wrong result.
+struct Failure<'a> {
+    /// Its faults have the times and the targets of that run.
+    scenario: &'a Scenario,
+    variant: usize,
+    service: &'a Service<'a>,
+    outcome: &'a RunOutcome,
+    reference: &'a Reference,
+}
+
+impl Failure<'_> {
+    fn is_right(&self, trial: Trial<'_>) -> Option<bool> {
+        let mut scenario = self.scenario.clone();
+        let Variant { faults, workloads, commands, .. } = &mut scenario.variants[self.variant];
+        let (machines, fired) = (&self.service.machines, &self.outcome.faults);
+        let hitting = |machines: &[&str]| {
+            let is_hit = |it: &String| machines.contains(&it.as_str());
+            let own = fired.iter().filter(|it| it.resolved.iter().any(is_hit));
+            Vec::from_iter(own.map(|it| it.index))
+        };
+        match trial {
+            Trial::Without(left_out) => *faults = without(faults, left_out, fired),
+            Trial::Killed => {
+                for index in hitting(machines) {
+                    let action = &mut faults[index].action;
+                    if *action == ProcessAction::ControlledShutdown.into() {
+                        *action = ProcessAction::Crash.into();
+                    }
+                }
+            }
+            Trial::Alone => {
+                let others = &machines[1..];
+                *faults = without(faults, &hitting(others), fired);
+                workloads.retain(|it| !others.contains(&it.name().as_str()));
+                commands.retain(|name, _| !others.contains(&name.as_str()));
+            }
+            Trial::Settled => return self.is_right_if_settled(),
+        }
+        self.result_of(&self.run(&scenario, self.outcome.seed))
+    }
+
+    fn is_right_if_settled(&self) -> Option<bool> {
+        let settled = self.settled();
+        let shows = |scenario: &Scenario, outcome: &RunOutcome, mode| {
+            let stories = explain_result(&scenario.variants[self.variant], outcome, self.service);
+            stories.iter().any(|it| it.mode == Some(mode))
+        };
+        let was_concurrent = shows(self.scenario, self.outcome, Mode::ConcurrentInstances);
+        for seed in (0..SETTLED_SEEDS).map(|nth| self.outcome.seed.wrapping_add(nth)) {
+            let other = self.run(&settled, seed);
+            // The trial has to remove the rebalance, and keep the concurrent work.
+            if shows(&settled, &other, Mode::JoinedDuringWork)
+                || was_concurrent && !shows(&settled, &other, Mode::ConcurrentInstances)
+            {
+                return None;
+            } else if !self.result_of(&other)? {
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+
+    /// The scenario of [`Trial::Settled`]. A rebalance also builds up a backlog, which makes a race
+    /// likelier. So the instances pause when their input begins.
+    fn settled(&self) -> Scenario {
+        let mut scenario = self.scenario.clone();
+        let Variant { workloads, commands, faults, .. } = &mut scenario.variants[self.variant];
+        let is_instance = |it: &Workload| self.service.machines.contains(&it.name().as_str());
+        let starts = workloads.iter().filter(|it| is_instance(it)).map(Workload::start);
+        let delay = starts.max().expect("a service has an instance") + LONGEST_REBALANCE;
+        for workload in workloads.iter_mut().filter(|it| !is_instance(it)) {
+            if !commands.get(workload.name()).is_some_and(|it| it.is_companion) {
+                let (Workload::Produce { start, .. } | Workload::Consume { start, .. }) = workload;
+                *start += delay;
+            }
+        }
+        let begins = parse_condition(&format!("sent({}) >= 1", self.service.topic));
+        let begins = When::Condition(begins.expect("it names a topic"));
+        let pause = |machine: &&str| {
+            let (start, target) =
+                ((begins.clone(), Duration::ZERO), Target::Client((*machine).into()));
+            Fault::generated(start, ProcessAction::Pause, Some(target), Some(BACKLOG))
+        };
+        *faults = self.service.machines.iter().map(pause).collect();
+        scenario.duration = scenario.duration.map(|it| it + delay + BACKLOG);
+        scenario
+    }
+
+    fn run(&self, scenario: &Scenario, seed: u64) -> RunOutcome {
+        let (mut outcome, _) = crate::logging::captured(|| {
+            run_without_results(Options::default(), scenario, self.variant, seed)
+        });
+        self.reference.judge(&scenario.variants[self.variant], &mut outcome);
+        outcome
+    }
+
+    fn result_of(&self, outcome: &RunOutcome) -> Option<bool> {
+        let own = outcome.results.iter().filter(|it| it.service == self.service.machines[0]);
+        own.filter_map(|it| ResultReport::of(it).is_right).min()
+    }
 }

@@ -53,10 +53,12 @@ pub fn explain_result(
     let certain = (acts.started_at_latest())
         .or_else(|| acts.committed_without_work())
         .or_else(|| acts.old_owner());
-    let possible =
-        || [acts.failed_call(), acts.commit_ahead(), acts.redelivery(), acts.concurrency()];
-    let patterns =
-        certain.map_or_else(|| possible().into_iter().flatten().collect(), |it| vec![it]);
+    let possible = || {
+        let of_faults =
+            [acts.failed_call(), acts.commit_ahead(), acts.shutdown(), acts.redelivery()];
+        of_faults.into_iter().chain([acts.rebalance(), acts.concurrency()])
+    };
+    let patterns = certain.map_or_else(|| possible().flatten().collect(), |it| vec![it]);
     let program = outcome.timeline.program(&service.machines);
     let tell = |(mode, events): Pattern| {
         let mut story = Story::new(&run, Harm::Failed, format!("{}-0", service.topic).into());
@@ -101,6 +103,10 @@ fn lives(run: &Run<'_>, service: &Service<'_>) -> Vec<Life> {
 }
 
 impl Life {
+    fn is_among(&self, targets: &[String]) -> bool {
+        targets.iter().any(|it| **it == *self.machine)
+    }
+
     fn effect_after(&self, event: usize) -> Option<usize> {
         self.effects.iter().copied().find(|at| *at > event)
     }
@@ -179,13 +185,12 @@ impl Acts<'_, '_> {
     /// An instance was held up until another had its records, and then worked on at once.
     fn old_owner(&self) -> Option<Pattern> {
         let run = self.run;
-        let hits = |life: &Life, targets: &[String]| targets.iter().any(|it| **it == *life.machine);
         self.repeated_fetches().find_map(|(former, fetch, again)| {
             let effect =
                 former.effect_after(again).filter(|_| run.machine(again) != former.machine)?;
             let (held, ..) = run.faults(again).rfind(|(_, action, targets)| {
                 use NetworkAction::{Isolate, Partition};
-                hits(former, targets)
+                former.is_among(targets)
                     && matches!(
                         action,
                         Action::Process(ProcessAction::Pause)
@@ -194,7 +199,7 @@ impl Acts<'_, '_> {
             })?;
             let resumed = run.faults(usize::MAX).find(|(at, action, targets)| {
                 *at > held
-                    && hits(former, targets)
+                    && former.is_among(targets)
                     && **action == Action::Process(ProcessAction::Resume)
             });
             let end = run.fault_end(held).into_iter().chain(resumed.map(|it| it.0)).min()?;
@@ -257,6 +262,36 @@ impl Acts<'_, '_> {
             let &(commit, ..) = commits.find(|it| (it.1, it.2) == (partition, offset))?;
             Some((Some(Mode::CommitBeforeProcessing), vec![commit, start]))
         })
+    }
+
+    /// A process committed after its SIGTERM, and the next owner began there.
+    fn shutdown(&self) -> Option<Pattern> {
+        self.handovers().find_map(|(former, (start, partition, offset))| {
+            let mut commits = former.commits.iter();
+            let &(commit, ..) =
+                commits.rfind(|it| it.0 < start && (it.1, it.2) == (partition, offset))?;
+            let is_signal = |it: &Action| *it == Action::Process(ProcessAction::ControlledShutdown);
+            self.hits(former, commit).find(|it| is_signal(it))?;
+            Some((Some(Mode::HarmfulShutdown), vec![commit, start]))
+        })
+    }
+
+    /// An instance that no fault had hit lost a partition of which it had fetched records.
+    fn rebalance(&self) -> Option<Pattern> {
+        self.handovers().find_map(|(former, (start, partition, _))| {
+            let mut fetches = former.fetches.iter();
+            let &(fetch, ..) = fetches.rfind(|it| it.0 < start && it.1 == partition)?;
+            (self.run.machine(start) != former.machine && self.hits(former, start).next().is_none())
+                .then(|| (Some(Mode::JoinedDuringWork), vec![fetch, start]))
+        })
+    }
+
+    /// The faults that hit a process between its first fetch and an event.
+    fn hits(&self, life: &Life, before: usize) -> impl Iterator<Item = &Action> {
+        let own = self.run.faults(before).filter(|(at, _, targets)| {
+            life.is_among(targets) && life.fetches.first().is_some_and(|it| it.0 < *at)
+        });
+        own.map(|(_, action, _)| action)
     }
 
     fn redelivery(&self) -> Option<Pattern> {

@@ -13,6 +13,7 @@ use faultline_timeline::{End, Figure};
 use faultline_world::name::Name;
 use serde::Serialize;
 
+use super::blame::needs_trial;
 use super::model::RunReport;
 use crate::story::Worded;
 use crate::{Language, ResultReport, count};
@@ -112,7 +113,7 @@ impl Application {
     fn tell_result(&mut self, service: &Service<'_>, variant: &Variant, outcome: &RunOutcome) {
         self.possible = explain_result(variant, outcome, service);
         let story = match &self.possible[..] {
-            [only] if only.mode.is_some() => self.possible.pop(),
+            [only] if only.mode.is_some_and(|it| !needs_trial(it)) => self.possible.pop(),
             _ => explain_program(variant, outcome, service, ProgramHarm::WrongResult),
         };
         if let Some(story) = story {

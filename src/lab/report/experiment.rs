@@ -305,51 +305,6 @@ impl RunReport {
         }
     }
 
-    /// Gives a cause to each wrong result that has none. `fired` has the indexes of the faults that
-    /// took effect. `is_right_without` runs a service without some faults, all by their indexes. It
-    /// returns `None` if that result cannot be judged.
-    pub fn blame_wrong_results(
-        &mut self,
-        fired: &[usize],
-        is_right_without: impl Fn(usize, &[usize]) -> Option<bool>,
-    ) {
-        for index in 0..self.applications.len() {
-            let application = &self.applications[index];
-            let is_wrong = application.results.iter().any(crate::ResultReport::is_wrong);
-            let Some(mut story) = application.told.clone().filter(|_| is_wrong) else { continue };
-            let needed = fired.iter().filter(|it| is_right_without(index, &[**it]) == Some(true));
-            let needed = Vec::from_iter(needed.map(|it| it + 1));
-            let all = Vec::from_iter(0..self.faults.len());
-            let fits = |it: &&Explanation| match it.mode {
-                Some(Mode::ConcurrentInstances) => {
-                    needed.is_empty() && is_right_without(index, &all) == Some(false)
-                }
-                _ => !needed.is_empty() && it.root.iter().all(|fault| needed.contains(fault)),
-            };
-            let possible = application.possible.iter().filter(|_| story.mode.is_none());
-            let fitting = Vec::from_iter(possible.filter(fits));
-            // The other mechanisms would work without the failed call.
-            let of_call = fitting.iter().find(|it| it.mode == Some(Mode::CommittedAfterFailedCall));
-            if let Some(chosen) = of_call.or(fitting.first().filter(|_| fitting.len() == 1)) {
-                story = (*chosen).clone();
-            }
-            story.root = needed;
-            if story.root.is_empty() {
-                self.applications[index].tell(story);
-                continue;
-            }
-            let fact = self.needed(
-                Need::All,
-                &Vec::from_iter(story.root.iter().copied().map(Factor::Fault)),
-                None,
-            );
-            story.statements.retain(|it| !matches!(it.fact, Fact::Unknown));
-            let first = story.statements.partition_point(|it| it.role < Role::Cause);
-            story.statements.insert(first, Statement { fact, role: Role::Cause, anchor: None });
-            self.applications[index].tell(story);
-        }
-    }
-
     fn suspect(&self, factor: Factor) -> Suspect {
         let fault = factor.fault().map(|number| &self.faults[number - 1]);
         let (kind, name) = match factor {
@@ -367,7 +322,7 @@ impl RunReport {
         }
     }
 
-    fn needed(&self, need: Need, factors: &[Factor], alone: Option<&Effect>) -> Fact {
+    pub(crate) fn needed(&self, need: Need, factors: &[Factor], alone: Option<&Effect>) -> Fact {
         let mut factors = Vec::from_iter(factors.iter().map(|factor| self.suspect(*factor)));
         // A fault that only enlarges the harm is named briefly.
         for factor in factors.iter_mut().filter(|_| need == Need::Worsens) {

@@ -6,6 +6,7 @@
 
 mod answer;
 mod applications;
+mod blame;
 #[cfg(not(target_family = "wasm"))]
 pub mod chart;
 mod columns;
@@ -44,6 +45,7 @@ mod topics;
 
 pub use answer::{Answer, Diagram};
 pub use applications::Application;
+pub use blame::Trial;
 pub use columns::Column;
 pub use expectations::{Check, ExpectationReport, Expectations, Obstacle};
 pub use experiment::{Causes, Effect, Experiment, Factor, Remedy};

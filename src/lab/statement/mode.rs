@@ -809,6 +809,12 @@ modes! {
     CommittedWithoutWork {
         words: ["SIGTERM", "commit on shutdown", "commit on revoke", "buffer not flushed"],
     }
+    HarmfulShutdown {
+        words: ["graceful shutdown", "rolling deployment", "half-done batch"],
+    }
+    JoinedDuringWork {
+        words: ["onPartitionsRevoked", "scale out loses data", "stale cache"],
+    }
     CommittedAfterFailedCall {
         words: ["HTTP 500", "swallowed exception", "database timeout", "retry not idempotent"],
     }

@@ -447,6 +447,17 @@ mode-committed-without-work = committed without any work
         record. The next owner began behind those records.
     .fix = Write what is still in memory before every commit, also on SIGTERM and when partitions are revoked.
 
+mode-harmful-shutdown = its shutdown did the harm
+    .rule = The result is right if the program is killed at that moment instead. The next owner begins at the last
+        commit, even if the work on earlier records was not finished.
+    .fix = After SIGTERM, finish and write the work that has begun, and commit exactly that.
+
+mode-joined-during-work = an instance joined during the work
+    .rule = The result is right if the input waits until all instances have joined. A new owner begins at the committed
+        offset, and lacks what the old one had in memory. Its start can also disturb shared data.
+    .fix = When partitions are revoked, finish and write their work, and commit exactly that. Load their state when they
+        are assigned, and reset no shared data at the start.
+
 mode-committed-after-failed-call = committed after a failed call
     .rule = After an error or a lost response, a call may or may not have taken effect. A commit is right only once
         it has taken effect exactly once.
