@@ -142,7 +142,7 @@ pub const SUITES: &[Suite] = &[
              composed handlers",
             "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 gates \
              searched late impatient_flushes halfway evidence rare_calls counted stuck \
-             unfinished_search refusals",
+             dropped innocent paced own_aborts unfinished_search idle_search refusals",
         ],
     },
     Suite {
@@ -244,6 +244,20 @@ pub const SUITES: &[Suite] = &[
             KAFKA,
             "tests/suites/kafka/restart $FAULTLINE",
             "tests/suites/kafka/assess $FAULTLINE",
+        ],
+    },
+    Suite {
+        name: "spring",
+        about: "faultline assess passes no generated settings that Spring Boot makes unsafe",
+        schedule: Rotation(&[
+            "src/lab/scenario/settings src/tools/inventory src/tools/assess tests/suites/spring",
+        ]),
+        needs: &["mvn"],
+        steps: &[
+            "mvn -q -B -f tests/suites/spring dependency:copy-dependencies \
+             -DoutputDirectory=$PWD/target/spring",
+            "PROPTEST_CASES=500 cargo test --release --quiet --lib -p faultline-tools -p invoices \
+             -p faultline-assess -- --ignored --nocapture on_spring::",
         ],
     },
     Suite {
@@ -378,7 +392,7 @@ pub const SUITES: &[Suite] = &[
             // and reuses it.
             "cargo test --release --quiet --lib -p faultline-tools -p invoices \
              -p faultline-assess -p faultline-inventory -p faultline-real -p faultline-serve -- \
-             --include-ignored",
+             --include-ignored --skip on_spring::",
             "cargo test --release --quiet --bin faultline-tools --bin xtask",
             "FAULTLINE_SWEEP=1 cargo test --release --quiet --test tools",
         ],

@@ -2,9 +2,11 @@
 
 usage: gated.py REBALANCE MISTAKE
 
+The variable BATCH sets the size of a batch.
 `run gates` tries every combination, so that a mistake cannot hide behind the timing of one assignor.
 """
 import json
+import os
 import signal
 import sys
 import time
@@ -21,8 +23,7 @@ MISTAKES = {
     "checks-then-writes": ("instance-stalls-after-a-call", "old-owner-not-fenced"),
     "reads-uncommitted": ("aborted-input", "aborted-records-read"),
     "ignores-errors": ("companion-returns-errors", "committed-after-failed-call"),
-    # It has worked on a part of its batch. Calls do not show which part, so no mode is known.
-    "commits-on-sigterm": ("program-is-redeployed", None),
+    "commits-on-sigterm": ("program-is-redeployed", "harmful-shutdown"),
     "has-no-ids": ("crash-before-a-commit", "delivered-again"),
 }
 
@@ -55,7 +56,7 @@ def main(rebalance, mistake):
     signal.signal(signal.SIGTERM, lambda *_: stopped.append(True))
     consumer.subscribe(["payments"])
     while not stopped:
-        records = [record for record in consumer.consume(20, timeout=0.5) if not record.error()]
+        records = [record for record in consumer.consume(int(os.environ.get("BATCH", 20)), 0.5) if not record.error()]
         payments = [json.loads(record.value()) for record in records]
         if mistake == "does-not-fence" and payments:
             # This absorbs a repeat, unless another instance books the payment after the query.

@@ -54,12 +54,15 @@ impl Baseline {
             let sends = &output.own_sends;
             let middle = &sends[sends.len() / 4..(sends.len() * 3).div_ceil(4)];
             let send = middle.windows(2).max_by_key(|it| it[1] - it[0]).map(|it| it[1]);
+            // A sticky partitioner may have sent a partition its last record before that.
+            let mut targets = Vec::from_iter(output.partitions.iter().map(|(partition, last)| {
+                (format!("leader({partition})"), send.map(|at| at.min(*last)))
+            }));
             // A leader would also reject the other writers of a topic.
-            let targets = match &output.partitions[..] {
-                [] => vec![whole["self"].clone()],
-                all => all.iter().map(|partition| format!("leader({partition})")).collect(),
-            };
-            for (number, target) in (1..=3).zip(targets) {
+            if targets.is_empty() {
+                targets.push((whole["self"].clone(), send));
+            }
+            for (number, (target, send)) in (1..=3).zip(targets) {
                 all.push(with(
                     &own,
                     [
@@ -117,6 +120,7 @@ impl Baseline {
                 ("first-commit", first.filter(|_| first != last).copied().map(just_after)),
                 ("last-commit", last.copied().map(just_after)),
                 ("in-batch", self.in_batch.map(just_after)),
+                ("between-commits", self.long_before_commit().map(just_after)),
                 ("second", self.has_group.then(|| format!("client({name}-2)"))),
                 ("joins", whole_seconds(self.origin + self.work.start)),
                 ("succeeds", whole_seconds(self.origin + fetched + 3 * SECOND)),
@@ -184,6 +188,15 @@ impl Baseline {
     fn longest_batch(&self) -> Option<Duration> {
         let starts = [&self.origin].into_iter().chain(&self.commit_requests);
         starts.zip(&self.commit_requests).map(|(start, end)| *end - *start).max()
+    }
+
+    /// A time early in the longest wait for a commit, while the input still arrives.
+    fn long_before_commit(&self) -> Option<Duration> {
+        let (first, last) = (self.origin + self.first_fetch?, self.origin + self.work.end);
+        let starts = [first].into_iter().chain(self.commit_requests.iter().copied());
+        let waits = starts.zip(&self.commit_requests).filter(|(start, _)| *start <= last);
+        let (start, end) = waits.max_by_key(|(start, end)| end.saturating_sub(*start))?;
+        Some(start + end.saturating_sub(start) / 4)
     }
 
     /// A call shortly before a commit, so that it has no time to expire. Other calls follow it.

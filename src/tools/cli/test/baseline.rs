@@ -123,8 +123,9 @@ pub(super) struct Output {
     pub sends: Vec<Duration>,
     /// The same for the records that the program itself has sent.
     pub own_sends: Vec<Duration>,
-    /// The partitions that have those records. It is empty if another machine writes there too.
-    pub partitions: Vec<Name>,
+    /// The partitions that have those records, each with the time of its last one. It is empty if
+    /// another machine writes there too.
+    pub partitions: BTreeMap<String, Duration>,
     /// The distinct and the redundant records that each run must leave there.
     pub expected: Option<(u64, u64)>,
 }
@@ -353,8 +354,10 @@ impl Baseline {
             let times = own.clone().map(|(_, sent)| trial.since_start(sent.placed.at));
             output.own_sends = times.sorted().dedup().collect();
             if own.count() == all.len() {
-                let partitions = all.into_iter().map(|(of, _)| of);
-                output.partitions = partitions.sorted_by_key(|it| it.as_str()).dedup().collect();
+                for (partition, sent) in all {
+                    let last = output.partitions.entry(partition.to_string()).or_default();
+                    *last = trial.since_start(sent.placed.at).max(*last);
+                }
             }
         }
         // A late crash comes 6 s after the work has begun. A fault also waits for the first send to

@@ -43,7 +43,8 @@ const FILES: &[File] = files!(
     "no-fault" "program-crashes" "program-crashes-later"
     "crash-before-any-commit" "crash-before-a-commit" "crash-after-a-commit"
     "crash-at-first-commit" "crash-at-last-commit" "crash-at-fsync"
-    "program-is-redeployed" "sigterm-in-a-batch" "program-pauses" "program-is-cut-off"
+    "program-is-redeployed" "sigterm-in-a-batch" "sigterm-between-commits"
+    "program-pauses" "program-is-cut-off"
     "two-instances" "second-instance" "instance-stalls" "instance-stalls-after-a-call"
     "aborted-input" "leader-crashes" "leader-loses-power"
     "followers-are-behind" "writes-are-rejected" "writes-are-rejected-for-long"
@@ -66,7 +67,10 @@ pub(super) struct File {
 
 #[derive(Clone, Default)]
 pub(super) struct Incident {
+    /// With several companions or outputs, it also has the name of its target.
     pub name: String,
+    /// The name of its file, which is the one in the documents.
+    pub file: &'static str,
     /// The first line of its file.
     pub summary: String,
     pub lasts: Duration,
@@ -142,6 +146,7 @@ impl File {
         };
         Some(Incident {
             name: text("name").unwrap_or(self.name).to_owned(),
+            file: self.name,
             summary: self.text.lines().next()?.trim_start_matches("# ").to_owned(),
             lasts: time("lasts")?,
             longer: list("longer").map(|it| parse_duration(it).expect("it is a time")).collect(),
@@ -178,6 +183,20 @@ impl Incident {
         all.filter(|it| names.insert(it.name.clone())).collect()
     }
 
+    /// Whether `--incident` or `--skip` means it with these words.
+    pub fn matches(&self, prefix: &str) -> bool {
+        self.name.starts_with(prefix) || self.file.starts_with(prefix)
+    }
+
+    pub fn matches_any(&self, prefixes: &[String]) -> bool {
+        prefixes.iter().any(|prefix| self.matches(prefix))
+    }
+
+    /// Whether these words are its whole name, with its target or without.
+    pub fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.file == name
+    }
+
     /// The next attempt, if this one may have ended before a rare call or a long session.
     pub fn lengthened(&self) -> Option<Incident> {
         let lasts = *self.longer.iter().find(|it| **it > self.lasts)?;
@@ -193,6 +212,7 @@ impl Incident {
         let added = File::named(file).incident(aim).expect("the aim has its placeholders");
         Incident {
             name: added.name,
+            file: added.file,
             summary: format!("{} {}", self.summary, added.summary),
             lasts: self.lasts.max(added.lasts),
             longer: Vec::new(),
@@ -207,6 +227,33 @@ impl Incident {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// An aim at one of several targets, or at the only one. Most placeholders are times.
+    fn aim(suffix: &str) -> Aim {
+        let parts = FILES.iter().flat_map(|file| file.text.split('{').skip(1));
+        let names = parts.map(|part| part.split_once('}').unwrap().0);
+        let value = |name: &str| match name {
+            "self" | "second" | "companion" => "client(a)".to_owned(),
+            _ if name.starts_with("of-") => suffix.to_owned(),
+            _ => "1s".to_owned(),
+        };
+        names.map(|name| (name, value(name))).collect()
+    }
+
+    #[test]
+    fn a_name_selects_the_same_incidents_with_one_target_and_with_several() {
+        let [one, several] = [&[aim("")][..], &[aim("-api"), aim("-db")]].map(Incident::all);
+        assert_eq!(one.len(), File::public().count());
+        let selected = |all: &[Incident], name: &str| {
+            BTreeSet::from_iter(all.iter().filter(|it| it.matches(name)).map(|it| it.file))
+        };
+        for File { name, text } in File::public() {
+            assert_eq!(selected(&one, name), selected(&several, name), "{name}");
+            if text.contains(&format!("name = \"{name}{{of-")) {
+                assert_eq!(selected(&one, name), selected(&several, &format!("{name}-db")));
+            }
+        }
+    }
 
     /// A mistyped placeholder or key would silently switch an incident off.
     #[test]

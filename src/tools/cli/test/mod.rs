@@ -51,7 +51,7 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
     let is_asked = args.time.is_some() || args.incident.iter().any(|it| it == SEARCH);
     let is_due = args.incident.is_empty() && runs.iter().all(|run| run.status != Status::Failed);
     let mut search = None;
-    if (is_asked || is_due) && !is_among(&args.skip, SEARCH) {
+    if (is_asked || is_due) && !args.skip.iter().any(|it| SEARCH.starts_with(it)) {
         let least = SCHEDULES_MIN.max(runs.len() as u64);
         inform(&format!("Drawing {} of up to three faults.", count(least, "schedule")));
         runs.extend(search.insert(search::search(args, &baseline, least)?).found.take());
@@ -81,12 +81,9 @@ fn check_names(args: &TestArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn is_among(prefixes: &[String], name: &str) -> bool {
-    prefixes.iter().any(|prefix| name.starts_with(prefix))
-}
-
-fn is_selected(args: &TestArgs, name: &str) -> bool {
-    (args.incident.is_empty() || is_among(&args.incident, name)) && !is_among(&args.skip, name)
+fn is_selected(args: &TestArgs, incident: &Incident) -> bool {
+    (args.incident.is_empty() || incident.matches_any(&args.incident))
+        && !incident.matches_any(&args.skip)
 }
 
 /// Runs the selected incidents, and then those that follow from their runs. Also returns those
@@ -94,11 +91,12 @@ fn is_selected(args: &TestArgs, name: &str) -> bool {
 fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Run>, Vec<Omitted>)> {
     let aims = baseline.aims(args);
     let all = Incident::all(&aims);
-    let mut selected = Vec::from_iter(all.iter().filter(|it| is_selected(args, &it.name)));
+    let mut selected = Vec::from_iter(all.iter().filter(|it| is_selected(args, it)));
     for wanted in args.incident.iter().filter(|it| ![SEARCH, COMMIT_AHEAD].contains(&it.as_str())) {
-        if !all.iter().any(|it| {
-            it.name.starts_with(wanted) || wanted.starts_with(&format!("{}-and-", it.name))
-        }) {
+        if !all
+            .iter()
+            .any(|it| it.matches(wanted) || wanted.starts_with(&format!("{}-and-", it.name)))
+        {
             let needs = File::public().find(|it| it.may_match(wanted)).and_then(|it| it.needs());
             bail!(
                 "this program has no incident `{wanted}`{}. Choose from {}",
@@ -110,10 +108,10 @@ fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Ru
     // Some incidents are found in the runs of others.
     let is_source = |it: &&Incident| {
         selected.iter().any(|other| other.follows.as_ref() == Some(&it.name))
-            || it.name == NO_FAULT && is_among(&args.incident, COMMIT_AHEAD)
+            || it.name == NO_FAULT && args.incident.iter().any(|it| COMMIT_AHEAD.starts_with(it))
             || args.incident.iter().any(|wanted| wanted.starts_with(&format!("{}-and-", it.name)))
     };
-    selected = all.iter().filter(|it| is_selected(args, &it.name) || is_source(it)).collect();
+    selected = all.iter().filter(|it| is_selected(args, it) || is_source(it)).collect();
     let (longer, first): (Vec<_>, Vec<_>) =
         selected.into_iter().cloned().partition(|it| it.follows.is_some());
     let mut runs = run_all(args, baseline, &first)?;
@@ -125,13 +123,13 @@ fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Ru
         waited.any(|run| it.follows.as_ref() == Some(&run.incident.name))
     };
     let (longer, omitted): (Vec<_>, Vec<_>) = longer.into_iter().partition(has_waited);
-    let omitted = Vec::from_iter(omitted.into_iter().map(|Incident { name, follows, .. }| {
+    let omitted = Vec::from_iter(omitted.into_iter().map(|incident| {
         let mut passed = runs.iter().filter(has_passed);
-        let why = match passed.any(|run| follows.as_ref() == Some(&run.incident.name)) {
+        let why = match passed.any(|run| incident.follows.as_ref() == Some(&run.incident.name)) {
             true => "the program exits early in such an outage",
             false => "a shorter outage has not passed",
         };
-        Omitted { name, why }
+        Omitted { incident, why }
     }));
     runs.extend(run_all(args, baseline, &longer)?);
     // The code that handles an error can fail too.
@@ -153,7 +151,7 @@ fn run_incidents(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<(Vec<Ru
         aim.extend([("early-commit", aims::just_after(at))]);
         added.push(run.incident.and(COMMIT_AHEAD, &aim, run.report.seed));
     }
-    added.retain(|it| !is_among(&args.skip, &it.name));
+    added.retain(|it| !it.matches_any(&args.skip));
     runs.extend(run_all(args, baseline, &added)?);
     Ok((runs, omitted))
 }

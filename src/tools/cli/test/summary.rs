@@ -9,7 +9,7 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde_json::json;
 
 use super::baseline::{Baseline, Companion};
-use super::incidents::{COMMIT_AHEAD, SEARCH};
+use super::incidents::{COMMIT_AHEAD, Incident, SEARCH};
 use super::run::{PATIENCE, Run, Status, by_incident};
 use super::search::{Search, UNFINISHED};
 use super::{TestArgs, machine_name};
@@ -29,7 +29,7 @@ pub(super) struct Summary<'a> {
 
 /// An incident that was not run.
 pub(super) struct Omitted {
-    pub name: String,
+    pub incident: Incident,
     pub why: &'static str,
 }
 
@@ -69,7 +69,7 @@ impl Summary<'_> {
                     "program": machine_name(self.args),
                     "not_looked_at": self.blind_spots(),
                     "not_tried": self.not_tried(),
-                    "missed_incidents": Vec::from_iter(self.missed().map(|(name, _)| name)),
+                    "missed_incidents": Vec::from_iter(self.missed().map(|(it, _)| &it.name)),
                     "late": Vec::from_iter(self.late()),
                     "search": self.search,
                     "notes": self.notes(),
@@ -93,10 +93,12 @@ impl Summary<'_> {
             "faults changed the input, so the check could not rule. Let --input send with acks=all \
              and idempotence"
         );
-        let tried = self.runs.iter().filter(|run| run.is_tried());
-        let searched = self.search.as_ref().filter(|it| it.schedules > 0).map(|_| SEARCH);
-        let tried = Vec::from_iter(tried.map(|run| run.incident.name.as_str()).chain(searched));
-        ensure!(!tried.is_empty(), "none of the selected incidents happened, so nothing passed");
+        let tried = || self.runs.iter().filter(|run| run.is_tried());
+        let has_searched = self.search.as_ref().is_some_and(|it| it.schedules > 0);
+        ensure!(
+            has_searched || tried().next().is_some(),
+            "none of the selected incidents happened, so nothing passed"
+        );
         ensure!(
             !self.misses_skips() || self.args.outputs == Some(0),
             "no run could have shown skipped input, so the program has not passed. Give --check \
@@ -104,13 +106,16 @@ impl Summary<'_> {
         );
         // A crash after an early commit exists only for a program that has such a commit.
         for wanted in self.args.incident.iter().filter(|it| *it != COMMIT_AHEAD) {
+            if let Some((missed, why)) = self.missed().find(|(it, _)| it.is_called(wanted)) {
+                bail!("the incident `{}` did not happen, because {why}", missed.name);
+            }
             ensure!(
-                tried.iter().any(|name| name.starts_with(wanted)),
+                tried().any(|run| run.incident.matches(wanted)) || wanted == SEARCH && has_searched,
                 "the incident `{wanted}` did not happen, so it has not passed"
             );
         }
         ensure!(
-            self.search.is_none() || searched.is_some(),
+            self.search.is_none() || has_searched,
             "no fault of the search took effect, so it has not passed"
         );
         if let Some(Search { unfinished: 1.., .. }) = &self.search {
@@ -130,14 +135,14 @@ impl Summary<'_> {
     }
 
     /// The incidents that happened in none of their runs, each with the reason.
-    fn missed(&self) -> impl Iterator<Item = (&str, &str)> {
-        let omitted = self.omitted.iter().map(|it| (it.name.as_str(), it.why));
+    fn missed(&self) -> impl Iterator<Item = (&Incident, &str)> {
+        let omitted = self.omitted.iter().map(|it| (&it.incident, it.why));
         let missed = by_incident(self.runs).filter_map(|runs| {
             let reasons = runs.iter().map(|run| match &run.status {
                 Status::NotTried(why) => Some(why.as_str()),
                 Status::Passed | Status::Late | Status::Failed => None,
             });
-            Some((runs[0].incident.name.as_str(), reasons.collect::<Option<Vec<_>>>()?[0]))
+            Some((&runs[0].incident, reasons.collect::<Option<Vec<_>>>()?[0]))
         });
         missed.chain(omitted)
     }
@@ -154,7 +159,7 @@ impl Summary<'_> {
             suite.add_test_case(TestCase::new(name, status));
             report.add_test_suite(suite);
         };
-        for (name, why) in self.missed() {
+        for (Incident { name, .. }, why) in self.missed() {
             let mut status = TestCaseStatus::skipped();
             status.set_message(format!("not tried, because {why}"));
             add(name, status);
@@ -289,7 +294,7 @@ impl Summary<'_> {
             (self.search.is_some(), "most combinations of faults, of which the search is a sample"),
         ];
         let faults = faults.into_iter().filter(|(applies, _)| *applies);
-        let missed = self.missed().map(|(name, why)| format!("{name}, because {why}"));
+        let missed = self.missed().map(|(it, why)| format!("{}, because {why}", it.name));
         missed.chain(faults.map(|(_, what)| what.to_owned())).collect()
     }
 
