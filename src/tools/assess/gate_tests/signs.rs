@@ -184,6 +184,9 @@ fn another_file_counts_if_it_chooses_profiles_or_fills_a_placeholder() {
         let files = project(given, acks, other);
         assert!(shows_change(&files) && !is_evidence(Some(filled(&files, "1"))), "{files:?}");
     }
+    for (acks, other) in changes {
+        assert!(shows_change(&project("application.yaml", acks, other)), "{other}");
+    }
     let usual = project("application-prod.yml", "all", "spring.profiles.active=dev");
     assert!(is_evidence(with_producer(&usual)));
     for (location, is_unknown) in [("file:./", true), ("configtree:.", true), ("vault://", false)] {
