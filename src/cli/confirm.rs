@@ -9,7 +9,8 @@ use faultline_report::{Mode, ResultReport, RunReport, Trial, Verdict};
 use faultline_runner::results::Reference;
 use faultline_runner::run::{Options, run_without_results};
 use faultline_scenario::{
-    Fault, ProcessAction, Scenario, Service, Target, Variant, When, Workload, parse_condition,
+    Condition, Fault, ProcessAction, Scenario, Service, Target, Variant, When, Workload,
+    parse_condition,
 };
 
 /// Each fault costs a run of the program, so longer schedules are left to `faultline shrink`.
@@ -75,32 +76,61 @@ struct Failure<'a> {
 impl Failure<'_> {
     fn is_right(&self, trial: Trial<'_>) -> Option<bool> {
         let mut scenario = self.scenario.clone();
-        let Variant { faults, workloads, commands, .. } = &mut scenario.variants[self.variant];
+        let faults = &mut scenario.variants[self.variant].faults;
         let (machines, fired) = (&self.service.machines, &self.outcome.faults);
-        let hitting = |machines: &[&str]| {
-            let is_hit = |it: &String| machines.contains(&it.as_str());
-            let own = fired.iter().filter(|it| it.resolved.iter().any(is_hit));
-            Vec::from_iter(own.map(|it| it.index))
-        };
         match trial {
             Trial::Without(left_out) => *faults = without(faults, left_out, fired),
             Trial::Killed => {
-                for index in hitting(machines) {
-                    let action = &mut faults[index].action;
+                let is_instance = |it: &String| machines.contains(&it.as_str());
+                for fault in fired.iter().filter(|it| it.resolved.iter().any(is_instance)) {
+                    let action = &mut faults[fault.index].action;
                     if *action == ProcessAction::ControlledShutdown.into() {
                         *action = ProcessAction::Crash.into();
                     }
                 }
             }
-            Trial::Alone => {
-                let others = &machines[1..];
-                *faults = without(faults, &hitting(others), fired);
-                workloads.retain(|it| !others.contains(&it.name().as_str()));
-                commands.retain(|name, _| !others.contains(&name.as_str()));
-            }
+            Trial::Alone(left_out) => return self.is_right_alone(left_out),
             Trial::Settled => return self.is_right_if_settled(),
         }
         self.result_of(&self.run(&scenario, self.outcome.seed))
+    }
+
+    fn is_right_alone(&self, left_out: &[usize]) -> Option<bool> {
+        let mut scenario = self.scenario.clone();
+        let Variant { faults, workloads, commands, .. } = &mut scenario.variants[self.variant];
+        let (first, others) = self.service.machines.split_first()?;
+        workloads.retain(|it| !others.contains(&it.name().as_str()));
+        commands.retain(|name, _| !others.contains(&name.as_str()));
+
+        let fired = &self.outcome.faults;
+        let is_kept =
+            |index| !left_out.contains(&index) && fired.iter().any(|it| it.index == index);
+        let gone = Vec::from_iter((0..faults.len()).filter(|index| !is_kept(*index)));
+        *faults = without(faults, &gone, fired);
+        let rename = |machine: &mut String| {
+            if others.contains(&machine.as_str()) {
+                *machine = (*first).to_owned();
+            }
+        };
+        for fault in &mut *faults {
+            if let When::Condition(Condition::Acts { machine, .. }) = &mut fault.when {
+                rename(machine);
+            }
+            fault.each_target(&mut |target| {
+                if let Target::Fixed(machines) = target {
+                    machines.iter_mut().for_each(rename);
+                    machines.dedup();
+                }
+            });
+        }
+
+        let planned = faults.len();
+        let alone = self.run(&scenario, self.outcome.seed);
+        // A right result proves nothing if the trial has also lost a fault.
+        if alone.faults.len() < planned {
+            return None;
+        }
+        self.result_of(&alone)
     }
 
     fn is_right_if_settled(&self) -> Option<bool> {

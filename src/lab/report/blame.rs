@@ -16,8 +16,9 @@ pub enum Trial<'a> {
     Without(&'a [usize]),
     /// Each instance gets SIGKILL in place of SIGTERM.
     Killed,
-    /// It has only its first instance, with the faults of that one.
-    Alone,
+    /// It has only its first instance, and lacks the faults with these indexes. That instance also
+    /// triggers and gets the faults of the others.
+    Alone(&'a [usize]),
     /// It has no faults, and its input waits until the instances have shared the partitions.
     Settled,
 }
@@ -45,16 +46,18 @@ impl RunReport {
             let needed = fired.iter().filter(|it| is_right(Trial::Without(&[**it])) == Some(true));
             let needed = Vec::from_iter(needed.map(|it| it + 1));
             let all = Vec::from_iter(0..self.faults.len());
+            let is_wrong_without_faults = || is_right(Trial::Without(&all)) == Some(false);
             let chosen = if application.told.as_ref().is_some_and(|it| it.mode.is_some()) {
                 None
             } else if let [only] = &application.possible[..]
                 && only.mode == Some(Mode::ConcurrentInstances)
             {
-                (is_right(Trial::Alone) == Some(true)).then_some(only)
+                let left_out = if is_wrong_without_faults() { &all[..] } else { &[] };
+                (is_right(Trial::Alone(left_out)) == Some(true)).then_some(only)
             } else if !needed.is_empty() {
                 mechanism_of_faults(&application.possible, &needed, is_right)
-            } else if is_right(Trial::Without(&all)) == Some(false) {
-                mechanism_of_instances(&application.possible, is_right)
+            } else if is_wrong_without_faults() {
+                mechanism_of_instances(&application.possible, &all, is_right)
             } else {
                 None
             };
@@ -100,14 +103,17 @@ fn mechanism_of_faults<'a>(
     }
 }
 
-/// The mechanism of a result that is wrong without any fault.
+/// The mechanism of a result that is wrong without `all` the faults.
 fn mechanism_of_instances<'a>(
     possible: &'a [Explanation],
+    all: &[usize],
     is_right: &dyn Fn(Trial<'_>) -> Option<bool>,
 ) -> Option<&'a Explanation> {
     let with = |mode| possible.iter().find(|it| it.mode == Some(mode));
-    match with(Mode::JoinedDuringWork) {
-        Some(rebalance) if is_right(Trial::Settled)? => Some(rebalance),
-        _ => with(Mode::ConcurrentInstances),
-    }
+    let mechanism = match with(Mode::JoinedDuringWork) {
+        Some(rebalance) if is_right(Trial::Settled)? => rebalance,
+        _ => with(Mode::ConcurrentInstances)?,
+    };
+    // The scenario may differ from the reference in more than its instances.
+    is_right(Trial::Alone(all))?.then_some(mechanism)
 }
