@@ -12,6 +12,7 @@ use faultline_scenario::{
     Condition, Fault, ProcessAction, Scenario, Service, Target, Variant, When, Workload,
     parse_condition,
 };
+use itertools::Itertools as _;
 
 /// Each fault costs a run of the program, so longer schedules are left to `faultline shrink`.
 const FAULTS_MAX: usize = 4;
@@ -113,8 +114,9 @@ impl Failure<'_> {
             }
         };
         for fault in &mut *faults {
-            if let When::Condition(Condition::Acts { machine, .. }) = &mut fault.when {
-                rename(machine);
+            // One instance does all the work, so it would reach a count at another moment.
+            if let When::Condition(Condition::Acts { .. }) = fault.when {
+                return None;
             }
             fault.each_target(&mut |target| {
                 if let Target::Fixed(machines) = target {
@@ -126,8 +128,12 @@ impl Failure<'_> {
 
         let planned = faults.len();
         let alone = self.run(&scenario, self.outcome.seed);
-        // A right result proves nothing if the trial has also lost a fault.
-        if alone.faults.len() < planned {
+        // A right result proves nothing if a fault is missing, or if another has ended it early.
+        let own = alone.faults.iter().filter(|it| it.resolved.iter().any(|it| it == first));
+        let is_cut_short = own.array_combinations().any(|[earlier, later]| {
+            earlier.ended_at.is_none_or(|end| later.at < end) && earlier.ended_at != later.ended_at
+        });
+        if alone.faults.len() < planned || is_cut_short {
             return None;
         }
         self.result_of(&alone)

@@ -17,7 +17,7 @@ pub enum Trial<'a> {
     /// Each instance gets SIGKILL in place of SIGTERM.
     Killed,
     /// It has only its first instance, and lacks the faults with these indexes. That instance also
-    /// triggers and gets the faults of the others.
+    /// gets the faults of the others.
     Alone(&'a [usize]),
     /// It has no faults, and its input waits until the instances have shared the partitions.
     Settled,
@@ -103,7 +103,7 @@ fn mechanism_of_faults<'a>(
     }
 }
 
-/// The mechanism of a result that is wrong without `all` the faults.
+/// The mechanism of a result that is wrong without any fault. `all` has the faults' indexes.
 fn mechanism_of_instances<'a>(
     possible: &'a [Explanation],
     all: &[usize],
@@ -114,6 +114,6 @@ fn mechanism_of_instances<'a>(
         Some(rebalance) if is_right(Trial::Settled)? => rebalance,
         _ => with(Mode::ConcurrentInstances)?,
     };
-    // The scenario may differ from the reference in more than its instances.
+    // An incident may also delay the input, so one instance has to be right in the same scenario.
     is_right(Trial::Alone(all))?.then_some(mechanism)
 }
