@@ -108,11 +108,6 @@ impl Failure<'_> {
             |index| !left_out.contains(&index) && fired.iter().any(|it| it.index == index);
         let gone = Vec::from_iter((0..faults.len()).filter(|index| !is_kept(*index)));
         *faults = without(faults, &gone, fired);
-        let rename = |machine: &mut String| {
-            if others.contains(&machine.as_str()) {
-                *machine = (*first).to_owned();
-            }
-        };
         for fault in &mut *faults {
             // One instance does all the work, so it would reach a count at another moment.
             if let When::Condition(Condition::Acts { .. }) = fault.when {
@@ -120,7 +115,9 @@ impl Failure<'_> {
             }
             fault.each_target(&mut |target| {
                 if let Target::Fixed(machines) = target {
-                    machines.iter_mut().for_each(rename);
+                    for machine in machines.iter_mut().filter(|it| others.contains(&it.as_str())) {
+                        *machine = (*first).to_owned();
+                    }
                     machines.dedup();
                 }
             });
