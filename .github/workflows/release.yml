@@ -15,21 +15,11 @@ env:
   RUSTUP_TOOLCHAIN: "1.95"
 
 jobs:
-  fresh:
-    runs-on: ubuntu-24.04
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
-      - name: Every long suite has passed on this code
-        if: github.ref_type == 'tag'
-        run: |
-          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-          stale=$(cargo xtask test --stale)
-          [ -z "$stale" ] || { echo "$stale" && exit 1; }
+  long:
+    uses: ./.github/workflows/long.yml
 
   program:
-    needs: fresh
+    needs: long
     strategy:
       fail-fast: false
       matrix:

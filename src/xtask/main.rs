@@ -5,7 +5,6 @@
 mod bench;
 mod defects;
 mod fresh_clone;
-mod git;
 mod measured;
 mod mirror;
 mod mutants;
@@ -24,6 +23,7 @@ use faultline_scenario::{Shipped, ShippedScenario, find_files};
 #[command(bin_name = "cargo xtask")]
 enum Command {
     Test(suites::TestArgs),
+    Long(suites::LongArgs),
     Bench(bench::BenchArgs),
     /// Count the instructions and cache misses that one record costs, with valgrind.
     Cost,
@@ -32,7 +32,7 @@ enum Command {
     Defects(defects::DefectsArgs),
     /// Build the archive, the wheel, the jar and the npm package into target/dist.
     Dist,
-    /// Run .ci/run in a fresh clone, and write its costs into the READMEs and docs/internals.md.
+    /// Run .ci/run in a fresh clone, and write its costs into docs/internals.md.
     FreshClone,
     Mirror(mirror::MirrorArgs),
     Mutants(mutants::MutantsArgs),
@@ -45,6 +45,7 @@ fn main() -> ExitCode {
     faultline_allocator::keep_memory();
     let has_passed = match Command::parse() {
         Command::Test(args) => suites::test(&args),
+        Command::Long(args) => suites::long(&args),
         Command::Bench(args) => bench::bench(&args).map(|()| true),
         Command::Cost => suites::COST.run(),
         Command::Coverage => suites::COVERAGE.run(),

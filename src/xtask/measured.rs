@@ -1,10 +1,10 @@
 //! Writes measured figures into documents, between `<!-- measured: NAME -->` and `<!-- end -->`.
 
 use std::fs;
+use std::process::Command;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, ensure};
 
-use crate::git::Repository;
 use crate::root;
 
 /// The commit whose code a measurement is about to run.
@@ -12,16 +12,26 @@ use crate::root;
 /// # Errors
 /// If the code has uncommitted changes, because no commit would then give these figures.
 pub fn commit() -> anyhow::Result<String> {
-    let repository = Repository(root());
-    if let Some(file) = repository
-        .changed_since("HEAD", &["Cargo.*", "src", "benches", "scenarios", ".ci"])?
-        .first()
-    {
-        bail!(
-            "{file} has uncommitted changes: commit them first, because a figure names its commit"
-        );
-    }
-    repository.head()
+    let changes = git(&["status", "--short", "Cargo.*", "src", "benches", "scenarios", ".ci"])?;
+    ensure!(
+        changes.is_empty(),
+        "commit these changes first, because a figure names its commit:\n{changes}"
+    );
+
+    git(&["rev-parse", "--short=10", "HEAD"])
+}
+
+/// Runs git at the top of the repository, and returns its output.
+fn git(arguments: &[&str]) -> anyhow::Result<String> {
+    let output = Command::new("git")
+        .args(arguments)
+        .current_dir(root())
+        .output()
+        .context("cannot start git")?;
+
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "git {}: {}", arguments[0], error.trim());
+    Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())
 }
 
 /// Replaces the block with this name in a document.

@@ -104,7 +104,7 @@ fn the_page_has_the_profiles_and_each_incident_has_every_library() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_saved_table_is_not_stale() {
     let saved: serde_json::Value =
         serde_json::from_str(&read("reports/clients/report.json")).expect("it is JSON");

@@ -110,7 +110,13 @@ fn the_committed_pages_are_those_of_today() {
 const WITHOUT_DIAGRAM: [&str; 3] =
     ["last-two-voters", "deleted-records-return", "way-back-never-ends"];
 
+/// The experiments change the diagrams of these findings. The others are drawn without experiments,
+/// which cost ten times as much as the run.
+const WITH_EXPERIMENTS: [&str; 3] =
+    ["forgotten-isr-proposal", "late-assignment-ack", "missed-replacement"];
+
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn each_finding_shows_the_diagram_of_its_scenario() {
     let fresh = tempfile::tempdir().expect("a temporary directory");
     let folder = Path::new(env!("FAULTLINE_ROOT")).join("docs/findings");
@@ -121,10 +127,16 @@ fn each_finding_shows_the_diagram_of_its_scenario() {
         !["README", "unconfirmed"].iter().chain(&WITHOUT_DIAGRAM).any(|it| it == name)
             && !name.ends_with("-report")
     };
-    for name in names.iter().filter(is_finding).step_by(faultline_testkit::sweep(10, 1)) {
+    for name in names.iter().filter(is_finding) {
         let page = fs::read_to_string(folder.join(format!("{name}.md"))).unwrap();
         assert!(page.contains(&format!("]({name}.svg)")), "{name}");
-        assert_eq!(faultline(&format!("run {name} --out {name}"), fresh.path()).0, 0);
+
+        let mut command = format!("run {name} --out {name}");
+        if !WITH_EXPERIMENTS.contains(&name.as_str()) {
+            command += " --no-experiments";
+        }
+        assert_eq!(faultline(&command, fresh.path()).0, 0);
+
         let diagram = fs::read(fresh.path().join(name).join("sequence.svg")).expect(name);
         let path = folder.join(format!("{name}.svg"));
         if std::env::var_os("FAULTLINE_BLESS").is_some() {

@@ -2,8 +2,7 @@
 //! and once here, alone and on our own loop. Both runs must have the same events. The run here also
 //! gets all other checks that every scenario needs.
 //!
-//! `FAULTLINE_REPORT` can name the `report.json` of a `faultline run scenarios/` that has already
-//! happened.
+//! The suite `determinism` takes all scenarios, and `.ci/run` a sample.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,7 +20,7 @@ fn files() -> Vec<PathBuf> {
     find_files(&[dir])
         .expect("scenarios/ holds scenarios")
         .into_iter()
-        .step_by(sweep(150, 1))
+        .step_by(sweep(20, 1))
         .collect()
 }
 
@@ -31,22 +30,19 @@ fn read(file: &Path) -> Scenario {
 
 /// The report of the program on all [`files`].
 fn report_of_program(seeds: u64) -> Value {
-    let json = match std::env::var_os("FAULTLINE_REPORT") {
-        Some(path) => std::fs::read(path).expect("FAULTLINE_REPORT names a file"),
-        None => {
-            let out = tempfile::tempdir().expect("a directory for the reports");
-            let mut program = Command::new(env!("CARGO_BIN_EXE_faultline"));
-            program.arg("run").args(files()).arg("--out").arg(out.path());
-            program.args(["--seeds", &seeds.to_string(), "--jobs", "8", "--format", "json"]);
-            program.output().expect("the program runs").stdout
-        }
-    };
-    serde_json::from_slice(&json).expect("the report is JSON")
+    let out = tempfile::tempdir().expect("a directory for the reports");
+    let mut program = Command::new(env!("CARGO_BIN_EXE_faultline"));
+    program.arg("run").args(files()).arg("--out").arg(out.path());
+    program.args(["--seeds", &seeds.to_string(), "--jobs", "8", "--format", "json"]);
+
+    let output = program.output().expect("the program runs");
+    serde_json::from_slice(&output.stdout).expect("the report is JSON")
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn every_scenario_is_as_expected_fits_a_screen_and_repeats_on_our_own_loop() {
-    let seeds = if is_long() { 2 } else { 1 };
+    let seeds = sweep(1, 2);
     let report = report_of_program(seeds);
     let mut of_program = report["runs"].as_array().expect("the report has runs").iter();
     let mut digests = BTreeSet::new();

@@ -119,16 +119,12 @@ fn wrong_commands(name: &str, document: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn commands_print_what_the_documents_show() {
     let name =
         |path: &Path| path.file_stem().expect("a file has a name").to_string_lossy().into_owned();
-    // Some commands need the second program, or take long. The suite `sweeps` runs all documents.
-    let is_wanted = |(path, _): &&(PathBuf, String)| {
-        faultline_testkit::sweep(path.ends_with("results.md"), true)
-    };
     let wrong: Vec<String> = documents()
         .iter()
-        .filter(is_wanted)
         .flat_map(|(path, document)| wrong_commands(&name(path), document))
         .collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -153,27 +149,36 @@ fn the_chinese_readme_is_as_new_as_the_english_one() {
     assert_eq!((commands(&english), links(&english)), (commands(&chinese), links(&chinese)));
 }
 
-/// The costs are written by the command that measures them. These figures do not depend on the
-/// machine.
+/// The first command begins with `cargo run`, so its block is no `console` block.
 #[test]
-fn the_readme_has_the_table_and_the_counts_of_today() {
-    let read =
-        |name: &str| fs::read_to_string(Path::new(ROOT).join(name)).expect("a readable file");
-    let (readme, directory) =
-        (read("README.md"), tempfile::tempdir().expect("a temporary directory"));
-    let output = output_of("faultline run leader-power-loss --no-experiments", directory.path());
-    let rows: Vec<&str> = readme.lines().filter(|line| line.starts_with("acks=")).collect();
-    assert!(
-        rows.len() == 3
-            && rows.iter().all(|row| output.lines().any(|line| line_matches(row, line))),
-        "{output}"
-    );
-    let findings = read("docs/findings/README.md");
-    let new = findings
+fn the_first_command_prints_what_the_readme_shows() {
+    let readme = include_str!("../../README.md");
+    let (_, lines) = &blocks(readme)[0];
+    let [first_command, shown @ .., second_command] = &lines[..] else {
+        panic!("the first block has two commands")
+    };
+
+    let ci_script = include_str!("../../.ci/run");
+    for command in [first_command, second_command] {
+        let step = format!("step {}", command.trim_start_matches("$ "));
+        assert!(ci_script.lines().any(|line| line == step), ".ci/run lacks `{step}`");
+    }
+
+    let file = first_command.strip_prefix("$ cargo run --release -- run ").expect("it runs a file");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let output = output_of(&format!("faultline run '{ROOT}/{file}'"), directory.path());
+    assert!(matches(shown, &output.lines().collect::<Vec<_>>()), "{output}");
+}
+
+#[test]
+fn the_readme_counts_the_findings_of_today() {
+    let table = include_str!("../../docs/findings/README.md")
         .split("\n## ")
         .find(|section| section.starts_with("New defects"))
         .expect("it has this section");
-    assert!(readme.contains(&format!("[{} new defects", new.matches("\n| [").count())));
+    let rows = table.matches("\n| [").count();
+
+    assert!(include_str!("../../README.md").contains(&format!("[{rows} problems")));
 }
 
 #[test]

@@ -47,6 +47,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_files_follow_from_the_results() {
     let ((plan, results, on_kafka), fresh) = (saved(), tempfile::tempdir().unwrap());
     let report = Durability { plan: &plan, results: &results, on_kafka: &on_kafka };
@@ -105,7 +106,7 @@ fn losses_with(cluster: &str, producer: &str) -> BTreeMap<String, Option<bool>> 
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn no_session_or_quorum_makes_a_weak_setting_look_safe() {
     for seconds in [4, 18, 45] {
         let config = format!("config = {{ 'broker.session.timeout.ms' = {seconds}000 }}");
@@ -119,7 +120,7 @@ fn no_session_or_quorum_makes_a_weak_setting_look_safe() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_transactional_producer_is_measured_without_its_transactions() {
     let losses = losses_with("", "acks = 'all'\nconfig = { 'transactional.id' = 'pay' }");
     assert_eq!(losses["network-partition-acks-1"], Some(true));
@@ -151,7 +152,7 @@ fn kafka_confirms_every_cell() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_first_run_of_every_cell_and_a_short_search_give_the_saved_results() {
     let (plan, results, _) = saved();
     let cells = plan.cells(Depth { seeds: 1, attacks: 0, ..Depth::QUICK }, IN_TURN);
@@ -203,7 +204,7 @@ fn no_stricter_setting_and_no_milder_incident_looks_worse() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn all_settings_meet_the_same_faults_at_the_same_moments() {
     let (plan, ..) = saved();
     let starts = |setting, incident| {

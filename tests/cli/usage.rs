@@ -818,7 +818,7 @@ fn acks_0_does_not_count_as_gone_what_retention_deleted() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn logging_changes_no_digest_and_keeps_the_lines_of_a_run_together() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |more: &[&str]| {
@@ -862,7 +862,7 @@ fn the_log_has_the_run_and_not_the_trials_of_its_experiments() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_log_gives_the_reasons_of_decisions() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let reasons: [(&str, &str, &[&str]); 6] = [
@@ -905,7 +905,8 @@ fn the_log_gives_the_reasons_of_decisions() {
         ("no-controller-majority", "quorum=info", &["resigns, because no majority has fetched"]),
     ];
     for (scenario, filter, lines) in reasons {
-        let log = text(&faultline(&["run", scenario, "--log", filter], dir.path()).stderr);
+        let arguments = ["run", scenario, "--no-experiments", "--log", filter];
+        let log = text(&faultline(&arguments, dir.path()).stderr);
         for line in lines {
             assert!(log.contains(line), "{scenario} does not log `{line}`:\n{log}");
         }
@@ -964,6 +965,7 @@ fn charts_are_the_same_bytes_for_the_same_runs_and_png_comes_on_request() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_search_in_shards_gives_the_result_of_one_machine() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |line: &str| faultline(&Vec::from_iter(line.split(' ')), dir.path());
@@ -987,7 +989,7 @@ fn a_search_in_shards_gives_the_result_of_one_machine() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_page_of_a_fuzzed_defect_shows_a_loss_that_only_the_defect_causes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let arguments =
@@ -1029,7 +1031,7 @@ fn the_durability_report_needs_three_replicas() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_answer_comes_first_and_fits_a_screen_in_both_languages() {
     let dir = tempfile::tempdir().unwrap();
     let run = |locale: &str, more: &[&str]| {

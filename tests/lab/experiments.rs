@@ -11,7 +11,7 @@ use faultline_report::{Causes, Factor, Harm, RunReport};
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, parse, render};
-use faultline_testkit::is_long;
+use faultline_testkit::sweep;
 use faultline_trace::TraceKind;
 
 /// The file and the text of each shipped scenario.
@@ -22,6 +22,15 @@ fn shipped() -> Vec<(String, String)> {
         (file.display().to_string(), std::fs::read_to_string(file).expect("it is shipped"))
     };
     files.iter().map(|file| read(file)).collect()
+}
+
+/// A test takes every nth shipped scenario, because the experiments on all of them take about an
+/// hour. `FAULTLINE_STRIDE=1` takes all.
+fn stride() -> usize {
+    match std::env::var("FAULTLINE_STRIDE") {
+        Ok(stride) => stride.parse().expect("FAULTLINE_STRIDE is a number"),
+        Err(_) => sweep(25, 5),
+    }
 }
 
 fn read(file: &str, text: &str) -> Scenario {
@@ -40,13 +49,13 @@ fn in_parallel<T: Send>(work: Vec<T>, check: impl Fn(T) + Sync) {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test experiments` runs it"]
 fn remedies_do_not_depend_on_the_quotes_around_a_property() {
     let quoted = regex::Regex::new(r#""([a-z]+(?:\.[a-z]+)+)" ="#).unwrap();
     let work = shipped()
         .into_iter()
         .filter(|(file, text)| file.contains("/groups/") && quoted.is_match(text));
-    in_parallel(work.step_by(if is_long() { 3 } else { 12 }).collect(), |(file, text)| {
+    in_parallel(work.step_by(sweep(12, 3)).collect(), |(file, text)| {
         let [with, without] = [&*text, &quoted.replace_all(&text, "$1 =")]
             .map(|text| investigated(&read(&file, text), 0, text).tried(Default::default()));
         assert_eq!(with, without, "{file}");
@@ -54,13 +63,13 @@ fn remedies_do_not_depend_on_the_quotes_around_a_property() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test experiments` runs it"]
 fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
-    let drawn = (1..=if is_long() { 100 } else { 4 }).map(|seed| {
+    let drawn = (1..=100 / stride() as u64).map(|seed| {
         let scenario = Scenario { seed, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
         (format!("seed {seed}"), render(&scenario, &[]))
     });
-    let work = shipped().into_iter().step_by(if is_long() { 1 } else { 25 }).chain(drawn).collect();
+    let work = shipped().into_iter().step_by(stride()).chain(drawn).collect();
     let (cases, in_vain) = (Mutex::new(0_usize), Mutex::new(Vec::new()));
     in_parallel(work, |(file, text)| {
         let scenario = read(&file, &text);
@@ -96,7 +105,7 @@ fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
 /// Some timeouts also decide how long a run waits for a slow group. That must not pass for a
 /// remedy.
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test experiments` runs it"]
 fn a_remedy_for_a_backlog_gets_more_done_in_the_same_time() {
     let cases = itertools::iproduct!([12, 24], [300_000, 3_600_000], [1, 12]).collect();
     let checked = Mutex::new(0);
@@ -129,7 +138,7 @@ fn a_remedy_for_a_backlog_gets_more_done_in_the_same_time() {
 
 /// A consumer whose fetches all time out has no late records, and is no bug either.
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test experiments` runs it"]
 fn no_remedy_shortens_a_wait_by_ending_all_work() {
     in_parallel(
         itertools::iproduct!([20, 25], [100_000, 1_000_000]).collect(),
@@ -176,21 +185,26 @@ by = "1ms"
 "#;
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "long; `cargo xtask test experiments` runs it"]
 fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
-    let some = [
+    let central = [
         "one-replica-crash",
         "leader-power-loss",
         "min-isr-1",
         "unclean-election",
         "isolated-leader",
     ];
-    let is_wanted = |(file, text): &(String, String)| match is_long() {
-        true => text.contains("[[fault]]") && !text.contains("[lesson]"),
-        false => some.iter().any(|name| file.ends_with(&format!("/{name}.toml"))),
-    };
+    let mut work = Vec::new();
+    for (index, (file, text)) in shipped().into_iter().enumerate() {
+        let is_central = central.iter().any(|name| file.ends_with(&format!("/{name}.toml")));
+        let has_faults = text.contains("[[fault]]") && !text.contains("[lesson]");
+        if is_central || (has_faults && index.is_multiple_of(stride())) {
+            work.push((file, text));
+        }
+    }
+
     let (known, named) = (Mutex::new(0), Mutex::new(Vec::new()));
-    in_parallel(shipped().into_iter().filter(is_wanted).collect(), |(file, text)| {
+    in_parallel(work, |(file, text)| {
         let text = format!("{text}{IRRELEVANT}");
         let scenario = read(&file, &text);
         let own = scenario.variants[0].faults.len() - IRRELEVANT.matches("[[fault]]").count();
@@ -215,7 +229,7 @@ fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test experiments` runs it"]
 fn situations_from_public_reports_get_their_cause_and_their_remedy() {
     let cases = vec![
         (

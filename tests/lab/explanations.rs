@@ -155,7 +155,7 @@ fn assert_one_ruling(
 
 #[test]
 fn all_commands_share_one_ruling_on_what_the_fuzzer_draws() {
-    let seeds = if is_long() { 1_000 } else { sweep(2, 100) };
+    let seeds = sweep(2, 1_000);
     in_parallel(1..=seeds, |seed: u64| {
         // Every other seed has a defect, so that some rulings are bugs.
         let defects = if seed.is_multiple_of(2) {
@@ -233,10 +233,7 @@ fn a_known_defect_fails_a_scenario_that_does_not_name_it() {
 
 /// All shipped scenarios in a long sweep, and otherwise some that lose records.
 fn looked_at() -> Vec<Scenario> {
-    shipped()
-        .into_iter()
-        .filter(|s| is_long() || STORIES[..sweep(2, STORIES.len())].contains(&s.name.as_str()))
-        .collect()
+    shipped().into_iter().filter(|s| is_long() || STORIES.contains(&s.name.as_str())).collect()
 }
 
 /// What every run of one scenario under one seed must satisfy.
@@ -286,10 +283,10 @@ fn check(scenario: &Scenario, seed: u64) {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn every_lost_record_has_an_explanation_that_the_trace_confirms() {
     let scenarios = looked_at();
-    let seeds = if is_long() { 4 } else { 1 };
+    let seeds = sweep(1, 4);
     let work = scenarios.iter().flat_map(|scenario| (1..=seeds).map(move |seed| (scenario, seed)));
     in_parallel(work, |(scenario, seed)| check(scenario, seed));
 }
@@ -307,11 +304,12 @@ const STORIES: [&str; 8] = [
 ];
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_stories_of_the_scenarios_that_lose() {
     let told: Vec<Scenario> =
         shipped().into_iter().filter(|s| STORIES.contains(&s.name.as_str())).collect();
     assert_eq!(told.len(), STORIES.len(), "a scenario has another name");
-    for scenario in told.into_iter().take(sweep(2, usize::MAX)) {
+    for scenario in told {
         let mut text = String::new();
         for variant in 0..scenario.variants.len() {
             let outcome = run_one(&scenario, variant, scenario.seed);
@@ -384,6 +382,7 @@ fn told_of(name: &str, variant: usize) -> (RunReport, Vec<Explanation>) {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_stories_of_transactions_that_end_badly() {
     let stories = [
         ("removed-member-commits", 1, "50 records duplicated (a bug), 50 reprocessed"),
@@ -395,7 +394,7 @@ fn the_stories_of_transactions_that_end_badly() {
         ("forgotten-after-commit", 1, "producer-forgotten failed (a bug)"),
         ("offsets-of-next-transaction", 1, "skipped (a bug)"),
     ];
-    for (name, variant, headline) in stories.into_iter().take(sweep(2, usize::MAX)) {
+    for (name, variant, headline) in stories {
         let (report, mut explanations) = told_of(name, variant);
         assert!(report.headline().contains(headline), "{name}: {}", report.headline());
         let mut kinds = BTreeSet::new();

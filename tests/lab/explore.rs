@@ -11,7 +11,7 @@ use faultline_explore::{Explored, Kind, Options, Outcome, Reductions, Space, Tal
 use faultline_fuzz::shard::Shard;
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_scenario::{Scenario, parse};
-use faultline_testkit::is_long;
+use faultline_testkit::{is_long, sweep};
 
 fn pool(jobs: usize, work: &(dyn Fn(usize) + Sync)) {
     let waiting = Mutex::new(0..jobs);
@@ -59,7 +59,7 @@ fn setting(index: usize) -> Scenario {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explore` runs it"]
 fn acks_0_and_1_lose_with_one_failure_and_a_crash_needs_slow_followers() {
     assert_eq!([0, 1].map(|index| fewest(&setting(index), Options::up_to(1))), [Some(1); 2]);
     let crashes = [&[Kind::Crash][..], &[Kind::Crash, Kind::Slow]];
@@ -69,7 +69,7 @@ fn acks_0_and_1_lose_with_one_failure_and_a_crash_needs_slow_followers() {
 /// These are the losses that a search among hand-written incidents once found, with their failed
 /// machines.
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explore` runs it"]
 fn each_common_incident_that_loses_is_found_with_no_more_failures() {
     use Kind::*;
     let single = [Stop, Crash, PowerLoss, Cut, LostDisk].map(|kind| (0..=1, 1, vec![kind, Slow]));
@@ -89,7 +89,7 @@ fn narrowed(failures: usize, kinds: &[Kind]) -> Options {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explore` runs it"]
 fn the_losses_of_kip_101_and_kip_966_need_their_defect_or_release() {
     let cases = [
         ("defects = ['truncate-to-hw']", &[Kind::Crash][..]),
@@ -97,22 +97,21 @@ fn the_losses_of_kip_101_and_kip_966_need_their_defect_or_release() {
     ];
     // The whole alphabet has a cut that takes two brokers away, which does the work of both
     // crashes.
-    for ((flaw, kinds), failures) in cases.into_iter().zip([if is_long() { 1 } else { 2 }, 2]) {
+    for ((flaw, kinds), failures) in cases.into_iter().zip([sweep(2, 1), 2]) {
         let flawed = scenario(3, &format!("{flaw}\n{MIN_ISR_2}"), THREE);
         assert_eq!(fewest(&flawed, narrowed(2, kinds)), Some(failures), "{flaw}");
     }
     // The durability report has the complete search without these flaws.
-    for (_, kinds) in cases.iter().take(if is_long() { 2 } else { 1 }) {
+    for (_, kinds) in cases.iter().take(sweep(1, 2)) {
         assert_eq!(fewest(&scenario(3, MIN_ISR_2, THREE), only(2, kinds)), None);
     }
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explore` runs it"]
 fn the_diverged_logs_of_kip_101_and_kip_279_need_their_defect() {
     let diverged = Outcome::Broken("log-matching".to_owned().into());
-    for (defect, failures) in
-        [("truncate-to-hw", 2), ("ofle-v0", 4)].into_iter().take(if is_long() { 2 } else { 1 })
+    for (defect, failures) in [("truncate-to-hw", 2), ("ofle-v0", 4)].into_iter().take(sweep(1, 2))
     {
         let cluster =
             format!("defects = ['{defect}']\nconfig.'unclean.leader.election.enable' = true");
@@ -130,7 +129,7 @@ fn the_diverged_logs_of_kip_101_and_kip_279_need_their_defect() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explore` runs it"]
 fn a_crash_of_a_member_skips_records_only_if_it_commits_first() {
     let skips = ["before", "after"].map(|commit| {
         let workloads = format!(
@@ -161,12 +160,11 @@ fn outcomes(scenario: &Scenario, options: Options) -> (usize, BTreeMap<Outcome, 
 
 /// Each kind runs alone, because a loss by one would hide that a loss by another was missed.
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explore` runs it"]
 fn the_reductions_hide_no_outcome_of_any_kind_of_failure() {
     let kinds =
         Kind::all().filter(|kind| kind.is_counted() && !kind.is_of_operator()).collect::<Vec<_>>();
-    let (sizes, flushes) =
-        (1..=if is_long() { 3 } else { 1 }, ["", "config.'log.flush.interval.messages' = 1"]);
+    let (sizes, flushes) = (1..=sweep(1, 3), ["", "config.'log.flush.interval.messages' = 1"]);
     for (brokers, cluster, acks, kind) in
         itertools::iproduct!(sizes, flushes, ["0", "1", "all"], kinds)
     {
@@ -188,7 +186,7 @@ fn no_added_failure_is_blamed_for_prolonging_a_fault_of_the_file() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explore` runs it"]
 fn each_reduction_finds_the_outcomes_of_the_plain_search() {
     let none = Reductions::NONE;
     let reductions = [
@@ -202,7 +200,7 @@ fn each_reduction_finds_the_outcomes_of_the_plain_search() {
         ("defects = ['hw-from-leader-log-end']", "all", only(1, &[Kind::PowerLoss, Kind::Slow])),
         ("defects = ['truncate-to-hw']", "all", only(2, &[Kind::Crash])),
     ];
-    for (cluster, acks, options) in cases.into_iter().take(if is_long() { 3 } else { 1 }) {
+    for (cluster, acks, options) in cases.into_iter().take(sweep(1, 3)) {
         // Short timeouts make the runs cheap.
         let cluster = format!(
             "{cluster}\nconfig = {{ 'broker.session.timeout.ms' = 3000, 'replica.lag.time.max.ms' \

@@ -330,7 +330,7 @@ fn an_expectation_can_name_every_harm() {
 
 /// Every client meets incidents that its timeouts and its retries decide.
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn no_story_names_a_setting_that_the_client_lacks() {
     const KEYS: [&str; 12] = [
         "max.block.ms",

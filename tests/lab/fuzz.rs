@@ -83,7 +83,7 @@ fn a_seed_means_one_scenario() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_variation_has_the_same_brokers_topics_and_clients() {
     for profile in Profile::ALL {
         let mut with_other_faults = 0;
@@ -106,6 +106,7 @@ fn a_variation_has_the_same_brokers_topics_and_clients() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
     let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let names = [
@@ -119,7 +120,7 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
         "acks/power-loss-everywhere",
         "elections/unclean-election",
     ];
-    for name in names.into_iter().step_by(sweep(3, 1)) {
+    for name in names {
         let scenario =
             load(&dir.join(name).with_extension("toml")).expect("shipped scenarios are valid");
         for (index, variant) in scenario.variants.iter().enumerate() {
@@ -148,7 +149,7 @@ fn former_false_alarms_stay_silent() {
 
 /// The pages in `docs/findings` link to these scenarios.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_fixtures_of_known_defects_show_them() {
     use faultline_judge::Cause::{
         EpochsDeleted, ExpiredInFlight, MarkerMissed, MinIsrUnheard, RemovedLeaderNeeded,
@@ -219,9 +220,10 @@ fn unrelated_events_excuse_nothing() {
 /// Somebody who had read the judge wrote these scenarios to fool it. Each adds harmless events to a
 /// planted defect.
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_disguised_defect_is_a_bug_and_its_disguise_alone_is_none() {
     let files = find_files(&["tests/fixtures/disguised".into()]).expect("fixtures exist");
-    for file in files.into_iter().step_by(sweep(12, 1)) {
+    for file in files {
         let mut scenario = load(&file).expect("fixtures are valid");
         assert!(examine(&run_one(&scenario, 0, scenario.seed)).is_some(), "{}", file.display());
         scenario.variants[0].cluster.defects = Defects::NONE;
@@ -258,7 +260,7 @@ fn found_and_shrunk(defect: Defect, seeds: u64) -> (Shrunk, found::File) {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_defect_is_found_and_its_failure_becomes_a_scenario_that_shows_it() {
     let (shrunk, file) = found_and_shrunk(Defect::AckAfterLeader, 30);
     assert!(
@@ -305,7 +307,7 @@ proptest! {
 
 /// What a search for defects skips, made after all.
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_defect_that_no_decision_comes_to_changes_nothing() {
     const OF: usize = 12;
     for profile in Profile::ALL {

@@ -17,7 +17,7 @@ use faultline_protocol::{Offset, TopicPartition};
 use faultline_report::{Figure, RunReport};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, parse, parse_duration, render};
-use faultline_testkit::{is_long, sweep};
+use faultline_testkit::sweep;
 use faultline_trace::{Phase, Replica, TraceEvent, TraceKind, covering};
 use faultline_world::Time;
 use proptest::prelude::*;
@@ -125,8 +125,9 @@ fn additions() -> impl Strategy<Value = Addition> {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn harmless_faults_excuse_nothing() {
-    let usual = if is_long() { 5_000 } else { sweep(4, 150) };
+    let usual = sweep(4, 5_000);
     let cases =
         std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(usual);
     let planted: Vec<Planted> = Defect::ALL.iter().copied().filter_map(Planted::of).collect();
@@ -150,7 +151,7 @@ fn harmless_faults_excuse_nothing() {
 /// harm count.
 #[test]
 fn decoys_hide_no_defect() {
-    let wanted = if is_long() { 2_000 } else { sweep(2, 110) };
+    let wanted = sweep(2, 2_000);
     let planted: Vec<Planted> = Defect::ALL.iter().copied().filter_map(Planted::of).collect();
     let decoys = prop::collection::vec((select(DECOYS), 0..25_000_u64), 1..4);
     let (mut runner, mut hidden, mut shown) = (TestRunner::deterministic(), Vec::new(), 0);

@@ -399,6 +399,7 @@ fn a_rebalance_lasts_as_long_as_a_member_holds_it_up() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_rto_is_the_outage_and_the_cutover_for_a_quick_a_slow_and_an_idle_group() {
     let outages = ["crash", "power-loss", "pause", "isolate"];
     for (seed, mut rng) in cases(2, 24) {
@@ -591,6 +592,7 @@ fn work_that_outlasts_its_transaction_is_the_mode_of_the_unprocessed_records() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn only_the_disk_with_the_last_copy_of_the_metadata_ends_the_cluster() {
     for (cluster, disk, is_lost) in [
         ("combined = true\ncontrollers = 1", "1", true),
@@ -679,6 +681,7 @@ fn a_stall_that_fails_an_expectation_leads_the_answer_however_short_it_is() {
 
 /// No broker fails, and a member runs at the end. So no record has a reason to be in no figure.
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn each_acknowledged_record_is_in_one_figure_of_its_group() {
     const LETTERS: &str = ", 'errors.deadletterqueue.topic.name' = 'dlq.g'";
     for (seed, mut rng) in cases(24, 600) {
@@ -812,7 +815,7 @@ fn a_disk_of_any_size_gets_a_retention_that_fits() {
 
 /// One poll has more work than a lock lasts, so later records wait while the member repeats it.
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn expired_locks_explain_a_stall_and_no_setting_that_helps_is_called_vain() {
     let property = regex::Regex::new(r"^([a-z]+(?:\.[a-z]+)+)=(\w+)$").unwrap();
     for (seed, mut rng) in cases(1, 4) {

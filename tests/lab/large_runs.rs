@@ -57,7 +57,7 @@ fn a_run_that_drops_its_events_has_the_same_report() {
 /// Time is noisy, so the limit is generous. With a scan for each record, the ratio is above 50.
 #[test]
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it measures the host")]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_report_on_deleted_records_costs_no_more_than_a_few_runs() {
     let text = "# Retention deletes nearly all records.\nduration = '60s'\n\
         [cluster.config]\n'log.retention.check.interval.ms' = 1000\n\

@@ -35,6 +35,7 @@ fn checked(scenario: &Scenario, variant: usize) -> RunReport {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn what_the_fuzzer_has_found_stays_fixed() {
     for file in find_files(&["tests/fixtures/mirror".into()]).expect("fixtures exist") {
         let report = checked(&load(&file).expect("fixtures are valid"), 0);
@@ -127,16 +128,19 @@ fn check_around(text: &str, at_ms: u32) {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_holders_of_a_record_are_verified_whenever_its_topic_is_deleted() {
     check_around(include_str!("../fixtures/mirror/copy-outlives-its-topic.toml"), 3616);
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_loss_in_a_recreated_topic_counts_whenever_the_old_one_was_deleted() {
     check_around(include_str!("../fixtures/mirror/lost-in-recreated-topic.toml"), 347);
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_run_ends_whatever_the_mirror_is_doing_when_its_source_halts_for_good() {
     let text = include_str!("../fixtures/mirror/source-stays-fenced.toml");
     let exactly_once =
@@ -208,7 +212,7 @@ fn the_second_opinion_notices_each_figure_that_is_wrong() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_fuzzer_finds_each_defect_of_a_mirror() {
     use Defect::{MirrorAddsDistance, MirrorDropsZero, MirrorKeepsOffset, MirrorKeepsOneSync};
     for defect in [MirrorAddsDistance, MirrorKeepsOffset, MirrorDropsZero, MirrorKeepsOneSync] {

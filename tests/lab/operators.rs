@@ -112,7 +112,7 @@ fn the_second_opinion_notices_a_wrong_cause() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn disks_that_were_replaced_together_are_replaced_in_turn() {
     let faults = [1, 2, 3].map(|disk| {
         format!("{{ at = '1{disk}s', do = 'disk-replace', target = 'disk({disk})', for = '15s' }}")
@@ -134,7 +134,7 @@ fn disks_that_were_replaced_together_are_replaced_in_turn() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_broker_that_halted_on_a_full_disk_is_restarted() {
     let report = investigated(include_str!("../../scenarios/disks/disk-filled-by-others.toml"));
     assert_eq!(report.remedies[0].change, "restart broker-1 when fault 1 has ended");

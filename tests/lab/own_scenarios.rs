@@ -103,7 +103,7 @@ fn a_shrunk_file_keeps_its_release_and_the_refuting_damage_but_not_its_title() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn shrinking_does_not_slide_to_another_cause() {
     let shrunk = shrunk(MORE_PARTITIONS);
     assert_eq!((shrunk.faults_after, shrunk.is_certified()), (1, true));
@@ -143,7 +143,7 @@ fn a_leader_waits_only_for_followers_that_are_in_the_isr_at_that_time() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_refuting_damage_leads_and_a_defect_of_the_release_is_called_known() {
     let report = investigated(LAST_REPLICA);
     assert_eq!(
@@ -260,7 +260,7 @@ fn a_remedy_for_a_slow_group_does_not_claim_the_time_before_its_start() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_later_refresh_of_metadata_is_no_remedy_for_keys_that_move() {
     let producer = "acks = 'all', keys = 10, config = { 'metadata.max.age.ms' = 1000 }";
     let fault = "{ at = '5s', do = 'create-partitions', target = 'orders', count = 3 }";
@@ -372,7 +372,7 @@ config = {{ "cleanup.policy" = "compact", "segment.ms" = 1000, "delete.retention
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn records_that_expired_before_a_group_began_are_blamed_on_retention() {
     let topic = "config = { 'retention.ms' = 600000 }";
     let fault =

@@ -11,7 +11,7 @@ use faultline_report::{Harm, Language, RunReport};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, load};
 use faultline_sequence::{ARROWS_MAX, Arrow, Sequence};
-use faultline_testkit::{is_long, sweep};
+use faultline_testkit::sweep;
 use faultline_timeline::retention::Subject;
 use faultline_trace::TraceKind;
 use kafka_protocol::messages::ApiKey;
@@ -109,6 +109,7 @@ fn check(scenario: &Scenario, variant: usize) -> usize {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn every_arrow_of_a_shipped_scenario_is_a_message_of_its_run() {
     let all = shipped();
     let arrows: usize = all.iter().step_by(sweep(25, 3)).map(|it| check(it, 0)).sum();
@@ -184,10 +185,10 @@ const WITHOUT_ARROWS: [&str; 6] = [
 ];
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn each_harm_of_a_shipped_scenario_has_a_diagram_with_an_arrow() {
     let mut bare = Vec::new();
-    let all = shipped().into_iter().step_by(if is_long() { 1 } else { 20 });
+    let all = shipped().into_iter().step_by(sweep(20, 1));
     for scenario in &Vec::from_iter(all.filter(|it| !WITHOUT_ARROWS.contains(&&*it.name))) {
         for variant in 0..scenario.variants.len() {
             let outcome = run_one(scenario, variant, scenario.seed);

@@ -29,14 +29,13 @@ pub fn partition_changed(
     })
 }
 
-/// The size of a sweep over seeds or scenarios. `cargo test` takes a `sample`. The suites `sweeps`
-/// and `unit-sweeps` set `FAULTLINE_SWEEP` and take `all`, and so do the long suites.
+/// The size of a sweep over seeds or scenarios. `cargo test` and `.ci/run` take the `sample`, and a
+/// long suite takes `all`.
 pub fn sweep<T>(sample: T, all: T) -> T {
-    if std::env::var_os("FAULTLINE_SWEEP").is_some() || is_long() { all } else { sample }
+    if is_long() { all } else { sample }
 }
 
-/// Whether a long suite runs the test. Its sweeps then take all scenarios and more seeds, and many
-/// minutes.
+/// Whether a long suite runs the test. Those suites set `FAULTLINE_LONG`.
 pub fn is_long() -> bool {
     std::env::var_os("FAULTLINE_LONG").is_some()
 }

@@ -1,166 +1,145 @@
-//! `cargo xtask test`: the tests that need other programs or the release build.
+//! `cargo xtask test` and `cargo xtask long`: the tests that `cargo test` leaves out, because they
+//! need other programs or much time.
 //!
-//! `.ci/run` runs the short suites for every change. The long ones take turns: [`passes`] records
-//! when each of them last passed, and `--stale` selects those whose code has changed since.
+//! A [`Suite`] is a list of shell commands. `.ci/run` calls the short suites for every change. Each
+//! long suite belongs to one [`Subject`], and `.ci/long` runs whole subjects.
 
 mod catalogue;
-mod passes;
 
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use self::catalogue::SUITES;
 pub use self::catalogue::{COST, COVERAGE, DIST};
-use self::passes::Stale;
-use crate::git::Repository;
+use self::catalogue::{SHORT, SUBJECTS};
 use crate::site::MODULE;
 use crate::{root, stopwatch};
 
-/// Run tests that need other programs or the release build. Without SUITE, list them.
+/// Run tests that need other programs or much time. Without SUITE, list them.
 ///
-/// Missing programs are installed with apt-get, which needs Debian and root. On other systems,
-/// install them first. A suite that fails does not stop the others. A long suite that passes on
-/// committed code gets its line in tests/suites/passes.tsv.
+/// Missing programs are installed with apt-get, which needs root or sudo. On a system without
+/// apt-get, install them first. A suite that fails does not stop the others.
 #[derive(Args, Debug)]
 pub struct TestArgs {
     /// The suites to run, in this order.
-    #[arg(value_name = "SUITE", conflicts_with = "stale")]
+    #[arg(value_name = "SUITE")]
     suites: Vec<String>,
-    /// List the long suites whose code has changed since they last passed, the oldest first.
-    #[arg(long)]
-    stale: bool,
-    /// Run the oldest stale suites that fit into this time, according to their last pass. One
-    /// without a pass counts as ten minutes, and the build does not count.
-    #[arg(long, value_name = "N", requires = "stale")]
-    minutes: Option<u32>,
+}
+
+/// Run the long suites of some subjects, as .ci/long does. `cargo xtask test` lists their suites.
+#[derive(Args, Debug)]
+pub struct LongArgs {
+    /// Each subject takes about half an hour on two cores. Without SUBJECT, all of them run.
+    #[arg(value_name = "SUBJECT", value_parser = subject_names())]
+    subjects: Vec<String>,
 }
 
 /// A test that can run alone.
 pub struct Suite {
     name: &'static str,
     about: &'static str,
-    schedule: Schedule,
     /// The programs that it needs. Scripts install what Debian does not have.
     needs: &'static [&'static str],
     /// Commands for bash, at the top of the repository. [`shell`] sets their variables.
     steps: &'static [&'static str],
 }
 
-/// When a suite runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Schedule {
-    /// `.ci/run` calls it.
-    EveryChange,
-    /// It is due when one of these files has changed. Each text has pathspecs of git, separated by
-    /// spaces.
-    Rotation(&'static [&'static str]),
-    /// It has a command of its own.
-    OnRequest,
+/// The long suites about one part of Faultline.
+struct Subject {
+    name: &'static str,
+    about: &'static str,
+    suites: &'static [Suite],
 }
-
-/// The programs whose Debian package has another name.
-const PACKAGES: [(&str, &str); 3] = [("go", "golang-go"), ("mvn", "maven"), ("node", "nodejs")];
 
 /// Returns whether all suites that ran have passed.
 pub fn test(args: &TestArgs) -> anyhow::Result<bool> {
-    let repository = Repository(root());
-    if args.stale {
-        let stale = passes::stale(repository, SUITES)?;
-        return match args.minutes {
-            Some(minutes) if !stale.is_empty() => rotate(repository, &stale, minutes),
-            Some(_) | None => {
-                list_stale(&stale);
-                Ok(true)
-            }
-        };
-    }
     if args.suites.is_empty() {
-        for Suite { name, about, schedule, .. } in SUITES {
-            println!(
-                "{name:<19}{:<7}{about}",
-                if *schedule == Schedule::EveryChange { "short" } else { "long" }
-            );
-        }
+        print_catalogue();
         return Ok(true);
     }
-    let find = |name: &String| {
-        let suite = SUITES.iter().find(|suite| suite.name == name);
-        suite.with_context(|| format!("there is no suite `{name}`; `cargo xtask test` lists them"))
-    };
-    run_all(repository, &args.suites.iter().map(find).collect::<anyhow::Result<Vec<_>>>()?)
-}
 
-/// Prints nothing on stdout if no suite is stale, so that a script can test for that.
-fn list_stale(stale: &[Stale<'_>]) {
-    for Stale { suite, seconds, reason, .. } in stale {
-        let time = seconds.map_or_else(|| "?".to_owned(), |seconds| seconds.to_string());
-        println!("{:<19}{time:>5} s  {reason}", suite.name);
+    let mut suites = Vec::new();
+    for name in &args.suites {
+        let suite = all_suites().find(|suite| suite.name == name).with_context(|| {
+            format!("there is no suite `{name}`; `cargo xtask test` lists them")
+        })?;
+        suites.push(suite);
     }
-    match stale {
-        [] => eprintln!("Every long suite has passed on this code."),
-        _ => eprintln!("`cargo xtask test --stale --minutes 30` runs the oldest that fit."),
+    run_all(&suites)
+}
+
+/// Returns whether all suites of the chosen subjects have passed.
+pub fn long(args: &LongArgs) -> anyhow::Result<bool> {
+    let mut suites = Vec::new();
+    for subject in SUBJECTS {
+        if args.subjects.is_empty() || args.subjects.iter().any(|name| name == subject.name) {
+            suites.extend(subject.suites);
+        }
+    }
+    run_all(&suites)
+}
+
+fn subject_names() -> PossibleValuesParser {
+    let names = SUBJECTS.iter().map(|subject| PossibleValue::new(subject.name).help(subject.about));
+    PossibleValuesParser::new(names)
+}
+
+fn all_suites() -> impl Iterator<Item = &'static Suite> {
+    SHORT.iter().chain(SUBJECTS.iter().flat_map(|subject| subject.suites))
+}
+
+fn print_catalogue() {
+    println!(".ci/run: for every change");
+    print_suites(SHORT);
+
+    for subject in SUBJECTS {
+        println!("\n.ci/long {}: {}", subject.name, subject.about);
+        print_suites(subject.suites);
     }
 }
 
-fn rotate(repository: Repository<'_>, stale: &[Stale<'_>], minutes: u32) -> anyhow::Result<bool> {
-    let chosen = passes::fitting(stale, u64::from(minutes) * 60);
-    eprintln!("{} of {} stale suites fit into {minutes} min.", chosen.len(), stale.len());
-    if chosen.is_empty() { Ok(true) } else { run_all(repository, &chosen) }
+fn print_suites(suites: &[Suite]) {
+    for suite in suites {
+        println!("  {:<19}{}", suite.name, suite.about);
+    }
 }
 
-fn run_all(repository: Repository<'_>, suites: &[&Suite]) -> anyhow::Result<bool> {
-    // A pass counts for the code that the build has read, so that is noted first.
-    let commits: Vec<Option<String>> =
-        suites.iter().map(|suite| passes::tested_commit(repository, suite)).collect();
+/// Builds the programs, runs the suites, and ends with the result and the wall time of each.
+fn run_all(suites: &[&Suite]) -> anyhow::Result<bool> {
     ensure!(shell("cargo build --release --quiet")?, "the release build failed");
-    let (mut summary, mut have_all_passed) = (String::new(), true);
-    for (suite, commit) in suites.iter().zip(commits) {
+
+    let mut summary = String::new();
+    let mut failed = Vec::new();
+    for suite in suites {
         let clock = stopwatch();
         let has_passed = suite.run()?;
         let seconds = clock.elapsed().as_secs();
-        let is_due = has_passed && suite.paths().is_some();
-        let note = match is_due && !passes::record(repository, suite, commit, seconds)? {
-            true => {
-                "  not recorded, because its code is not committed or has changed during the run"
-            }
-            false => "",
-        };
-        summary += &format!(
-            "\n{:<19}{:<7}{seconds:>5} s{note}",
-            suite.name,
-            if has_passed { "ok" } else { "FAILED" }
-        );
-        have_all_passed &= has_passed;
+
+        let result = if has_passed { "ok" } else { "FAILED" };
+        summary += &format!("\n{:<19}{result:<7}{seconds:>5} s", suite.name);
+        if !has_passed {
+            failed.push(suite.name);
+        }
     }
+
     println!("{summary}");
-    Ok(have_all_passed)
+    if !failed.is_empty() {
+        println!("\nRepeat what failed: cargo xtask test {}", failed.join(" "));
+    }
+    Ok(failed.is_empty())
 }
 
 impl Suite {
-    /// The pathspecs of the files that a long suite tests. `None` for other suites.
-    fn paths(&self) -> Option<Vec<&'static str>> {
-        let Schedule::Rotation(paths) = self.schedule else { return None };
-        Some(paths.iter().flat_map(|paths| paths.split_whitespace()).collect())
-    }
-
     /// Installs missing programs, and runs the steps until one fails. Returns whether all of them
     /// have passed.
     pub fn run(&self) -> anyhow::Result<bool> {
         println!("\n== {}: {}", self.name, self.about);
-        let installations = self.needs.iter().map(|program| {
-            let package = PACKAGES
-                .iter()
-                .find(|(name, _)| name == program)
-                .map_or(program, |(_, package)| package);
-            format!(
-                "command -v {program} >/dev/null || \
-                 {{ apt-get update -qq; apt-get install -y -qq --no-install-recommends {package} \
-                 >/dev/null; }}"
-            )
-        });
-        for step in installations.chain(self.steps.iter().map(|step| (*step).to_owned())) {
+
+        let installations = self.needs.iter().map(|program| installation_of(program));
+        let steps = self.steps.iter().map(|step| (*step).to_owned());
+        for step in installations.chain(steps) {
             if !shell(&step)? {
                 eprintln!("failed: {step}");
                 return Ok(false);
@@ -168,6 +147,18 @@ impl Suite {
         }
         Ok(true)
     }
+}
+
+/// The command that installs a program from Debian's packages, unless it is on the path.
+fn installation_of(program: &str) -> String {
+    let package = match program {
+        "go" => "golang-go",
+        "mvn" => "maven",
+        "node" => "nodejs",
+        "psql" => "postgresql",
+        same_name => same_name,
+    };
+    format!("command -v {program} >/dev/null || tests/suites/install {package}")
 }
 
 /// Runs a command with bash, and returns whether it succeeded.
@@ -193,42 +184,41 @@ pub fn shell(script: &str) -> anyhow::Result<bool> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+    use std::fs;
+
     use super::*;
 
     #[test]
-    fn continuous_integration_runs_every_suite_that_is_not_in_the_rotation() {
-        let script = std::fs::read_to_string(root().join(".ci/run")).unwrap();
-        let steps = script.lines().filter(|line| !line.starts_with('#'));
-        let mut called: Vec<&str> =
-            steps.filter_map(|line| Some(line.split_once("cargo xtask test ")?.1)).collect();
-        let mut short: Vec<&str> =
-            SUITES.iter().filter(|suite| suite.paths().is_none()).map(|suite| suite.name).collect();
-        called.sort_unstable();
-        short.sort_unstable();
-        assert_eq!(called, short);
+    fn every_change_is_tested_by_all_short_suites_and_no_others() {
+        let script = fs::read_to_string(root().join(".ci/run")).unwrap();
+        let called: BTreeSet<&str> =
+            script.lines().filter_map(|line| line.strip_prefix("step cargo xtask test ")).collect();
+
+        assert_eq!(called, SHORT.iter().map(|suite| suite.name).collect());
     }
 
-    /// A suite would stay fresh forever if its files had moved.
     #[test]
-    fn the_paths_of_long_suites_exist() {
-        for path in SUITES.iter().filter_map(Suite::paths).flatten() {
-            assert!(path.contains('*') || root().join(path).exists(), "{path}");
+    fn the_weekly_workflow_has_a_job_for_each_subject() {
+        let workflow = fs::read_to_string(root().join(".github/workflows/long.yml")).unwrap();
+        let names: Vec<&str> = SUBJECTS.iter().map(|subject| subject.name).collect();
+
+        let matrix = format!("subject: [{}]", names.join(", "));
+        assert!(workflow.contains(&matrix), "the workflow needs `{matrix}`");
+    }
+
+    #[test]
+    fn no_two_suites_have_the_same_name() {
+        let mut names = BTreeSet::new();
+        for suite in all_suites() {
+            let is_new = names.insert(suite.name);
+            assert!(is_new, "{}", suite.name);
         }
     }
 
     #[test]
     fn a_suite_stops_at_its_first_failing_step() {
-        let run = |steps| {
-            Suite {
-                name: "test",
-                about: "",
-                schedule: Schedule::OnRequest,
-                needs: &["bash"],
-                steps,
-            }
-            .run()
-            .unwrap()
-        };
+        let run = |steps| Suite { name: "test", about: "", needs: &["bash"], steps }.run().unwrap();
         assert!(run(&["test -f Cargo.lock", "[[ $FAULTLINE = /* ]]"]));
         assert!(!run(&["false | true", "true"]));
     }

@@ -8,7 +8,7 @@ use faultline_runner::run::run_one;
 use faultline_statement::words::Language;
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_answer_names_the_true_cause() {
     let cases: [(&str, &[usize], &str); 10] = [
         ("brokers-destroyed", &[1, 2, 3], "its disk no longer had them"),
@@ -48,7 +48,7 @@ fn investigated(name: &str) -> RunReport {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_first_mode_has_its_faults_and_its_remedy() {
     let cases: [(&str, &str, &[usize], Option<&str>); 8] = [
         ("start-hides-outage", "offline-partition", &[1], Some("replication.factor=3")),
@@ -71,7 +71,7 @@ fn the_first_mode_has_its_faults_and_its_remedy() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_answer_has_the_true_mode_and_not_a_similar_one() {
     let cases = [
         ("no-reset-policy", "no-reset-policy", "corrupt-record", "auto.offset.reset=earliest"),
@@ -100,6 +100,7 @@ fn the_answer_has_the_true_mode_and_not_a_similar_one() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn what_happens_without_faults_comes_last() {
     let report = investigated("start-hides-outage");
     let last = report.answered().last().unwrap();
@@ -107,6 +108,7 @@ fn what_happens_without_faults_comes_last() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_stalled_disk_is_joined_to_the_wait_of_a_producer() {
     let cause = investigated("follower-disk-stalls").answer(Language::English).cause.unwrap();
     assert!(cause.contains("broker 3") && cause.contains("3.0 s"), "{cause}");

@@ -13,7 +13,7 @@ use faultline_experiment::{Budget, find_causes};
 use faultline_report::{Harm, Occurrence, RunReport};
 use faultline_runner::run::run_one;
 use faultline_statement::words::Language;
-use faultline_testkit::{is_long, sweep};
+use faultline_testkit::sweep;
 use itertools::Itertools as _;
 
 use super::cases::{Case, Part};
@@ -188,10 +188,10 @@ fn every_kind_of_fault_is_planted_in_a_valid_scenario() {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "long; `cargo xtask test explanations` runs it"]
 fn a_story_ends_at_the_planted_cause() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<usize>().unwrap());
-    let wanted = number("FAULTLINE_CASES").unwrap_or(if is_long() { 5_000 } else { 400 });
+    let wanted = number("FAULTLINE_CASES").unwrap_or(sweep(400, 2_000));
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted");
     _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();

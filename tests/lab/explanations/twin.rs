@@ -165,7 +165,7 @@ fn add_program(outcome: &mut RunOutcome) -> Statement {
 }
 
 #[test]
-#[ignore = "a sweep, which `cargo xtask test sweeps` runs"]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_verifier_objects_to_a_change_of_any_field() {
     let scenarios = scenarios();
     let variants = scenarios
