@@ -95,12 +95,12 @@ pub fn clients(args: &ClientsArgs) -> anyhow::Result<Exit> {
     command.extend((args.seeds != SEEDS).then(|| format!(" --seeds {}", args.seeds)));
     let table = Table { schema: SCHEMA, command, cells };
     let json = to_json(&table)?;
-    table.picture().save(out, "clients", true).with_context(cannot_write)?;
+    table.picture().save(out, "clients").with_context(cannot_write)?;
     fs::write(out.join("README.md"), table.markdown())
         .and(fs::write(out.join("report.json"), &json))
         .with_context(cannot_write)?;
     print(&if args.format == HumanOrJson::Json { json } else { table.text(stdout_look()) })?;
-    inform(&format!("picture: {}", out.join("clients.png").display()));
+    inform(&format!("picture: {}", out.join("clients.svg").display()));
     Ok(if table.cells.iter().all(|cell| cell.broken == 0) {
         Exit::AsExpected
     } else {

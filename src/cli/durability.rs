@@ -48,7 +48,7 @@ pub struct DurabilityArgs {
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     format: HumanOrJson,
-    /// Directory for the picture, as SVG and PNG, and for the report.
+    /// Directory for the picture and the report.
     #[arg(long, value_name = "DIR", default_value = "reports/durability")]
     out: PathBuf,
     /// Open the report in the browser.
@@ -135,7 +135,7 @@ pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exi
         HumanOrJson::Human => report.text(stdout_look()),
         HumanOrJson::Json => report.json(stdout_look().language),
     })?;
-    inform(&format!("picture: {}", args.out.join("durability.png").display()));
+    inform(&format!("picture: {}", args.out.join("durability.svg").display()));
     announce_report(&args.out.join("report.html"), args.open);
     Ok(if results.cells.iter().all(|cell| cell.unfinished == 0) {
         Exit::AsExpected

@@ -45,7 +45,7 @@ pub const FOUND: &str = "reports/found";
 /// take turns. Scenarios in which clients see something else there are shrunk and kept.
 #[derive(Args, Debug)]
 #[command(group = clap::ArgGroup::new("real").arg("on")
-    .conflicts_with_all(["scenario", "coverage", "defects", "failures", "png", "explain_all"]))]
+    .conflicts_with_all(["scenario", "coverage", "defects", "failures", "explain_all"]))]
 #[command(after_help = format!("\
 Examples:
   faultline fuzz --time 10m                          every core, for ten minutes
@@ -106,14 +106,11 @@ pub struct FuzzArgs {
     /// [default: reports/found]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Also write the charts as PNG. They are always written as SVG.
-    #[arg(long)]
-    png: bool,
     /// Run one part of a campaign that is shared by several machines: 3/8 is the third of eight.
     /// Its results go to a file in --out as they come, and a shard that was killed continues there.
     /// `faultline merge` joins all shards.
     #[arg(long, value_name = "I/N", requires_all = ["seeds", "out"])]
-    #[arg(conflicts_with_all = ["time", "failures", "format", "png"])]
+    #[arg(conflicts_with_all = ["time", "failures", "format"])]
     pub shard: Option<Shard>,
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = RunFormat::Human)]
@@ -232,7 +229,7 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let text = if args.verbose { report.text() } else { report.brief(stdout_look()) };
     args.format.print("fuzz", exit(&tally), &text, &report.json())?;
     let directory = args.out.as_deref().unwrap_or(Path::new(FOUND));
-    let save = |(name, picture): &(&str, Picture)| picture.save(directory, name, args.png);
+    let save = |(name, picture): &(&str, Picture)| picture.save(directory, name);
     let saved =
         std::fs::create_dir_all(directory).and_then(|()| report.charts().iter().try_for_each(save));
     saved.with_context(|| format!("cannot write the chart to {}", directory.display()))?;

@@ -131,7 +131,7 @@ pub enum Command {
 #[derive(Args, Debug)]
 #[command(
     group = clap::ArgGroup::new("real").arg("on")
-        .conflicts_with_all(["seeds", "png", "open", "shard", "log"])
+        .conflicts_with_all(["seeds", "open", "shard", "log"])
 )]
 #[command(after_help = format!("\
 Examples:
@@ -178,9 +178,6 @@ pub struct RunArgs {
     /// page shows. With --on, keep both and the logs of the servers, even if the runs agree.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
     pub keep: Vec<Keep>,
-    /// Also write the charts as PNG. They are always written as SVG.
-    #[arg(long)]
-    pub png: bool,
     /// Print every figure and every explanation, however long.
     #[arg(long, short)]
     pub verbose: bool,
@@ -362,7 +359,7 @@ pub enum Keep {
 impl RunArgs {
     fn keep(&self) -> files::Keep {
         let has = |what| self.keep.contains(&what);
-        files::Keep { trace: has(Keep::Trace), history: has(Keep::History), png: self.png }
+        files::Keep { trace: has(Keep::Trace), history: has(Keep::History) }
     }
 }
 

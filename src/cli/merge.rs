@@ -58,9 +58,6 @@ pub struct MergeArgs {
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     pub format: HumanOrJson,
-    /// Also write the charts as PNG. They are always written as SVG.
-    #[arg(long)]
-    png: bool,
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
@@ -166,7 +163,7 @@ fn merge_scenarios(
         all.summary.unexpected += saved.summary.unexpected;
     }
     let json = to_json(&all)?;
-    files::write_combined(out, &json, &rows, plan.origin(), args.png)
+    files::write_combined(out, &json, &rows, plan.origin())
         .with_context(|| out.display().to_string())?;
     let wrong = rows.iter().filter(|row| row.verdict != Verdict::AsExpected);
     let wrong: String = wrong.map(|row| format!("\n{}: {}", row.scenario, row.outcome)).collect();
@@ -221,7 +218,7 @@ fn merge_campaign(
     report.coverage = Some(discovery);
     let page = out.join("report.html");
     fs::write(out.join("report.json"), report.json()).with_context(|| out.display().to_string())?;
-    report.charts().iter().try_for_each(|(name, picture)| picture.save(out, name, args.png))?;
+    report.charts().iter().try_for_each(|(name, picture)| picture.save(out, name))?;
     fs::write(&page, report.page(&command(args))?)?;
     print(&match args.format {
         HumanOrJson::Human => report.text(),

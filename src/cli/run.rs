@@ -401,7 +401,7 @@ impl<'a> Writer<'a> {
         }
         let origin = Scenarios::of(self.args, self.scenarios).origin();
         let json = Packing::of(self.scenarios.len()).json(&Report::of(&located))?;
-        files::write_combined(&base, &json, &rows, origin, self.args.png)
+        files::write_combined(&base, &json, &rows, origin)
             .with_context(|| format!("cannot write the report to {}", base.display()))?;
         Ok((reports, Some(base.join("index.html"))))
     }

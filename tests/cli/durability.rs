@@ -54,7 +54,7 @@ fn the_files_follow_from_the_results() {
     report.write(fresh.path()).expect("it can be written");
     // Of a loss, only the scenario and the page are committed.
     let is_committed = |name: &&PathBuf| match name.components().count() {
-        ..=2 => name.extension().is_some_and(|end| end != "png"),
+        ..=2 => true,
         _ => ["report.html", "sequence.svg", "sequence.mmd"].iter().any(|it| name.ends_with(it)),
     };
     for name in files(fresh.path()).iter().filter(is_committed).map(|it| it.to_str().unwrap()) {
@@ -63,7 +63,6 @@ fn the_files_follow_from_the_results() {
         // A new template or version needs no new search.
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
             fs::write(path(name), &text).expect("the report can be written");
-            fs::copy(fresh.path().join("durability.png"), path("durability.png")).unwrap();
         }
         assert!(
             fs::read(path(name)).is_ok_and(|saved| saved == text),

@@ -939,7 +939,7 @@ fn a_filter_selects_targets_and_a_bad_one_is_wrong_usage() {
 }
 
 #[test]
-fn charts_are_the_same_bytes_for_the_same_runs_and_png_comes_on_request() {
+fn charts_are_the_same_bytes_for_the_same_runs() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     fs::write(dir.path().join("a.toml"), scenario("lost-write = \"> 0\"")).expect("writable");
     let run = |line: &str| {
@@ -947,14 +947,12 @@ fn charts_are_the_same_bytes_for_the_same_runs_and_png_comes_on_request() {
     };
     let read = |path: &str| fs::read(dir.path().join(path)).ok();
     run("run a.toml --seeds 3 --jobs 1 --out one");
-    run("run a.toml --seeds 3 --jobs 3 --png --out three");
+    run("run a.toml --seeds 3 --jobs 3 --out three");
     for chart in ["durability", "latency", "timeline"] {
         assert_eq!(
             read(&format!("one/{chart}.svg")).expect(chart),
             read(&format!("three/{chart}.svg")).expect(chart)
         );
-        assert!(read(&format!("one/{chart}.png")).is_none());
-        assert!(read(&format!("three/{chart}.png")).expect(chart).starts_with(b"\x89PNG"));
     }
     assert!(
         text(&read("one/report.html").expect("a page"))

@@ -99,9 +99,6 @@ pub struct AssessArgs {
     /// Directory for the page, the fixes and the scenarios.
     #[arg(long, value_name = "DIR", default_value = "reports/assess")]
     pub out: PathBuf,
-    /// Also write the chart as PNG. It is always written as SVG.
-    #[arg(long)]
-    pub png: bool,
     /// Open the page in the browser.
     #[arg(long)]
     pub open: bool,

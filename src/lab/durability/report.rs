@@ -279,8 +279,7 @@ impl Durability<'_> {
         }
         for (language, suffix) in [(Language::English, ""), (Language::Chinese, ".zh")] {
             let (words, picture) = (Words(language), format!("durability{suffix}"));
-            // A PNG would need a Chinese font.
-            self.picture(words).save(directory, &picture, language == Language::English)?;
+            self.picture(words).save(directory, &picture)?;
             let [markdown, html] =
                 self.pages(words, &picture, &modes, &smallest).map_err(io::Error::other)?;
             fs::write(directory.join(format!("README{suffix}.md")), markdown + "\n")?;

@@ -28,8 +28,6 @@ pub const LISTED: Neighbours = Neighbours { home: Some("../index.html"), picture
 pub struct Keep {
     pub trace: bool,
     pub history: bool,
-    /// The charts as PNG. They are always saved as SVG.
-    pub png: bool,
 }
 
 /// The details of a run that the files need. They are small, so the run's outcome can be dropped.
@@ -38,7 +36,6 @@ pub struct Kept {
     /// The course of the partition that the player shows.
     course: Option<Course>,
     witness: Witness,
-    png: bool,
     event_digests: Vec<String>,
     /// The trace as JSON Lines, if it was requested.
     trace: Option<Vec<u8>>,
@@ -59,7 +56,6 @@ impl Kept {
             tab,
             course: partition.map(|partition| Course::of(report, outcome, partition)),
             witness: outcome.witness.clone(),
-            png: keep.png,
             event_digests: outcome.trace.digests(),
             trace: keep.trace.then(|| text(&trace)).transpose()?,
             history: keep.history.then(|| text(&history)).transpose()?,
@@ -117,7 +113,7 @@ pub fn write(
         .chain(lag)
         .chain(disks)
     {
-        picture.save(directory, name, kept[0].1.png)?;
+        picture.save(directory, name)?;
         let element = match packing {
             Packing::Standalone => picture.html(),
             Packing::Compact => picture.linked_html(name),
@@ -156,11 +152,10 @@ pub fn write_combined(
     json: &str,
     scenarios: &[Row],
     origin: Origin,
-    png: bool,
 ) -> io::Result<()> {
     let picture =
         chart::of_scenarios(&scenarios.iter().map(|row| &row.samples[..]).collect::<Vec<_>>());
-    picture.save(directory, "index", png)?;
+    picture.save(directory, "index")?;
     fs::write(directory.join("report.json"), json)?;
     let durability =
         |row: &Row| chart::of_example(&row.scenario, &row.assumed, &row.acks_samples).html();

@@ -604,7 +604,7 @@ fn a_report_directory_holds_page_history_and_trace() {
     let outcomes = ["0", "1", "all"].map(|acks| RunOf { acks, loses_tail: true }.outcome());
     let mut reports: Vec<RunReport> =
         (0..3).map(|variant| RunReport::of(&scenario, variant, &outcomes[variant])).collect();
-    let keep = Keep { trace: true, history: true, png: false };
+    let keep = Keep { trace: true, history: true };
     let kept = |variant: usize| {
         (variant, Kept::of(&reports[variant], &outcomes[variant], keep).expect("memory"))
     };

@@ -240,5 +240,5 @@ fn write(
             )?;
         }
     }
-    Ok(assessment.picture().save(out, "topics", args.png)?)
+    Ok(assessment.picture().save(out, "topics")?)
 }

@@ -140,7 +140,7 @@ impl Bench<'_> {
         let (outcome, directory) = (&played.outcome, directory.join(format!("seed-{seed}")));
         let mut reports = [RunReport::on_kafka(scenario, variant, outcome, self.software.name())];
         reports[0].jvm = Some(self.software.kafka.jvm.clone());
-        let kept = Kept::of(&reports[0], outcome, Keep { trace: true, history: true, png: false })?;
+        let kept = Kept::of(&reports[0], outcome, Keep { trace: true, history: true })?;
         files::write(
             &directory,
             &mut reports,

@@ -328,7 +328,7 @@ fn a_project_passes_against_its_baseline_until_a_mounted_file_changes() {
     let project = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(project.path().join(name), text).unwrap();
     let code = |line: &str| {
-        let script = format!("assess() {{ \"$0\" assess --seeds 1 --png \"$@\"; }}; {line}");
+        let script = format!("assess() {{ \"$0\" assess --seeds 1 \"$@\"; }}; {line}");
         let mut shell = Command::new("sh");
         shell.current_dir(project.path()).args(["-c", &script, crate::FAULTLINE]);
         shell.output().unwrap().status.code().unwrap()

@@ -10,6 +10,7 @@ mod course;
 mod disks;
 mod grid;
 mod lag;
+mod letters;
 mod matrix;
 mod picture;
 mod runs;

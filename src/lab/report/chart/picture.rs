@@ -1,34 +1,25 @@
-//! A finished chart, and its two formats.
+//! A finished chart.
 //!
-//! plotters draws a chart once, on a [`Recorder`]. The shapes are then played to its SVG backend,
-//! or at twice the size to its bitmap backend. So both formats have one layout, and the height of a
-//! chart need not be known before it is drawn.
+//! plotters draws a chart on a [`Recorder`], and the shapes are then played to its SVG backend. So
+//! the height of a chart need not be known before it is drawn.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
-use std::io::Write as _;
 use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::LazyLock;
 use std::{fs, io};
 
-use ab_glyph::{Font as _, FontRef, PxScale};
-use flate2::write::ZlibEncoder;
-use flate2::{Compression, Crc};
-use plotters::prelude::{
-    BitMapBackend, Color, DrawingBackend, IntoFont, RGBAColor, RGBColor, SVGBackend,
-};
+use plotters::prelude::{Color, DrawingBackend, IntoFont, RGBAColor, RGBColor, SVGBackend};
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters_backend::{BackendColor, BackendStyle, BackendTextStyle, DrawingErrorKind, FontStyle};
 
 use super::PAPER;
+use super::letters::width;
 
 /// The width of most charts, in pixels.
 pub(super) const WIDTH: i32 = 1000;
-/// A PNG has this many pixels for each of the SVG, so that it stays sharp in a document.
-const ZOOM: i32 = 2;
-/// These fonts have the same letter widths as the embedded one, with which the layout is computed.
+/// These fonts have the letter widths with which the layout is computed.
 const FAMILIES: &str = "Arial, Helvetica, Arimo, 'Liberation Sans', sans-serif";
 /// The SVG backend of plotters divides every font size by this number.
 const SVG_FONT_SCALE: f64 = 1.24;
@@ -36,7 +27,7 @@ const SVG_FONT_SCALE: f64 = 1.24;
 pub(super) type Point = (i32, i32);
 type Drawn<E> = Result<(), DrawingErrorKind<E>>;
 
-/// A chart that can be written as SVG or PNG.
+/// A chart that can be written as SVG.
 pub struct Picture {
     /// The result that it shows.
     pub title: String,
@@ -65,13 +56,9 @@ pub(super) struct Text {
 }
 
 impl Picture {
-    /// Writes `NAME.svg` into `directory`, and on request `NAME.png`.
-    pub fn save(&self, directory: &Path, name: &str, with_png: bool) -> io::Result<()> {
-        fs::write(directory.join(format!("{name}.svg")), self.svg())?;
-        if with_png {
-            fs::write(directory.join(format!("{name}.png")), self.png()?)?;
-        }
-        Ok(())
+    /// Writes `NAME.svg` into `directory`.
+    pub fn save(&self, directory: &Path, name: &str) -> io::Result<()> {
+        fs::write(directory.join(format!("{name}.svg")), self.svg())
     }
 
     /// The chart as an element of a page. `page.css` shows the caption only on a narrow screen.
@@ -112,16 +99,7 @@ impl Picture {
         let mut drawn = String::new();
         let mut backend =
             SVGBackend::with_string(&mut drawn, (self.width as u32, self.height as u32));
-        let write = |backend: &mut SVGBackend<'_>, text: &Text, color: RGBAColor| {
-            let style = if text.is_bold { FontStyle::Bold } else { FontStyle::Normal };
-            let font = ("sans-serif", f64::from(text.size) * SVG_FONT_SCALE, style).into_font();
-            backend.draw_text(
-                &text.text,
-                &font.color(&color).pos(Pos::new(text.anchor, VPos::Center)),
-                text.at,
-            )
-        };
-        self.play(&mut backend, 1, write).expect("a string can be written to");
+        self.play(&mut backend).expect("a string can be written to");
         drop(backend);
         // The root gets a title for screen readers, and the attributes that plotters repeats on
         // every element.
@@ -162,91 +140,31 @@ impl Picture {
         )
     }
 
-    pub fn png(&self) -> io::Result<Vec<u8>> {
-        let size = ((self.width * ZOOM) as u32, (self.height * ZOOM) as u32);
-        let mut pixels = vec![0; size.0 as usize * size.1 as usize * 3];
-        self.play(&mut BitMapBackend::with_buffer(&mut pixels, size), ZOOM, paint)
-            .map_err(io::Error::other)?;
-        encode(size, &pixels)
-    }
-
-    fn play<B: DrawingBackend>(
-        &self,
-        backend: &mut B,
-        zoom: i32,
-        write: impl Fn(&mut B, &Text, RGBAColor) -> Drawn<B::ErrorType>,
-    ) -> Drawn<B::ErrorType> {
-        let at = |(x, y): &Point| (x * zoom, y * zoom);
-        backend.draw_rect((0, 0), at(&(self.width, self.height)), &PAPER, true)?;
+    fn play(&self, backend: &mut SVGBackend<'_>) -> Drawn<io::Error> {
+        backend.draw_rect((0, 0), (self.width, self.height), &PAPER, true)?;
         for (shape, color) in &self.shapes {
             match shape {
-                Shape::Box(from, to) => backend.draw_rect(at(from), at(to), color, true)?,
+                Shape::Box(from, to) => backend.draw_rect(*from, *to, color, true)?,
+                Shape::Line(points, _) if points.len() < 2 => {}
                 Shape::Line(points, width) => {
-                    let style = Color::stroke_width(color, width * zoom as u32);
-                    // The bitmap backend makes spikes at sharp corners, so it gets one stroke at a
-                    // time, and round joints.
-                    for stroke in points.windows(if zoom == 1 { points.len().max(2) } else { 2 }) {
-                        backend.draw_path(stroke.iter().map(at).collect::<Vec<_>>(), &style)?;
-                    }
-                    for joint in points.iter().filter(|_| zoom > 1 && *width > 2) {
-                        backend.draw_circle(at(joint), width * zoom as u32 / 2, color, true)?;
-                    }
+                    let style = Color::stroke_width(color, *width);
+                    backend.draw_path(points.iter().copied(), &style)?;
                 }
-                Shape::Area(corners) => backend.fill_polygon(corners.iter().map(at), color)?,
+                Shape::Area(corners) => backend.fill_polygon(corners.iter().copied(), color)?,
                 Shape::Disc(middle, radius) => {
-                    backend.draw_circle(at(middle), radius * zoom as u32, color, true)?
+                    backend.draw_circle(*middle, *radius, color, true)?
                 }
-                Shape::Text(text) => write(backend, text, *color)?,
+                Shape::Text(text) => {
+                    let weight = if text.is_bold { FontStyle::Bold } else { FontStyle::Normal };
+                    let size = f64::from(text.size) * SVG_FONT_SCALE;
+                    let font = ("sans-serif", size, weight).into_font();
+                    let style = font.color(color).pos(Pos::new(text.anchor, VPos::Center));
+                    backend.draw_text(&text.text, &style, text.at)?;
+                }
             }
         }
         backend.present()
     }
-}
-
-/// Encodes RGB pixels as PNG (ISO 15948). The crates for that would bring a second copy of the
-/// compressor.
-fn encode((width, height): (u32, u32), pixels: &[u8]) -> io::Result<Vec<u8>> {
-    const EIGHT_BIT_RGB: [u8; 5] = [8, 2, 0, 0, 0];
-    const NO_FILTER: [u8; 1] = [0];
-    let mut rows = ZlibEncoder::new(Vec::new(), Compression::default());
-    for row in pixels.chunks(width as usize * 3) {
-        rows.write_all(&NO_FILTER)?;
-        rows.write_all(row)?;
-    }
-    let header = [&width.to_be_bytes()[..], &height.to_be_bytes(), &EIGHT_BIT_RGB].concat();
-    let mut file = b"\x89PNG\r\n\x1a\n".to_vec();
-    for (kind, data) in [(b"IHDR", header), (b"IDAT", rows.finish()?), (b"IEND", Vec::new())] {
-        let (chunk, mut crc) = ([kind, &data[..]].concat(), Crc::new());
-        crc.update(&chunk);
-        file.extend(
-            [&(data.len() as u32).to_be_bytes()[..], &chunk, &crc.sum().to_be_bytes()].concat(),
-        );
-    }
-    Ok(file)
-}
-
-fn font(is_bold: bool) -> &'static FontRef<'static> {
-    static FONTS: LazyLock<[FontRef<'static>; 2]> = LazyLock::new(|| {
-        let files: [&[u8]; 2] =
-            [include_bytes!("font/Arimo-Regular.ttf"), include_bytes!("font/Arimo-Bold.ttf")];
-        files.map(|file| FontRef::try_from_slice(file).expect("the font is part of the program"))
-    });
-    &FONTS[usize::from(is_bold)]
-}
-
-/// The units of the font in which its size is given.
-const EM: f32 = 2048.0;
-
-/// The width of a text in pixels.
-pub(super) fn width(text: &str, size: i32, is_bold: bool) -> i32 {
-    let font = font(is_bold);
-    // The embedded font has no Chinese. Those characters are square in the viewer's font.
-    let advance = |letter: char| match letter {
-        '\u{3000}'..='\u{9fff}' | '\u{ff00}'..='\u{ff60}' => EM,
-        _ => font.h_advance_unscaled(font.glyph_id(letter)),
-    };
-    let units: f32 = text.chars().map(advance).sum();
-    (units * size as f32 / EM).ceil() as i32
 }
 
 impl Text {
@@ -260,29 +178,6 @@ impl Text {
         };
         (left, left + width)
     }
-}
-
-/// Paints the letters of a text. plotters can do that too, but it ignores their side bearings,
-/// which spaces them unevenly.
-fn paint<B: DrawingBackend>(backend: &mut B, text: &Text, color: RGBAColor) -> Drawn<B::ErrorType> {
-    let (font, size) = (font(text.is_bold), (text.size * ZOOM) as f32);
-    let scale = PxScale::from(size * font.height_unscaled() / EM);
-    let (mut x, baseline) =
-        ((text.span().0 * ZOOM) as f32, ((text.at.1 * ZOOM) as f32 + 0.26 * size).round());
-    let mut pixels = Vec::new();
-    for id in text.text.chars().map(|letter| font.glyph_id(letter)) {
-        if let Some(outline) = font.outline_glyph(id.with_scale_and_position(scale, (x, baseline)))
-        {
-            let corner = outline.px_bounds().min;
-            outline.draw(|x, y, ink| {
-                pixels.push(((corner.x as i32 + x as i32, corner.y as i32 + y as i32), ink))
-            });
-        }
-        x += font.h_advance_unscaled(id) * size / EM;
-    }
-    pixels
-        .into_iter()
-        .try_for_each(|(at, ink)| backend.draw_pixel(at, color.mix(ink.into()).to_backend_color()))
 }
 
 /// A backend of plotters that keeps the shapes.

@@ -8,7 +8,8 @@ use plotters::coord::ranged1d::{KeyPointHint, NoDefaultFormatting, Ranged, Value
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-use super::picture::{Picture, Point, Recorder, WIDTH, width};
+use super::letters::width;
+use super::picture::{Picture, Point, Recorder, WIDTH};
 use super::{INK, LINE, MUTED, PAPER, number};
 
 pub const LEFT: i32 = 24;

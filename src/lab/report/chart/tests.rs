@@ -1,7 +1,5 @@
 //! Titles are true for any data, and no text leaves the picture or covers another.
 
-use std::io::Read as _;
-
 use faultline_protocol::TopicPartition;
 use faultline_runner::run::run_one;
 
@@ -156,25 +154,4 @@ fault = [
         format!("{} acknowledged records disappeared at 2.0 s. The leader changed once.", one.1)
     );
     assert_eq!(all.0, "No acknowledged record of orders-0 is lost. The leader changed once.");
-}
-
-#[test]
-fn a_png_has_twice_the_size_and_its_letters() {
-    let picture = curve("Title", "", ["across", "up"], &[(1, 1), (4, 3)]);
-    let png = picture.png().expect("memory");
-    let word =
-        |at: usize| u32::from_be_bytes(png[at..at + 4].try_into().expect("four bytes")) as usize;
-    assert_eq!((&png[1..4], word(16), word(20)), (&b"PNG"[..], 2_000, 2 * picture.height as usize));
-    assert!(png.ends_with(b"IEND\xAE\x42\x60\x82"), "the checksum is that of the standard");
-    let mut rows = Vec::new();
-    flate2::read::ZlibDecoder::new(&png[41..41 + word(33)])
-        .read_to_end(&mut rows)
-        .expect("it is compressed");
-    assert_eq!(rows.len(), word(20) * 6_001);
-    let ink = rows[..100 * 6_001]
-        .chunks(6_001)
-        .flat_map(|row| &row[1..])
-        .filter(|part| **part < 0x40)
-        .count();
-    assert!(ink > 1_000, "the title is painted");
 }
