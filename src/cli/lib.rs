@@ -41,7 +41,6 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{Args, FromArgMatches, Parser, Subcommand, ValueEnum};
-use faultline_fuzz::shard::Shard;
 use faultline_report::{Language, Look, RunReport, Verdict, files};
 use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
 use futures_util::future::select;
@@ -131,7 +130,7 @@ pub enum Command {
 #[derive(Args, Debug)]
 #[command(
     group = clap::ArgGroup::new("real").arg("on")
-        .conflicts_with_all(["seeds", "open", "shard", "log"])
+        .conflicts_with_all(["seeds", "open", "log"])
 )]
 #[command(after_help = format!("\
 Examples:
@@ -194,16 +193,6 @@ pub struct RunArgs {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub real: tools::real::RealArgs,
-    /// Run one part of the scenarios, to share them between machines: 3/8 is the third of eight. A
-    /// part that was killed continues after the last scenario that it completed. `faultline merge`
-    /// joins all parts.
-    #[arg(
-        long,
-        value_name = "I/N",
-        requires = "out",
-        conflicts_with_all = ["keep", "format", "verbose", "open"]
-    )]
-    pub shard: Option<Shard>,
     #[command(flatten)]
     pub logging: logging::LogArgs,
 }

@@ -11,24 +11,19 @@ use faultline_fuzz::coverage::{Discovery, Store};
 use faultline_fuzz::found;
 use faultline_fuzz::report::{FailureReport, Report};
 use faultline_fuzz::shard::{Joined, Kept, Plan, REAL_CAMPAIGN, join};
-use faultline_report::files;
 use faultline_report::page::Neighbours;
-use faultline_report::{SCHEMA, Summary, Verdict};
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use serde::Deserialize;
 
 use super::explore::{self, Search};
 use super::fuzz::{exit, write_page};
 use super::pool::{self, Task};
-use super::run::{Scenarios, below};
-use super::{BUILD, Exit, HumanOrJson, announce_report, inform, print, to_json};
+use super::{BUILD, Exit, HumanOrJson, announce_report, inform, print};
 
 /// Join the shards of a campaign, and shrink each failure once.
 ///
 /// The result matches one machine's. After `faultline fuzz --shard` it is a page with a section for
-/// each failure, report.json, and scenario files in found/ that reproduce the failures. After
-/// `faultline run --shard` it is the list of all scenarios. Shards that are missing are named with
-/// the command that runs them.
+/// each failure, report.json, and scenario files in found/ that reproduce the failures. Shards that
+/// are missing are named with the command that runs them.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -42,8 +37,7 @@ Exit codes:
   2  wrong usage, a bad file, or a shard that is missing or from another campaign
   3  a run panicked or could not finish")]
 pub struct MergeArgs {
-    /// The directories to which the shards of `faultline fuzz`, `explore` or `run` wrote their
-    /// results.
+    /// The directories to which the shards of `faultline fuzz` or `explore` wrote their results.
     #[arg(required = true, value_name = "DIR")]
     directories: Vec<PathBuf>,
     /// A merged campaign, or a directory of them. Their failures do not count as new.
@@ -73,7 +67,7 @@ impl MergeArgs {
 const NO_SHARD: &str = "there is no shard; `faultline fuzz --help` tells how to run one";
 
 /// The kinds of work that can have shards.
-const PLANS: [&str; 4] = [Campaign::NAME, Scenarios::NAME, Search::NAME, REAL_CAMPAIGN];
+const PLANS: [&str; 3] = [Campaign::NAME, Search::NAME, REAL_CAMPAIGN];
 
 /// Whether the shards are those of `faultline fuzz --on`.
 pub fn has_real_shards(args: &MergeArgs) -> anyhow::Result<bool> {
@@ -101,7 +95,6 @@ fn is_shard(path: &Path, plan: &str) -> bool {
 pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
     match plan_of(args)? {
         Campaign::NAME => merge_campaign(args, &read(args)?),
-        Scenarios::NAME => merge_scenarios(args, &read(args)?),
         Search::NAME => {
             let shards = read::<Search>(args)?;
             let (search, blocks) = join_all(args, &shards)?;
@@ -122,57 +115,6 @@ pub fn join_all<'a, P: Plan>(
         bail!("{name} was written by another build of Faultline: merge with that one");
     }
     Ok(joined)
-}
-
-/// A `report.json` of `faultline run`. The entry of each run is copied without being parsed.
-#[derive(Default, Serialize, Deserialize)]
-struct Saved<'a> {
-    schema: u32,
-    #[serde(borrow)]
-    runs: Vec<&'a RawValue>,
-    summary: Summary,
-    #[serde(borrow, default, skip_serializing_if = "Vec::is_empty")]
-    outcomes: Vec<&'a RawValue>,
-}
-
-/// Writes the list of all scenarios, as `faultline run` does it on one machine.
-fn merge_scenarios(
-    args: &MergeArgs,
-    shards: &BTreeMap<String, Kept<Scenarios>>,
-) -> anyhow::Result<Exit> {
-    let out = args.out();
-    let (mut rows, mut texts) = (Vec::new(), Vec::new());
-    let (plan, blocks) = join_all(args, shards)?;
-    for (file, block) in blocks {
-        let page = Path::new(file).with_file_name(&block.result.page);
-        let path = page.with_file_name("report.json");
-        texts.push(fs::read_to_string(&path).with_context(|| path.display().to_string())?);
-        // A page outside the output directory may be on another disk, so its link must be absolute.
-        let page = if page.starts_with(out) { page } else { fs::canonicalize(page)? };
-        let mut row = block.result.clone();
-        row.page = below(out, &page);
-        rows.push(row);
-    }
-    let mut all = Saved { schema: SCHEMA, ..Saved::default() };
-    for (text, row) in texts.iter().zip(&rows) {
-        let saved: Saved<'_> = serde_json::from_str(text)
-            .with_context(|| format!("the report of {}", row.scenario))?;
-        all.runs.extend(saved.runs);
-        all.outcomes.extend(saved.outcomes);
-        all.summary.runs += saved.summary.runs;
-        all.summary.unexpected += saved.summary.unexpected;
-    }
-    let json = to_json(&all)?;
-    files::write_combined(out, &json, &rows, plan.origin())
-        .with_context(|| out.display().to_string())?;
-    let wrong = rows.iter().filter(|row| row.verdict != Verdict::AsExpected);
-    let wrong: String = wrong.map(|row| format!("\n{}: {}", row.scenario, row.outcome)).collect();
-    print(&match args.format {
-        HumanOrJson::Human => format!("{}.{wrong}\n", faultline_report::tally(&rows)),
-        HumanOrJson::Json => json,
-    })?;
-    announce_report(&out.join("index.html"), args.open);
-    Ok(rows.iter().map(|row| Exit::of_verdict(row.verdict)).max().unwrap_or(Exit::AsExpected))
 }
 
 fn merge_campaign(

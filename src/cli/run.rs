@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 use faultline_experiment::{Budget, has_damage, investigate};
-use faultline_fuzz::shard::{Block, Plan};
 use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Kept};
 use faultline_report::page::{self, Origin, Packing};
@@ -16,97 +15,28 @@ use faultline_report::{Detail, Report, Row, RunReport, Verdict, count, human, ju
 use faultline_runner::pool::lock;
 use faultline_runner::results::Reference;
 use faultline_runner::run::{Options, records_of, run_one_with, scheduled_length};
-use faultline_scenario::{Scenario, Shipped, Source, render};
-use serde::{Deserialize, Serialize};
+use faultline_scenario::{Scenario, Shipped, Source};
+use itertools::Itertools as _;
 use tracing::level_filters::LevelFilter;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::confirm::{blame, confirm};
 use super::pool::{self, Task};
-use super::shard::Log;
 use super::{
     Choice, Exit, RunArgs, RunFormat, announce_report, inform, logging, print, print_errors,
     stdout_look, stop_on_signal, tools,
 };
-
-/// The scenarios of a command line, which machines can share. A block is one scenario with all its
-/// variants and seeds.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Scenarios {
-    paths: Vec<String>,
-    /// `--variant` and `--seed`, as they were typed.
-    options: String,
-    seed: Option<u64>,
-    seeds: u64,
-    /// The name and the hash of each scenario.
-    scenarios: Vec<(String, String)>,
-}
-
-impl Scenarios {
-    fn of(args: &RunArgs, scenarios: &[Scenario]) -> Scenarios {
-        let hash = |scenario| format!("{:016x}", xxh3_64(render(scenario, &[]).as_bytes()));
-        Scenarios {
-            paths: args.paths.iter().map(|path| path.display().to_string()).collect(),
-            options: args.choice.options(),
-            seed: args.choice.seed,
-            seeds: args.seeds,
-            scenarios: scenarios
-                .iter()
-                .map(|scenario| (scenario.name.clone(), hash(scenario)))
-                .collect(),
-        }
-    }
-
-    /// What their index was made from.
-    pub fn origin(&self) -> Origin {
-        let seeds = match (self.seed, self.seeds) {
-            (Some(first), seeds) => page::seeds(first, seeds),
-            (None, 1) => "that of each scenario".to_owned(),
-            (None, seeds) => format!("{seeds} seeds, from that of each scenario on"),
-        };
-        let input = count(self.blocks(), "scenario");
-        Origin { input, seeds: Some(seeds), command: Some(self.command()), neighbours: None }
-    }
-}
-
-impl Plan for Scenarios {
-    const NAME: &'static str = "run";
-    type Result = Row;
-
-    fn blocks(&self) -> u64 {
-        self.scenarios.len() as u64
-    }
-
-    fn command(&self) -> String {
-        format!("faultline run {}{} --seeds {}", self.paths.join(" "), self.options, self.seeds)
-    }
-
-    fn changed_input(&self, other: &Scenarios) -> String {
-        match self.scenarios.iter().zip(&other.scenarios).find(|(ours, theirs)| ours != theirs) {
-            Some(((name, _), (other, _))) if name == other => format!("the scenario {name}"),
-            Some(_) | None => "the list of scenarios".to_owned(),
-        }
-    }
-}
 
 pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let Some(scenarios) = load(&args.paths, shipped)? else { return Ok(Exit::Usage) };
     args.logging.start(LevelFilter::OFF)?;
     let records = scenarios.iter().flat_map(|scenario| &scenario.variants).map(records_of).max();
     faultline_allocator::expect_records(records.unwrap_or(0));
-    let mut tasks = tasks(&scenarios, &args.choice, args.seeds)?;
+    let tasks = tasks(&scenarios, &args.choice, args.seeds)?;
     super::exit_on_sigterm();
     let stop = stop_on_signal();
-    let mut log = None;
-    if let (Some(shard), Some(out)) = (args.shard, &args.out) {
-        let begun = Log::open(Scenarios::of(&args, &scenarios), shard, out, stop)?;
-        let next = shard.block(begun.done());
-        tasks.retain(|task| shard.has(task.scenario as u64) && task.scenario as u64 >= next);
-        log = Some(begun);
-    }
     let text = match &scenarios[..] {
         // Experiments take hundreds of runs, which is too slow for a command.
-        [only] if !args.no_experiments && log.is_none() && !only.variants[0].has_commands() => {
+        [only] if !args.no_experiments && !only.variants[0].has_commands() => {
             Some(shipped.find(Path::new(&only.file))?.text()?)
         }
         _ => None,
@@ -116,7 +46,7 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         files::write_shared(&base)
             .with_context(|| format!("cannot write the report to {}", base.display()))?;
     }
-    let writer = Writer::new(&args, &scenarios, &tasks, log.as_ref(), text.is_some());
+    let writer = Writer::new(&args, &scenarios, &tasks, text.is_some());
     pool::run_until(&tasks, args.jobs, stop, |index, task| {
         let scenario = &scenarios[task.scenario];
         let heading = || {
@@ -148,15 +78,6 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
             writer.take(index, report, &outcome);
         });
     });
-    if log.is_some() {
-        writer.check()?;
-    }
-    if let Some(log) = log {
-        let unexpected = |rows: &[Block<Row>]| {
-            rows.iter().filter(|row| row.result.verdict != Verdict::AsExpected).count()
-        };
-        return log.finish(|rows| format!("{} failed", unexpected(rows)));
-    }
     if let Some(text) = &text {
         writer.experiment(text, stop);
     }
@@ -249,8 +170,6 @@ struct Writer<'a> {
     /// The tasks of each scenario.
     ranges: Vec<Range<usize>>,
     collected: Vec<Mutex<Collected>>,
-    /// The file of the shard, with `--shard`.
-    log: Option<&'a Log<Scenarios>>,
     /// The only scenario is written after its experiments.
     awaits_experiments: bool,
     failed: Mutex<Option<anyhow::Error>>,
@@ -261,7 +180,6 @@ impl<'a> Writer<'a> {
         args: &'a RunArgs,
         scenarios: &'a [Scenario],
         tasks: &'a [Task],
-        log: Option<&'a Log<Scenarios>>,
         awaits_experiments: bool,
     ) -> Writer<'a> {
         let from = |scenario: usize| tasks.partition_point(|task| task.scenario < scenario);
@@ -274,7 +192,6 @@ impl<'a> Writer<'a> {
             tasks,
             ranges,
             collected,
-            log,
             awaits_experiments,
             failed: Mutex::default(),
         }
@@ -335,11 +252,7 @@ impl<'a> Writer<'a> {
         let mut reports: Vec<RunReport> =
             std::mem::take(&mut collected.reports).into_values().collect();
         let directory = self.directory(scenario);
-        let neighbours = if self.scenarios.len() == 1 && self.log.is_none() {
-            files::UNLISTED
-        } else {
-            files::LISTED
-        };
+        let neighbours = if self.scenarios.len() == 1 { files::UNLISTED } else { files::LISTED };
         let written = files::write(
             &directory,
             &mut reports,
@@ -348,23 +261,11 @@ impl<'a> Writer<'a> {
             Packing::of(self.scenarios.len()),
         )
         .with_context(|| format!("cannot write the report to {}", directory.display()));
-        match written {
-            Err(error) => drop(lock(&self.failed).get_or_insert(error)),
-            Ok(()) => {
-                if let Some(log) = self.log {
-                    let page =
-                        below(&base(self.args.out.as_deref()), &directory.join("report.html"));
-                    log.add(Block { block: scenario as u64, result: Row::of(&reports, page) });
-                }
-            }
+        if let Err(error) = written {
+            lock(&self.failed).get_or_insert(error);
         }
         collected.reports = places.into_iter().zip(reports).collect();
         collected.is_written = true;
-    }
-
-    /// Returns the first error that occurred while writing.
-    fn check(&self) -> anyhow::Result<()> {
-        lock(&self.failed).take().map_or(Ok(()), Err)
     }
 
     /// Writes the reports of interrupted scenarios, and the index. Returns all reports, and the
@@ -383,7 +284,9 @@ impl<'a> Writer<'a> {
             reports.extend(std::mem::take(&mut collected.reports).into_values());
             done.push((from..reports.len(), self.directory(scenario)));
         }
-        self.check()?;
+        if let Some(error) = lock(&self.failed).take() {
+            return Err(error);
+        }
         if self.scenarios.len() == 1 {
             return Ok((reports, done.first().map(|(_, directory)| directory.join("report.html"))));
         }
@@ -399,7 +302,7 @@ impl<'a> Writer<'a> {
             }
             rows.push(Row::of(&reports[range], below(&base, &directory.join("report.html"))));
         }
-        let origin = Scenarios::of(self.args, self.scenarios).origin();
+        let origin = origin(self.args, self.scenarios);
         let json = Packing::of(self.scenarios.len()).json(&Report::of(&located))?;
         files::write_combined(&base, &json, &rows, origin)
             .with_context(|| format!("cannot write the report to {}", base.display()))?;
@@ -411,7 +314,7 @@ impl<'a> Writer<'a> {
     /// number.
     fn directory(&self, scenario: usize) -> PathBuf {
         let out = self.args.out.as_deref();
-        if let (Some(out), [_], None) = (out, self.scenarios, self.log) {
+        if let (Some(out), [_]) = (out, self.scenarios) {
             return out.to_owned();
         }
         let name = &self.scenarios[scenario].name;
@@ -422,8 +325,22 @@ impl<'a> Writer<'a> {
     }
 }
 
+/// Says what the index of several scenarios was made from.
+fn origin(args: &RunArgs, scenarios: &[Scenario]) -> Origin {
+    let seeds = match (args.choice.seed, args.seeds) {
+        (Some(first), seeds) => page::seeds(first, seeds),
+        (None, 1) => "that of each scenario".to_owned(),
+        (None, seeds) => format!("{seeds} seeds, from that of each scenario on"),
+    };
+    let paths = args.paths.iter().map(|path| path.display()).join(" ");
+    let command = format!("faultline run {paths}{} --seeds {}", args.choice.options(), args.seeds);
+
+    let input = count(scenarios.len() as u64, "scenario");
+    Origin { input, seeds: Some(seeds), command: Some(command), neighbours: None }
+}
+
 /// Returns the path of a file relative to `base`.
-pub fn below(base: &Path, file: &Path) -> String {
+fn below(base: &Path, file: &Path) -> String {
     file.strip_prefix(base).unwrap_or(file).display().to_string()
 }
 

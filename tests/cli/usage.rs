@@ -662,62 +662,16 @@ fn a_scenario_that_was_edited_between_two_shards_is_named() {
         text(&faultline(&command.split(' ').collect::<Vec<_>>(), dir.path()).stderr)
     };
     write(dir.path(), "mine.toml", &scenario("lost-write = 0"));
-    said("run mine.toml --shard 1/2 --out shared");
+    said("fuzz mine.toml --seeds 1 --shard 1/2 --out shared");
     write(dir.path(), "mine.toml", &scenario("lost-write = \"> 0\""));
-    said("run mine.toml --shard 2/2 --out shared");
+    said("fuzz mine.toml --seeds 1 --shard 2/2 --out shared");
     let merged = said("merge shared");
     assert!(
-        merged.contains("ran the same command, but the scenario mine changed between them"),
+        merged.contains("ran the same command, but the scenario mine.toml changed between them"),
         "{merged}"
     );
-    let again = said("run mine.toml --shard 1/2 --out shared");
-    assert!(again.contains("the scenario mine has changed since this shard began"), "{again}");
-}
-
-#[test]
-fn scenarios_that_machines_shared_make_the_same_report() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let dir = dir.path();
-    fs::create_dir(dir.join("mine")).expect("a temporary directory can be written");
-    for (name, expectation) in
-        [("a", "lost-write = \"> 0\""), ("b", "lost-write = 0"), ("c", "lost-write = \"> 0\"")]
-    {
-        write(dir, &format!("mine/{name}.toml"), &scenario(expectation));
-    }
-    let run =
-        |more: &[&str]| faultline(&[&["run", "mine", "--seeds", "2", "--out"], more].concat(), dir);
-    assert_eq!(code(&run(&["one"])), 1);
-    let said = |output: &Output| text(&output.stdout) + &text(&output.stderr);
-    let first = run(&["shared", "--shard", "1/2"]);
-    assert_eq!(code(&first), 0, "{}", said(&first));
-    assert!(
-        said(&first).contains("shard 1/2 is complete: 2 of 2 blocks, 0 failed"),
-        "{}",
-        said(&first)
-    );
-    let early = faultline(&["merge", "shared"], dir);
-    assert_eq!(code(&early), 2);
-    assert!(
-        said(&early).contains(
-            "2/2 has 0 of 1 blocks: faultline run mine --seeds 2 --shard 2/2 --out shared"
-        )
-    );
-    assert_eq!(code(&run(&["shared", "--shard", "2/2"])), 0);
-    let merged = faultline(&["merge", "shared"], dir);
-    assert_eq!(code(&merged), 1, "{}", said(&merged));
-    assert!(
-        text(&merged.stdout)
-            .starts_with("2 of 3 scenarios behaved as expected; 1 failed.\nb: Expectation failed"),
-        "{}",
-        said(&merged)
-    );
-    for file in ["report.json", "index.html", "b/report.json"] {
-        let read = |directory: &str| {
-            let text = fs::read_to_string(dir.join(directory).join(file)).expect("it was written");
-            text.lines().filter(|line| !line.contains("wall_ms")).collect::<Vec<_>>().join("\n")
-        };
-        assert!(read("shared") == read("one"), "{file} differs");
-    }
+    let again = said("fuzz mine.toml --seeds 1 --shard 1/2 --out shared");
+    assert!(again.contains("the scenario mine.toml has changed since this shard began"), "{again}");
 }
 
 /// One broker loses power. `payments` flushes every record, and `clicks` does not.

@@ -7,14 +7,14 @@ use faultline_judge::Damage;
 use faultline_judge::check::Anomaly;
 use faultline_scenario::{Expectation, MetricKind, Scenario, Side, metric};
 use faultline_timeline::{Figure, seconds};
+use serde::Serialize;
 use serde::ser::SerializeStruct as _;
-use serde::{Deserialize, Serialize};
 
 use crate::{Harm, RunReport, Verdict, count};
 
 /// The result of all expectations of a run, a topic or a scenario. It is serialized under the names
 /// that the key `claim` has always had.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Expectations {
     /// `[expect]` says nothing.

@@ -7,7 +7,7 @@ use std::path::Path;
 use indexmap::IndexMap;
 use minijinja::context;
 use minijinja::value::{Serde, Value};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::expectations::Expectations;
 use super::headline::{title, worst};
@@ -29,7 +29,7 @@ const FIRST: [&str; 5] = [
 ];
 
 /// One scenario of several.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Row {
     pub scenario: String,
     folder: String,

@@ -60,7 +60,7 @@ pub use human::{
     Detail, LINES_MAX, Look, count, human, list, wrap, write_answer, write_applications,
     write_failure, write_tried,
 };
-pub use index::{Row, tally};
+pub use index::Row;
 pub use junit::{junit, junit_of_search, junit_report};
 pub use markdown::markdown;
 pub use model::{

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use faultline_timeline::groups::LATE;
 use faultline_timeline::{Figure, seconds};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::columns::{Column, NOT_MEASURED};
 use super::expectations::Expectations;
@@ -18,7 +18,7 @@ const SHORT_NAME: usize = 10;
 pub(crate) const EXPECT: &str = "expect";
 
 /// A row of the table: a run, or one of its topics.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub(crate) struct Line {
     pub name: String,
     pub is_topic: bool,
