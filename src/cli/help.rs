@@ -16,15 +16,14 @@ use super::{Cli, Exit, print, stdout_look};
 
 /// The headings of `faultline --help`, with their commands. The last heading also gets every
 /// command that is not named.
-const SECTIONS: [(&str, &[&str]); 6] = [
+const SECTIONS: [(&str, &[&str]); 5] = [
     (
-        "Run, fuzz, explain, learn",
-        &["run", "new", "scenarios", "fuzz", "explain", "durability", "learn", "play"],
+        "Run, fuzz, replay, learn",
+        &["run", "new", "scenarios", "fuzz", "replay", "durability", "learn", "play"],
     ),
     ("Your program and your cluster", &["test", "assess"]),
     ("Real clients", &["serve", "node", "topics", "clients", "check"]),
     ("Search for bugs", &["explore", "shrink", "merge", "defects"]),
-    ("Saved runs", &["replay", "export"]),
     ("Other", &["mark", "help", "simulate", "schema", "completions", "man"]),
 ];
 

@@ -12,9 +12,7 @@ pub mod confirm;
 mod defects;
 mod durability;
 mod expect;
-mod explain;
 mod explore;
-mod export;
 pub mod fuzz;
 mod help;
 mod learn;
@@ -26,7 +24,6 @@ mod play;
 pub mod pool;
 mod replay;
 pub mod run;
-mod saved;
 mod scenarios;
 pub mod shard;
 mod shell;
@@ -63,8 +60,7 @@ Examples:
   faultline scenarios power
   faultline run leader-power-loss
   faultline run scenarios --seeds 20 --jobs 4
-  faultline replay reports/leader-power-loss/report.json
-  faultline explain reports/leader-power-loss/report.json
+  faultline replay reports/leader-power-loss
   faultline check history.jsonl --format json";
 
 /// Simulate a Kafka cluster, break it, and see which records are lost and why.
@@ -104,14 +100,12 @@ pub enum Command {
     Learn(learn::LearnArgs),
     Play(play::PlayArgs),
     Mark(mark::MarkArgs),
-    Replay(ReplayArgs),
+    Replay(replay::ReplayArgs),
     Explore(explore::ExploreArgs),
     Fuzz(fuzz::FuzzArgs),
     Merge(merge::MergeArgs),
     Shrink(shrink::ShrinkArgs),
     Check(CheckArgs),
-    Explain(ExplainArgs),
-    Export(export::ExportArgs),
     Defects(DefectsArgs),
     #[command(flatten)]
     Tool(tools::Tool),
@@ -147,9 +141,9 @@ Examples:
 Reports are written to reports/<scenario>/: report.html, report.json, the diagram sequence.svg
 and sequence.mmd, and the charts. Several scenarios also get an index.html and a
 report.json of all runs, one directory above. With --seeds, the page shows one run of each
-variant: the first that failed, or the first that lost something. `replay` and `explain` need no
-more than the report, because they rerun what they need. Ctrl-C ends the runs, and reports what
-is done. SIGTERM ends the program at once.
+variant: the first that failed, or the first that lost something. `faultline replay` repeats and
+explains the runs of a report. Ctrl-C ends the runs, and reports what is done. SIGTERM ends the
+program at once.
 
 {EXIT_CODES}"))]
 pub struct RunArgs {
@@ -197,30 +191,6 @@ pub struct RunArgs {
     pub logging: logging::LogArgs,
 }
 
-/// Repeat the runs of a report, and compare their digests.
-///
-/// Every run is repeated from its scenario file, variant and seed. If a digest differs, the output
-/// names the first block of a thousand events that differs, or the event itself if the trace was
-/// saved (--keep trace). Paths of scenario files are relative to the current directory.
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Examples:
-  faultline replay reports/leader-power-loss/report.json
-
-Exit codes:
-  0  every run gave the same digest
-  1  a run differs
-  2  wrong usage, or a bad file
-  3  a run panicked or could not finish although it did before")]
-pub struct ReplayArgs {
-    /// A report.json that `faultline run` wrote, or its directory.
-    #[arg(value_name = "REPORT")]
-    report: PathBuf,
-    /// The number of parallel runs [default: one per core]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
-    jobs: Option<u16>,
-}
-
 /// Check a history of client operations for anomalies.
 ///
 /// A history is JSON Lines, one event per line, as Jepsen's Kafka workload has it: {"index",
@@ -264,47 +234,6 @@ pub struct CheckArgs {
     /// processed fails.
     #[arg(long, value_name = "FIGURE=N,…", value_delimiter = ',')]
     expect: Vec<expect::Expectation>,
-    /// What to print on stdout.
-    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
-    format: HumanOrJson,
-}
-
-/// Explain why records were lost, repeated or late, and try fixes.
-///
-/// The run is repeated, and the output shows the events that mattered and the decisive one. Without
-/// --record or --transaction, it shows the first case of every kind and partition, in every variant
-/// of the report. It then runs the scenario again with one thing changed, to find the faults that
-/// the damage needs and the settings that help.
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Examples:
-  faultline explain leader-power-loss
-  faultline explain reports/a --variant acks=1 --record orders-0@151
-  faultline explain reports/a --transaction job-1
-  faultline explain reports/a/report.json --all --format json
-
-Exit codes:
-  0  explained, or there is nothing to explain
-  2  wrong usage, a bad file, or a record or transaction that the run does not know")]
-pub struct ExplainArgs {
-    /// A scenario file, the name of a shipped one, or a report.json or its directory.
-    #[arg(value_name = "SCENARIO|REPORT")]
-    report: PathBuf,
-    /// Explain this record, whatever happened to it.
-    #[arg(long, value_name = "PARTITION@OFFSET", conflicts_with = "all")]
-    record: Option<String>,
-    /// Explain a transaction of this transactional.id: the one in this producer epoch, or the one
-    /// that was open longest.
-    #[arg(long, value_name = "ID[@EPOCH]", conflicts_with_all = ["all", "record"])]
-    transaction: Option<String>,
-    /// Explain every case, not only the first of each kind and partition.
-    #[arg(long)]
-    all: bool,
-    /// Do not run the scenario again to find causes and remedies.
-    #[arg(long)]
-    no_experiments: bool,
-    #[command(flatten)]
-    choice: Choice,
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     format: HumanOrJson,
@@ -433,14 +362,12 @@ pub fn execute(command: Command) -> anyhow::Result<Exit> {
         Command::Learn(args) => learn::learn(&args, shipped),
         Command::Play(args) => play::play(&args, shipped),
         Command::Mark(args) => mark::mark(&args),
-        Command::Replay(args) => replay::replay(args, shipped),
+        Command::Replay(args) => replay::replay(&args, shipped),
         Command::Explore(args) => explore::explore(&args, shipped),
         Command::Fuzz(args) => fuzz::fuzz(&args, shipped),
         Command::Merge(args) => merge::merge(&args),
         Command::Shrink(args) => shrink::shrink(&args, shipped),
         Command::Check(args) => check::check(&args),
-        Command::Explain(args) => explain::explain(args, shipped),
-        Command::Export(args) => export::export(&args, shipped),
         Command::Defects(args) => defects::defects(&args),
         Command::Schema(SchemaArgs {}) => schema(),
         Command::Completions(args) => shell::completions(&args),
@@ -609,7 +536,7 @@ mod tests {
         with_scenario.sort();
         assert_eq!(
             with_scenario,
-            ["durability", "explain", "explore", "export", "fuzz", "play", "run", "shrink"]
+            ["durability", "explore", "fuzz", "play", "replay", "run", "shrink"]
         );
     }
 

@@ -110,7 +110,7 @@ fn replay_repeats_a_run_or_names_the_first_event_that_differs() {
     write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "good.toml", "--out", "out"], dir)), 0);
     for report in ["out/report.json", "out"] {
-        let same = faultline(&["replay", report], dir);
+        let same = faultline(&["replay", report, "--no-experiments"], dir);
         assert_eq!(code(&same), 0, "{}{}", text(&same.stdout), text(&same.stderr));
     }
     // Another scenario under the same name is another run.
@@ -121,6 +121,47 @@ fn replay_repeats_a_run_or_names_the_first_event_that_differs() {
     assert!(said.contains("the first difference is among events 1 to "), "{said}");
     write(dir, "broken.json", "{");
     assert_eq!(code(&faultline(&["replay", "broken.json"], dir)), 2);
+}
+
+#[test]
+fn replay_confirms_every_seed_and_explains_one_run_of_each_scenario() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = dir.path();
+    let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir);
+    let replay = |input: &str, expected_code: i32| -> Value {
+        let output = run(&format!("replay {input} --format json"));
+        assert_eq!(code(&output), expected_code, "{output:?}");
+        serde_json::from_slice(&output.stdout).expect("JSON and nothing else")
+    };
+    write(dir, "a.toml", &scenario(r#"lost-write = "> 0""#));
+    write(dir, "b.toml", &scenario("lost-write = 0"));
+    assert_eq!(code(&run("run a.toml b.toml --seeds 2 --keep trace")), 1);
+
+    let all = replay("reports", 0);
+    let explained = all["runs"].as_array().expect("a list");
+    assert_eq!(all["confirmed"], 4);
+    assert_eq!(Vec::from_iter(explained.iter().map(|run| &run["file"])), ["a.toml", "b.toml"]);
+    assert_eq!(code(&run("replay reports --format csv")), 2);
+    assert_eq!(code(&run("replay reports/a --format csv --record orders-0@1")), 2);
+
+    // A scenario with a seed is the same run, but nothing confirms it.
+    let saved = replay("reports/a --seed 2 --no-experiments", 0);
+    let unsaved = replay("a.toml --seed 2 --no-experiments", 0);
+    assert_eq!(saved["runs"], unsaved["runs"]);
+    assert_eq!(saved["confirmed"], 1);
+    assert_eq!(unsaved["confirmed"], 0);
+
+    // A run that differs is neither explained nor exported.
+    write(dir, "a.toml", &scenario("lost-write = 0").replace(">= 50", ">= 60"));
+    let changed = replay("reports", 1);
+    assert_eq!(changed["confirmed"], 2);
+    assert_eq!(changed["runs"][0]["file"], "b.toml");
+    assert!(changed["problems"][0]["text"].to_string().contains("first difference at event"));
+    assert_eq!(changed["problems"][1]["run"], "a.toml - seed 2");
+
+    let exported = run("replay reports --format markdown");
+    assert_eq!(code(&exported), 1);
+    assert!(exported.stdout.is_empty());
 }
 
 #[test]
@@ -326,14 +367,14 @@ fn defects_are_listed_with_the_scenarios_that_show_them() {
 }
 
 #[test]
-fn explain_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
+fn replay_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
     write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "good.toml", "--seeds", "2", "--out", "out"], dir)), 0);
     let json = |args: &[&str]| {
         let output =
-            faultline(&[&["explain", "out/report.json", "--format", "json"], args].concat(), dir);
+            faultline(&[&["replay", "out/report.json", "--format", "json"], args].concat(), dir);
         assert_eq!(code(&output), 0, "{}", text(&output.stderr));
         let said: Value = serde_json::from_slice(&output.stdout).expect("JSON and nothing else");
         said["runs"][0].clone()
@@ -352,10 +393,10 @@ fn explain_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     assert_eq!(json(&["--seed", "2", "--no-experiments"])["seed"], 2);
     // The whole slice by name, as text.
     let record = format!("orders-0@{}", lost["offset"]);
-    let human = faultline(&["explain", "out", "--record", &record], dir);
+    let human = faultline(&["replay", "out", "--record", &record], dir);
     assert_eq!(code(&human), 0, "{}", text(&human.stderr));
     assert!(text(&human.stdout).contains("Why: Broker 1 lost power"), "{}", text(&human.stdout));
-    let unknown = faultline(&["explain", "out/report.json", "--record", "orders-0@5120"], dir);
+    let unknown = faultline(&["replay", "out/report.json", "--record", "orders-0@5120"], dir);
     assert_eq!(code(&unknown), 2);
     assert!(
         text(&unknown.stderr).contains("the nearest is orders-0@"),
@@ -365,16 +406,16 @@ fn explain_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     assert!(unknown.stdout.is_empty());
     for wrong in [&["--record", "orders"][..], &["--variant", "acks=7"], &["--seed", "9"]] {
         assert_eq!(
-            code(&faultline(&[&["explain", "out/report.json"], wrong].concat(), dir)),
+            code(&faultline(&[&["replay", "out/report.json"], wrong].concat(), dir)),
             2,
             "{wrong:?}"
         );
     }
     // What was run is gone: it cannot be run again.
     write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#).replace(">= 50", ">= 60"));
-    let stale = faultline(&["explain", "out/report.json", "--seed", "2"], dir);
-    assert_eq!(code(&stale), 2);
-    assert!(text(&stale.stderr).contains("digest"), "{}", text(&stale.stderr));
+    let stale = faultline(&["replay", "out/report.json", "--seed", "2"], dir);
+    assert_eq!(code(&stale), 1);
+    assert!(text(&stale.stdout).starts_with("good.toml - seed 2: digest"), "{stale:?}");
 }
 
 #[test]
@@ -392,7 +433,7 @@ fn a_new_scenario_runs_and_replaces_no_file() {
     // The old leader returns to the ISR after 25 s, which is no election.
     let told = text(
         &faultline(
-            &["explain", "reports/my-scenario", "--variant", "acks=all", "--no-experiments"],
+            &["replay", "reports/my-scenario", "--variant", "acks=all", "--no-experiments"],
             dir,
         )
         .stdout,
@@ -463,7 +504,7 @@ fn the_moving_pictures_of_a_lost_record_are_not_stale() {
     assert_eq!(code(&faultline(&["run", "a.toml"], dir)), 0);
     for (language, name) in [("en", "lost-record.svg"), ("zh", "lost-record.zh.svg")] {
         let output =
-            faultline(&["export", "reports/a", "--format", "animation", "--lang", language], dir);
+            faultline(&["replay", "reports/a", "--format", "animation", "--lang", language], dir);
         let (svg, path) =
             (text(&output.stdout), Path::new(env!("FAULTLINE_ROOT")).join("reports").join(name));
         assert!(
@@ -485,14 +526,9 @@ fn a_saved_run_is_exported_for_other_programs() {
     let dir = dir.path();
     write(dir, "a.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "a.toml"], dir)), 0);
-    let formats = [
-        ("csv", "partition,record,"),
-        ("markdown", "### a\n"),
-        ("svg", "<svg "),
-        ("animation", "<svg "),
-    ];
+    let formats = [("csv", "partition,record,"), ("markdown", "### a\n"), ("animation", "<svg ")];
     for (format, begins) in formats {
-        let output = faultline(&["export", "reports/a", "--format", format], dir);
+        let output = faultline(&["replay", "reports/a", "--format", format], dir);
         assert_eq!(code(&output), 0, "{format}: {}", text(&output.stderr));
         assert!(text(&output.stdout).starts_with(begins), "{format}: {:.80}", text(&output.stdout));
     }
@@ -557,15 +593,6 @@ fn a_shrunk_scenario_keeps_its_expectations_and_still_fails() {
         .map(|file| faultline_scenario::load(&dir.path().join(file)));
     let claim = |of: faultline_scenario::Scenario| of.variants[0].expect.clone();
     assert_eq!(claim(shrunk.expect("it is valid")), claim(own.expect("it is valid")));
-}
-
-#[test]
-fn former_flags_still_work() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir.path());
-    // It gets as far as reading its file.
-    let output = run("export missing.json --as csv");
-    assert!(code(&output) == 2 && text(&output.stderr).contains("error: missing.json: "));
 }
 
 #[test]
@@ -968,7 +995,7 @@ fn the_fuzzer_rejects_a_variant_that_the_scenario_lacks() {
 fn the_first_help_fits_one_screen() {
     let help = text(&faultline(&["--help"], Path::new(".")).stdout);
     assert!(help.lines().count() < 24 && help.lines().all(|line| line.len() <= 80), "{help}");
-    let places = ["run", "fuzz", "explain", "learn", "test", "assess"]
+    let places = ["run", "fuzz", "replay", "learn", "test", "assess"]
         .map(|name| help.find(&format!("\n  {name} ")));
     assert!(places[0].is_some() && places.is_sorted(), "{help}");
 }

@@ -109,7 +109,7 @@ fn assert_verified(story: &Explanation, place: &str) {
     );
 }
 
-/// `run`, `fuzz`, `shrink` and `explain` name the same broken rules.
+/// `run`, `fuzz`, `shrink` and `replay` name the same broken rules.
 fn assert_one_ruling(
     report: &RunReport,
     (scenario, variant): (&Scenario, usize),

@@ -1,4 +1,4 @@
-//! Checks what `run`, `explain`, `shrink` and `fuzz` say about scenarios whose claim is refuted, as
+//! Checks what `run`, `replay`, `shrink` and `fuzz` say about scenarios whose claim is refuted, as
 //! a user writes them.
 
 use std::collections::BTreeSet;

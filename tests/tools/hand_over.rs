@@ -53,8 +53,7 @@ fn without_the_second_program_the_testbed_works_and_each_tool_says_what_to_type(
         "explore job.toml",
         "shrink job.toml",
         "replay reports/job",
-        "explain reports/job",
-        "export reports/job --format markdown",
+        "replay reports/job --format markdown",
     ] {
         let expected = "error: this needs the program faultline-tools, which is missing: run \
              `cargo build --release`\n";

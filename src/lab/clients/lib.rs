@@ -90,7 +90,7 @@ impl Cell {
                     variant,
                     text,
                     tried.push_mut(worst.clone()),
-                    Budget::EXPLAIN.part(1, 4),
+                    Budget::REPLAY.part(1, 4),
                 );
             }
             let remedies = tried

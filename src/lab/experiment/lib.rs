@@ -42,8 +42,8 @@ pub struct Budget {
 impl Budget {
     /// The budget of `faultline run`. Most scenarios need a tenth of it.
     pub const RUN: Budget = Budget { runs: 400, events: 12_000_000 };
-    /// The budget of `faultline explain`.
-    pub const EXPLAIN: Budget = Budget { runs: 3_000, events: 150_000_000 };
+    /// The budget of `faultline replay`.
+    pub const REPLAY: Budget = Budget { runs: 3_000, events: 150_000_000 };
 
     /// The part `numerator / denominator` of the budget.
     #[must_use]
@@ -306,7 +306,7 @@ pub fn investigate(
         if experiment.is_testable {
             found.extend(remedies::find(&mut lab, survey, experiment));
         }
-        experiment.is_cut_short &= budget != Budget::EXPLAIN;
+        experiment.is_cut_short &= budget != Budget::REPLAY;
     }
     report.add_experiments(all.into_iter().map(|(it, _)| it).collect(), found);
 }

@@ -144,7 +144,7 @@ fn a_small_budget_gives_no_remedy_and_says_so() {
             (0, &Causes::NotKnown)
         );
         assert!(
-            report.all_tried()[0].ends_with("`faultline explain` has a larger budget."),
+            report.all_tried()[0].ends_with("`faultline replay` has a larger budget."),
             "{:?}",
             report.all_tried()
         );

@@ -9,7 +9,7 @@
 //!   does not grant it, or the [`SuspendingEvent`] that has suspended it for this [`Subject`]. All
 //!   other damage is a bug.
 //!
-//! Each rule has one file in `rules/`. `run`, `explain`, `fuzz` and `shrink` all ask this judge.
+//! Each rule has one file in `rules/`. `run`, `replay`, `fuzz` and `shrink` all ask this judge.
 
 pub mod breach;
 mod cause;

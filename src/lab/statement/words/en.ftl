@@ -317,7 +317,7 @@ too-rare = {$is_testable ->
    *[false] {" "}Those are too few to tell a cause or a remedy from chance.
     }
 larger-budget = {$is_cut_short ->
-    [true] {" "}`faultline explain` has a larger budget.
+    [true] {" "}`faultline replay` has a larger budget.
    *[false] {""}
     }
 records = {$amount} {$amount ->

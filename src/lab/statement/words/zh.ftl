@@ -303,7 +303,7 @@ too-rare = {$is_testable ->
    *[false] 样本太少，无法排除偶然因素。
     }
 larger-budget = {$is_cut_short ->
-    [true] `faultline explain` 可以做更多实验。
+    [true] `faultline replay` 可以做更多实验。
    *[false] {""}
     }
 records = {$amount} 条消息

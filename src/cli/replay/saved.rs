@@ -1,25 +1,27 @@
-//! Reads the parts of a `report.json` that `replay`, `explain` and `export` need.
+//! Chooses the runs to repeat, from a `report.json` or from a scenario.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use faultline_report::SCHEMA;
+use faultline_report::{SCHEMA, Verdict};
 use faultline_scenario::{Scenario, Shipped};
 use indexmap::IndexMap;
 use itertools::Itertools as _;
 use serde::Deserialize;
 
-use super::Choice;
-use super::pool::Task;
+use crate::Choice;
+use crate::pool::Task;
+
+/// The runs that the command line asks for. There is at least one.
+pub struct Selection {
+    pub runs: Vec<SavedRun>,
+}
 
 #[derive(Deserialize)]
-pub struct SavedReport {
+struct SavedReport {
     schema: u32,
-    pub runs: Vec<SavedRun>,
-    /// The directory of the report, which also holds its traces.
-    #[serde(skip)]
-    pub directory: PathBuf,
+    runs: Vec<SavedRun>,
 }
 
 #[derive(Default, Deserialize)]
@@ -29,16 +31,20 @@ pub struct SavedRun {
     pub seed: u64,
     /// `None` for a run that no report has.
     pub digest: Option<String>,
-    pub verdict: String,
-    pub trace: Option<String>,
+    pub verdict: Option<Verdict>,
+    /// The file with its events, after `--keep trace`.
+    pub trace: Option<PathBuf>,
     /// The digest of each thousand events. A run that the page does not show has none.
     #[serde(default)]
     pub event_digests: Vec<String>,
+    /// It is explained or exported. The other seeds of its variant are only confirmed.
+    #[serde(skip)]
+    pub is_shown: bool,
 }
 
 impl SavedReport {
     /// Reads a report.json, or the one in a directory.
-    pub fn read(path: &Path) -> anyhow::Result<SavedReport> {
+    fn read(path: &Path) -> anyhow::Result<SavedReport> {
         let file = if path.is_dir() { path.join("report.json") } else { path.to_owned() };
         let place = || file.display().to_string();
         let text = fs::read_to_string(&file).with_context(place)?;
@@ -54,44 +60,62 @@ impl SavedReport {
         if let Some(run) = saved.runs.iter().find(|run| run.file.is_empty()) {
             bail!("{}: the run with seed {} names no scenario file", place(), run.seed);
         }
-        saved.directory = file.parent().unwrap_or(Path::new(".")).to_owned();
+        if let Some(run) = saved.runs.iter().find(|run| run.digest.is_none()) {
+            bail!("{}: the run with seed {} has no digest", place(), run.seed);
+        }
+
+        for trace in saved.runs.iter_mut().filter_map(|run| run.trace.as_mut()) {
+            *trace = file.with_file_name(&trace);
+        }
         Ok(saved)
     }
 }
 
-/// The chosen runs of a report or of a scenario. Without a seed, they are those that the page of a
-/// report shows.
-pub fn chosen(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result<Vec<SavedRun>> {
-    if !path.join("report.json").exists() && path.extension().is_none_or(|it| it != "json") {
+impl Selection {
+    pub fn of(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result<Selection> {
+        let is_json = path.extension().is_some_and(|extension| extension == "json");
+        if is_json || path.join("report.json").exists() {
+            return Selection::of_report(path, choice);
+        }
+
         let scenario = shipped.find(path)?.load()?;
         let run = |variant: usize| SavedRun {
             file: scenario.file.clone(),
             variant: scenario.variants[variant].point.iter().cloned().collect(),
             seed: choice.seed.unwrap_or(scenario.seed),
+            is_shown: true,
             ..SavedRun::default()
         };
-        return Ok(choice.variants(&scenario)?.into_iter().map(run).collect());
+        Ok(Selection { runs: choice.variants(&scenario)?.into_iter().map(run).collect() })
     }
-    let mut runs = SavedReport::read(path)?.runs;
-    choice.among(runs.iter().map(SavedRun::variant_text))?;
-    runs.retain(|run| choice.has(&run.variant_text()));
-    if let Some(seed) = choice.seed {
-        let nearest = runs.iter().map(|run| run.seed).min_by_key(|other| other.abs_diff(seed));
-        runs.retain(|run| run.seed == seed);
-        if let Some(nearest) = nearest.filter(|_| runs.is_empty()) {
-            bail!("the report has no run with seed {seed}; the nearest is {nearest}");
+
+    fn of_report(path: &Path, choice: &Choice) -> anyhow::Result<Selection> {
+        let mut runs = SavedReport::read(path)?.runs;
+        if runs.is_empty() {
+            bail!("{}: the report has no run", path.display());
         }
-        return Ok(runs);
-    }
-    let mut by_variant = IndexMap::<String, SavedRun>::new();
-    for run in runs {
-        let is_shown = |run: &SavedRun| !run.event_digests.is_empty();
-        if by_variant.get(&run.variant_text()).is_none_or(|kept| !is_shown(kept) && is_shown(&run))
-        {
-            by_variant.insert(run.variant_text(), run);
+        choice.among(runs.iter().map(SavedRun::variant_text))?;
+        runs.retain(|run| choice.has(&run.variant_text()));
+
+        if let Some(seed) = choice.seed {
+            let seeds = runs.iter().map(|run| run.seed);
+            let nearest = seeds.min_by_key(|other| other.abs_diff(seed)).expect("a run was chosen");
+            if nearest != seed {
+                bail!("the report has no run with seed {seed}; the nearest is {nearest}");
+            }
+            runs.retain(|run| run.seed == seed);
         }
+
+        for of_variant in runs.chunk_by_mut(|a, b| a.file == b.file && a.variant == b.variant) {
+            let on_page = of_variant.iter().position(|run| !run.event_digests.is_empty());
+            of_variant[on_page.unwrap_or(0)].is_shown = true;
+        }
+        Ok(Selection { runs })
     }
-    Ok(by_variant.into_values().collect())
+
+    pub fn has_one_scenario(&self) -> bool {
+        self.runs.iter().map(|run| &run.file).all_equal()
+    }
 }
 
 impl SavedRun {
@@ -109,10 +133,7 @@ impl SavedRun {
 }
 
 /// Loads each scenario once, and finds each run's variant.
-pub fn prepare<'a>(
-    runs: impl IntoIterator<Item = &'a SavedRun>,
-    shipped: Shipped,
-) -> anyhow::Result<(Vec<Scenario>, Vec<Task>)> {
+pub fn prepare(runs: &[SavedRun], shipped: Shipped) -> anyhow::Result<(Vec<Scenario>, Vec<Task>)> {
     let mut scenarios: IndexMap<&str, Scenario> = IndexMap::new();
     let mut tasks = Vec::new();
     for run in runs {
@@ -129,6 +150,6 @@ pub fn prepare<'a>(
         };
         tasks.push(Task { scenario: index, variant, seed: run.seed });
     }
-    super::tools::hand_over_for(scenarios.values())?;
+    crate::tools::hand_over_for(scenarios.values())?;
     Ok((scenarios.into_values().collect(), tasks))
 }

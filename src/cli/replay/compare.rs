@@ -1,63 +1,61 @@
-//! `faultline replay` repeats the runs of a report, and compares them event by event.
+//! Compares a repeated run with the saved one, and finds where their events begin to differ.
 
-use std::fmt::Write as _;
-use std::fs;
-use std::path::Path;
+use std::{fmt, fs};
 
-use faultline_runner::run::run_one;
-use faultline_scenario::{Scenario, Shipped};
+use faultline_judge::RunOutcome;
 use faultline_trace::outcome::End;
 use faultline_trace::{Line, Trace, TraceEvent};
+use serde::Serialize;
 
-use super::pool::{self, Task};
-use super::saved::{self, SavedReport, SavedRun};
-use super::{Exit, ReplayArgs, print};
+use super::saved::SavedRun;
+use crate::Exit;
 
-pub fn replay(args: ReplayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    let saved = SavedReport::read(&args.report)?;
-    let (scenarios, tasks) = saved::prepare(&saved.runs, shipped)?;
-    let results = pool::run_all(&tasks, args.jobs, |index, task| {
-        compare(&saved.runs[index], &saved.directory, &scenarios[task.scenario], task)
-    });
-    let mut text = String::new();
-    for (run, result) in saved.runs.iter().zip(&results) {
-        let _ = writeln!(text, "{}: {}", run.name(), result.text);
-    }
-    print(&text)?;
-    Ok(results.iter().map(|result| result.exit).max().unwrap_or(Exit::AsExpected))
-}
-
-struct Compared {
-    exit: Exit,
+/// A run differs from its report. Or it has no report, and did not reach its end.
+#[derive(Serialize)]
+pub struct Problem {
+    run: String,
     text: String,
+    #[serde(skip)]
+    pub exit: Exit,
 }
 
-fn compare(saved: &SavedRun, directory: &Path, scenario: &Scenario, task: Task) -> Compared {
-    let outcome = run_one(scenario, task.variant, task.seed);
-    let digest = format!("{:016x}", outcome.digest);
-    let before = saved.digest.as_deref().unwrap_or("none");
-    if digest == before {
-        return Compared { exit: Exit::AsExpected, text: format!("same digest {digest}") };
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.run, self.text)
     }
-    let mut text = format!("digest {digest}, the report says {before}");
-    let broke = match &outcome.end {
+}
+
+pub fn problem(saved: &SavedRun, outcome: &RunOutcome) -> Option<Problem> {
+    let early_end = match &outcome.end {
         End::Complete => None,
-        End::Panicked(why) => Some(format!("panicked: {why}")),
-        End::Unfinished(why) => Some(format!("did not finish: {why}")),
+        End::Panicked(why) => Some(format!("it panicked: {why}")),
+        End::Unfinished(why) => Some(format!("it did not finish: {why}")),
     };
-    let was_broken = matches!(saved.verdict.as_str(), "panicked" | "unfinished");
-    let exit = if broke.is_some() && !was_broken { Exit::Broken } else { Exit::Unexpected };
-    if let Some(why) = broke {
-        let _ = write!(text, "; it {why}");
+    let Some(before) = &saved.digest else {
+        return early_end.map(|text| Problem { run: saved.name(), text, exit: Exit::Broken });
+    };
+
+    let digest = format!("{:016x}", outcome.digest);
+    if digest == *before {
+        return None;
     }
-    match saved.trace.as_ref().map(|name| fs::read_to_string(directory.join(name))) {
-        Some(Ok(lines)) => text.push_str(&first_difference(&lines, outcome.all_events().kept())),
-        Some(Err(error)) => {
-            let _ = write!(text, "; its saved trace cannot be read: {error}");
+
+    let mut text = format!("digest {digest}, the report says {before}");
+    let mut exit = Exit::Unexpected;
+    if let Some(why) = early_end {
+        text += &format!("; {why}");
+        if saved.verdict.map(Exit::of_verdict) != Some(Exit::Broken) {
+            exit = Exit::Broken;
         }
-        None => text.push_str(&first_thousand(&saved.event_digests, &outcome.all_events())),
     }
-    Compared { exit, text }
+
+    text += &match saved.trace.as_ref().map(fs::read_to_string) {
+        Some(Ok(lines)) => first_difference(&lines, outcome.all_events().kept()),
+        Some(Err(error)) => format!("; its saved trace cannot be read: {error}"),
+        None => first_thousand(&saved.event_digests, &outcome.all_events()),
+    };
+    text += "\n  If the scenario or the build has changed, `faultline run` makes a new report.";
+    Some(Problem { run: saved.name(), text, exit })
 }
 
 /// Names the first thousand events in which a saved run and a new one differ.

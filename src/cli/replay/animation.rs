@@ -1,0 +1,38 @@
+//! Draws a repeated run as an animated SVG.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use faultline_report::player::{Naming, Tab, animation};
+use faultline_report::tab;
+use faultline_scenario::Shipped;
+use faultline_teach::lesson::Lesson;
+
+use super::Repeated;
+use super::saved::SavedRun;
+use crate::stdout_look;
+
+pub fn animate(run: &Repeated<'_>, shipped: Shipped) -> anyhow::Result<String> {
+    let language = stdout_look().language;
+    if let Some(tab) = lesson_tab(run.saved, run.variant, shipped)? {
+        return Ok(animation(&tab, Naming::Letters, language));
+    }
+
+    let tab = tab(&run.report(), &run.outcome, None).context("the run has no topic")?;
+    Ok(animation(&tab, Naming::Numbers, language))
+}
+
+/// The run with the steps of its lesson, if its scenario has one. Their texts hold only for the
+/// scenario's own seed.
+fn lesson_tab(run: &SavedRun, variant: usize, shipped: Shipped) -> anyhow::Result<Option<Tab>> {
+    let text = shipped.find(Path::new(&run.file))?.text()?;
+    if !Lesson::is_in(&text) {
+        return Ok(None);
+    }
+    let lesson = Lesson::parse(&run.file, &text)?;
+    Ok(if lesson.scenario.seed == run.seed {
+        lesson.play()?.into_iter().nth(variant)
+    } else {
+        None
+    })
+}
