@@ -85,7 +85,7 @@ pub struct FuzzArgs {
     /// The subject of the generated scenarios.
     #[arg(long, value_enum, default_value_t = ProfileArg::All)]
     pub profile: ProfileArg,
-    /// Switch on a known defect; may be given several times. See `faultline defects`.
+    /// Switch on a known defect; may be given several times. See `faultline help defects`.
     #[arg(long = "defect", value_name = "NAME", value_parser = parse_defect)]
     defects: Vec<Defect>,
     /// The number of parallel runs [default: one per core]
@@ -165,7 +165,7 @@ fn parse_defect(name: &str) -> Result<Defect, String> {
     Defect::named(name).ok_or_else(|| {
         match nearest(name, Defect::ALL.iter().map(|defect| defect.name())) {
             Some(near) => format!("did you mean `{near}`?"),
-            None => "`faultline defects` lists them".to_owned(),
+            None => "`faultline help defects` lists them".to_owned(),
         }
     })
 }

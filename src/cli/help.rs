@@ -23,8 +23,8 @@ const SECTIONS: [(&str, &[&str]); 5] = [
     ),
     ("Your program and your cluster", &["test", "assess"]),
     ("Real clients", &["serve", "node", "topics", "clients", "check"]),
-    ("Search for bugs", &["explore", "shrink", "merge", "defects"]),
-    ("Other", &["mark", "help", "simulate", "schema", "completions", "man"]),
+    ("Search for bugs", &["explore", "shrink", "merge"]),
+    ("Other", &["mark", "help", "schema", "completions"]),
 ];
 
 /// The sections whose commands `faultline --help` describes. It only names the others, so that it
@@ -44,6 +44,7 @@ Examples:
   faultline help only-one-copy                     a failure mode; failures.md has all
   faultline help segment.bytes                     a setting or a metric, with its default
   faultline help terms                             every term, from basic to advanced
+  faultline help defects                           the defects that a scenario can switch on
   faultline help documents                         the built-in documents
   faultline help install.md                        one of them")]
 pub struct HelpArgs {
@@ -69,6 +70,7 @@ pub fn help(args: &HelpArgs) -> anyhow::Result<Exit> {
             command.render_long_help().to_string()
         }
         Some(_) if wanted == "terms" => list(),
+        Some(_) if wanted == "defects" => defects(),
         Some(_) if wanted == "documents" => documents(),
         Some(_) if wanted.ends_with(".md") => document(&wanted)?.to_owned(),
         Some(_) => term(&wanted)?,
@@ -80,6 +82,10 @@ pub fn help(args: &HelpArgs) -> anyhow::Result<Exit> {
 /// Returns the command line.
 pub fn cli() -> clap::Command {
     with_sections(FIRST_SECTIONS)
+}
+
+fn public_names(cli: &clap::Command) -> impl Iterator<Item = &str> {
+    cli.get_subcommands().filter(|command| !command.is_hide_set()).map(clap::Command::get_name)
 }
 
 /// The help describes the commands of this many sections, under their headings. clap itself only
@@ -134,6 +140,29 @@ fn list() -> String {
     text
 }
 
+fn defects() -> String {
+    let look = stdout_look();
+    let mut text = String::new();
+    for defect in Defect::ALL {
+        let _ = writeln!(text, "{}", look.bold(defect.name()));
+        wrap(&mut text, defect.sentence(), "  ", look);
+        wrap(&mut text, &format!("Source: {}", defect.source()), "  ", look);
+        if let Some(scenario) = defect.scenario() {
+            let _ = writeln!(text, "  To see it: faultline run {scenario}");
+        }
+    }
+
+    let usage = format!(
+        "Each of these {} defects breaks one of Kafka's rules in one place. A scenario switches \
+         one on with defects = [\"NAME\"] in [cluster]. With defects = [\"none\", \"NAME\"] in \
+         [matrix], it runs with and without it.",
+        Defect::ALL.len()
+    );
+    text.push('\n');
+    wrap(&mut text, &usage, "", look);
+    text
+}
+
 fn documents() -> String {
     let title = |text: &'static str| {
         text.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default()
@@ -173,7 +202,7 @@ fn term(wanted: &str) -> anyhow::Result<String> {
             return Ok(named);
         }
         let cli = Cli::command();
-        let commands = cli.get_subcommands().map(clap::Command::get_name);
+        let commands = public_names(&cli).chain(["terms", "defects", "documents"]);
         let terms = glossary::concepts().flat_map(|concept| concept.names().collect::<Vec<_>>());
         match nearest(wanted, commands.chain(terms).chain(Mode::ALL.iter().map(|it| it.name()))) {
             Some(near) => bail!("no command or term `{wanted}`; did you mean `{near}`?"),

@@ -9,7 +9,6 @@ mod check;
 mod choice;
 mod clients;
 pub mod confirm;
-mod defects;
 mod durability;
 mod expect;
 mod explore;
@@ -37,7 +36,7 @@ use std::process::{self, ExitCode, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{Args, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use faultline_report::{Language, Look, RunReport, Verdict, files};
 use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
 use futures_util::future::select;
@@ -106,12 +105,10 @@ pub enum Command {
     Merge(merge::MergeArgs),
     Shrink(shrink::ShrinkArgs),
     Check(CheckArgs),
-    Defects(DefectsArgs),
     #[command(flatten)]
     Tool(tools::Tool),
     Schema(SchemaArgs),
     Completions(shell::CompletionsArgs),
-    Man(shell::ManArgs),
     Help(help::HelpArgs),
 }
 
@@ -239,22 +236,6 @@ pub struct CheckArgs {
     format: HumanOrJson,
 }
 
-/// List the known defects that a scenario can switch on.
-///
-/// Each defect breaks one of Kafka's rules in one place: it undoes a fix, or removes a guard. A
-/// scenario switches defects on with `defects = ["NAME"]` in its cluster table, or runs with and
-/// without them with `defects = ["none", "NAME"]` in its matrix. None is on by default.
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Examples:
-  faultline defects
-  faultline defects --format json")]
-pub struct DefectsArgs {
-    /// What to print on stdout.
-    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
-    format: HumanOrJson,
-}
-
 /// Print the JSON Schema of scenario files, for editors.
 ///
 /// Editors with a TOML language server (Taplo; VS Code's Even Better TOML) complete and check
@@ -327,6 +308,11 @@ pub const SHIPPED: Shipped =
 /// Identifies the sources of this build. `build.rs` computes it, and both programs have the same.
 const BUILD: &str = env!("FAULTLINE_BUILD");
 
+/// Describes all commands and their options. `cargo xtask man` makes the manual from it.
+pub fn command_line() -> clap::Command {
+    Cli::command()
+}
+
 /// Parses the arguments, lets `execute` run the command, and reports its error.
 pub fn main(execute: fn(Command) -> anyhow::Result<Exit>) -> ExitCode {
     let cli = help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
@@ -368,10 +354,8 @@ pub fn execute(command: Command) -> anyhow::Result<Exit> {
         Command::Merge(args) => merge::merge(&args),
         Command::Shrink(args) => shrink::shrink(&args, shipped),
         Command::Check(args) => check::check(&args),
-        Command::Defects(args) => defects::defects(&args),
         Command::Schema(SchemaArgs {}) => schema(),
         Command::Completions(args) => shell::completions(&args),
-        Command::Man(shell::ManArgs {}) => shell::man(),
         Command::Help(args) => help::help(&args),
     }
 }
@@ -493,8 +477,6 @@ fn stderr_look() -> Look {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]

@@ -1,4 +1,4 @@
-//! `faultline completions` and `faultline man` describe the command line to a shell and to `man`.
+//! `faultline completions` describes the command line to a shell.
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
@@ -16,29 +16,17 @@ pub struct CompletionsArgs {
     shell: Shell,
 }
 
-/// Print the manual page.
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Examples:
-  faultline man > ~/.local/share/man/man1/faultline.1")]
-pub struct ManArgs {}
-
 pub fn completions(args: &CompletionsArgs) -> anyhow::Result<Exit> {
-    let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "faultline", &mut script);
-    print(&String::from_utf8(script)?)?;
-    Ok(Exit::AsExpected)
-}
+    // clap_complete would also offer the hidden commands.
+    let cli = Cli::command();
+    let mut public = clap::Command::new("faultline")
+        .version(env!("CARGO_PKG_VERSION"))
+        .disable_help_subcommand(true)
+        .args(cli.get_arguments())
+        .subcommands(cli.get_subcommands().filter(|command| !command.is_hide_set()));
 
-/// Prints the page of the program, followed by the pages of its commands.
-pub fn man() -> anyhow::Result<Exit> {
-    let mut page = Vec::new();
-    let mut cli = Cli::command();
-    cli.build();
-    clap_mangen::Man::new(cli.clone()).render(&mut page)?;
-    for command in cli.get_subcommands().filter(|command| !command.is_hide_set()) {
-        clap_mangen::Man::new(command.clone()).render(&mut page)?;
-    }
-    print(&String::from_utf8(page)?)?;
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut public, "faultline", &mut script);
+    print(&String::from_utf8(script)?)?;
     Ok(Exit::AsExpected)
 }

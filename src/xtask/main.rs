@@ -5,6 +5,7 @@
 mod bench;
 mod defects;
 mod fresh_clone;
+mod man;
 mod measured;
 mod mirror;
 mod mutants;
@@ -34,6 +35,8 @@ enum Command {
     Dist,
     /// Run .ci/run in a fresh clone, and write its costs into docs/internals.md.
     FreshClone,
+    /// Print the manual page of faultline.
+    Man,
     Mirror(mirror::MirrorArgs),
     Mutants(mutants::MutantsArgs),
     Site(site::SiteArgs),
@@ -52,6 +55,7 @@ fn main() -> ExitCode {
         Command::Defects(args) => defects::defects(&args),
         Command::Dist => suites::DIST.run(),
         Command::FreshClone => fresh_clone::measure(),
+        Command::Man => man::write(&mut std::io::stdout()).map(|()| true),
         Command::Mirror(args) => mirror::compare(&args),
         Command::Mutants(args) => mutants::mutants(&args),
         Command::Site(args) => site::site(&args).map(|()| true),

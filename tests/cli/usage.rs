@@ -355,15 +355,19 @@ fn several_scenarios_share_a_report_that_can_be_replayed() {
 #[test]
 fn defects_are_listed_with_the_scenarios_that_show_them() {
     let here = Path::new(env!("FAULTLINE_ROOT"));
-    let output = faultline(&["defects", "--format", "json"], here);
-    assert_eq!(code(&output), 0);
-    let listed: Value = serde_json::from_slice(&output.stdout).expect("stdout is JSON");
-    let defects = listed["defects"].as_array().expect("a list");
-    assert!(defects.len() >= 24, "{}", defects.len());
-    let shown = defects.iter().filter_map(|defect| defect["scenario"].as_str()).collect::<Vec<_>>();
-    assert!(shown.len() >= 24 && shown.iter().all(|path| here.join(path).exists()), "{shown:?}");
-    let human = text(&faultline(&["defects"], here).stdout);
-    assert!(defects.iter().all(|defect| human.contains(defect["name"].as_str().expect("a name"))));
+    let listed = text(&faultline(&["help", "defects"], here).stdout);
+    for defect in faultline_protocol::defect::Defect::ALL {
+        assert!(listed.lines().any(|line| line == defect.name()), "{defect:?}");
+    }
+
+    let shown: Vec<&str> = listed
+        .lines()
+        .filter_map(|line| line.strip_prefix("  To see it: faultline run "))
+        .collect();
+    assert!(shown.len() >= 24, "{shown:?}");
+    for name in shown {
+        assert!(faultline_cli::SHIPPED.find(Path::new(name)).is_ok(), "{name}");
+    }
 }
 
 #[test]

@@ -34,7 +34,7 @@ fn without_the_second_program_the_testbed_works_and_each_tool_says_what_to_type(
         assert!(code != Some(2) && !text.contains("faultline-tools"), "{line}: {text}");
     }
     let run = |line| said(Command::new(&alone).env("PATH", here), here, line);
-    for line in ["run healthy-cluster", "help serve", "assess --help", "completions bash", "man"] {
+    for line in ["run healthy-cluster", "help serve", "assess --help", "completions bash"] {
         assert_eq!(run(line).0, Some(0), "{line}");
     }
     for line in [

@@ -29,6 +29,7 @@ const CALLER: &str = "FAULTLINE_CALLER_BUILD";
 #[derive(Subcommand, Debug)]
 pub enum Tool {
     Test(test::TestArgs),
+    #[command(hide = true)]
     Simulate(simulate::SimulateArgs),
     Assess(assess::AssessArgs),
     Serve(serve::ServeArgs),

@@ -1,4 +1,4 @@
-//! The arguments of `faultline simulate`.
+//! The arguments of `faultline simulate`, a hidden command for the tests of the tracer.
 
 use clap::Args;
 

@@ -435,7 +435,8 @@ pub(super) fn defects(text: &str) -> Result<Defects, ParseError> {
             let error = ParseError::new(at, format!("unknown defect `{name}`"));
             let near = did_you_mean(name, Defect::ALL.iter().map(|defect| defect.name()));
             return Err(error.help(
-                near.as_deref().unwrap_or("`faultline defects` lists them; `none` is none of them"),
+                near.as_deref()
+                    .unwrap_or("`faultline help defects` lists them; `none` is none of them"),
             ));
         };
         if defects.contains(found) {

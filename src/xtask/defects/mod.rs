@@ -25,7 +25,7 @@ use self::table::{Kept, Search};
 pub struct DefectsArgs {
     /// Search only for this defect; may be given several times.
     #[arg(long = "defect", value_name = "NAME")]
-    #[arg(value_parser = |name: &str| Defect::named(name).ok_or("`faultline defects` lists them"))]
+    #[arg(value_parser = |name: &str| Defect::named(name).ok_or("see `faultline help defects`"))]
     defects: Vec<Defect>,
     /// The profile of the fuzzer [default: the one that each defect belongs to]
     #[arg(

@@ -115,7 +115,8 @@ keys! {
     /// your own `server.properties`, relative to the scenario file. What `config` sets counts
     /// before it, and settings without influence on a run are listed
     "properties": Text, Means("none"), like "server.properties";
-    /// known defects to switch on: `defects = ["truncate-to-hw"]`. `faultline defects` lists them
+    /// known defects to switch on: `defects = ["truncate-to-hw"]`. `faultline help defects` lists
+    /// them
     "defects": Custom(|| json!({
         "type": "array",
         "items": {"enum": schema::defect_names()},
