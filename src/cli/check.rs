@@ -13,12 +13,13 @@ use faultline_judge::check::{
 };
 use faultline_protocol::topic_of;
 use faultline_report::{Look, SCHEMA, wrap};
+use faultline_scenario::Source;
 use faultline_trace::history::{self, HistoryConfig, HistoryEvent, Joined, MicroOp};
 use faultline_world::name::Name;
 use serde::Serialize;
 
 use super::expect::Found;
-use super::{CheckArgs, Exit, HumanOrJson, print, stdout_look, to_json};
+use super::{CheckArgs, Exit, HumanOrJson, SHIPPED, print, stdout_look, to_json};
 
 /// The most cases of each anomaly in the text output. The JSON has every case.
 const EVIDENCE_MAX: usize = 8;
@@ -254,6 +255,12 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
 fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
     let mut files = Vec::new();
     for path in &args.histories {
+        ensure!(
+            !is_scenario(path),
+            "{0} is a scenario, not a history. To run it and check its expectations: faultline \
+             run {0}",
+            path.display()
+        );
         files.push((path.as_path(), open(path).with_context(|| name(path))?));
     }
     history::join(files, args.group.as_deref()).map_err(|(path, error)| {
@@ -270,6 +277,14 @@ fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
 
 fn name(path: &Path) -> String {
     if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
+}
+
+/// Returns whether this is a scenario file, or the name of a shipped scenario.
+fn is_scenario(path: &Path) -> bool {
+    if path.exists() {
+        return path.extension().is_some_and(|extension| extension == "toml");
+    }
+    matches!(SHIPPED.find(path), Ok(Source::Shipped(_)))
 }
 
 /// Returns whether this is a report.json of `faultline run`.

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
+use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory};
 use faultline_config::nearest;
 use faultline_protocol::defect::Defect;
@@ -82,6 +83,30 @@ pub fn help(args: &HelpArgs) -> anyhow::Result<Exit> {
 /// Returns the command line.
 pub fn cli() -> clap::Command {
     with_sections(FIRST_SECTIONS)
+}
+
+/// Replaces clap's suggestion for an unknown command. That one misses slips in short words, such as
+/// `rn`, and offers hidden commands.
+pub fn with_suggestion(mut error: clap::Error) -> clap::Error {
+    if error.kind() != clap::error::ErrorKind::InvalidSubcommand {
+        return error;
+    }
+    let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
+        return error;
+    };
+
+    // `topics` has commands of its own.
+    let cli = Cli::command();
+    let mut words_before = std::env::args_os().skip(1).take_while(|word| word != typed.as_str());
+    let parent = words_before.find_map(|word| cli.find_subcommand(word)).unwrap_or(&cli);
+
+    let one_slip_away = public_names(parent).find(|name| strsim::osa_distance(typed, name) == 1);
+    let similar = one_slip_away.or_else(|| nearest(typed, public_names(parent)));
+    error.remove(ContextKind::SuggestedSubcommand);
+    if let Some(name) = similar {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::String(name.to_owned()));
+    }
+    error
 }
 
 fn public_names(cli: &clap::Command) -> impl Iterator<Item = &str> {

@@ -316,7 +316,7 @@ pub fn command_line() -> clap::Command {
 /// Parses the arguments, lets `execute` run the command, and reports its error.
 pub fn main(execute: fn(Command) -> anyhow::Result<Exit>) -> ExitCode {
     let cli = help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
-    let Cli { command, lang } = cli.unwrap_or_else(|error| error.exit());
+    let Cli { command, lang } = cli.unwrap_or_else(|error| help::with_suggestion(error).exit());
     LANGUAGE.get_or_init(|| Language::of_locale(&lang.or_else(locale).unwrap_or_default()));
     // A server must return unused memory to the system.
     if !matches!(command, Command::Tool(Tool::Serve(_))) {

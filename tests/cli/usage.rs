@@ -996,6 +996,34 @@ fn the_fuzzer_rejects_a_variant_that_the_scenario_lacks() {
 }
 
 #[test]
+fn check_points_to_run_for_a_scenario() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    write(dir.path(), "my.toml", &scenario("lost-write = 0"));
+
+    for input in ["my.toml", "leader-power-loss"] {
+        let output = faultline(&["check", input], dir.path());
+        assert_eq!(code(&output), 2);
+        assert!(text(&output.stderr).ends_with(&format!("faultline run {input}\n")), "{output:?}");
+    }
+}
+
+#[test]
+fn a_misspelt_command_gets_a_public_one_as_suggestion() {
+    let said = |line: &str| {
+        let output = faultline(&line.split(' ').collect::<Vec<_>>(), Path::new("."));
+        assert_eq!(code(&output), 2, "{line}");
+        text(&output.stderr)
+    };
+
+    assert!(said("rn scenarios").contains("'run'"));
+    assert!(said("--lang en nwe").contains("'new'"));
+    assert!(said("durable").contains("'durability'"));
+    assert!(said("topics lst").contains("'list'"));
+    assert!(!said("topics rn").contains("'run'"));
+    assert!(!said("simulat").contains("'simulate'"));
+}
+
+#[test]
 fn the_first_help_fits_one_screen() {
     let help = text(&faultline(&["--help"], Path::new(".")).stdout);
     assert!(help.lines().count() < 24 && help.lines().all(|line| line.len() <= 80), "{help}");
