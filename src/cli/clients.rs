@@ -1,7 +1,7 @@
 //! `faultline clients`: what the defaults of each client library lose.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
@@ -11,7 +11,7 @@ use faultline_report::SCHEMA;
 use itertools::Itertools as _;
 
 use super::pool;
-use super::{Exit, HumanOrJson, SHIPPED, inform, print, stdout_look, to_json};
+use super::{Exit, HumanOrJson, SHIPPED, folders, inform, print, stdout_look, to_json};
 
 const SEEDS: u64 = 20;
 
@@ -52,10 +52,9 @@ pub struct ClientsArgs {
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     format: HumanOrJson,
-    /// Directory for the picture and the report [default: reports/clients, or reports/some-clients
-    /// with a NAME]
-    #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
+    /// Directory for the picture and the report.
+    #[arg(long, value_name = "DIR", default_value_os_t = folders::default_for("clients"))]
+    out: PathBuf,
 }
 
 /// Reads the name of a client library on the command line.
@@ -69,9 +68,7 @@ pub fn clients(args: &ClientsArgs) -> anyhow::Result<Exit> {
         print(&profiles())?;
         return Ok(Exit::AsExpected);
     }
-    let default =
-        Path::new(if args.clients.is_empty() { "reports/clients" } else { "reports/some-clients" });
-    let out = args.out.as_deref().unwrap_or(default);
+    let out = &args.out;
     let cannot_write = || format!("cannot write the report to {}", out.display());
     fs::create_dir_all(out).with_context(cannot_write)?;
     let mut incidents = Vec::new();

@@ -10,7 +10,7 @@ use faultline_report::SCHEMA;
 use faultline_scenario::{Shipped, Source};
 
 use super::pool;
-use super::{Exit, HumanOrJson, announce_report, inform, print, stdout_look};
+use super::{Exit, HumanOrJson, announce_report, folders, inform, print, stdout_look};
 
 /// Advise on acks=0, 1 and all: what each loses, and what it costs.
 ///
@@ -49,7 +49,7 @@ pub struct DurabilityArgs {
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     format: HumanOrJson,
     /// Directory for the picture and the report.
-    #[arg(long, value_name = "DIR", default_value = "reports/durability")]
+    #[arg(long, value_name = "DIR", default_value_os_t = folders::default_for("durability"))]
     out: PathBuf,
     /// Open the report in the browser.
     #[arg(long)]

@@ -11,9 +11,7 @@ use faultline_scenario::{Shipped, ShippedScenario};
 use faultline_teach::homework;
 use faultline_teach::lesson::{self, Lesson, course};
 
-use super::{Exit, inform, open_page, print, stdout_look};
-
-const DIRECTORY: &str = "reports/lessons";
+use super::{Exit, folders, inform, open_page, print, stdout_look};
 
 /// Learn how Kafka keeps or loses records, in animated lessons.
 ///
@@ -86,15 +84,16 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     }
     let lesson = Lesson::parse(&name, &text)?;
     super::tools::hand_over_for([&lesson.scenario])?;
+    let course_folder = folders::default_for("lessons");
     let default = || match number {
-        Some(_) => Path::new(DIRECTORY).join(format!("{name}.html")),
+        Some(_) => course_folder.join(format!("{name}.html")),
         // A changed copy must not replace a page of the course.
-        None => Path::new("reports").join(&name).join("lesson.html"),
+        None => folders::default_for(&name).join("lesson.html"),
     };
     let path = args.out.clone().unwrap_or_else(default);
     if number.is_some() && args.out.is_none() {
         // The page links to its neighbours and to the list, so all lessons are written.
-        write_course(Path::new(DIRECTORY), shipped)?;
+        write_course(&course_folder, shipped)?;
     } else {
         let (tabs, differences) = lesson.play_changed()?;
         for what in &differences {

@@ -12,6 +12,7 @@ pub mod confirm;
 mod durability;
 mod expect;
 mod explore;
+pub mod folders;
 pub mod fuzz;
 mod help;
 mod learn;
@@ -179,7 +180,7 @@ pub struct RunArgs {
     #[arg(long)]
     pub open: bool,
     /// Directory for the reports; with several scenarios, a directory below it for each
-    /// [default: reports/NAME]
+    /// [default: reports/NAME, or reports/my-NAME if Faultline ships a report of that name]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     #[command(flatten)]

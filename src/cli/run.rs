@@ -22,8 +22,8 @@ use tracing::level_filters::LevelFilter;
 use super::confirm::{blame, confirm};
 use super::pool::{self, Task};
 use super::{
-    Choice, Exit, RunArgs, RunFormat, announce_report, inform, logging, print, print_errors,
-    stdout_look, stop_on_signal, tools,
+    Choice, Exit, RunArgs, RunFormat, announce_report, folders, inform, logging, print,
+    print_errors, stdout_look, stop_on_signal, tools,
 };
 
 pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
@@ -317,11 +317,15 @@ impl<'a> Writer<'a> {
         if let (Some(out), [_]) = (out, self.scenarios) {
             return out.to_owned();
         }
-        let name = &self.scenarios[scenario].name;
-        match self.scenarios[..scenario].iter().filter(|other| other.name == *name).count() {
-            0 => base(out).join(name),
-            earlier => base(out).join(format!("{name}-{}", earlier + 1)),
+
+        let folder_of = |scenario: &Scenario| folders::of_scenario(out, &scenario.name);
+        let mut folder = folder_of(&self.scenarios[scenario]);
+        let earlier =
+            self.scenarios[..scenario].iter().filter(|other| folder_of(other) == folder).count();
+        if earlier > 0 {
+            folder.as_mut_os_string().push(format!("-{}", earlier + 1));
         }
+        folder
     }
 }
 
@@ -345,5 +349,5 @@ fn below(base: &Path, file: &Path) -> String {
 }
 
 fn base(out: Option<&Path>) -> PathBuf {
-    out.map_or_else(|| PathBuf::from("reports"), Path::to_owned)
+    out.map_or_else(|| PathBuf::from(folders::REPORTS), Path::to_owned)
 }

@@ -116,7 +116,7 @@ fn the_saved_table_is_not_stale() {
         assert_eq!(
             saved["cells"][incident * libraries + variant],
             cell,
-            "run `faultline clients` again"
+            "run `faultline clients --out reports/clients` again"
         );
     }
 }

@@ -7,5 +7,6 @@ mod course;
 mod determinism;
 mod documents;
 mod durability;
+mod folders;
 mod scenarios;
 mod usage;

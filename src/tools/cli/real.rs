@@ -198,8 +198,8 @@ fn compare<'a>(
         let title = done.title();
         let bench =
             Bench { software, is_given: true, say: &|what| inform(&format!("{title}: {what}")) };
-        let out = args.out.as_deref().unwrap_or(Path::new("reports"));
-        let directory = out.join(&scenario.name).join(format!("kafka-{}", variant + 1));
+        let out = faultline_cli::folders::of_scenario(args.out.as_deref(), &scenario.name);
+        let directory = out.join(format!("kafka-{}", variant + 1));
         let compared = bench.compare((scenario, variant), task.seed, &directory);
         let (comparison, reports) = compared.with_context(|| directory.display().to_string())?;
         (done.comparison, done.real) = (comparison, reports.into_iter().next());

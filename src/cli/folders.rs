@@ -1,0 +1,28 @@
+//! Where reports go without `--out`.
+//!
+//! In a clone of Faultline, `reports` also has committed reports, which the documents show. A
+//! command only overwrites these if `--out` names their folder.
+
+use std::path::{Path, PathBuf};
+
+pub const REPORTS: &str = "reports";
+
+/// The folders in [`REPORTS`] that have committed files.
+const COMMITTED: [&str; 4] = ["clients", "durability", "example", "lessons"];
+
+/// Returns the default folder for the report on a scenario or of a command.
+pub fn default_for(name: &str) -> PathBuf {
+    // The file system of macOS ignores case.
+    if COMMITTED.iter().any(|folder| folder.eq_ignore_ascii_case(name)) {
+        return Path::new(REPORTS).join(format!("my-{name}"));
+    }
+    Path::new(REPORTS).join(name)
+}
+
+/// Returns the folder of one scenario among several, below `--out` if that is given.
+pub fn of_scenario(out: Option<&Path>, name: &str) -> PathBuf {
+    match out {
+        Some(out) => out.join(name),
+        None => default_for(name),
+    }
+}
