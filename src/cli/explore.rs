@@ -38,16 +38,16 @@ const BLOCKS: u64 = 256;
 #[command(after_help = "\
 Examples:
   faultline explore three-records
-  faultline explore mine.toml --faults 2 --variant acks=all
-  faultline explore mine.toml --faults 3 --only crash,power-loss
-  faultline explore mine.toml --faults 4 --with reassign,elect-preferred,min-isr --time 10m
-  faultline explore mine.toml --faults 2 --shard 1/8 --out search; faultline merge search
+  faultline explore mine.toml --max-faults 2 --variant acks=all
+  faultline explore mine.toml --max-faults 3 --only crash,power-loss
+  faultline explore mine.toml --max-faults 4 --also reassign,elect-preferred,min-isr --time 10m
+  faultline explore mine.toml --max-faults 2 --shard 1/8 --out search; faultline merge search
 
 Exit codes:
   0  no schedule that was tried lost a record or violated an invariant
   1  one did
   2  wrong usage, or a bad file
-  3  a run could not finish, or the search was stopped before it had reached --faults")]
+  3  a run could not finish, or the search was stopped before it had reached --max-faults")]
 pub struct ExploreArgs {
     /// A scenario: a file, or the name of a shipped one.
     #[arg(value_name = "SCENARIO")]
@@ -59,7 +59,7 @@ pub struct ExploreArgs {
         default_value_t = 1,
         value_parser = clap::value_parser!(u8).range(0..=20)
     )]
-    faults: u8,
+    max_faults: u8,
     /// Try only these kinds of failure, and slow messages.
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = kinds(|_| true))]
     only: Vec<Kind>,
@@ -74,7 +74,7 @@ pub struct ExploreArgs {
         value_delimiter = ',',
         value_parser = kinds(Kind::is_of_operator)
     )]
-    with: Vec<Kind>,
+    also: Vec<Kind>,
     #[command(flatten)]
     choice: Choice,
     /// Sample a number of failures that has more schedules than this [default: up to 200,000, fewer
@@ -120,10 +120,10 @@ impl ExploreArgs {
             true => Options::up_to(0).kinds,
             false => BTreeSet::from_iter(self.only.iter().copied().chain([Kind::Slow])),
         };
-        kinds.extend(&self.with);
+        kinds.extend(&self.also);
         kinds.retain(|kind| !self.without.contains(kind));
         Options {
-            failures: self.faults.into(),
+            failures: self.max_faults.into(),
             kinds,
             schedules: self.schedules,
             samples: self.samples,
@@ -136,10 +136,10 @@ impl ExploreArgs {
     fn command(&self) -> String {
         let names = |kinds: &[Kind]| kinds.iter().map(|kind| kind.name()).join(",");
         let values = [
-            ("faults", self.faults.to_string()),
+            ("max-faults", self.max_faults.to_string()),
             ("only", names(&self.only)),
             ("without", names(&self.without)),
-            ("with", names(&self.with)),
+            ("also", names(&self.also)),
             ("variant", self.choice.variant.join(",")),
             ("seed", self.choice.seed.iter().join("")),
             ("schedules", self.schedules.iter().join("")),
@@ -269,9 +269,9 @@ pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
                 return Ok(exit);
             }
             inform(&format!(
-                "not checked: the search was stopped before it had finished --faults {}. Allow \
-                 more --time, or ask for fewer faults.",
-                args.faults
+                "not checked: the search was stopped before it had finished --max-faults {}. \
+                 Allow more --time, or ask for fewer faults.",
+                args.max_faults
             ));
             Ok(Exit::Broken)
         }
@@ -292,7 +292,7 @@ fn run_whole(parts: &[Part], args: &ExploreArgs) -> (Vec<Tally>, bool) {
     let mut searches =
         parts.iter().map(|part| (part.space.rounds(&pool, stop), Tally::default())).collect_vec();
     let mut is_cut_short = false;
-    for _ in 0..=args.faults {
+    for _ in 0..=args.max_faults {
         for (part, (rounds, tally)) in parts.iter().zip(&mut searches) {
             let round = rounds.next().expect("each number of failures has a round");
             if !stop.load(Ordering::Relaxed) {

@@ -20,6 +20,8 @@ pub mod logging;
 mod mark;
 pub mod merge;
 mod new;
+#[cfg(test)]
+mod option_tests;
 mod play;
 pub mod pool;
 mod replay;

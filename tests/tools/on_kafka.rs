@@ -22,9 +22,13 @@ fn faultline(directory: &Path, args: &str) -> (i32, String) {
 /// Runs a scenario in a new directory. Returns the exit code, and each `runs[].real` that was
 /// played.
 fn real_runs(file: &str, args: &str) -> (i32, Vec<Value>) {
+    runs_on("kafka", file, args)
+}
+
+fn runs_on(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("mine.toml"), file).unwrap();
-    let (code, said) = faultline(dir.path(), &format!("run {args} --on kafka --format json"));
+    let (code, said) = faultline(dir.path(), &format!("run {args} --on {kafka} --format json"));
     let json: Value = serde_json::from_str(&said).unwrap();
     let real = json["runs"].as_array().unwrap().iter().map(|run| run["real"].clone());
     (code, real.filter(|it| it["digest"].is_string()).collect())
@@ -135,7 +139,7 @@ fn a_scenario_fails_on_the_release_that_has_its_bug() {
         .replace(r#"defects = ["none", "rejoin-stays-fenced"]"#, "kafka = ['4.0', '4.4']")
         + "[expect]\n'*' = { unowned = '< 40s' }\n";
     let result = |release| {
-        let (code, real) = real_runs(&file, &format!("mine.toml --kafka {release}"));
+        let (code, real) = runs_on(&format!("kafka-{release}"), &file, "mine.toml");
         (code, real[0]["verdict"].clone(), real[0]["agreement"].clone())
     };
     assert_eq!(result("4.0"), (1, "unexpected".into(), "agrees".into()));

@@ -1,28 +1,28 @@
 //! The option `--on` of `faultline run` and `faultline fuzz`.
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+
+const SOFTWARE: [&str; 6] =
+    ["kafka", "kafka-4.0", "kafka-4.1", "kafka-4.2", "kafka-4.3", "kafka-4.4"];
 
 /// The options that select the real side.
 #[derive(Args, Debug)]
 pub struct RealArgs {
     /// Also play each scenario on Kafka's own code, and compare it with the model. A seed repeats
-    /// such a run exactly. It takes about half a minute of one processor.
-    #[arg(long, value_enum, value_name = "WHAT")]
-    pub on: Option<On>,
-    /// With --on kafka: the release to run on, from 4.0 to 4.4 [default: 4.4]
-    #[arg(long, value_name = "RELEASE", requires = "on")]
-    #[arg(value_parser = ["4.0", "4.1", "4.2", "4.3", "4.4"], hide_possible_values = true)]
-    pub kafka: Option<String>,
-    /// With --on kafka: the workloads use Kafka's own Java client there, so the simulated client is
+    /// such a run exactly. It takes about half a minute of one processor. Kafka comes from
+    /// $KAFKA_HOME, or else is installed from Maven Central into ~/.cache/kafka-reference. The
+    /// default release is 4.4.
+    #[arg(long, value_name = "KAFKA", value_parser = SOFTWARE)]
+    pub on: Option<String>,
+    /// With --on: the workloads use Kafka's own Java client there, so the simulated client is
     /// compared too.
     #[arg(long, requires = "on")]
     pub java_client: bool,
 }
 
-/// The software that a scenario runs on.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum On {
-    /// Apache Kafka, from $KAFKA_HOME, or else installed from Maven Central into
-    /// ~/.cache/kafka-reference.
-    Kafka,
+impl RealArgs {
+    /// The release that `--on` names, such as `4.1`.
+    pub fn release(&self) -> Option<&str> {
+        self.on.as_deref()?.strip_prefix("kafka-")
+    }
 }

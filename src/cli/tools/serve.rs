@@ -26,7 +26,7 @@ pub const NODE_ACTIONS: [(&str, &str); 9] = [
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Examples:\n  faultline serve\n  kcat -b 127.0.0.1:9092 -L\n  faultline serve \
-        --brokers 3 --listen 127.0.0.1:19092 --data-dir /tmp/three --racks a,b,c\n\n\
+        --brokers 3 --listen 127.0.0.1:19092 --data-dir /tmp/three --rack-names a,b,c\n\n\
         Ctrl-C ends the server. It then prints what the brokers saw: how many records they \
         acknowledged, wrote and sent,\nand how far groups have committed."
 )]
@@ -74,7 +74,7 @@ pub struct ServeArgs {
     /// rack a. Replicas are spread over them; with --config
     /// replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector consumers
     /// read in the rack of their client.rack.
-    #[arg(long, value_name = "RACK,…", value_delimiter = ',')]
+    #[arg(long = "rack-names", value_name = "RACK,…", value_delimiter = ',')]
     pub racks: Vec<String>,
     /// Sets one of Kafka's broker properties, such as auto.create.topics.enable=false; may be given
     /// several times. Unless set here, default.replication.factor, offsets.topic.replication.factor

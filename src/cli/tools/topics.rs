@@ -35,7 +35,7 @@ pub enum Verb {
         #[command(flatten)]
         to: Connection,
         /// The name of the topic.
-        #[arg(long)]
+        #[arg(long, value_name = "NAME")]
         topic: String,
         /// Number of partitions [default: the cluster's num.partitions]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
@@ -63,7 +63,7 @@ pub enum Verb {
         #[command(flatten)]
         to: Connection,
         /// One topic [default: all]
-        #[arg(long)]
+        #[arg(long, value_name = "NAME")]
         topic: Option<String>,
         /// Leave out internal topics, such as `__consumer_offsets`.
         #[arg(long)]
@@ -80,7 +80,7 @@ pub enum Verb {
         #[command(flatten)]
         to: Connection,
         /// The name of the topic.
-        #[arg(long)]
+        #[arg(long, value_name = "NAME")]
         topic: String,
         /// The new total number of partitions.
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
@@ -94,7 +94,7 @@ pub enum Verb {
         #[command(flatten)]
         to: Connection,
         /// The name of the topic.
-        #[arg(long)]
+        #[arg(long, value_name = "NAME")]
         topic: String,
         /// Succeed if the topic does not exist.
         #[arg(long)]

@@ -389,8 +389,7 @@ impl RunReport {
             None => String::new(),
             Some(kafka) => {
                 let release = Vec::from_iter(kafka.split('.').take(2)).join(".");
-                let release =
-                    if release == "4.4" { String::new() } else { format!(" --kafka {release}") };
+                let release = if release == "4.4" { String::new() } else { format!("-{release}") };
                 format!(
                     " --on kafka{release}{}",
                     if kafka.ends_with("Java client") { " --java-client" } else { "" }

@@ -33,12 +33,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 fn software(args: &RealArgs) -> anyhow::Result<Software> {
-    Ok(Software::find(args.kafka.as_deref(), args.java_client, &inform)?)
+    Ok(Software::find(args.release(), args.java_client, &inform)?)
 }
 
 /// The options as a command line has them.
 fn options(args: &RealArgs) -> String {
-    let release = args.kafka.iter().map(|release| format!(" --kafka {release}"));
+    let release = args.release().map(|release| format!("-{release}"));
     let client = if args.java_client { " --java-client" } else { "" };
     format!("--on kafka{}{client}", String::from_iter(release))
 }
