@@ -37,17 +37,11 @@ pub struct AssessArgs {
     /// is recognized by its content.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// The same as FILE.
-    #[arg(long, value_name = "FILE", hide = true)]
-    pub properties: Vec<PathBuf>,
     /// The settings of your producers: Java's or librdkafka's properties, or Spring Boot's. Repeat
     /// it with patterns of topics, as in 'payments.*=payments.properties'. A plain FILE is for all
     /// other topics [default: Java's defaults]
     #[arg(long, value_name = "[PATTERN=]FILE")]
     pub producer: Vec<String>,
-    /// It has no effect. Scripts from earlier releases still give it.
-    #[arg(long, value_name = "FILE", hide = true)]
-    pub consumer: Option<PathBuf>,
     /// The library of your producers, such as librdkafka, sarama or "kafka-python 2.0" [default:
     /// what the files show, or java]
     #[arg(long, value_name = "NAME", value_parser = crate::clients::named)]

@@ -12,9 +12,6 @@ use faultline_report::page::{self, Origin, quote};
 
 pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     let rules = rules(args)?;
-    if args.consumer.is_some() {
-        inform("--consumer is ignored, because an assessment no longer simulates a group.");
-    }
     let baseline = args.baseline.as_deref().map(baseline).transpose()?;
     let out = folder_of_report(args);
     let node = args
@@ -110,7 +107,7 @@ fn read(path: &Path) -> anyhow::Result<String> {
 
 fn inventory(args: &AssessArgs) -> anyhow::Result<Inventory> {
     let mut inputs = Inputs {
-        files: [&args.files[..], &args.properties[..]].concat(),
+        files: args.files.clone(),
         client: args.client,
         racks: args
             .racks
@@ -174,7 +171,7 @@ fn rules(args: &AssessArgs) -> anyhow::Result<Vec<Rule>> {
 /// Names the inputs, and the options that change the page.
 fn origin(args: &AssessArgs) -> Origin {
     let name = |path: &PathBuf| path.display().to_string();
-    let files = Vec::from_iter(args.files.iter().chain(&args.properties).map(name));
+    let files = Vec::from_iter(args.files.iter().map(name));
     let options = [
         ("bootstrap-server", args.bootstrap_server.clone()),
         ("command-config", args.command_config.as_ref().map(name)),

@@ -306,7 +306,7 @@ fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
 
     write("poem.txt", "Roses are red\n");
     assert_eq!(code(&run("assess poem.txt")), 2);
-    let missing = run("assess --properties missing.properties");
+    let missing = run("assess missing.properties");
     assert!(code(&missing) == 2 && text(&missing.stderr).contains("missing.properties"));
     for (producer, said) in
         [("poem.txt", "are both for all topics"), ("pay.*=poem.txt", "no topic matches `pay.*`")]
