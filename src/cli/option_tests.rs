@@ -90,7 +90,7 @@ fn clashes(program: &Command) -> Vec<String> {
 }
 
 fn is_allowed(command: &str, option: &Arg) -> bool {
-    let row = SHARED.iter().find(|(name, ..)| option.get_long() == Some(name));
+    let row = SHARED.iter().find(|(name, ..)| option.get_long() == Some(*name));
     let Some((_, forms, commands)) = row else { return false };
     if *commands != ANY && !commands.contains(&command) {
         return false;

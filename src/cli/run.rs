@@ -344,7 +344,7 @@ fn origin(args: &RunArgs, scenarios: &[Scenario]) -> Origin {
 }
 
 /// Returns the path of a file relative to `base`.
-fn below(base: &Path, file: &Path) -> String {
+pub fn below(base: &Path, file: &Path) -> String {
     file.strip_prefix(base).unwrap_or(file).display().to_string()
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use faultline_report::{SCHEMA, Verdict};
-use faultline_scenario::{Scenario, Shipped};
+use faultline_scenario::{Scenario, Shipped, Source};
 use indexmap::IndexMap;
 use itertools::Itertools as _;
 use serde::Deserialize;
@@ -78,7 +78,12 @@ impl Selection {
             return Selection::of_report(path, choice);
         }
 
-        let scenario = shipped.find(path)?.load()?;
+        let source = shipped.find(path)?;
+        if path.is_dir() && matches!(source, Source::File(_)) {
+            bail!("{} has no report.json; `faultline run` writes one", path.display());
+        }
+
+        let scenario = source.load()?;
         let run = |variant: usize| SavedRun {
             file: scenario.file.clone(),
             variant: scenario.variants[variant].point.iter().cloned().collect(),

@@ -111,7 +111,7 @@ pub(crate) fn folders<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Folder
 }
 
 /// `250 of 256 scenarios behaved as expected; 2 failed; 4 without a checked expectation`
-pub fn tally(rows: &[Row]) -> String {
+pub(crate) fn tally(rows: &[Row]) -> String {
     let (good, failed) = (
         rows.iter().filter(|row| row.is_as_claimed()).count(),
         rows.iter().filter(|row| row.has_failed()).count(),

@@ -486,7 +486,7 @@ impl RunReport {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub struct Summary {
     pub runs: usize,
     pub unexpected: usize,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, anyhow, bail};
 use faultline_assess::{AssessError, Assessment, Baseline, Restarts, Rule, View};
 use faultline_cli::tools::assess::{AssessArgs, Format};
-use faultline_cli::{Exit, announce_report, complain, inform, pool, print, stdout_look, to_json};
+use faultline_cli::{Exit, announce_report, complain, pool, print, stdout_look, to_json};
 use faultline_inventory::{Inputs, Inventory};
 use faultline_report::page::{self, Origin, quote};
 

@@ -167,19 +167,6 @@ impl Picture {
     }
 }
 
-impl Text {
-    /// The left and the right end.
-    pub fn span(&self) -> (i32, i32) {
-        let width = width(&self.text, self.size, self.is_bold);
-        let left = match self.anchor {
-            HPos::Left => self.at.0,
-            HPos::Center => self.at.0 - width / 2,
-            HPos::Right => self.at.0 - width,
-        };
-        (left, left + width)
-    }
-}
-
 /// A backend of plotters that keeps the shapes.
 #[derive(Clone, Default)]
 pub(super) struct Recorder(pub Rc<RefCell<Vec<(Shape, RGBAColor)>>>);

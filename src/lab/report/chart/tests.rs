@@ -2,10 +2,24 @@
 
 use faultline_protocol::TopicPartition;
 use faultline_runner::run::run_one;
+use plotters::style::text_anchor::HPos;
 
-use super::picture::Shape;
+use super::picture::{Shape, Text};
 use super::*;
 use crate::{RunReport, Sample};
+
+impl Text {
+    /// The left and the right end.
+    fn span(&self) -> (i32, i32) {
+        let width = letters::width(&self.text, self.size, self.is_bold);
+        let left = match self.anchor {
+            HPos::Left => self.at.0,
+            HPos::Center => self.at.0 - width / 2,
+            HPos::Right => self.at.0 - width,
+        };
+        (left, left + width)
+    }
+}
 
 fn run(label: &str, lost: u64, pause_ms: u64) -> Sample {
     let (pause_us, latency_us) = (Some(pause_ms * 1_000), Some([2_000, 9_000, 3_000_000]));
