@@ -216,7 +216,7 @@ const DURABILITY: &[Suite] = &[
         about: "all schedules with two failures, and all attacks; writes reports/durability",
         needs: &[],
         steps: &[
-            "$FAULTLINE durability --deep",
+            "$FAULTLINE durability --deep --out reports/durability",
             "FAULTLINE_BLESS=1 cargo test --release --quiet --test cli -- --include-ignored \
              durability::",
         ],
