@@ -50,6 +50,7 @@ pub fn compress(compression: Compression, records: &[u8]) -> Bytes {
 
 const GZIP_LEVEL: u32 = 6;
 const LZ4_LEVEL: u32 = 4;
+/// `.cargo/config.toml` leaves the strategies of higher levels out of the build.
 const ZSTD_LEVEL: i32 = 3;
 
 fn pack_gzip(records: &[u8], to: &mut Vec<u8>) -> io::Result<()> {
