@@ -670,7 +670,7 @@ fn without_charts(page: &str) -> String {
     })
 }
 
-/// Cuts out the player, which `tests/suites/pages/run` tests in a browser.
+/// Cuts out the player, which `tests/suites/pages` tests in a browser.
 fn without_player(page: &str) -> String {
     let (before, rest) =
         page.split_once("<style>\n.player").expect("a player begins with its styles");

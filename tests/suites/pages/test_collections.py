@@ -1,0 +1,80 @@
+"""The reports of several scenarios, and their index."""
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from program import FIRST_SCENARIOS, PLANTED_SCENARIO, faultline
+from views import LAPTOP, PHONE, box, visit
+
+
+def test_the_index_opens_with_a_picture_and_five_scenarios(page, index):
+    visit(page, index, **LAPTOP)
+
+    expect(page.locator(".chart title").first).to_contain_text("Only acks=all kept every record")
+    expect(page.locator("#start a")).to_have_text(FIRST_SCENARIOS)
+    assert box(page.locator("#start")).bottom <= LAPTOP["height"]
+
+
+def test_the_index_keeps_planted_defects_apart(page, index):
+    visit(page, index, **LAPTOP)
+    expect(page.locator("#kafka summary b")).to_have_text(["acks", "groups", "network"])
+    expect(page.locator("#planted a")).to_have_text([PLANTED_SCENARIO])
+    assert PLANTED_SCENARIO not in page.locator("#kafka a").all_text_contents()
+
+    page.locator("#planted a").click()
+    expect(page.locator("body")).to_contain_text("switches on a defect", use_inner_text=True)
+
+
+def test_the_index_shows_its_results_on_a_phone_and_filters_them(page, index):
+    visit(page, index, **PHONE)
+    expect(page.locator("h1")).to_contain_text("7 of 7 scenarios")
+    for result in page.locator("td, li div").all():
+        assert box(result).right <= PHONE["width"]
+
+    page.get_by_label("Filter by word").fill("skipped")
+    expect(page.locator("details li a:visible")).to_have_text(["commit-before-processing"])
+
+    page.locator("#start li").first.click()
+    expect(page).to_have_title(re.compile("leader-power-loss"))
+
+
+def test_a_chart_on_a_phone_is_enlarged_by_a_tap(page, index):
+    visit(page, index, **PHONE)
+    chart = page.locator(".chart svg")
+    assert box(chart).width < PHONE["width"]
+    assert "Only acks=all" in page.locator("figcaption").inner_text()
+
+    page.locator(".chart div").click()
+    assert box(chart).width > 700
+    assert page.evaluate("document.scrollingElement.scrollWidth") <= PHONE["width"]
+
+
+def test_a_report_leads_back_to_its_index(page, loss_report):
+    visit(page, loss_report)
+
+    page.locator(".home").click()
+    expect(page.locator("#start")).to_be_visible()
+
+
+@pytest.mark.missing_files
+def test_the_pages_of_a_large_collection_share_one_player(page, player, loss_report, tmp_path):
+    visit(page, loss_report)
+    text = player.root.inner_text()
+    height = player.root.evaluate("player => player.offsetHeight")
+
+    faultline("run", "acks", "lessons", "--out", tmp_path, cwd=tmp_path)
+    report = tmp_path / "leader-power-loss/report.html"
+    visit(page, report.as_uri())
+    expect(player.root).to_have_js_property("innerText", text)
+    expect(player.root).to_have_js_property("offsetHeight", height)
+    page.wait_for_function("""() => {
+        const charts = [...document.querySelectorAll('.chart img')];
+        return charts.filter(chart => chart.naturalWidth > 0).length >= 3;
+    }""")
+
+    (tmp_path / "player.js").unlink()
+    alone = report.rename(report.with_name("alone.html"))
+    visit(page, alone.as_uri())
+    expect(player.root).to_contain_text("belongs to a collection", use_inner_text=True)

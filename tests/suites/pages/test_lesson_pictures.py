@@ -1,0 +1,94 @@
+"""The picture of a lesson shows what the lesson is about."""
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from program import LESSONS
+from views import box, visit
+
+
+def test_the_first_lesson_assumes_nothing(page, player, lessons):
+    visit(page, lessons["00-what-is-kafka"])
+    stage = page.locator(".stage")
+    assert re.search("Shop.*Kafka.*Reader", page.locator(".map").inner_text(), re.DOTALL)
+    assert not re.search("partition|offset|broker|consumer|group", stage.inner_text().lower())
+
+    for _ in range(int(player.slider.get_attribute("max"))):
+        page.keyboard.press("Shift+ArrowRight")
+        assert not re.search("acks|sync|epoch|watermark|leader", stage.inner_text().lower())
+
+    assert "orders-1" in stage.inner_text().lower()
+    assert "shipping" in stage.inner_text().lower()
+
+    readers = page.locator(".reader .who").all_text_contents()
+    groups = [reader.split(" ")[-1] for reader in readers]
+    assert groups == ["billing", "billing", "shipping", "shipping"]
+
+    logs = page.locator(".row:has(sup)").all()
+    keys = [set(log.locator("sup").all_text_contents()) for log in logs]
+    assert keys == [{"c0"}, {"c1", "c2"}]
+
+    tops = page.locator(".sends .c").evaluate_all("cells => cells.map(cell => cell.offsetTop)")
+    assert len(set(tops)) == 1, "the producer's records are in one row"
+
+
+def test_a_follower_may_not_know_what_is_committed(page, player, lessons):
+    visit(page, lessons["05-epochs"])
+    player.step()
+
+    expect(player.cells(".unaware"), "record 5 at brokers 2 and 3").to_have_count(2)
+    expect(player.legend).to_contain_text("does not know yet")
+    expect(player.legend).not_to_contain_text("Not committed")
+
+
+def test_a_partition_moves_in_the_lesson_on_rebalancing(page, player, lessons):
+    visit(page, lessons["09-rebalance"])
+
+    read_owners = "rows => rows.map(row => row.querySelector('.member')?.textContent)"
+    by_step = [page.locator(".partition").evaluate_all(read_owners) for _ in player.each_step()]
+    by_partition = [set(owners) - {None} for owners in zip(*by_step, strict=True)]
+    assert any(len(owners) > 1 for owners in by_partition), by_step
+
+
+def test_an_open_transaction_holds_a_consumer_back(page, player, lessons):
+    visit(page, lessons["11-transactions"])
+    stable_offset = page.locator(".board .bar.lso")
+
+    # Each of the three logs has two records, and so has the producer.
+    player.step_to_question()
+    expect(player.cells(".tx-open")).to_have_count(8)
+
+    player.step()
+    expect(stable_offset.first).to_have_text("last stable offset")
+
+    player.step()
+    expect(player.cells(".tx-open")).to_have_count(0)
+    expect(player.cells(".tx-aborted")).to_have_count(8)
+    expect(stable_offset).to_have_count(0)
+
+
+def test_a_lesson_shows_the_files_of_a_log(page, player, lessons):
+    visit(page, lessons["12-segments"])
+    player.step(times=2)
+
+    files = page.locator(".span")
+    assert files.all_text_contents() == ["0.log · 1360 B", "8.log\n170 B", "510", "1020"]
+
+    records = page.locator(".row:not(.sends) .c")
+    assert box(files.nth(1)).left == box(records.nth(8)).left
+
+
+@pytest.mark.parametrize("width", [390, 1366])
+@pytest.mark.parametrize("number", range(12, 17))
+def test_lessons_about_files_are_shown_whole(page, player, lessons, number, width):
+    visit(page, lessons[LESSONS[number]], width=width, height=800)
+
+    for _ in player.walk(player.step):
+        cut_off = page.locator(".board, .span").evaluate_all("""parts => parts
+            .filter(part => part.scrollWidth > part.clientWidth + 1)
+            .map(part => part.textContent)""")
+        assert cut_off == [], player.when.text_content()
+
+    assert f"faultline learn {number} --print" in page.locator(".exercise").inner_text()

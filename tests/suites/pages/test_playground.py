@@ -1,0 +1,298 @@
+"""Clicks and edits in the playground change the scenario, and the page shows the new run."""
+
+import re
+import signal
+from contextlib import contextmanager
+from itertools import combinations
+
+import pytest
+from playwright.sync_api import expect
+
+from views import Playground, box, current_address, visit
+
+ONLY_AN_OUTAGE = re.compile(r"^Write outage of \d+ s, nothing lost$")
+
+
+def partition(seconds, first, second):
+    groups = f'[["broker({first})"], ["broker({second})"]]'
+    return f'\n[[fault]]\nat = "{seconds}s"\ndo = "partition"\ngroups = {groups}\n'
+
+
+def power_loss(seconds, broker):
+    return f'\n[[fault]]\nat = "{seconds}s"\ndo = "power-loss"\ntarget = "broker({broker})"\n'
+
+
+CUT_OFF_BROKER_3 = partition(2.001, 1, 3) + partition(2.001, 2, 3)
+
+
+def test_a_click_cuts_the_power_and_another_restores_it(page, playground):
+    playground.open(seconds=2)
+    before = playground.scenario()
+    broker = playground.broker(1)
+    expect(broker).to_contain_text("leader", use_inner_text=True)
+
+    broker.click()
+    playground.act("Cut the power")
+    expect(broker).to_contain_text("no power", use_inner_text=True)
+    assert playground.scenario().startswith(before), "the scenario only grows"
+    assert playground.scenario().endswith('do = "power-loss"\ntarget = "broker(1)"\n')
+
+    for _ in range(3):
+        page.keyboard.press("Shift+ArrowRight")
+    playground.act("Switch it on again")
+    expect(broker).not_to_contain_text("no power", use_inner_text=True)
+    assert "for = " in playground.scenario()
+
+    undo = page.locator("[name=undo]")
+    undo.click()
+    expect(playground.editor).not_to_have_value(re.compile("for = "))
+
+    undo.click()
+    expect(playground.editor).to_have_value(before)
+    expect(undo).to_be_disabled()
+
+
+def test_a_connection_is_cut_and_the_fault_removed(page, playground):
+    playground.open(seconds=1)
+    cut_wires = page.locator(".wire.is-cut")
+
+    playground.connection(1, 2).click()
+    playground.act("Cut it")
+    expect(cut_wires.first).to_be_attached()
+    description = playground.faults.inner_text().split("\n")[1]
+    assert description.startswith("A network partition between")
+
+    playground.faults.get_by_text("✕").click()
+    expect(cut_wires).to_have_count(0)
+
+
+def test_a_setting_changes_what_the_same_faults_do(playground):
+    playground.open(seconds=2)
+    playground.choose("acks", "all")
+
+    playground.broker(1).click()
+    playground.connection(1, 2).click()
+    playground.act("Slow it down")
+    assert playground.scenario().count("delay") == 1
+
+    playground.go(2)
+    playground.connection(1, 3).click()
+    playground.act("Slow it down")
+    assert playground.scenario().count("delay") == 2
+
+    playground.go(2.6)
+    playground.broker(1).click()
+    playground.act("Cut the power")
+    expect(playground.broker(1)).to_contain_text("no power", use_inner_text=True)
+    expect(playground.headline).to_have_text(ONLY_AN_OUTAGE)
+
+    playground.choose("acks", "1")
+    expect(playground.headline).to_have_text(re.compile(r"\d records? lost"))
+    assert playground.cells(".lost").count() > 0
+
+
+@pytest.mark.parametrize("motion", [False, True], ids=["still", "moving"])
+def test_the_hint_loses_records_in_two_clicks_and_a_third_saves_them(page, playground, motion):
+    def follow_hint():
+        page.locator(".suggested").click()
+        playground.wait_for_run()
+        playground.wait_until_paused()
+
+    playground.open(motion=motion)
+
+    follow_hint()
+    copied = playground.chips("broker-2", "held") + playground.chips("broker-3", "held")
+    at_risk = [name for name in playground.chips("producer-1", "acked") if name not in copied]
+    assert at_risk
+
+    follow_hint()
+    assert playground.seconds() < 15
+    expect(playground.broker(1)).to_contain_text("no power", use_inner_text=True)
+    assert playground.chips("producer-1", "lost") == at_risk
+    assert playground.chips("broker-1", "lost") == at_risk
+    expect(playground.headline).to_have_text(f"{len(at_risk)} records lost")
+    expect(playground.hint).to_contain_text(", ".join(at_risk))
+
+    follow_hint()
+    expect(playground.headline).to_contain_text("nothing lost", ignore_case=True)
+    expect(playground.hint).to_contain_text("nothing is lost")
+    assert playground.chips("producer-1", "lost") == []
+    assert playground.scenario().count("[[fault]]") == 2
+
+
+def test_the_challenge_is_met_by_a_power_loss_of_all_brokers(playground):
+    playground.open(seconds=2)
+    playground.choose("acks", "all")
+
+    playground.hint.locator(".challenge").click()
+    expect(playground.hint).to_have_text(re.compile("^The challenge"))
+    assert '"min.insync.replicas" = 2' in playground.scenario()
+
+    faults = [power_loss(3, broker) + 'for = "1s"\n' for broker in [1, 2, 3]]
+    playground.write(playground.scenario() + "".join(faults))
+    expect(playground.hint).to_have_text(re.compile("^Solved"))
+    expect(playground.headline).to_contain_text("lost")
+
+
+def test_the_playground_speaks_chinese(page, playground):
+    playground.open(seconds=2)
+    playground.language_button.click()
+    playground.act("断电")
+
+    visit(page, current_address(page))
+    expect(playground.broker(1)).to_contain_text("断电", use_inner_text=True)
+
+    shown = " ".join(page.locator(".top, .map, .act, .title, .buttons, .deck").all_inner_texts())
+    terms = {"Kafka", "Broker", "Leader", "Follower", "Controller", "epoch", "playground", "toml"}
+    assert set(re.findall("[A-Za-z]+", shown)) <= terms
+
+
+def test_a_machine_is_selected_by_keyboard(page, playground):
+    playground.open(seconds=2)
+
+    playground.broker(1).focus()
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(playground.selection).to_have_text(re.compile("^Broker 2"))
+
+
+def test_a_network_partition_is_no_partition_of_a_topic(playground):
+    playground.open(seconds=2)
+    playground.write(playground.scenario() + partition(2, 1, 2))
+    playground.go(2)
+
+    term = playground.text.locator(".term", has_text=re.compile("partition$"))
+    expect(term).to_have_count(1)
+    expect(term).to_have_attribute("data-term", "Network partition")
+
+
+def test_every_moment_of_a_run_is_told(playground):
+    playground.open()
+    with_acks_all = playground.scenario().replace('"1"', '"all"')
+    playground.write(with_acks_all + CUT_OFF_BROKER_3 + power_loss(6.674, 1))
+
+    texts = playground.slider.evaluate("""slider => {
+        // Chromium complains of a page that changes its address hundreds of times in a second.
+        history.replaceState = () => {};
+
+        const texts = [];
+        for (let frame = 0; frame <= slider.max; frame++) {
+            slider.value = frame;
+            slider.dispatchEvent(new Event('input'));
+            texts.push(document.querySelector('.say .text').textContent);
+        }
+        return texts;
+    }""")
+
+    assert len(texts) > 100
+    for text in texts:
+        assert " " in text
+        assert text.endswith((".", ")"))
+    assert any("Broker 2 became the leader, in epoch 1: it was in sync" in text for text in texts)
+
+    expect(playground.headline).to_have_text(ONLY_AN_OUTAGE)
+    expect(playground.cells(".lost")).to_have_count(0)
+    assert playground.cells('[data-value="20"]').count() >= 4, "the producer and three brokers"
+
+
+def test_the_playground_fits_a_small_laptop(page, playground):
+    playground.open(width=1280, height=800)
+    faults = CUT_OFF_BROKER_3 + power_loss(6.674, 1) + power_loss(8.376, 2)
+    playground.write(playground.scenario() + faults)
+    playground.go(6)
+
+    whole_map = box(page.locator(".map"))
+    nodes = page.locator(".map .node").all()
+    machines = {node.get_attribute("data-machine"): box(node) for node in nodes}
+    assert len(machines) == len(nodes)
+    for name, machine in machines.items():
+        assert whole_map.left <= machine.left <= machine.right <= whole_map.right, name
+    for first, second in combinations(machines, 2):
+        assert not overlap(machines[first], machines[second]), f"{first} covers {second}"
+
+    playground.go_to_end()
+    expect(page.locator(".board .sends .c")).to_have_count(24)
+    assert page.locator(".board").evaluate("board => board.scrollWidth <= board.clientWidth")
+
+
+def overlap(a, b):
+    return a.left < b.right and b.left < a.right and a.top < b.bottom and b.top < a.bottom
+
+
+def test_mistakes_are_shown_while_one_writes(page, playground):
+    playground.open()
+
+    playground.editor.fill(playground.scenario().replace("rate = 3", "rat = 3"))
+    expect(playground.mistakes).to_contain_text("did you mean `rate`?")
+
+    playground.editor.fill(playground.scenario().replace("rat = 3", "rate = 6"))
+    expect(page.locator("[name=rate]")).to_have_value("6")
+    playground.expect_no_mistakes()
+
+
+def test_a_long_run_can_be_stopped(page, playground):
+    playground.open(seconds=2)
+    before = playground.when.text_content()
+    short = playground.scenario().replace("rate = 3", "rate = 1000")
+
+    with frozen_simulator(playground):
+        playground.editor.fill(short.replace("records = 24", "records = 50000"))
+        page.locator("[name=stop]").click()
+        expect(playground.mistakes).to_contain_text("You stopped this run")
+        expect(playground.when).to_have_text(before)
+
+    playground.broker(2).click()
+    # Typing would start a run of its own, which would race with that of the click.
+    playground.editor.evaluate("(editor, text) => { editor.value = text; }", short)
+    playground.act("Kill the process")
+    expect(playground.faults).to_contain_text("Crash", use_inner_text=True)
+    playground.expect_no_mistakes()
+
+
+@contextmanager
+def frozen_simulator(playground):
+    """No run ends meanwhile, however fast the machine is."""
+    if playground.server:
+        playground.server.send_signal(signal.SIGSTOP)
+        yield
+        playground.server.send_signal(signal.SIGCONT)
+        return
+
+    # A worker that starts now never gets a request, so the page must replace it later.
+    playground.page.evaluate("""() => {
+        window.RealWorker = Worker;
+        window.Worker = class extends RealWorker { postMessage() {} };
+    }""")
+    yield
+    playground.page.evaluate("() => { window.Worker = RealWorker; }")
+
+
+@pytest.fixture
+def homework(page, play, wasm_module, request):
+    if wasm_module:
+        return Playground(page, request.getfixturevalue("site") + "1a-keep-orders.html")
+    return play("1a-keep-orders")
+
+
+def test_homework_is_marked_in_the_playground(page, homework):
+    def expect_mark(result):
+        expect(page.locator("body:not(.busy) .homework")).to_have_attribute("data-result", result)
+
+    homework.open()
+    expect_mark("fail")
+
+    page.locator("[data-choice=acks]").select_option("all")
+    expect_mark("fail")
+
+    page.locator("[data-choice=replication-factor]").select_option("3")
+    expect_mark("pass")
+
+    homework.faults.first.get_by_text("✕").click()
+    expect_mark("rejected")
+
+    # A link must not turn the changed scenario into the task.
+    visit(page, current_address(page))
+    expect_mark("rejected")
+
+    page.locator("[name=restart]").click()
+    expect_mark("fail")

@@ -1,0 +1,119 @@
+"""What a report shows."""
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from views import WIDTHS, box, visit
+
+
+def test_a_report_opens_where_a_record_was_lost(page, player, loss_report):
+    visit(page, loss_report)
+
+    expect(player.selected_tab).to_have_text("acks=1")
+    expect(player.text).to_contain_text("lost power")
+    assert player.cells(".lost").count() > 5
+    expect(page.locator(".whole .lead").first, "the whole run is drawn").to_be_attached()
+
+
+def test_a_report_has_its_answer_and_its_player_in_both_languages(page, player, loss_report):
+    answer = "after writing only to its own log"
+    visit(page, loss_report)
+    expect(page.locator(".fold[open]")).to_have_count(0)
+    assert answer in page.locator("body").inner_text()
+
+    player.language_button.click()
+    expect(page.locator("h1")).to_contain_text("丢失", use_inner_text=True)
+    expect(player.text).to_contain_text("断电")
+    assert answer not in page.locator("body").inner_text()
+
+
+def test_times_in_the_account_lead_to_their_moments(page, player, loss_report):
+    visit(page, loss_report)
+    page.locator("section .fold > summary").first.click()
+    link = page.locator(".account a").first
+    time = link.text_content().removesuffix("s")
+
+    link.click()
+    expect(player.when).to_have_text(re.compile(f"^{re.escape(time)}"))
+
+
+@pytest.mark.parametrize("width", WIDTHS)
+def test_a_report_draws_its_failure_below_the_answer(page, loss_report, width):
+    visit(page, loss_report, width=width)
+
+    diagram = page.locator(".sequence svg:visible")
+    expect(diagram).to_have_count(1)
+    assert box(diagram).top < 700
+
+
+def test_a_report_draws_its_failure_in_both_languages(page, player, loss_report):
+    visit(page, loss_report)
+    diagram = page.locator(".sequence svg:visible")
+    for part in ["Produce", "Fetch", "never arrives", "power loss", "151 to 197"]:
+        expect(diagram).to_contain_text(part)
+
+    player.language_button.click()
+    expect(diagram).to_contain_text("断电")
+
+
+def test_a_healthy_run_draws_no_failure(page, healthy_report):
+    visit(page, healthy_report)
+
+    expect(page.locator(".sequence svg:visible")).to_have_count(0)
+
+
+def test_a_group_marks_the_records_that_it_has_skipped(page, player, group_report):
+    visit(page, group_report)
+    player.go_to_end()
+
+    marks = ",".join(page.locator(".numbers .is-skipped").all_text_contents())
+    ranges = re.findall(r"(\d+)–(\d+)", marks)
+    assert sum(int(last) - int(first) + 1 for first, last in ranges) == 64, marks
+
+    player.go(0)
+    expect(page.locator(".group .is-skipped"), "it does not give away the end").to_have_count(0)
+
+
+def test_long_record_numbers_are_shown_whole(page, player, eight_producers_report):
+    visit(page, eight_producers_report)
+    cells = player.cells().evaluate_all("""cells => cells
+        .filter(cell => cell.dataset.value > 0)
+        .map(cell => {
+            const label = new Range();
+            label.selectNode(cell.firstChild);
+            return {
+                value: Number(cell.dataset.value),
+                label: cell.firstChild.data,
+                fits: label.getBoundingClientRect().width <= cell.clientWidth,
+            };
+        })""")
+
+    assert any(cell["value"] >= 1_000_000 for cell in cells)
+    for cell in cells:
+        producer, number = divmod(cell["value"], 1_000_000)
+        expected = str(number) if producer == 0 else f"{producer + 1}:{number}"
+        assert cell["label"] == expected
+        assert cell["fits"], cell
+
+    expect(player.legend).to_contain_text("of producer 2")
+
+
+def test_the_whole_run_explains_its_colours(page, loss_report):
+    visit(page, loss_report)
+
+    kinds = "bars => bars.map(bar => bar.classList[0])"
+    explained = set(page.locator(".whole .key rect").evaluate_all(kinds))
+    drawn = set(page.locator(".whole > div rect").evaluate_all(kinds))
+    assert drawn
+    assert explained == drawn
+
+
+def test_an_assessment_has_its_answer_and_its_fix(page, assessment):
+    visit(page, assessment)
+    expect(page.locator("h1")).to_contain_text("Not known")
+    expect(page.locator("#classes")).to_contain_text("min.insync.replicas=2")
+
+    page.locator("#by-prefix").check()
+    expect(page.locator("#classes")).to_be_hidden()
