@@ -42,11 +42,11 @@ def test_the_index_shows_its_results_on_a_phone_and_filters_them(page, index):
 
 def test_a_chart_on_a_phone_is_enlarged_by_a_tap(page, index):
     visit(page, index, **PHONE)
-    chart = page.locator(".chart svg")
+    chart = page.locator(".chart svg").first
     assert box(chart).width < PHONE["width"]
-    assert "Only acks=all" in page.locator("figcaption").inner_text()
+    assert "Only acks=all" in page.locator("figcaption").first.inner_text()
 
-    page.locator(".chart div").click()
+    page.locator(".chart div").first.click()
     assert box(chart).width > 700
     assert page.evaluate("document.scrollingElement.scrollWidth") <= PHONE["width"]
 
