@@ -5,6 +5,7 @@ use crate::site::BUILD_MODULE;
 
 const INSTALL_CLIENTS: &str = "tests/suites/clients/install";
 const INSTALL_KAFKA: &str = "tests/suites/kafka/kafka install";
+const INSTALL_PLAYWRIGHT: &str = "tests/suites/pages/install";
 const BUILD_PACKAGES: &str = "packages/build";
 
 /// Each subject should take about half an hour on two cores. `.github/workflows/long.yml` has a job
@@ -478,7 +479,7 @@ const RELEASE: &[Suite] = &[
         name: "pages",
         about: "pages in a real browser",
         needs: &["chromium"],
-        steps: &["tests/suites/pages/run $FAULTLINE"],
+        steps: &[INSTALL_PLAYWRIGHT, "target/pages-venv/bin/pytest tests/suites/pages"],
     },
     Suite {
         name: "web",
@@ -490,7 +491,13 @@ const RELEASE: &[Suite] = &[
         name: "web-pages",
         about: "the playground with that module, in a real browser",
         needs: &["clang", "chromium"],
-        steps: &[BUILD_MODULE, "tests/suites/pages/run $FAULTLINE $MODULE"],
+        steps: &[
+            BUILD_MODULE,
+            INSTALL_PLAYWRIGHT,
+            // The other pages do not load the module.
+            "target/pages-venv/bin/pytest tests/suites/pages --module=$MODULE \
+             -k 'playground or site'",
+        ],
     },
     Suite {
         name: "packages",
