@@ -10,6 +10,9 @@ use faultline_config::ClientProfile;
 /// Your cluster is read from its files or from its brokers, and simulated with its real placement
 /// of replicas. Each broker, disk and zone fails in turn. The fixes are simulated too, and written
 /// for Kafka's tools. Faultline sends only requests that read, and never applies a fix.
+///
+/// Only the files on the command line are opened. Scripts, images, application code, the
+/// environment and other services are not looked at.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -25,10 +28,10 @@ Examples:
 
 Exit codes:
   0  the report is written, and the policy holds. With --restart: the restart is safe
-  1  the policy is broken, a plan cannot end, something becomes less safe, or the restart is not
-     safe
-  2  wrong usage, or a file that is not understood. Or the inputs cannot tell: a pass of a rule,
-     of --baseline or of --restart would rest on an assumed value or on a partial input
+  1  the policy is broken, a plan cannot end, or the restart is not safe. With --baseline:
+     something became less safe, or a topic or node has vanished
+  2  wrong usage, or a file that is not understood. Or a rule, --baseline or --restart needs a
+     fact that is missing or unresolved. The message says what to give
   3  a run could not finish")]
 pub struct AssessArgs {
     /// server.properties, the output of `kafka-topics --describe` or `kcat -L -J`, a Compose file,
@@ -63,7 +66,7 @@ pub struct AssessArgs {
     /// writes no file.
     #[arg(long, value_name = "ID", conflicts_with_all = ["require", "policy", "baseline", "open"])]
     pub restart: Option<String>,
-    /// Print only what became safer or less safe since this report.json, as Markdown.
+    /// Print only what has changed since this report.json, as Markdown.
     #[arg(long, value_name = "FILE")]
     pub baseline: Option<PathBuf>,
     /// A rule that must hold: 'payments.* survives any zone', or 'logs loses nothing in any

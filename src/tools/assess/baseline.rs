@@ -1,14 +1,17 @@
 //! Compares an assessment with an earlier one, for a pull request.
+//!
+//! Only a judged fact can fail the comparison. Other modelled settings are listed with their
+//! values, and a report has nothing else to compare.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_inventory::{
-    Config, INTERNAL, Inventory, Known, NodeId, Origin, Partition, Storage, Team,
+    Config, INTERNAL, Inventory, JUDGED, Known, NodeId, Origin, Partition, Storage, Team,
 };
-use faultline_protocol::defect::Release;
 use faultline_report::Language;
 use faultline_scenario::settings::is_among;
 use indexmap::IndexMap;
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use super::classes::{self, MIN_ISR, Settings, UNCLEAN};
@@ -32,7 +35,9 @@ struct Shape {
     kafka: String,
     spare_votes: isize,
     storage: BTreeMap<String, Storage>,
-    unjudged: BTreeMap<String, Config>,
+    brokers: usize,
+    volumes: BTreeSet<String>,
+    other_settings: BTreeMap<String, Config>,
     defaults: BTreeMap<String, Config>,
 }
 
@@ -58,6 +63,8 @@ struct Topic {
     is_stopped: bool,
     incidents: BTreeMap<String, Verdict>,
     protection: Config,
+    assumed_keys: BTreeSet<String>,
+    is_placed: bool,
 }
 
 #[derive(Deserialize)]
@@ -71,8 +78,10 @@ struct Restart {
 pub struct Comparison {
     pub less_safe: Vec<Text>,
     pub safer: Vec<Text>,
-    /// What only one side assumes or lacks. The comparison does not pass then.
+    /// The facts that the comparison needs and lacks. It does not pass then.
     pub missing: Vec<Text>,
+    /// The changes of modelled settings that are not judged. They never fail the comparison.
+    pub other_changes: Vec<Text>,
 }
 
 /// The settings of a topic that protect its records, also where no incident shows a difference.
@@ -96,53 +105,38 @@ pub(super) fn protection(cluster: &Inventory, topic: &faultline_inventory::Topic
     values.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-/// The settings that [`protection`], [`defaults`] or the verdicts cover.
-pub(super) const JUDGED: &str = "acks min.insync.replicas unclean.leader.election.enable \
-    default.replication.factor offsets.topic.replication.factor transaction.state.log.min.isr \
-    transaction.state.log.replication.factor retention.ms retention.bytes log.retention.ms \
-    log.retention.bytes offsets.retention.minutes cleanup.policy log.cleanup.policy";
-
-/// The settings that only tune throughput.
-const TUNING: &str = "*num.partitions *compression.* linger.ms batch.size buffer.memory client.id \
-    num.*.threads num.replica.fetchers *segment.bytes *index.bytes *index.interval.bytes \
-    *index.size.max.bytes preallocate log.retention.check.interval.ms";
-
 const PRODUCER: &str = "producer of";
 
-/// All other given settings, by their owner. Nothing says which of two values is the safer one.
-pub(super) fn unjudged(cluster: &Inventory) -> BTreeMap<String, Config> {
-    // A key of a profile that is not assessed follows its place, as in `profile dev: linger.ms`.
-    let is_tuning = |key: &str| is_among(TUNING, key.rsplit(": ").next().unwrap_or(key));
-    let own = |config: &Config, unread: Option<&Config>| {
-        let all = config.iter().chain(unread.into_iter().flatten());
-        let all = all.filter(|(key, _)| !is_among(JUDGED, key) && !is_tuning(key));
-        Config::from_iter(all.map(|(key, value)| (key.clone(), value.clone())))
-    };
-    let teams = cluster.teams.iter().map(|Team { pattern, producers, .. }| {
-        let unread = Some(&producers.unread_of_producer);
-        (format!("{PRODUCER} {pattern}"), own(&producers.producer, unread))
-    });
-    let topics = cluster.topics.iter().map(|topic| {
-        let mut parts = own(&topic.config, Some(&topic.unread));
-        parts.extend(assumed_settings(cluster, topic));
-        (format!("topic {}", topic.name), parts)
-    });
-    let common = [
-        (format!("{PRODUCER} *"), own(&cluster.producer, Some(&cluster.unread_of_producer))),
-        ("broker".to_owned(), own(&cluster.config, None)),
-    ];
-    itertools::chain!(teams, topics, common, cluster.unread.clone()).collect()
+/// The modelled settings that are not [`JUDGED`], by their owner.
+pub(super) fn other_settings(cluster: &Inventory) -> BTreeMap<String, Config> {
+    let mut owners = BTreeMap::new();
+    owners.insert("broker".to_owned(), cluster.config.value.clone());
+    owners.insert(format!("{PRODUCER} *"), cluster.producer.value.clone());
+    for Team { pattern, producers, .. } in &cluster.teams {
+        owners.insert(format!("{PRODUCER} {pattern}"), producers.producer.value.clone());
+    }
+    for topic in cluster.topics.iter() {
+        owners.insert(format!("topic {}", topic.name), topic.config.value.clone());
+    }
+
+    for config in owners.values_mut() {
+        config.retain(|key, _| !is_among(JUDGED, key));
+    }
+    owners
 }
 
-/// The values of [`protection`] that a topic inherits from brokers whose settings no input has.
-fn assumed_settings(cluster: &Inventory, topic: &faultline_inventory::Topic) -> Config {
-    let is_assumed = |key: &str| match key {
-        "replication.factor" | "acks" => false,
+/// The keys of [`protection`] that a topic inherits from brokers whose settings no input has.
+pub(super) fn assumed_keys(
+    cluster: &Inventory,
+    topic: &faultline_inventory::Topic,
+) -> BTreeSet<String> {
+    let is_assumed = |key: &String| match key.as_str() {
+        "acks" => false,
+        "replication.factor" => topic.has_assumed_factor,
         "compaction" => cluster.origin_of(topic, "cleanup.policy") == Origin::Assumed,
         _ => cluster.origin_of(topic, key) == Origin::Assumed,
     };
-    let assumed = protection(cluster, topic).into_iter().filter(|(key, _)| is_assumed(key));
-    assumed.map(|(key, value)| (format!("assumed {key}"), value)).collect()
+    protection(cluster, topic).into_keys().filter(is_assumed).collect()
 }
 
 /// What protects a topic that is created later, by its name. A listing does not show this.
@@ -164,8 +158,10 @@ pub(super) fn defaults(cluster: &Inventory) -> BTreeMap<String, Config> {
         values.retain(|key, _| {
             key != "acks" && !(topic.is_internal() && is_among("retention.* compaction", key))
         });
-        // Kafka does not create a topic with more replicas than there are brokers.
+        // Kafka does not create a topic with more replicas than there are brokers, so its other
+        // settings protect nothing.
         if cluster.brokers.is_read() && factor as usize > cluster.brokers.len() {
+            values.clear();
             values.insert("replication.factor".to_owned(), "0".to_owned());
         }
         Some((name.to_owned(), values))
@@ -196,6 +192,21 @@ fn changed_protection(old: Option<&Config>, new: &Config) -> Vec<(bool, Text)> {
         Some((safety(key, after) < safety(key, before), text))
     };
     new.iter().filter_map(change).collect()
+}
+
+impl Gap {
+    /// Whether the cluster may have topics or nodes that the inputs do not show.
+    fn may_hide_parts(&self) -> bool {
+        use Missing::{Controllers, RestOfFile, WholeFile, WholeListing};
+        matches!(self.kind, WholeFile | RestOfFile | WholeListing | Controllers)
+    }
+
+    /// Whether a baseline with this gap may show its cluster as less safe than it was. A change for
+    /// the worse could then pass.
+    fn may_hide_safer_past(&self) -> bool {
+        use Missing::{Agreement, Controllers, Quorum, Settings, Value, WholeListing};
+        matches!(self.kind, Value | WholeListing | Settings | Agreement | Controllers | Quorum)
+    }
 }
 
 impl Baseline {
@@ -292,59 +303,130 @@ impl Baseline {
         for ((is_worse, storage), nodes) in self.changed_storage(&now) {
             note(is_worse, say!("changed-storage", storage, names = some(nodes, 20)));
         }
-        let is_gone = |old: &&Topic| !old.is_assumed && now.topic(&old.name).is_none();
-        let gone = some(self.all_topics().filter(is_gone).map(|topic| &topic.name), 20);
-        let own = assessment.gaps.iter().zip(&now.gaps).filter(|(_, gap)| !self.shares(gap));
-        // A baseline that assumed acks=all was no less safe than anything that follows it.
-        let former = self.gaps.iter().filter(|it| it.kind != Missing::Acks && !now.shares(it));
-        comparison.missing = itertools::chain!(
-            own.map(|(gap, _)| gap.text.clone()),
-            former.map(|gap| say!("changed-gap", why = gap.text)),
-            gone.map(|names| say!("changed-gone", names)),
-            some(self.changed_unjudged(&now), 20).map(|names| say!("changed-unjudged", names)),
-            some(now.unknown_files(), 20).map(|names| say!("changed-unknown", names))
-        )
-        .collect();
+
+        // A topic or a node may only seem to have vanished, because an input has become partial.
+        let vanished = self.vanished(&now);
+        let mut may_hide_parts = false;
+        for (gap, worded) in now.gaps.iter().zip(&assessment.gaps) {
+            if self.needs(gap, !vanished.is_empty()) {
+                comparison.missing.push(worded.text.clone());
+                may_hide_parts |= gap.may_hide_parts();
+            }
+        }
+        if may_hide_parts {
+            comparison.missing.extend(vanished);
+        } else {
+            comparison.less_safe.extend(vanished);
+        }
+
+        for gap in &self.gaps {
+            if gap.may_hide_safer_past() && !now.shares(gap) {
+                comparison.missing.push(say!("changed-gap", why = gap.text));
+            }
+        }
+        if let Some(names) = some(self.assumed_on_one_side(&now), 20) {
+            comparison.missing.push(say!("changed-assumed", names));
+        }
+
+        comparison.other_changes = self.other_changes(&now);
         comparison
     }
 
-    /// Each as `broker: key (1 → 2)`. A setting that is not given is `-`.
-    fn changed_unjudged(&self, now: &Baseline) -> Vec<String> {
-        // A node may leave with replicas that no input shows.
-        let gone = self.cluster.storage.keys().filter(|id| !now.cluster.storage.contains_key(*id));
-        let mut changed = Vec::from_iter(gone.map(|id| format!("node ({id} → -)")));
-        let [before, after] = [self, now].map(|it| &it.cluster.kafka);
-        if after.parse::<Release>().ok() < before.parse().ok() {
-            changed.push(format!("Kafka ({before} → {after})"));
-        }
-        let owners = self.cluster.unjudged.keys().chain(now.cluster.unjudged.keys());
-        for owner in std::collections::BTreeSet::from_iter(owners) {
-            let [Some(before), Some(after)] = [self, now].map(|it| it.unjudged_of(owner)) else {
-                continue;
-            };
-            for key in std::collections::BTreeSet::from_iter(before.keys().chain(after.keys())) {
-                let [old, new] = [before, after].map(|it| it.get(key).map_or("-", String::as_str));
-                changed.extend((old != new).then(|| format!("{owner}: {key} ({old} → {new})")));
+    /// Whether the comparison needs what the new side lacks.
+    fn needs(&self, gap: &Gap, has_vanished_parts: bool) -> bool {
+        let is_new = !self.shares(gap);
+        match gap.kind {
+            // The same variable can have a different value on each side.
+            Missing::Value => true,
+            Missing::RestOfFile => is_new && has_vanished_parts,
+            Missing::Zones => is_new && self.incidents.iter().any(|it| it.kind == Kind::Zone),
+            Missing::Placement => {
+                gap.topics.iter().filter_map(|name| self.topic(name)).any(|old| old.is_placed)
             }
+            Missing::WholeFile
+            | Missing::WholeListing
+            | Missing::Quorum
+            | Missing::Agreement
+            | Missing::Operator
+            | Missing::Settings
+            | Missing::Release
+            | Missing::Controllers
+            | Missing::States
+            | Missing::Topics
+            | Missing::Acks => is_new,
         }
-        changed
     }
 
-    /// Each as `node 1: /scripts`. Such files may have changed, even if both sides lack them.
-    fn unknown_files(&self) -> impl Iterator<Item = String> {
-        self.cluster.unjudged.iter().flat_map(|(owner, parts)| {
-            let unknown = parts.iter().filter(|(_, it)| *it == faultline_inventory::UNKNOWN);
-            unknown.map(move |(path, _)| format!("{owner}: {path}"))
-        })
+    /// Names the topics, nodes and volumes that only the baseline has.
+    fn vanished(&self, now: &Baseline) -> Vec<Text> {
+        let mut sentences = Vec::new();
+        let topics = self.all_topics().filter(|it| !it.is_assumed && now.topic(&it.name).is_none());
+        if let Some(names) = some(topics.map(|topic| &topic.name), 20) {
+            sentences.push(say!("vanished-topics", names));
+        }
+
+        // A node without a number is assumed, or is a server of ZooKeeper. The votes cover those.
+        let old = &self.cluster;
+        let new = &now.cluster;
+        let numbered = old.storage.keys().filter(|id| matches!(id.parse(), Ok(NodeId::Number(_))));
+        let nodes = numbered.filter(|id| !new.storage.contains_key(*id));
+        if let Some(names) = some(nodes, 20) {
+            sentences.push(say!("vanished-nodes", names));
+        } else if new.brokers < old.brokers {
+            sentences.push(say!("vanished-brokers", before = old.brokers, after = new.brokers));
+        }
+
+        // Without any volume, either the storage has changed or the inputs do not show volumes.
+        if !new.volumes.is_empty()
+            && let Some(names) = some(old.volumes.difference(&new.volumes), 20)
+        {
+            sentences.push(say!("vanished-volumes", names));
+        }
+        sentences
+    }
+
+    /// Each as `orders: retention.ms`.
+    fn assumed_on_one_side(&self, now: &Baseline) -> Vec<String> {
+        let mut names = Vec::new();
+        for new in now.all_topics() {
+            let Some(old) = self.topic(&new.name) else { continue };
+            for key in old.assumed_keys.symmetric_difference(&new.assumed_keys) {
+                names.push(format!("{}: {key}", new.name));
+            }
+        }
+        names
+    }
+
+    /// Each as `broker: key (1 → 2)`. A setting that is not given is `-`.
+    fn other_changes(&self, now: &Baseline) -> Vec<Text> {
+        let mut lines = Vec::new();
+        if self.cluster.kafka != now.cluster.kafka {
+            lines.push(format!("Kafka ({} → {})", self.cluster.kafka, now.cluster.kafka));
+        }
+
+        let owners = self.cluster.other_settings.keys().chain(now.cluster.other_settings.keys());
+        for owner in owners.sorted().dedup() {
+            let Some(before) = self.other_settings_of(owner) else { continue };
+            let Some(after) = now.other_settings_of(owner) else { continue };
+
+            for key in before.keys().chain(after.keys()).sorted().dedup() {
+                let old = before.get(key).map_or("-", String::as_str);
+                let new = after.get(key).map_or("-", String::as_str);
+                if old != new {
+                    lines.push(format!("{owner}: {key} ({old} → {new})"));
+                }
+            }
+        }
+        lines.into_iter().map(Text::verbatim).collect()
     }
 
     /// Topics without a producer of their own have the common one.
-    fn unjudged_of(&self, owner: &str) -> Option<&Config> {
-        let common = || self.cluster.unjudged.get(&format!("{PRODUCER} *"));
-        self.cluster
-            .unjudged
-            .get(owner)
-            .or_else(|| common().filter(|_| owner.starts_with(PRODUCER)))
+    fn other_settings_of(&self, owner: &str) -> Option<&Config> {
+        let owners = &self.cluster.other_settings;
+        if owner.starts_with(PRODUCER) && !owners.contains_key(owner) {
+            return owners.get(&format!("{PRODUCER} *"));
+        }
+        owners.get(owner)
     }
 
     fn topic(&self, name: &str) -> Option<&Topic> {
@@ -376,11 +458,19 @@ impl Baseline {
 
     /// Each difference of one topic, and whether it is for the worse.
     fn differences(&self, old: Option<&Topic>, now: &Baseline, new: &Topic) -> Vec<(bool, Text)> {
+        // An assumed topic stands for the brokers' defaults, which are compared by themselves.
+        if old.is_none() && new.is_assumed {
+            return Vec::new();
+        }
+
         let mut all = Vec::new();
         if old.is_some_and(|old| old.is_stopped) != new.is_stopped {
             all.push((new.is_stopped, say!("changed-writes", is_stopped = new.is_stopped)));
         }
         all.extend(changed_protection(old.map(|it| &it.protection), &new.protection));
+        // With an assumed placement, the number of harmful incidents only follows the numbers of
+        // brokers and partitions.
+        let is_placed = new.is_placed && old.is_some_and(|old| old.is_placed);
         let earlier = old.map(|old| self.verdicts(old));
         for (kind, (after, ways)) in now.verdicts(new) {
             let Some(earlier) = &earlier else {
@@ -409,7 +499,7 @@ impl Baseline {
                         after = after.text()
                     ),
                 ));
-            } else if after != Verdict::Safe && ways != ways_before {
+            } else if is_placed && after != Verdict::Safe && ways != ways_before {
                 all.push((
                     ways > ways_before,
                     say!(
@@ -437,10 +527,11 @@ impl Comparison {
         let text: String = sections
             .map(|(heading, lines)| super::render::bullets(&heading, lines, language))
             .collect();
-        if text.is_empty() {
+        let judged = if text.is_empty() {
             format!("{}\n", say!("unchanged").get(language))
         } else {
             text.trim_start().to_owned()
-        }
+        };
+        judged + &super::render::bullets(&say!("other-changes"), &self.other_changes, language)
     }
 }

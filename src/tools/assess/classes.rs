@@ -320,6 +320,10 @@ impl Outcome {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cell {
     pub outcome: Outcome,
+    /// The same without the loss of the metadata, which is reported once for the whole cluster.
+    pub own: Outcome,
+    /// The part of the loss that a run has shown.
+    pub simulated_lost_ms: u64,
     /// The number of its worst partition.
     pub worst: usize,
     /// The number of its partitions that lose records or stop.
@@ -402,43 +406,60 @@ impl<'a> Bench<'a> {
         }
         self.simulate(cluster, &batches)?;
         let cell = |incident: &Incident, topic: &(&Topic, _)| {
-            let outcome = |(class, partition): (&Class, &Partition)| {
-                let mut simulated = self.known[class];
-                // A producer stays with a deposed leader if its metadata comes from the same site.
-                // Only some runs have such a producer, so a run without one proves nothing.
-                simulated.stops |= class.kind == Kind::Split
-                    && class.isr[0].is_some()
-                    && class.settings.acks == "all";
-                if partition.leader.is_none() {
-                    simulated = Outcome { stops: true, never_began: true, ..Outcome::default() };
-                }
-                // A run shows this loss only if the partition takes writes.
-                if incident.destroys_metadata
-                    || incident.destroys(cluster, &in_sync(cluster, partition))
-                {
-                    (simulated.lost_ms, simulated.stops) = (Outcome::EVERYTHING, true);
-                }
-                simulated
-            };
-            let outcomes = Vec::from_iter(
-                classes(incident, topic).iter().zip(topic.0.partitions.iter()).map(outcome),
-            );
-            Cell {
-                outcome: outcomes.iter().fold(Outcome::default(), |all, one| all.and(*one)),
-                worst: (0..outcomes.len())
-                    .rev()
-                    .max_by_key(|index| (outcomes[*index].lost_ms, outcomes[*index].stops))
-                    .unwrap_or(0),
-                harmed: outcomes
-                    .iter()
-                    .filter(|outcome| outcome.verdict() != Verdict::Safe)
-                    .count(),
-            }
+            self.cell(cluster, incident, topic.0, &classes(incident, topic))
         };
         Ok(topics
             .iter()
             .map(|topic| incidents.iter().map(|incident| cell(incident, topic)).collect())
             .collect())
+    }
+
+    /// Joins the runs of a topic's partitions, and adds the harm that no run can show.
+    fn cell(
+        &self,
+        cluster: &Inventory,
+        incident: &Incident,
+        topic: &Topic,
+        classes: &[Class],
+    ) -> Cell {
+        let destroyed = Outcome { lost_ms: Outcome::EVERYTHING, stops: true, ..Outcome::default() };
+        let mut cell = Cell::default();
+        let mut worst_harm = (0, false);
+
+        for (number, (class, partition)) in classes.iter().zip(topic.partitions.iter()).enumerate()
+        {
+            let mut outcome = self.known[class];
+            if partition.leader.is_none() {
+                outcome = Outcome { stops: true, never_began: true, ..Outcome::default() };
+            }
+            let simulated_lost_ms = outcome.lost_ms;
+
+            // A producer stays with a deposed leader if its metadata comes from the same site.
+            // Only some runs have such a producer, so a run without one proves nothing.
+            outcome.stops |=
+                class.kind == Kind::Split && class.isr[0].is_some() && class.settings.acks == "all";
+            // A run shows this loss only if the partition takes writes.
+            if incident.destroys(cluster, &in_sync(cluster, partition)) {
+                outcome = outcome.and(destroyed);
+            }
+            if !incident.is_of_controller(cluster) {
+                cell.own = cell.own.and(outcome);
+                cell.simulated_lost_ms = cell.simulated_lost_ms.max(simulated_lost_ms);
+            }
+
+            if incident.destroys_metadata {
+                outcome = outcome.and(destroyed);
+            }
+            cell.outcome = cell.outcome.and(outcome);
+            cell.harmed += usize::from(outcome.verdict() != Verdict::Safe);
+
+            let harm = (outcome.lost_ms, outcome.stops);
+            if harm > worst_harm {
+                worst_harm = harm;
+                cell.worst = number;
+            }
+        }
+        cell
     }
 
     fn simulate(&mut self, cluster: &Inventory, batches: &[Batch<'_>]) -> Result<(), AssessError> {

@@ -1,7 +1,7 @@
 //! What an answer does not cover. All of it follows from the origins in the inventory, and from
 //! what a scenario omits.
 
-use faultline_inventory::{INTERNAL, Inventory, Known, Node, Origin, State, Topic};
+use faultline_inventory::{DoubtKind, INTERNAL, Inventory, Known, Node, Origin, State, Topic};
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +54,10 @@ pub struct Gap {
 pub enum Missing {
     /// A file is cut off, or only partly understood.
     WholeFile,
+    /// A file of settings is understood, but there may be more of it.
+    RestOfFile,
+    /// A judged setting is a variable.
+    Value,
     WholeListing,
     Quorum,
     /// A listing differs from the `KafkaTopic`.
@@ -71,6 +75,14 @@ pub enum Missing {
 }
 
 impl Missing {
+    fn of(doubt: DoubtKind) -> Missing {
+        match doubt {
+            DoubtKind::Unclear => Missing::WholeFile,
+            DoubtKind::MayContinue => Missing::RestOfFile,
+            DoubtKind::Unresolved => Missing::Value,
+        }
+    }
+
     pub(super) fn name(self) -> &'static str {
         self.into()
     }
@@ -123,7 +135,7 @@ pub fn gaps(cluster: &Inventory, question: &Question<'_>) -> Vec<Gap> {
     let unclear =
         teams.flat_map(|nth| &cluster.teams[nth].producers.unclear).chain(&cluster.unclear);
     let filters = cluster.filters.iter().filter(|_| question.is_open);
-    let signs = (unclear.map(|sign| (Missing::WholeFile, sign)))
+    let signs = (unclear.map(|sign| (Missing::of(sign.kind), sign)))
         .chain(filters.map(|sign| (Missing::WholeListing, sign)))
         .map(|(kind, sign)| (kind, Some(sign.reason.clone()), Text::verbatim(sign)));
     let of_machines = of_machines(cluster, question).into_iter();
@@ -183,10 +195,15 @@ fn of_machines(cluster: &Inventory, question: &Question<'_>) -> Vec<(Missing, Te
     let is_placed = |voter: &Node| {
         cluster.broker(voter.id).is_none() && voter.rack.as_ref().is_some_and(Known::is_read)
     };
-    let are_known =
-        controllers.is_read() || cluster.has_zookeeper || controllers.iter().all(is_placed);
+    let are_known = controllers.is_read()
+        || cluster.has_zookeeper && !controllers.is_assumed()
+        || controllers.iter().all(is_placed);
     // The only voter may be on any broker. Its loss stops elections, and its disk has all topics.
-    let needs_voters = question.forbids_stops || question.has(|it| it.kind == Kind::Disk);
+    // A server of ZooKeeper is never a part of a broker.
+    let needs_voters = question.forbids_stops && !cluster.has_zookeeper
+        || question.has(|it| it.kind == Kind::Disk);
+    let ask_for_voters =
+        || if cluster.has_zookeeper { say!("gap-zookeeper") } else { say!("gap-controllers") };
     // Files of settings describe a cluster whose nodes are all up. A listing describes a moment.
     let is_moment = cluster.topics.iter().any(|topic| topic.partitions.is_read());
     let rests_on_unseen = |incident: &Incident| {
@@ -200,7 +217,7 @@ fn of_machines(cluster: &Inventory, question: &Question<'_>) -> Vec<(Missing, Te
     let gaps = [
         (Missing::Quorum, cluster.is_quorum_silent.then(|| say!("quorum-silent"))),
         (Missing::Zones, zones(cluster).filter(|_| question.has(|it| it.zone.is_some()))),
-        (Missing::Controllers, (!are_known && needs_voters).then(|| say!("gap-controllers"))),
+        (Missing::Controllers, (!are_known && needs_voters).then(ask_for_voters)),
         (
             Missing::States,
             (needs_states && question.has(rests_on_unseen)).then(|| say!("quorum-unseen")),

@@ -6,8 +6,7 @@ use faultline_scenario::settings::is_among;
 
 use super::*;
 
-mod compose_files;
-mod on_spring;
+mod commits;
 mod signs;
 
 const RULE: &str = "led* survives any disk";
@@ -249,36 +248,6 @@ fn each_change_for_the_worse_fails_against_a_baseline() {
     }
 }
 
-/// No list of dangerous keys is complete, so a key that is not known to be harmless must not pass.
-#[test]
-#[ignore = "a sweep, which `cargo xtask test tools` runs"]
-fn no_change_that_is_not_understood_passes_against_a_baseline() {
-    let [listing, properties, _, compose, producer] = cases();
-    let service = ["profiles: [full]", "volumes_from: [k1]", "configs: [server]", "future_key: 1"];
-    let service = service.map(|key| (&compose, "  k3:\n", format!("  k3:\n    {key}\n")));
-    let spring = ["group.local", "include"].map(|key| {
-        let active = format!("  profiles.active: local\n  profiles.{key}: fast\n");
-        let fast = "---\nspring:\n  config.activate.on-profile: fast\n  kafka.producer.acks: 1\n";
-        (&producer, "acks: all\n", format!("acks: all\n{active}{fast}"))
-    });
-    let others = [
-        (&compose, "d3:/data", "d2:/data"),
-        (&properties, "log.dirs=/data", "controlled.shutdown.enable=false"),
-        (&properties, "log.dirs=/data", "replica.lag.time.max.ms=600000"),
-        (&listing, "preallocate=true", "max.message.bytes=100"),
-        (&producer, "retries: 5000", "retries: 1"),
-        (&producer, "  kafka:\n", "  kafka:\n    bootstrap-servers: a:9092\n"),
-    ];
-    let others = others.map(|(case, old, new)| (case, old, new.to_owned()));
-    for (case, old, new) in service.into_iter().chain(spring).chain(others) {
-        let good = serde_json::json!(assessed(&case.read(&case.files[0]).expect("it is valid")));
-        let baseline: Baseline = serde_json::from_value(good).expect("it is a report");
-        let Some(worse) = case.read(&case.changed((old, &new))) else { continue };
-        let Comparison { less_safe, missing, .. } = baseline.compare(&assessed(&worse));
-        assert!(!less_safe.is_empty() || !missing.is_empty(), "{new}");
-    }
-}
-
 fn compared(before: &Inventory, after: &Inventory) -> Comparison {
     let baseline: Baseline =
         serde_json::from_value(serde_json::json!(assessed(before))).expect("it is a report");
@@ -293,7 +262,7 @@ fn each_setting_that_counts_as_judged_is_compared_beside_a_listing() {
     case.files[1] = LISTING.to_owned();
     let read = |line: String| case.read(&format!("{PROPERTIES}{line}\n"));
     let keys = faultline_config::BrokerConfig::default().entries();
-    let keys = Vec::from_iter(keys.keys().filter(|key| is_among(baseline::JUDGED, key)));
+    let keys = Vec::from_iter(keys.keys().filter(|key| is_among(faultline_inventory::JUDGED, key)));
     assert!(keys.len() >= 10, "{keys:?}");
     for key in keys {
         let values = ["2", "1", "false", "true", "delete", "compact"];
@@ -310,72 +279,6 @@ fn each_setting_that_counts_as_judged_is_compared_beside_a_listing() {
         let [before, after] = [3, 4].map(|it| cases()[2].read(&factor(it)).expect("it is valid"));
         assert_ne!(compared(&before, &after).less_safe, [], "{prefix}");
     }
-}
-
-/// Each line of these files that ends in a comment is changed, and then removed. The comparison
-/// must pass if that comment is `harmless`, and otherwise it must not.
-#[test]
-#[ignore = "a sweep, which `cargo xtask test tools` runs"]
-fn only_a_harmless_line_may_change_without_failing_the_comparison() {
-    const SCRIPT: &str = "kafka-topics --create --replication-factor $FACTOR";
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let read = |text: &str, script: &str| {
-        let [file, producer] = ["cluster", "producer"].map(|it| directory.path().join(it));
-        let lines = text.lines().map(|line| line.split(" # ").next().unwrap_or(line));
-        let text = String::from_iter(lines.flat_map(|line| [line, "\n"]));
-        let files = [(&file, &*text), (&producer, "acks=all\n")];
-        for (path, text) in files.into_iter().chain([(&directory.path().join("topics.sh"), script)])
-        {
-            std::fs::write(path, text).expect("it is writable");
-        }
-        let inputs = Inputs { files: vec![file], producer: Some(producer), ..Inputs::default() };
-        faultline_inventory::read(&inputs).ok()
-    };
-    let mut wrong = Vec::new();
-    let files = [
-        include_str!("gate_tests/compose.yaml"),
-        include_str!("gate_tests/strimzi.yaml"),
-        include_str!("gate_tests/server.properties"),
-    ];
-    for text in files {
-        let good = read(text, SCRIPT).expect("it is valid");
-        let mut usual = assessed(&good);
-        let baseline: Baseline =
-            serde_json::from_value(serde_json::json!(usual)).expect("it is a report");
-        let mut passes = |text: &str, script| {
-            let Some(cluster) = read(text, script) else { return false };
-            // Most changes reach no simulation, so it need not run again.
-            let Comparison { less_safe, missing, .. } = if good
-                == (Inventory { unread: good.unread.clone(), dated: good.dated, ..cluster.clone() })
-            {
-                usual.cluster.unjudged = baseline::unjudged(&cluster);
-                baseline.compare(&usual)
-            } else {
-                baseline.compare(&assessed(&cluster))
-            };
-            less_safe.is_empty() && missing.is_empty()
-        };
-        assert!(passes(text, SCRIPT));
-        assert_eq!(
-            passes(text, "kafka-topics --create --replication-factor 1"),
-            !text.contains("topics.sh")
-        );
-        let lines = Vec::from_iter(text.lines());
-        for (nth, line) in lines.iter().enumerate() {
-            let Some((value, mark)) = line.rsplit_once(" # ") else { continue };
-            let changed = match value.trim_end().strip_suffix(char::is_numeric) {
-                Some(rest) => format!("{rest}{}", u8::from(!value.ends_with('1'))),
-                None => format!("{value}x"),
-            };
-            for new in [changed.as_str(), ""] {
-                let text = [&lines[..nth], &[new], &lines[nth + 1..], &[""]].concat().join("\n");
-                if passes(&text, SCRIPT) != (mark == "harmless") {
-                    wrong.push(format!("`{line}` became `{new}`"));
-                }
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]

@@ -85,6 +85,7 @@ impl Assessment {
             stopped,
             self.last_holders(),
             self.of_machines(),
+            self.lost_metadata(),
             of_topics,
             groups
         )
@@ -160,6 +161,13 @@ impl Assessment {
         itertools::chain!(states, self.weak_quorum(), ephemeral, impossible).collect()
     }
 
+    /// Names the incidents that destroy the metadata. The sentences on topics leave that loss out.
+    fn lost_metadata(&self) -> Option<Text> {
+        let incidents = self.incidents.iter().filter(|incident| incident.destroys_metadata);
+        let names = some(incidents.map(|incident| &incident.name), 4)?;
+        Some(say!("metadata-lost", names, has_one_copy = self.cluster.controllers == 1))
+    }
+
     /// Says so if the controllers have no majority, or if one node or one zone can take it.
     pub(super) fn weak_quorum(&self) -> Option<Text> {
         let cluster = Some(&self.inventory).filter(|cluster| !cluster.controllers.is_assumed())?;
@@ -167,11 +175,8 @@ impl Assessment {
             (doubts::voters(cluster), cluster.controllers.len(), cluster.spare_votes(|_| false));
         if spare <= 0 {
             let up = cluster.controllers.iter().filter(|voter| voter.is_up()).count();
-            let disk =
-                self.incidents.iter().find(|it| it.kind == Kind::Disk && it.destroys_metadata);
             return Some(say!(
                 "quorum-weak",
-                disk = disk.map(|incident| &incident.name),
                 voters,
                 up,
                 all,
@@ -194,7 +199,13 @@ impl Assessment {
     fn of_topics(&self) -> Vec<Text> {
         let has_zones = !self.cluster.zones.is_empty();
         let kinds = if has_zones { [Kind::Zone, Kind::CutOff] } else { [Kind::Broker, Kind::Disk] };
-        let incidents = || self.incidents.iter().filter(|incident| kinds.contains(&incident.kind));
+        let incidents = || {
+            self.incidents
+                .iter()
+                .filter(|it| kinds.contains(&it.kind) && !it.is_of_controller(&self.inventory))
+        };
+        let worst_own =
+            |topic: &TopicResult| incidents().map(|it| topic.own[&it.name].verdict()).max();
         let worst =
             |topic: &TopicResult| incidents().map(|incident| topic.incidents[&incident.name]).max();
         let (safe, all) = (
@@ -207,7 +218,7 @@ impl Assessment {
         let internal = [Verdict::Loses, Verdict::Stops].into_iter().filter_map(|verdict| {
             let harmed = self
                 .counted()
-                .filter(|(topic, it)| topic.is_internal() && worst(it) == Some(verdict));
+                .filter(|(topic, it)| topic.is_internal() && worst_own(it) == Some(verdict));
             Some(say!(
                 "harm-internal",
                 names = some(harmed.map(|(topic, _)| doubts::name(topic)), 2)?,
@@ -250,8 +261,8 @@ impl Assessment {
                     .count()
             };
             [
-                with(|topic, name| topic.incidents[name] == Verdict::Loses),
-                with(|topic, name| topic.stops.contains(name)),
+                with(|topic, name| topic.own[name].verdict() == Verdict::Loses),
+                with(|topic, name| topic.own[name].stops),
             ]
         };
         let of = |kinds: &[Kind]| {

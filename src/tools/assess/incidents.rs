@@ -69,11 +69,18 @@ pub struct Incident {
     /// A majority of the controllers is still up and connected. An incident by role hits as many of
     /// them as it can.
     pub keeps_quorum: bool,
-    /// It destroys the last copy of the metadata, and with it every topic.
+    /// It destroys the last copy of the metadata, and with it every topic. It is false if the
+    /// number of voters is not known.
     pub destroys_metadata: bool,
 }
 
 impl Incident {
+    /// Whether it is the failure of a dedicated controller, although its kind speaks of a broker.
+    pub(super) fn is_of_controller(&self, cluster: &Inventory) -> bool {
+        matches!(self.kind, Kind::Broker | Kind::Disk)
+            && self.nodes.iter().all(|id| cluster.broker(*id).is_none())
+    }
+
     /// Whether it empties the disks of all these nodes.
     pub(super) fn destroys(&self, cluster: &Inventory, holders: &[NodeId]) -> bool {
         let is_hit = |node: &Node| self.nodes.contains(&node.id);
@@ -99,7 +106,7 @@ pub fn all(cluster: &Inventory) -> (Vec<Incident>, Vec<(Kind, Text)>) {
         let keeps_quorum = cluster.spare_votes(|voter| nodes.contains(&voter.id)) >= 0;
         let zone = zone.map(str::to_owned);
         let it = Incident { name, kind, nodes, zone, keeps_quorum, destroys_metadata: false };
-        let destroys_metadata = !cluster.controllers.is_assumed() && it.destroys(cluster, &voters);
+        let destroys_metadata = cluster.controllers.is_read() && it.destroys(cluster, &voters);
         Incident { destroys_metadata, ..it }
     };
     let of_zone = |name: String, kind: Kind, zone: &str| {

@@ -118,8 +118,10 @@ pub struct Shape {
     pub spare_votes: isize,
     /// The storage of each node, by its id.
     pub storage: BTreeMap<String, Storage>,
-    /// The given settings that no verdict covers, of the brokers, the producers and each topic.
-    pub unjudged: BTreeMap<String, faultline_inventory::Config>,
+    /// The places outside the nodes that hold their data.
+    pub volumes: BTreeSet<String>,
+    /// The modelled settings that are not judged, of the brokers, the producers and each topic.
+    pub other_settings: BTreeMap<String, faultline_inventory::Config>,
     /// What the brokers' settings give a new topic and each internal one, by its name.
     pub defaults: BTreeMap<String, faultline_inventory::Config>,
 }
@@ -140,6 +142,13 @@ pub struct TopicResult {
     pub acks: &'static str,
     /// The values of the settings that protect its records, under Kafka's names.
     pub protection: Config,
+    /// The keys of `protection` that it inherits from brokers whose settings no input has.
+    pub assumed_keys: BTreeSet<String>,
+    /// An input shows where its replicas are.
+    pub is_placed: bool,
+    /// What each incident does to it, apart from the loss of the metadata.
+    #[serde(skip)]
+    own: BTreeMap<String, Outcome>,
     /// The file that a pattern of `--producer` has selected.
     pub producer_file: Option<String>,
     /// The verdict for each incident, by its name.
@@ -170,6 +179,12 @@ pub struct Class {
     /// The scenario of the least that harms it, as a file of [`Assessment::files`].
     pub watch: Option<String>,
     pub fix: Option<Fix>,
+    /// The least kind of incident in which a run lost records, with [`Outcome::lost_ms`].
+    #[serde(skip)]
+    simulated_loss: Option<(Kind, u64)>,
+    /// The least kind of incident that destroys all copies of some partition.
+    #[serde(skip)]
+    wiped_by: Option<Kind>,
     /// The kinds of incident in which some topic stops.
     #[serde(skip)]
     stops: BTreeSet<Kind>,
@@ -245,6 +260,9 @@ impl Survey {
             partitions: topic.partitions.len(),
             acks: Settings::of(&self.cluster, topic).acks,
             protection: baseline::protection(&self.cluster, topic),
+            assumed_keys: baseline::assumed_keys(&self.cluster, topic),
+            is_placed: !topic.partitions.is_assumed(),
+            own: cells().map(|(incident, cell)| (incident.name.clone(), cell.own)).collect(),
             producer_file: self
                 .cluster
                 .team_of(&topic.name)
@@ -402,8 +420,11 @@ impl Assessment {
 
     /// Whether a rule, the plan or the comparison lacks the evidence to pass.
     pub fn cannot_tell(&self) -> bool {
-        use doubts::Missing::{Settings, WholeFile, Zones};
-        let is_open = self.gaps.iter().any(|gap| matches!(gap.kind, Zones | Settings | WholeFile));
+        use doubts::Missing::{RestOfFile, Settings, Value, WholeFile, Zones};
+        let is_open = self
+            .gaps
+            .iter()
+            .any(|gap| matches!(gap.kind, Zones | Settings | WholeFile | RestOfFile | Value));
         self.policy.iter().any(|check| !check.missing.is_empty())
             || self.worse_after_plan.is_some() && is_open
             || self.comparison.as_ref().is_some_and(|it| !it.missing.is_empty())
@@ -432,7 +453,8 @@ impl Shape {
             partitions,
             spare_votes: cluster.spare_votes(|_| false),
             storage: cluster.machines().map(|node| (node.id.to_string(), node.storage)).collect(),
-            unjudged: baseline::unjudged(cluster),
+            volumes: cluster.volumes.clone(),
+            other_settings: baseline::other_settings(cluster),
             defaults: baseline::defaults(cluster),
         }
     }
@@ -476,11 +498,13 @@ impl Class {
         let (nth, cluster) = (topics[0], &now.cluster);
         let (mut lost_ms, mut stops, mut zones) =
             (BTreeMap::new(), BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut simulated_losses = BTreeMap::new();
+        let mut wiped_by = None;
         for (column, Incident { kind, zone, .. }) in now.incidents.iter().enumerate() {
-            let outcomes = || topics.iter().map(|nth| now.cells[*nth][column].outcome);
+            let cells = || topics.iter().map(|nth| now.cells[*nth][column]);
             let harms = [
-                (Verdict::Loses, outcomes().any(|it| it.lost_ms > 0)),
-                (Verdict::Stops, outcomes().any(|it| it.stops)),
+                (Verdict::Loses, cells().any(|it| it.own.lost_ms > 0)),
+                (Verdict::Stops, cells().any(|it| it.own.stops)),
             ];
             for (harm, _) in harms.into_iter().filter(|(_, occurs)| *occurs) {
                 stops.extend((harm == Verdict::Stops).then_some(*kind));
@@ -488,7 +512,13 @@ impl Class {
                 zones.entry((*kind, harm)).or_default().extend(zone);
             }
             let most = lost_ms.entry(*kind).or_insert(0);
-            *most = outcomes().map(|it| it.lost_ms).fold(*most, u64::max);
+            *most = cells().map(|it| it.outcome.lost_ms).fold(*most, u64::max);
+
+            let most = simulated_losses.entry(*kind).or_insert(0);
+            *most = cells().map(|it| it.simulated_lost_ms).fold(*most, u64::max);
+            if wiped_by.is_none() && cells().any(|it| it.own.lost_ms == Outcome::EVERYTHING) {
+                wiped_by = Some(*kind);
+            }
         }
         lost_ms.retain(|_, ms| *ms > 0);
         let names = |most| {
@@ -515,6 +545,8 @@ impl Class {
                 .collect(),
             watch: watch(now, nth).map(|file| files.push_mut(file).0.clone()),
             fix: advice.fix(topics),
+            simulated_loss: simulated_losses.into_iter().find(|(_, ms)| *ms > 0),
+            wiped_by,
             stops,
             zones,
             names: [3, 2]

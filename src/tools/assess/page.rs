@@ -192,6 +192,7 @@ impl Assessment {
                 date.map(|date| date.format("%F %R UTC").to_string()))),
             findings => words(Text::paragraph(self.findings())),
             reservations => words(Text::paragraph(self.reservations())),
+            not_looked_at => self.restarts.not_looked_at.get(language),
             actions => Value::from(Serde(Vec::from_iter(actions))),
             classes => Value::from(Serde(Vec::from_iter(self.classes.iter().map(class)))),
             prefixes => Value::from(Serde(self.prefixes(language))),
@@ -220,6 +221,7 @@ impl Assessment {
             TestCase::new(name, status)
         };
         let mut suite = TestSuite::new("assess");
+        suite.set_system_out(&*self.restarts.not_looked_at);
         for check in &self.policy {
             let mut case = case(&check.rule, check.broken_by.iter().map(Text::to_string).collect());
             if !check.missing.is_empty() {

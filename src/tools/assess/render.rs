@@ -46,6 +46,11 @@ fn write(text: &mut String, Section { heading, lines }: &Section, look: Look) {
 }
 
 impl Assessment {
+    /// The line on what was not looked at, as a paragraph of its own.
+    fn boundary(&self, language: Language) -> String {
+        format!("\n{}\n", self.restarts.not_looked_at.get(language))
+    }
+
     /// The sections below the tables.
     fn sections(&self, view: &View) -> impl Iterator<Item = Section> {
         itertools::chain!(
@@ -104,6 +109,7 @@ impl Assessment {
         };
         text += &format!("\n{}\n", look.paint(color, verdict.trim_end()));
         wrap(&mut text, self.sentence.get(language), "", look);
+        text += &self.boundary(language);
         write(&mut text, &self.first_actions(), look);
         text += &format!("\n{}", self.grid(look));
         wrap(&mut text, say!("legend").get(language), "", look);
@@ -135,7 +141,8 @@ impl Assessment {
         let policy = self.policy_section();
         Some(
             self.comparison.as_ref()?.markdown(view.language)
-                + &bullets(&policy.heading, &policy.lines, view.language),
+                + &bullets(&policy.heading, &policy.lines, view.language)
+                + &self.boundary(view.language),
         )
     }
 
@@ -156,6 +163,7 @@ impl Assessment {
             escaped(&self.verdict(), language),
             escaped(&self.sentence, language)
         );
+        text += &self.boundary(language);
         text += &(section(self.first_actions()) + &section(self.understood()));
         let grid = table([heading].into_iter().chain(self.classes.iter().map(row)), language);
         text += &format!("\n{grid}\n{}\n", say!("legend").get(language));

@@ -24,6 +24,8 @@ pub struct Restarts {
     /// Sentences on what was not checked.
     #[serde(rename = "restart_limits")]
     pub limits: Vec<Text>,
+    /// The line on what no answer of `assess` covers.
+    pub not_looked_at: Text,
 }
 
 /// What an orderly restart of one node does now.
@@ -76,7 +78,12 @@ impl Restarts {
         }
         let named = cluster.machines().filter(|node| matches!(node.id, NodeId::Number(_)));
         let nodes = Vec::from_iter(named.map(|node| Restart::of(cluster, node, &hosted[&node.id])));
-        Restarts { order: order(cluster, &nodes, &hosted), limits: limits(cluster), nodes }
+        Restarts {
+            order: order(cluster, &nodes, &hosted),
+            limits: limits(cluster),
+            not_looked_at: say!("not-looked-at"),
+            nodes,
+        }
     }
 
     /// Keeps only the answer for one node, which the inputs need not show.

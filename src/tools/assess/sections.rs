@@ -5,7 +5,7 @@ use faultline_report::Language;
 use faultline_report::chart::duration;
 use itertools::Itertools as _;
 
-use super::classes::{MIN_ISR, Settings};
+use super::classes::{MIN_ISR, Outcome, Settings};
 use super::words::{Text, say, some};
 use super::{Assessment, Class, Kind, Verdict, doubts, is_avoidable};
 
@@ -107,20 +107,29 @@ impl Class {
         }
     }
 
+    /// The least loss that a run has shown, and the least that destroys all records.
+    fn losses(&self) -> Option<Text> {
+        let mut sentences = Vec::new();
+        if let Some((kind, ms)) = self.simulated_loss {
+            let span = (ms != Outcome::EVERYTHING).then(|| duration(ms * 1_000));
+            sentences.push(say!("least-loss", when = self.clause(kind, Verdict::Loses), span));
+        }
+        if let Some(kind) = self.wiped_by
+            && self.simulated_loss != Some((kind, Outcome::EVERYTHING))
+        {
+            sentences.push(say!("loses-all", when = kind.clause()));
+        }
+
+        if sentences.is_empty() {
+            return None;
+        }
+        Some(Text::paragraph(sentences))
+    }
+
     pub(super) fn section(&self, all: &Assessment, view: &View) -> Section {
         let topic = &all.inventory.topics[self.nth];
         let names = some(&self.topics, usize::MAX)
             .filter(|names| view.is_verbose && self.topics.len() > 1 && *names != self.names);
-        let loss = self.lost_ms.first_key_value().map(|(kind, ms)| {
-            say!(
-                "least-loss",
-                when = self.clause(*kind, Verdict::Loses),
-                span = ms.map(|ms| duration(ms * 1_000))
-            )
-        });
-        let wiped =
-            self.lost_ms.iter().find_position(|(_, ms)| ms.is_none()).filter(|(nth, _)| *nth > 0);
-        let wiped = wiped.map(|(_, (kind, _))| say!("loses-all", when = kind.clause()));
         let stops = self.stops.iter().filter(|kind| kind.is_single());
         let stops =
             some(stops.map(|kind| say!("when", when = self.clause(*kind, Verdict::Stops))), 9);
@@ -128,7 +137,7 @@ impl Class {
         let lines = [
             names,
             topic.is_internal().then(|| while_stopped(topic)),
-            loss.map(|loss| Text::paragraph([loss].into_iter().chain(wiped))),
+            self.losses(),
             stops.map(|whens| say!("stops", whens)),
             self.fix.as_ref().map(|fix| fix.text(&self.verdicts)).or(no_fix),
             self.watch.as_ref().map(|file| say!("watch", directory = view.directory, file)),

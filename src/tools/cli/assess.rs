@@ -81,6 +81,7 @@ fn restart(restarts: &Restarts, format: Format) -> anyhow::Result<Exit> {
             for line in restarts.answers() {
                 faultline_report::wrap(&mut text, line.get(look.language), "", look);
             }
+            text += &format!("{}\n", restarts.not_looked_at.get(look.language));
         }
     }
     print(&text)?;

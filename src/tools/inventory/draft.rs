@@ -7,10 +7,9 @@ use faultline_config::Scope;
 use faultline_scenario::settings::{self, Entry, Refusal, Sorter, is_among, listed, yaml};
 use itertools::Itertools as _;
 
-use crate::unread::{INPUT, checksum};
 use crate::{
-    Config, Doubt, Error, Inventory, Known, Node, NodeId, Origin, Storage, Topic, foreign, listing,
-    strimzi,
+    Config, Doubt, DoubtKind, Error, Inventory, JUDGED, Known, Node, NodeId, Origin, Platform,
+    Storage, Topic, compose, foreign, listing, strimzi, variables,
 };
 
 pub(crate) type Nodes = BTreeMap<NodeId, Node>;
@@ -94,6 +93,15 @@ const CLIENT_HINT: &str = "these are the settings of a client. Give the file wit
 const SHAPE: &str = "broker.rack controller.quorum.voters controller.quorum.bootstrap.servers \
      metadata.log.dir log.dir";
 
+const COMPOSE: &str = "Compose file";
+const STRIMZI: &str = "Strimzi's resources";
+const PROPERTIES: &str = "server.properties";
+
+/// Whether no verdict can be given without the value of a setting.
+pub(crate) fn is_needed(key: &str) -> bool {
+    is_among(JUDGED, key) || is_among("flush.* log.flush.interval.* eligible.leader.*", key)
+}
+
 impl Draft {
     pub fn read_cluster(&mut self, path: &Path) -> Result<(), Error> {
         self.read_file(path, |draft, text, whole| {
@@ -102,7 +110,10 @@ impl Draft {
             let last = whole.rsplit('\n').next().unwrap_or(whole).trim();
             // JSON shows its own end, and so does the last column of a listing.
             if !last.is_empty() && !text.trim_start().starts_with('{') && !listing::is_whole(text) {
-                draft.doubt(
+                // A tool ends its last line, but a person often does not.
+                let is_edited = [COMPOSE, STRIMZI, PROPERTIES].contains(&kind);
+                draft.doubt_of_kind(
+                    if is_edited { DoubtKind::MayContinue } else { DoubtKind::Unclear },
                     "the last line has no line break, so the file may be cut off. If it is whole, \
                      add one.",
                 );
@@ -143,7 +154,27 @@ impl Draft {
 
     /// Notes that the file is not understood well enough for a gate to pass.
     pub fn doubt(&mut self, text: impl std::fmt::Display) {
-        let doubt = Doubt { file: Some(self.place.clone()), reason: text.to_string() };
+        self.doubt_of_kind(DoubtKind::Unclear, text);
+    }
+
+    /// The line is no part of the reason, so a comparison recognizes a doubt that has moved.
+    pub fn doubt_in_line(&mut self, line: usize, text: impl std::fmt::Display) {
+        let place = format!("{}, line {line}", self.place);
+        self.inventory.unclear.push(Doubt::unclear(Some(place), text.to_string()));
+    }
+
+    /// Notes that a value which the verdict needs is a variable.
+    pub fn unresolved(&mut self, key: &str) {
+        let step = match self.inventory.platform {
+            Platform::Compose { .. } => compose::RESOLVE,
+            Platform::Strimzi { .. } => "Give the output of `kubectl get -o yaml`",
+            Platform::Tools => "Fill it in, or read the cluster with --bootstrap-server",
+        };
+        self.doubt_of_kind(DoubtKind::Unresolved, format!("`{key}` is a variable. {step}."));
+    }
+
+    pub fn doubt_of_kind(&mut self, kind: DoubtKind, text: impl std::fmt::Display) {
+        let doubt = Doubt { file: Some(self.place.clone()), reason: text.to_string(), kind };
         if !self.inventory.unclear.contains(&doubt) {
             self.inventory.unclear.push(doubt);
         }
@@ -157,6 +188,16 @@ impl Draft {
             Some(same) => same.insert_str(same.len() - end.len(), &format!(", {}", self.place)),
             None => notes.push(format!("{}{end}", self.place)),
         }
+    }
+
+    /// Returns the modelled settings. The values of all others are dropped here.
+    pub fn sort(&mut self, scope: Scope, entries: Vec<Entry>) -> Result<Config, Refusal> {
+        for entry in &entries {
+            if is_needed(&entry.key) && entry.value.contains('$') {
+                self.unresolved(&entry.key);
+            }
+        }
+        self.sorter.sort(scope, entries)
     }
 
     /// Notes what an input says about a subject. Two inputs must not say different things.
@@ -217,7 +258,6 @@ impl Draft {
         self.add_topics(name, other.topics.value.into_iter().filter(|topic| !topic.is_assumed()));
         let own = &mut self.inventory;
         (own.client, own.producer) = (other.client, other.producer);
-        own.unread_of_producer = other.unread_of_producer;
         (own.active_controller, own.is_quorum_silent) =
             (other.active_controller, other.is_quorum_silent);
         own.groups = other.groups.or(own.groups.take());
@@ -226,9 +266,6 @@ impl Draft {
         own.notes.extend(other.notes);
         own.filters.extend(other.filters);
         own.unclear.extend(other.unclear);
-        for (owner, parts) in other.unread {
-            self.leave_unread(&owner, parts);
-        }
     }
 
     /// Adds a broker or a controller. A rack that was read replaces an assumed one.
@@ -323,7 +360,7 @@ impl Draft {
                     ),
                 )
             };
-            settings::with_defaults(text, ":-").trim().parse::<i32>().map_err(refusal)
+            variables::with_defaults(text).trim().parse::<i32>().map_err(refusal)
         };
         let id = find("node.id")
             .or(find("broker.id"))
@@ -347,8 +384,8 @@ impl Draft {
                 number(entry, voter.split('@').next().unwrap_or(voter)).map(NodeId::from)
             };
             let voters: Vec<NodeId> = entry.value.split(',').map(id).try_collect()?;
-            if entry.value.contains("${") {
-                self.doubt("`controller.quorum.voters` has a placeholder. Fill it in.");
+            if variables::hides_voters(&entry.value) {
+                self.unresolved(&entry.key);
             }
             // The role alone gives no vote.
             if is_voter && own.is_some_and(|own| !voters.contains(&own)) {
@@ -374,7 +411,7 @@ impl Draft {
             let other = self.advertisers.insert(address.to_owned(), id);
             if let Some(other) = other.filter(|other| *other != id) {
                 self.doubt(format!(
-                    "the nodes {other} and {id} both advertise {address}, so clients there reach \
+                    "the nodes {other} and {id} advertise one address, so clients there reach \
                      only one of them."
                 ));
             }
@@ -397,32 +434,19 @@ impl Draft {
         self.has_settings = true;
         self.rackless.extend((is_broker && text("broker.rack").is_none()).then_some(id));
         self.dedicated.extend(id.filter(|_| !is_broker));
-        if let Some(version) = text("inter.broker.protocol.version") {
+        if let Some(version) = text("inter.broker.protocol.version")
+            && !version.contains('$')
+        {
             self.versions.insert((
                 Sign::Protocol,
                 version.to_owned(),
                 "inter.broker.protocol.version".to_owned(),
             ));
         }
-        let owner = id.map_or(INPUT.to_owned(), |id| format!("node {id}"));
-        for Entry { key, value, .. } in &entries {
-            if key == "controller.quorum.voters" {
-                // A voter that only one side has is counted with the votes.
-                for (voter, address) in value.split(',').filter_map(|it| it.split_once('@')) {
-                    let part = ("address".to_owned(), checksum(address.trim()));
-                    self.leave_unread(&format!("voter {} of {owner}", voter.trim()), [part]);
-                }
-            } else if is_among("*log.dir* *.bootstrap.servers", key)
-                || key == "broker.rack" && (id.is_none() || rack.is_none())
-            {
-                self.leave_unread(&owner, [(key.clone(), checksum(value))]);
-            }
-        }
         entries.retain(|entry| {
             !is_among(SHAPE, &entry.key) && (entry.key != "log.dirs" || entry.value.contains(','))
         });
-        let (config, unread) = self.sort(Scope::Broker, entries)?;
-        self.leave_unread(&owner, unread);
+        let config = self.sort(Scope::Broker, entries)?;
         self.non_brokers.extend((!is_broker).then(|| name.clone()));
         self.configs.push((name, config));
         Ok((id, is_broker))
@@ -452,16 +476,19 @@ impl Draft {
         if is_yaml(text) {
             let documents = match yaml::parse(text) {
                 Ok(documents) => documents,
+                Err(refusal) if text.lines().any(|line| line.starts_with("services:")) => {
+                    return Err(compose::with_next_step(refusal));
+                }
                 Err(refusal) => return Err(foreign.unwrap_or(refusal)),
             };
             return match documents.as_slice() {
-                [file] if file.at("services").exists() => {
-                    self.compose(file).map(|()| "Compose file")
+                [file] if file.at("services").exists() || file.at("include").exists() => {
+                    self.compose(file).map(|()| COMPOSE).map_err(compose::with_next_step)
                 }
                 _ if documents.iter().any(|file| file.at("spring").exists()) => {
                     Err(Refusal::new(first, CLIENT_HINT))
                 }
-                _ if self.strimzi_resources(&documents)? => Ok("Strimzi's resources"),
+                _ if self.strimzi_resources(&documents)? => Ok(STRIMZI),
                 _ => Err(foreign.unwrap_or(Refusal::new(
                     first,
                     format!("this is no kind of file that Faultline knows. {EXPECTED}"),
@@ -475,7 +502,7 @@ impl Draft {
         })?;
         match settings::check_scope(Scope::Broker, &entries) {
             Ok(()) if !entries.is_empty() => {
-                self.server(self.place.clone(), entries).map(|_| "server.properties")
+                self.server(self.place.clone(), entries).map(|_| PROPERTIES)
             }
             Err(Some(_)) => Err(Refusal::new(first, CLIENT_HINT)),
             _ => Err(Refusal::new(first, format!("expected a setting of a broker. {EXPECTED}"))),

@@ -3,7 +3,7 @@
 //!
 //! Nothing is guessed silently. A file that is not understood is an [`Error`], and each value
 //! carries its [`Origin`]. An inventory holds only keys that Faultline models, so it has no
-//! secrets.
+//! secrets. Only the files in [`Inputs`] are opened, and no variable is taken from the environment.
 
 mod complete;
 mod compose;
@@ -15,15 +15,13 @@ mod model;
 mod node;
 mod origin;
 mod producer;
-mod spring;
 mod strimzi;
 mod tables;
-mod unread;
+mod variables;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-pub use self::unread::UNKNOWN;
 use faultline_config::ClientProfile;
 use faultline_scenario::settings;
 pub use model::*;
@@ -59,7 +57,6 @@ pub struct Error(pub String);
 /// A file cannot be read or is not understood, or the inputs contradict each other.
 pub fn read(inputs: &Inputs) -> Result<Inventory, Error> {
     let mut draft = draft::Draft::default();
-    draft.leave_unread(unread::INPUT, []);
     if let Some(live) = &inputs.live {
         draft.adopt("the running cluster", live.clone());
     }

@@ -107,7 +107,7 @@ impl Draft {
     fn filtered_by(&mut self, filter: &str) {
         let reason =
             format!("its command has `{filter}`, so it lacks other topics. List them all.");
-        self.inventory.filters.push(crate::Doubt { file: Some(self.place.clone()), reason });
+        self.inventory.filters.push(crate::Doubt::unclear(Some(self.place.clone()), reason));
     }
 
     /// Reads the output of `kafka-topics --describe`. Tabs may be blanks, and the command may stand
@@ -132,7 +132,7 @@ impl Draft {
                 columns(text).ok_or_else(|| expected("a line that begins with `Topic:`"))?;
             let column = |name: &str| columns.get(name).map_or("", String::as_str);
             if let Ok(count) = column("PartitionCount").parse() {
-                let (value, unread) = self.sort(Scope::Topic, configs(line, column("Configs")))?;
+                let value = self.sort(Scope::Topic, configs(line, column("Configs")))?;
                 let config = Known {
                     value,
                     origin: if columns.contains_key("Configs") { origin } else { Origin::Assumed },
@@ -140,7 +140,7 @@ impl Draft {
                 topics.push((
                     line,
                     count,
-                    Topic { name: column("Topic").to_owned(), config, unread, ..Topic::default() },
+                    Topic { name: column("Topic").to_owned(), config, ..Topic::default() },
                 ));
                 continue;
             }
@@ -235,7 +235,7 @@ impl Draft {
                 let entries = std::mem::take(&mut config.value)
                     .into_iter()
                     .map(|(key, value)| Entry { line: 1, key, value });
-                (config.value, _) = self.sort(scope, entries.collect())?;
+                config.value = self.sort(scope, entries.collect())?;
             }
             self.adopt(&place, snapshot);
             Ok(Some("snapshot"))

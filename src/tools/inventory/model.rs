@@ -16,6 +16,13 @@ pub type Config = BTreeMap<String, String>;
 pub const INTERNAL: [(&str, &str); 2] =
     [("__consumer_offsets", "offsets.topic"), ("__transaction_state", "transaction.state.log")];
 
+/// The settings for which it is known which of two values is the safer one.
+pub const JUDGED: &str = "acks min.insync.replicas unclean.leader.election.enable \
+    default.replication.factor offsets.topic.replication.factor transaction.state.log.min.isr \
+    transaction.state.log.replication.factor retention.ms retention.bytes log.retention.ms \
+    log.retention.minutes log.retention.hours log.retention.bytes offsets.retention.minutes \
+    cleanup.policy log.cleanup.policy";
+
 /// A user's cluster. A *complete* inventory has a release, a broker, one to five controllers and a
 /// topic of the user's. Either all of its nodes have a rack or none has, and every replica is on
 /// one of its brokers.
@@ -74,11 +81,9 @@ pub struct Inventory {
     pub filters: Vec<Doubt>,
     /// Each sign that an input is cut off, or that a value which matters was not understood.
     pub unclear: Vec<Doubt>,
-    /// The checksums of the parts that no simulation uses, by their owner, such as `node 3`. A
-    /// comparison skips an owner that only one side has.
-    pub unread: BTreeMap<String, Config>,
-    /// The same for the settings of the producers.
-    pub unread_of_producer: Config,
+    /// The places outside the nodes that hold their data, such as the volumes of Compose.
+    #[serde(skip)]
+    pub volumes: BTreeSet<String>,
 }
 
 /// A reason not to rely on an input.
@@ -87,6 +92,26 @@ pub struct Doubt {
     /// `None` if it follows from several inputs.
     pub file: Option<String>,
     pub reason: String,
+    #[serde(default)]
+    pub kind: DoubtKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DoubtKind {
+    /// An input is partial, or is not understood.
+    #[default]
+    Unclear,
+    /// A file of settings is understood, but there may be more of it.
+    MayContinue,
+    /// A judged setting has a variable as its value.
+    Unresolved,
+}
+
+impl Doubt {
+    pub(crate) fn unclear(file: Option<String>, reason: String) -> Doubt {
+        Doubt { file, reason, kind: DoubtKind::Unclear }
+    }
 }
 
 impl fmt::Display for Doubt {
@@ -201,8 +226,7 @@ pub struct Team {
     pub pattern: String,
     pub file: String,
     pub topics: BTreeSet<String>,
-    /// It has only `client`, `producer`, `acks_place`, `may_have_old_acks`, `unclear` and
-    /// `unread_of_producer`.
+    /// It has only `client`, `producer`, `acks_place`, `may_have_old_acks` and `unclear`.
     pub producers: Inventory,
 }
 
@@ -226,9 +250,9 @@ pub struct Topic {
     /// Only a `KafkaTopic` shows it, and the Topic Operator may not apply that resource.
     #[serde(skip)]
     pub may_be_unapplied: bool,
-    /// The checksums of its settings that are not simulated.
-    #[serde(skip_serializing_if = "Config::is_empty")]
-    pub unread: Config,
+    /// It inherits its replication factor from brokers whose settings no input has.
+    #[serde(skip)]
+    pub has_assumed_factor: bool,
 }
 
 impl Topic {

@@ -10,14 +10,11 @@ use faultline_scenario::settings::{Entry, Refusal, is_among, listed, matters};
 
 use crate::complete::Settings;
 use crate::draft::{Draft, Sign};
-use crate::unread::leaves;
 use crate::{Config, Doubt, Known, NodeId, Origin, Platform, Storage, Topic};
 
 const SOURCE: &str = "Strimzi's resources";
 const READ_KINDS: &str = "Kafka KafkaNodePool KafkaTopic";
 const OTHER_KINDS: &str = "KafkaUser KafkaConnect* KafkaBridge KafkaMirrorMaker* KafkaRebalance";
-/// These resources of Kubernetes can change what a node keeps, or which nodes stop together.
-const AROUND_NODES: &str = "StorageClass PersistentVolume* PodDisruptionBudget NetworkPolicy";
 const APPLIED: &str = "The KafkaTopic's value is assessed.";
 const LISTED: &str = "The listed partitions are assessed.";
 const NOT_APPLIED: &str = "The cluster's value is assessed, because the Topic Operator adds \
@@ -53,21 +50,12 @@ impl Resources {
     }
 }
 
-/// The parts of a `spec` that are read, or that cannot change what a failure does. The parts of
-/// `spec.kafka` and `spec.zookeeper` are those of a pool.
-const UNDERSTOOD: &str = "config replicas roles partitions topicName version metadataVersion \
-    jmxOptions *logging *.metadata.labels metricsConfig *Probe \
-    storage.size storage.*.size storage.type storage.*.type storage.deleteClaim \
-    storage.*.deleteClaim kafkaExporter clusterCa clientsCa entityOperator.*Operator.resources \
-    entityOperator.userOperator kafka zookeeper";
-
 /// A topic whose placement is not known. The brokers' defaults apply to the counts that it lacks.
 pub(crate) struct Declared {
     pub name: String,
     pub partitions: Option<usize>,
     pub replicas: Option<usize>,
     pub config: Config,
-    pub unread: Config,
     /// The name of the resource, unless an annotation tells the Topic Operator to leave the topic
     /// alone.
     pub resource: Option<String>,
@@ -88,6 +76,8 @@ struct Pool {
     is_broker: bool,
     is_controller: bool,
     storage: Storage,
+    /// The start of the name of each persistent claim of a node, such as `data-0`.
+    claims: Vec<String>,
 }
 
 impl Draft {
@@ -112,24 +102,17 @@ impl Draft {
                     || is_among(READ_KINDS, kind)
                     || api.starts_with("kafka.strimzi.io/") && !is_among(OTHER_KINDS, kind);
                 if is_broken && !resource.at("items").exists() {
-                    self.doubt(format!(
-                        "the resource in line {} has no known `apiVersion` and `kind`.",
-                        resource.line
-                    ));
-                }
-                if is_among(AROUND_NODES, kind) {
-                    let parts = leaves(resource, "metadata status");
-                    self.leave_unread_in(&format!("{kind} {name}"), parts);
+                    self.doubt_in_line(
+                        resource.line,
+                        "this resource has no known `apiVersion` and `kind`.",
+                    );
                 }
                 others.extend((!["", "List"].contains(&kind)).then_some(kind));
                 continue;
             }
             is_found = true;
             if name.is_empty() || !spec.exists() || !spec.text.is_empty() {
-                self.doubt(format!(
-                    "the {kind} in line {} lacks its name or `spec`.",
-                    resource.line
-                ));
+                self.doubt_in_line(resource.line, format!("the {kind} lacks its name or `spec`."));
             }
             if !self.strimzi.has_kafka {
                 self.inventory.platform = Platform::Strimzi { has_cruise_control: false };
@@ -149,10 +132,8 @@ impl Draft {
                     "expected one cluster, and this resource belongs to a second one",
                 ));
             }
-            let mut unread = unread_of(resource);
             if kind != "KafkaTopic" {
                 let title = format!("{kind} {name}");
-                self.leave_unread_in(&title, std::mem::take(&mut unread));
                 if !self.strimzi.names.insert(title.clone()) {
                     let message =
                         format!("the {title} occurs twice. Give the output of `kubectl kustomize`");
@@ -181,14 +162,12 @@ impl Draft {
                     });
                 }
                 _ => {
-                    let (config, unread_config) = self.sort(Scope::Topic, config(spec)?)?;
-                    unread.extend(unread_config);
+                    let config = self.sort(Scope::Topic, config(spec)?)?;
                     self.strimzi.topics.push(Declared {
                         name: text_at(spec, "topicName").unwrap_or_else(|| name.clone()),
                         partitions: spec.count("partitions")?,
                         replicas: spec.count("replicas")?,
                         config,
-                        unread,
                         resource: is_managed(resource).then(|| name.clone()),
                         namespace: text_at(resource, "metadata/namespace"),
                         has_cluster_label: label.is_some(),
@@ -216,7 +195,7 @@ impl Draft {
                 if self.brokers.is_empty() {
                     return Err(reason.to_owned());
                 }
-                self.inventory.unclear.push(Doubt { file: None, reason: format!("{reason}.") });
+                self.inventory.unclear.push(Doubt::unclear(None, format!("{reason}.")));
             }
             return Ok(());
         }
@@ -226,6 +205,15 @@ impl Draft {
         let mut voters = Vec::new();
         let (mut free, mut brokers) = ((0..).filter(|id| !taken.contains(id)), BTreeSet::new());
         for pool in pools {
+            // A cluster or a pool with a new name gets new claims, which have none of its data.
+            if let Some(cluster) = &self.strimzi.cluster
+                && pool.size > 0
+            {
+                for claim in &pool.claims {
+                    self.inventory.volumes.insert(format!("{claim}-{cluster}-{}", pool.name));
+                }
+            }
+
             // Only the `Kafka` says whether the brokers know their zones.
             let mut zones =
                 pool.zones.iter().take(if self.strimzi.has_kafka { usize::MAX } else { 0 }).cycle();
@@ -275,10 +263,9 @@ impl Draft {
             self.zookeeper_storage = self.storage(spec.at("zookeeper"));
         }
         self.strimzi.unpooled = self.pool("kafka", kafka)?;
-        self.strimzi.is_rack_aware = kafka.at("rack").exists();
-        for part in ["kafka", "zookeeper"] {
-            self.leave_unread_in(part, leaves(spec.at(part), UNDERSTOOD));
-        }
+        // A rack for each machine says nothing about zones.
+        self.strimzi.is_rack_aware =
+            kafka.at("rack").exists() && !kafka.at("rack/topologyKey").text.ends_with("hostname");
         self.strimzi.has_kafka = true;
         self.inventory.platform =
             Platform::Strimzi { has_cruise_control: spec.at("cruiseControl").exists() };
@@ -348,23 +335,12 @@ impl Draft {
         topic.has_drifted = differences.iter().any(|difference| difference.ends_with(APPLIED));
         topic.config = Known { value: config, origin: topic.config.origin.min(Origin::AtLeast) };
         topic.resource = declared.resource;
-        topic.unread.extend(declared.unread);
         differences
     }
 }
 
 fn text_at(node: &Yaml, path: &str) -> Option<String> {
     Some(node.at(path).text.clone()).filter(|text| !text.is_empty())
-}
-
-/// A resource with a new name or place replaces the old one, and has none of its data.
-fn unread_of(resource: &Yaml) -> Config {
-    let mut unread = leaves(resource.at("metadata"), "");
-    unread.retain(|key, _| {
-        is_among("name namespace labels.strimzi.io/* annotations.strimzi.io/*", key)
-    });
-    unread.extend(leaves(resource.at("spec"), UNDERSTOOD));
-    unread
 }
 
 fn is_rejected(topic: &Yaml) -> bool {
@@ -422,7 +398,35 @@ fn config(spec: &Yaml) -> Result<Vec<Entry>, Refusal> {
         key: key.clone(),
         value: String::new(),
     });
-    Ok(config.entries().into_iter().chain(empty).collect())
+
+    let mut entries = config.entries();
+    for entry in &mut entries {
+        if let Some(number) = integer_with_exponent(config.at(&entry.key)) {
+            entry.value = number.to_string();
+        }
+    }
+    entries.extend(empty);
+    Ok(entries)
+}
+
+/// Helm prints 2097152 as `2.097152e+06`. Without quotes, that is the same number in YAML.
+fn integer_with_exponent(node: &Yaml) -> Option<i64> {
+    if !node.is_plain || !node.text.contains("e+") {
+        return None;
+    }
+
+    let number: f64 = node.text.parse().ok()?;
+    (number.fract() == 0.0).then_some(number as i64)
+}
+
+fn claims(storage: &Yaml) -> Vec<String> {
+    let is_claim = |disk: &Yaml| disk.at("type").text == "persistent-claim";
+    if is_claim(storage) {
+        return vec!["data".to_owned()];
+    }
+
+    let disks = storage.at("volumes").values().filter(|disk| is_claim(disk));
+    disks.map(|disk| format!("data-{}", disk.at("id").text)).collect()
 }
 
 impl Draft {
@@ -434,7 +438,7 @@ impl Draft {
         };
         let types = || disks.iter().map(|disk| &disk.at("type").text);
         if disks.is_empty() || !types().all(|it| is_among("ephemeral persistent-claim", it)) {
-            self.doubt(format!("the `storage` below line {} has no known `type`.", spec.line));
+            self.doubt_in_line(spec.line, "the `storage` has no known `type`.");
         }
         let deletes =
             disks.iter().any(|disk| disk.at("deleteClaim").text.eq_ignore_ascii_case("true"));
@@ -461,6 +465,7 @@ impl Draft {
             is_broker: true,
             is_controller: false,
             storage: self.storage(spec),
+            claims: claims(spec.at("storage")),
         }))
     }
 }

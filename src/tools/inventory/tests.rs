@@ -292,7 +292,7 @@ fn clients_are_read_in_every_spelling() {
   datasource.password: x
   kafka:
     properties: { retry.backoff.ms: 7, linger.ms: 1 }
-    producer: { acks: '${ACKS:-1}', batchSize: 32KB, enable-auto: 1, properties: { '[linger.ms]': \
+    producer: { acks: -1, batchSize: 32KB, enable-auto: 1, properties: { '[linger.ms]': \
         10 } }
     consumer: { fetch-max-wait: 2s, isolation-level: READ-COMMITTED }
 ";
@@ -316,11 +316,6 @@ fn clients_are_read_in_every_spelling() {
     );
     assert_eq!(pairs(&one("producer", "spring.kafka.producer.acks=1").producer), "acks=1");
     assert_eq!(pairs(&one("producer", "acks=0").producer), "acks=0");
-    let profile = |name: &str, acks: u8| {
-        format!("---\nspring:\n  profiles: {name}\n  kafka.producer.acks: {acks}\n")
-    };
-    let profiles = format!("spring.profiles.active: a\n{}{}", profile("a", 1), profile("b", 0));
-    assert_eq!(pairs(&one("producer", &profiles).producer), "acks=1");
 
     let c = one("producer", "request.required.acks=1\nmessage.timeout.ms=10000");
     assert_eq!(
@@ -384,7 +379,7 @@ fn what_is_not_understood_is_refused_with_its_place() {
         ),
         ("producer", "mp.messaging.outgoing.orders.acks=1", "", "under Java's names"),
         ("a", "broker:\n  replicaCount: 6", "", "looks like Helm values"),
-        ("producer", profile, "", "line 5: this profile changes the producer"),
+        ("producer", profile, "", "line 6: `spring.kafka.producer.acks` depends on a profile"),
     ] {
         let error = try_read(&[(name, text)], racks).expect_err(text);
         assert!(error.contains(expected), "{error}");
@@ -639,10 +634,36 @@ fn zookeeper_is_ephemeral_if_a_tmpfs_may_hold_its_data() {
 }
 
 #[test]
-fn a_part_that_is_not_read_leaves_only_its_checksum() {
-    let text = "services:\n  k:\n    image: apache/kafka:4.1.0\n    \
-                environment: [KAFKA_CLIENT_PASSWORDS=first,hunter2,hunter2==]\n  init:\n    \
-                command: kafka-topics --create --password hunter2\n";
-    let inventory = format!("{:?}", one("compose.yml", text));
-    assert!(inventory.contains("init.command") && !inventory.contains("hunter2"), "{inventory}");
+fn a_producer_is_refused_only_if_something_unresolved_could_set_a_judged_key() {
+    let profile = "#---\nspring.config.activate.onProfile=prod\n";
+    let cases = [
+        ("", "spring.profiles.active=prod", Some("loads other files")),
+        ("", "spring.profiles.group.prod=eu", Some("loads other files")),
+        (profile, "spring.config.import[0]=more.yml", Some("loads other files")),
+        (profile, "spring.kafka.producer.properties[acks]=1", Some("depends on a profile")),
+        ("", "spring.kafka.producer.properties.acks=${ACKS:all}", Some("is a placeholder")),
+        ("", "spring.kafka.properties.enable.idempotence=@once@", Some("is a placeholder")),
+        ("", "spring.kafka.producer.ACKS=1", Some("occurs twice")),
+        ("", "spring.kafka.bootstrap-servers=${SERVERS}", None),
+        ("", "spring.kafka.producer.retries=${RETRIES}", None),
+        (profile, "spring.kafka.producer.batch-size=1", None),
+    ];
+
+    for (heading, line, reason) in cases {
+        let text = format!("spring.kafka.producer.acks=all\n{heading}{line}\n");
+        let result = try_read(&[("producer", &text)], "");
+        match reason {
+            Some(reason) => assert!(result.unwrap_err().contains(reason), "{line}"),
+            None => assert_eq!(pairs(&result.unwrap().producer), "acks=all", "{line}"),
+        }
+    }
+}
+
+#[test]
+fn each_refusal_of_a_compose_file_names_the_command_that_resolves_it() {
+    for rest in ["env_file: a", "ports: [\n", "ports: {\n]", "environment: [KAFKA_NODE_ID=$ID]"] {
+        let text = format!("services:\n  k:\n    image: apache/kafka\n    {rest}\n");
+        let error = try_read(&[("a", &text)], "").unwrap_err();
+        assert!(error.contains("`docker compose config`"), "{error}");
+    }
 }

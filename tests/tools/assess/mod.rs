@@ -1,5 +1,6 @@
 //! `faultline assess` on inputs that once got a wrong answer. They are in `tests/fixtures/assess`.
 
+mod boundary;
 mod generated;
 
 use std::fs;
@@ -152,7 +153,7 @@ fn a_baseline_fails_only_what_became_less_safe() {
 /// No simulation uses these parts of the inputs, so only the comparison can see them change.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
-fn a_baseline_passes_no_change_that_it_has_not_judged() {
+fn a_baseline_judges_each_node_and_no_other_service() {
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/assess");
     let node = |id: u32| {
         format!(
@@ -181,12 +182,12 @@ fn a_baseline_passes_no_change_that_it_has_not_judged() {
     let cases = [
         ("a.yml", &*compose, ["#k3", "profiles: [debug]"], "", 2),
         ("a.yml", &compose, ["604800000 #r3", "1000"], "", 2),
-        ("a.yml", &compose, ["factor 3", "factor 1"], "", 2),
-        ("a.yml", &compose, ["a: {}", "a: { driver_opts: { type: tmpfs } }"], "", 2),
-        ("a.yml", strimzi, ["Key: zone", "Key: hostname"], "", 2),
+        ("a.yml", &compose, ["factor 3", "factor 1"], "", 0),
+        ("a.yml", &compose, ["a: {}", "a: { driver_opts: { type: tmpfs } }"], "", 0),
+        ("a.yml", strimzi, ["Key: zone", "Key: hostname"], "", 1),
         ("a.yml", &dedicated, ["KAFKA_MIN_INSYNC_REPLICAS: 2 #c", ""], "", 2),
         ("server.properties", server, ["=3", "=1"], "", 1),
-        ("server.properties", server, ["=3", "=3"], team, 2),
+        ("server.properties", server, ["=3", "=3"], team, 0),
     ];
     for (name, text, [old, new], more, code) in cases {
         let directory = tempfile::tempdir().unwrap();
@@ -320,53 +321,4 @@ fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
             text(&output.stderr)
         );
     }
-}
-
-/// The service mounts the whole project, so it also gets the reports of earlier assessments.
-#[test]
-fn a_project_passes_against_its_baseline_until_a_mounted_file_changes() {
-    let project = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| fs::write(project.path().join(name), text).unwrap();
-    let code = |line: &str| {
-        let script = format!("assess() {{ \"$0\" assess --seeds 1 \"$@\"; }}; {line}");
-        let mut shell = Command::new("sh");
-        shell.current_dir(project.path()).args(["-c", &script, crate::FAULTLINE]);
-        shell.output().unwrap().status.code().unwrap()
-    };
-    write(
-        "compose.yaml",
-        "services:\n  kafka: {image: 'apache/kafka:4.1.0'}\n  \
-         init: {command: sh /s/a.sh, volumes: ['.:/s']}\n",
-    );
-    write("a.sh", "kafka-topics --create $(cat /s/$STAGE)");
-    write("prod", "--config retention.ms=-1");
-    assert_eq!(code("assess compose.yaml --format json >main.json"), 0);
-    assert_eq!(code("assess compose.yaml --baseline main.json"), 0);
-    assert_eq!(
-        code("export COMPOSE_FILE=compose.yaml:b; assess compose.yaml --baseline main.json"),
-        2
-    );
-    // A pipe does not say which folder has its mounts and its `.env`.
-    for (key, expected) in
-        [("volumes: [./s:/tmp]", 2), ("user: $A", 2), ("environment: [A]", 2), ("user: kafka", 0)]
-    {
-        let file = format!("services:\n  kafka: {{image: apache/kafka, {key}}}");
-        let piped = |rest| code(&format!("echo '{file}' | assess /dev/stdin {rest}"));
-        assert_eq!(piped("--format json >piped.json"), 0, "{key}");
-        assert_eq!(piped("--baseline piped.json"), expected, "{key}");
-    }
-    assert_eq!(code("assess compose.yaml --baseline main.json"), 0);
-    write("prod", "--config retention.ms=1000");
-    // A comparison must not overwrite its own baseline.
-    for folder in ["reports/assess", "./reports/../reports/assess", "$PWD/reports/assess"] {
-        assert_eq!(code(&format!("assess compose.yaml --baseline {folder}/report.json")), 2);
-    }
-    assert_eq!(code("assess compose.yaml --baseline main.json"), 2);
-    // The `.env` that names a file in another folder also has its variables.
-    fs::create_dir(project.path().join("d")).unwrap();
-    write("d/k.yaml", "services:\n  kafka: {image: apache/kafka, user: $A}\n");
-    write(".env", "COMPOSE_FILE=d/k.yaml\nA=1");
-    assert_eq!(code("assess d/k.yaml --format json >main.json"), 0);
-    assert_eq!(code("assess d/k.yaml --baseline main.json"), 0);
-    assert_eq!(code("echo 0 >>.env; assess d/k.yaml --baseline main.json"), 2);
 }

@@ -47,10 +47,8 @@ pub struct Sorter {
     /// The line and the file's own key of the entry that decides `acks`.
     pub acks: Option<(usize, String)>,
     unknown: BTreeSet<String>,
-    /// The values of the keys that are unknown or not simulated. They may be secrets.
-    pub unread: BTreeMap<String, String>,
     /// These keys have the default of a placeholder as their value.
-    pub defaulted: BTreeSet<String>,
+    defaulted: BTreeSet<String>,
 }
 
 /// The keys that cannot change what is lost or stopped: addresses, security, metrics, threads and
@@ -203,7 +201,6 @@ impl Sorter {
                 // quoted.
                 let is_key =
                     key.contains(['.', '_']) || suggestion.is_some() || !belongs_to.is_empty();
-                self.unread.extend(is_key.then(|| (key.to_owned(), value)));
                 self.unknown.insert(if is_key {
                     format!("{key}{hint}")
                 } else {
@@ -217,7 +214,6 @@ impl Sorter {
             self.harmless.insert(key.to_owned());
         } else {
             self.not_simulated.insert(key.to_owned());
-            self.unread.insert(key.to_owned(), value);
         }
         Ok(None)
     }

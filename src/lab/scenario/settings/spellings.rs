@@ -83,7 +83,6 @@ pub(super) fn to_java(
             let kind = if is_among(LIBRDKAFKA_HARMLESS, key) {
                 &mut sorter.harmless
             } else {
-                sorter.unread.insert(key.clone(), value.clone());
                 &mut sorter.not_simulated
             };
             kind.insert(key.clone());
@@ -135,7 +134,6 @@ fn from_spring(scope: Scope, entry: Entry, sorter: &mut Sorter) -> Option<(u8, E
         if lower.ends_with("acks") && super::matters(&lower) {
             return Some((0, entry));
         } else if lower.contains("kafka") && !lower.starts_with("logging.") {
-            sorter.unread.insert(lower, entry.value);
             sorter.unknown.insert(whole);
         }
         return None;
@@ -155,8 +153,6 @@ fn from_spring(scope: Scope, entry: Entry, sorter: &mut Sorter) -> Option<(u8, E
     {
         return None;
     } else if is_among("listener.* retry.* streams.*", rest) {
-        // Kafka Streams has producers, and creates topics.
-        sorter.unread.extend(rest.starts_with("streams.").then(|| (whole.clone(), value)));
         sorter.not_simulated.extend((scope == Scope::Consumer).then_some(whole));
         return None;
     } else {

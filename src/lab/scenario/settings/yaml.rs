@@ -12,13 +12,13 @@ use super::{Entry, Refusal};
 pub struct Yaml {
     pub line: usize,
     pub text: String,
-    /// This tells a null from an empty text in quotes.
-    pub is_null: bool,
+    /// It is a scalar without quotes, so it may be a number.
+    pub is_plain: bool,
     /// The items of a list have empty keys.
     pub items: Vec<(String, Yaml)>,
 }
 
-static ABSENT: Yaml = Yaml { line: 0, text: String::new(), is_null: false, items: Vec::new() };
+static ABSENT: Yaml = Yaml { line: 0, text: String::new(), is_plain: false, items: Vec::new() };
 
 /// Aliases can multiply the size of a document, and nesting uses the stack. Real files stay far
 /// below both limits.
@@ -30,6 +30,27 @@ const DEPTH_MAX: usize = 100;
 /// # Errors
 /// The text is no YAML, is nested too deeply, or repeats a key at the top of a document.
 pub fn parse(text: &str) -> Result<Vec<Yaml>, Refusal> {
+    let mut lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
+    let indentation = " ".repeat(2 * DEPTH_MAX);
+
+    // Compose accepts a closing bracket directly below its key, but the standard wants it indented.
+    loop {
+        let refusal = match parse_strictly(&lines.join("\n")) {
+            Ok(documents) => return Ok(documents),
+            Err(refusal) => refusal,
+        };
+
+        let Some(line) = lines.get_mut(refusal.line.saturating_sub(1)) else {
+            return Err(refusal);
+        };
+        if !line.trim_start().starts_with([']', '}']) || line.starts_with(&indentation) {
+            return Err(refusal);
+        }
+        line.insert_str(0, &indentation);
+    }
+}
+
+fn parse_strictly(text: &str) -> Result<Vec<Yaml>, Refusal> {
     let mut reader =
         Reader { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), copies: 0 };
     let mut documents = Vec::new();
@@ -123,8 +144,9 @@ impl Reader<'_> {
                 0
             }
             Event::Scalar(text, style, anchor, _) => {
-                node.is_null = style == ScalarStyle::Plain && ["", "~", "null"].contains(&&*text);
-                node.text = if node.is_null { String::new() } else { text.trim().to_owned() };
+                node.is_plain = style == ScalarStyle::Plain;
+                let is_null = node.is_plain && ["", "~", "null"].contains(&&*text);
+                node.text = if is_null { String::new() } else { text.trim().to_owned() };
                 anchor
             }
             Event::SequenceStart(anchor, _) => {

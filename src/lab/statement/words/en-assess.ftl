@@ -201,10 +201,11 @@ assess-quorum-weak = {$is_lost ->
         [read] {""}
        *[at-least] {" "}that the inputs show
         }), so the loss of one ends all elections.
-    }{$disk ->
-    [null] {""}
-   *[other] {" "}The metadata has one copy, so {$disk} loses every topic.
     }
+assess-metadata-lost = {$has_one_copy ->
+    [true] The metadata has one copy
+   *[false] The metadata is only on ephemeral storage
+    }, so every topic is lost in {$names}. This loss was not simulated.
 assess-quorum-zone = Zone {$zone} has {$inside} of the {$all} {$voters}, so its loss ends all elections.
 assess-quorum-lost-in = The {$voters} lose their majority in {$names}. No leader can be elected then.
 assess-quorum-kept = {$is_sure ->
@@ -438,6 +439,7 @@ assess-group-expires = It has no members, so without a new commit its offsets ex
 
 ## What an answer does not cover
 
+assess-not-looked-at = Not looked at: scripts, images, application code, the environment, other services.
 assess-doubt-zones = {$are_assumed ->
     [true] The zones are only assumed
    *[false] Zones were not checked
@@ -480,6 +482,8 @@ assess-gap = {$kind ->
     }
 assess-gap-controllers = No input lists the controllers, and the only one may share a broker's machine. Add the output
     of `kafka-metadata-quorum describe --replication`, or a server.properties with controller.quorum.voters.
+assess-gap-zookeeper = One address may stand for any number of ZooKeeper servers. List them all in zookeeper.connect,
+    or name each in --racks, as in zookeeper-A=ZONE.
 assess-assumed-release = Kafka {$release} is assumed. --kafka chooses another release.
 assess-assumed-brokers = {$origin ->
     [at-least] The inputs show {$number} broker{assess-s}, and there may be more.
@@ -563,13 +567,13 @@ assess-changed-storage = The data of these nodes now {$storage ->
     }: {$names}.
 assess-cannot-tell = Cannot tell
 assess-changed-gap = The baseline lacked what this assessment has, so make it again with the same inputs. It said: {$why}
-assess-changed-unjudged = No incident shows whether these changes are less safe: {$names}. If you accept them, make
-    the baseline again.
-assess-changed-unknown = These files cannot be compared: {$names}. They need a variable or another Compose
-    file, are unreadable, or are too many. Give the output of `docker compose config`, with the
-    names of the services that make up the cluster.
-assess-changed-gone = No input has these topics of the baseline: {$names}. If they were deleted on purpose, make
-    the baseline again.
+assess-changed-assumed = Only one side gives these values, and the other inherits them from unknown brokers: {$names}.
+    Add the brokers' settings, or the output of `kafka-topics --describe`, to both sides.
+assess-vanished-topics = These topics have vanished: {$names}.
+assess-vanished-nodes = These nodes have vanished: {$names}.
+assess-vanished-brokers = The number of brokers falls from {$before} to {$after}.
+assess-vanished-volumes = No node uses the data in these places any more: {$names}.
+assess-other-changes = Other changed settings
 
 ## The report of `faultline durability`
 

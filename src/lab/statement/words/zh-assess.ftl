@@ -182,10 +182,11 @@ assess-quorum-weak = {$is_lost ->
         [read] {""}
        *[at-least] 已知的{" "}
         }{$all} 个中有 {$up} 个），再少一个就无法选举。
-    }{$disk ->
-    [null] {""}
-   *[other] 元数据只有一份，{$disk} 会导致所有 Topic 丢失。
     }
+assess-metadata-lost = {$has_one_copy ->
+    [true] 元数据只有一份
+   *[false] 元数据只保存在临时存储上
+    }，因此发生 {$names} 时所有 Topic 都会丢失。这一后果未经模拟。
 assess-quorum-zone = {$all} 个 {$voters} 中有 {$inside} 个位于可用区 {$zone}，该可用区故障后将无法选举。
 assess-quorum-lost-in = 在 {$names} 中，{$voters} 会失去多数派，届时无法选举 Leader。
 assess-quorum-kept = {$is_sure ->
@@ -390,6 +391,7 @@ assess-group-expires = 它没有成员，若不再提交，offset 最迟 {$withi
 
 ## What an answer does not cover
 
+assess-not-looked-at = 未检查：脚本、镜像、应用代码、运行环境、其他服务。
 assess-doubt-zones = {$are_assumed ->
     [true] 可用区只是假设
    *[false] 未检查可用区
@@ -425,6 +427,7 @@ assess-gap = {$kind ->
         }
     }
 assess-gap-controllers = 输入未列出 Controller，唯一的 Controller 可能与某个 Broker 同机。请补充 `kafka-metadata-quorum describe --replication` 的输出，或带有 controller.quorum.voters 的 server.properties。
+assess-gap-zookeeper = 一个地址背后可能有任意多台 ZooKeeper 服务器。请在 zookeeper.connect 中全部列出，或在 --racks 中逐一指定，例如 zookeeper-A=ZONE。
 assess-assumed-release = 假设版本为 Kafka {$release}。可用 --kafka 指定。
 assess-assumed-brokers = {$origin ->
     [at-least] 输入中有 {$number} 个 Broker，实际可能更多。
@@ -503,9 +506,12 @@ assess-changed-storage = 这些节点的数据现在{$storage ->
     }：{$names}。
 assess-cannot-tell = 无法判断
 assess-changed-gap = 基线缺少本次评估具备的信息，请用同样的输入重新生成基线。基线中写道：{$why}
-assess-changed-unjudged = 没有哪种事故能说明这些改动是否更不安全：{$names}。如果可以接受，请重新生成基线。
-assess-changed-unknown = 无法比较这些文件：{$names}。它们依赖变量或其他 Compose 文件，或者无法读取、数量过多。请运行 `docker compose config` 并指定组成集群的服务，再提供它的输出。
-assess-changed-gone = 输入中没有基线里的这些 Topic：{$names}。如果是有意删除的，请重新生成基线。
+assess-changed-assumed = 这些值只有一方给出，另一方继承自未知的 Broker 配置：{$names}。请为双方都提供 Broker 配置或 `kafka-topics --describe` 的输出。
+assess-vanished-topics = 这些 Topic 消失了：{$names}。
+assess-vanished-nodes = 这些节点消失了：{$names}。
+assess-vanished-brokers = Broker 数量从 {$before} 个减少到 {$after} 个。
+assess-vanished-volumes = 这些位置上的数据不再被任何节点使用：{$names}。
+assess-other-changes = 其他配置变更
 
 ## `faultline durability` 的报告
 

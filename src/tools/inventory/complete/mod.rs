@@ -10,8 +10,7 @@ use faultline_config::BrokerConfig;
 use faultline_protocol::defect::Release;
 use faultline_scenario::settings::{is_among, listed, matters};
 
-use crate::draft::{Draft, Sign};
-use crate::unread::INPUT;
+use crate::draft::{Draft, Sign, is_needed};
 use crate::{Doubt, Inputs, Inventory, Known, NodeId, Origin, Team};
 
 /// Every setting of the brokers, with the defaults of their release.
@@ -105,27 +104,34 @@ impl Draft {
             return Err(format!("{service} mounts its server.properties. Give that file too"));
         }
         let mut merged: BTreeMap<&String, (&String, &String)> = BTreeMap::new();
-        let configs = self.configs.iter().enumerate();
-        for (nth, name, key, value) in configs
-            .flat_map(|(nth, (name, own))| own.iter().map(move |(key, it)| (nth, name, key, it)))
+        let configs = self.configs.iter();
+        for (name, key, value) in
+            configs.flat_map(|(name, own)| own.iter().map(move |(key, it)| (name, key, it)))
         {
             let (first, known) = *merged.entry(key).or_insert((name, value));
             if known != value && matters(key) {
                 return Err(format!(
                     "`{key}` is {known} in {first}, and {value} in {name}. Give the nodes one value"
                 ));
+            } else if known != value && is_needed(key) {
+                let reason = format!(
+                    "`{key}` is {known} on one node, and {value} on another. Give them one value."
+                );
+                self.inventory.unclear.push(Doubt::unclear(None, reason));
             } else if known != value {
-                let own = self.inventory.unread.entry(INPUT.to_owned()).or_default();
-                own.insert(format!("{key} of node {}", nth + 1), value.clone());
                 self.inventory.notes.push(format!(
                     "The nodes differ in `{key}`. The value of {first} is used for all."
                 ));
             }
         }
         let brokers = || self.configs.iter().filter(|(name, _)| !self.non_brokers.contains(name));
-        let partial = merged
-            .keys()
-            .filter(|key| matters(key) && brokers().any(|(_, config)| !config.contains_key(**key)));
+        let mut partial = Vec::new();
+        for key in merged.keys().filter(|key| is_needed(key)) {
+            let lacking = brokers().filter(|(_, config)| !config.contains_key(*key)).count();
+            if lacking > 0 {
+                partial.push(format!("{key} (missing on {lacking})"));
+            }
+        }
         let partial = listed(partial);
         // The active controller gives a new topic its factor, and stores its own minimum for the
         // whole cluster when it enables eligible leader replicas (`ActivationRecordsGenerator`).
@@ -148,16 +154,8 @@ impl Draft {
             if is_listed {
                 self.inventory.notes.push(reason);
             } else {
-                self.inventory.unclear.push(Doubt { file: None, reason });
+                self.inventory.unclear.push(Doubt::unclear(None, reason));
             }
-        }
-        // A setting that one node loses is in no merged value.
-        for key in merged.keys() {
-            let lacking = self.configs.iter().filter(|(_, own)| !own.contains_key(*key)).count();
-            let own = self.inventory.unread.entry(INPUT.to_owned()).or_default();
-            own.extend(
-                (lacking > 0).then(|| (format!("nodes without {key}"), lacking.to_string())),
-            );
         }
         self.inventory.config.value =
             merged.into_iter().map(|(key, (_, value))| (key.clone(), value.clone())).collect();

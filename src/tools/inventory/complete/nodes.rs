@@ -107,7 +107,13 @@ impl Draft {
     fn complete_controllers(&mut self, racks: &Racks) -> Result<(), String> {
         let (known, role) = (self.controllers.len(), self.voter_role());
         let in_racks = role.names().filter(|name| racks.contains_key(name)).count();
+        // One name often stands for a whole ensemble of ZooKeeper.
+        let has_one_address = self.inventory.has_zookeeper
+            && self.zookeepers == 1
+            && self.zookeepers_origin != Origin::Read;
         let (wanted, origin) = match (known, self.quorum_size) {
+            _ if has_one_address && in_racks > 0 => (in_racks, Origin::Read),
+            _ if has_one_address => (USUAL, Origin::Assumed),
             _ if self.inventory.has_zookeeper => (self.zookeepers, self.zookeepers_origin),
             _ if self.has_all_voters => (known, Origin::Read),
             (0, 0) if self.is_combined => (1, Origin::Assumed),
@@ -156,10 +162,8 @@ impl Draft {
                     "No rack is known for the brokers {unknown}, so all are ignored."
                 ));
             }
-            let nodes = self.brokers.values_mut().chain(self.controllers.values_mut());
-            for (id, rack) in Vec::from_iter(nodes.filter_map(|it| Some((it.id, it.rack.take()?))))
-            {
-                self.leave_unread(&format!("node {id}"), [("broker.rack".to_owned(), rack.value)]);
+            for node in self.brokers.values_mut().chain(self.controllers.values_mut()) {
+                node.rack = None;
             }
             return Ok(());
         }
@@ -227,7 +231,7 @@ impl Draft {
                 "The quorum's table has no row for the brokers {absent}, so it may be cut off. \
                  Give the whole output."
             );
-            self.inventory.unclear.push(Doubt { file: None, reason });
+            self.inventory.unclear.push(Doubt::unclear(None, reason));
         }
     }
 

@@ -64,7 +64,7 @@ impl Draft {
             && let Some(name) = unlisted.find(|name| !is_declared(name))
         {
             let reason = format!("A group reads {name}, which is in no listing. List all topics.");
-            self.inventory.filters.push(Doubt { file: None, reason });
+            self.inventory.filters.push(Doubt::unclear(None, reason));
         }
     }
 
@@ -102,10 +102,9 @@ impl Draft {
                 }
                 None => {
                     let may_be_unapplied = !self.strimzi.applies(&declared);
-                    let Declared { config, mut unread, resource, partitions, .. } = declared;
-                    if declared.replicas.is_none() && self.inventory.config.is_assumed() {
-                        unread.insert("assumed replicas".to_owned(), factor.to_string());
-                    }
+                    let Declared { config, resource, partitions, .. } = declared;
+                    let has_assumed_factor =
+                        declared.replicas.is_none() && self.inventory.config.is_assumed();
                     let count = partitions.unwrap_or(count_of(settings, "num.partitions"));
                     let (config, partitions) =
                         (Known::at_least(config), self.place_replicas(first, count, factor));
@@ -117,7 +116,7 @@ impl Draft {
                         Topic {
                             name,
                             config,
-                            unread,
+                            has_assumed_factor,
                             partitions,
                             resource,
                             may_be_unapplied,
@@ -141,7 +140,7 @@ impl Draft {
                 "default.replication.factor={factor} exceeds the known brokers, so a topic needs \
                  its own factor."
             );
-            self.inventory.unclear.push(Doubt { file: None, reason });
+            self.inventory.unclear.push(Doubt::unclear(None, reason));
         }
         // Without any settings the question is about a usual cluster, and not about Kafka's default
         // of one replica.

@@ -1,47 +1,32 @@
 //! Reads the Kafka and ZooKeeper services of a Compose file, for the images of Apache, Confluent
-//! and Bitnami.
+//! and Bitnami. Other services, `.env` and all files that the Compose file names are not read.
 
-mod dotenv;
-mod files;
-mod harmless;
-mod sources;
+mod mounts;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 
 use faultline_scenario::settings::yaml::Yaml;
-use faultline_scenario::settings::{Entry, Refusal, is_among, listed, matters, with_defaults};
+use faultline_scenario::settings::{Entry, Refusal, is_among, listed};
 use itertools::Itertools as _;
 
-use self::files::Host;
-use self::harmless::{INCIDENTAL_VARIABLES, harmless_keys, is_unrelated};
-use crate::draft::{Draft, Sign};
-use crate::unread::{INPUT, NEVER_COMPARED, checksum, leaves};
-use crate::{Config, Origin, Platform, Storage};
+use self::mounts::{Mount, data_of_zookeeper, storage_of_zookeeper};
+use crate::draft::{Draft, Sign, is_needed};
+use crate::variables::{hides_voters, with_defaults};
+use crate::{DoubtKind, NodeId, Origin, Platform, Storage};
+
+pub(crate) const RESOLVE: &str = "Give the output of `docker compose config`";
 
 const KAFKA_IMAGES: &str =
     "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka confluent-local";
 
-/// The tags of their images are only versions.
-const MAKERS: &str = "apache confluentinc bitnami bitnamilegacy wurstmeister";
-
 /// A service with one of these keys is a node of Kafka, whatever its image.
 const IDENTITY: &str = "node.id broker.id process.roles advertised.listeners advertised.host.name";
 
-/// Further keys whose values decide what fails together.
-const DECISIVE: &str = "process.roles controller.quorum.voters broker.rack";
+/// Further keys whose values decide what fails together, and what a node keeps.
+const DECISIVE: &str = "process.roles broker.rack log.dirs log.dir";
 
-/// The keys of a node's service that are read.
-const READ: &str = "image environment volumes tmpfs scale";
-
-/// An assessment does not depend on these keys, but a change of one can make a node fail. A key
-/// that is neither read, compared nor harmless makes the file only partly understood.
-const COMPARED: &str = "build command entrypoint deploy container_name hostname domainname \
-    networks network_mode links external_links extra_hosts dns* restart user group_add working_dir \
-    ulimits sysctls cap_* security_opt privileged init platform stop_* mem* cpu* shm_size \
-    healthcheck";
-
-const UNDERSTOOD_AT_TOP: &str = "version name services volumes networks secrets configs << x-*";
+/// A file in one of these places replaces the settings of the image.
+const SETTINGS_FILES: &str = "*server.properties /mnt/shared/config*";
 
 /// Variables of the images' scripts and of the JVM, as keys. They do not reach `server.properties`.
 const OF_IMAGE: &str = "opts *.opts jmx.* log4j.* tools.log4j.* version kraft.cluster.id \
@@ -66,173 +51,208 @@ const ONE_IN_SAMPLE: [&str; 3] = [
     "transaction.state.log.min.isr",
 ];
 
+/// Compose resolves more than Faultline does, so each refusal names its command.
+pub(crate) fn with_next_step(refusal: Refusal) -> Refusal {
+    let message = format!("{}. {RESOLVE}, if this is not that output yet", refusal.message);
+    Refusal::new(refusal.line, message)
+}
+
+/// What the services of one file have shown so far.
+#[derive(Default)]
+struct Services {
+    ids: BTreeSet<Option<NodeId>>,
+    brokers: BTreeSet<NodeId>,
+    zookeepers: usize,
+    /// The brokers whose data no volume holds.
+    in_container: Vec<String>,
+    /// The service that keeps its logs in each place.
+    holders: BTreeMap<String, String>,
+    /// The `profiles` of each node.
+    profiles: Vec<BTreeSet<String>>,
+}
+
 impl Draft {
     pub fn compose(&mut self, file: &Yaml) -> Result<(), Refusal> {
-        let services = file.at("services");
-        for (key, _) in file.items.iter().filter(|(key, _)| !is_among(UNDERSTOOD_AT_TOP, key)) {
-            self.doubt(format!("`{key}` is not read. Give the output of `docker compose config`."));
+        if file.at("include").exists() {
+            let reason = format!("`include` may add nodes. {RESOLVE}.");
+            self.doubt_of_kind(DoubtKind::MayContinue, reason);
         }
-        self.leave_unread(INPUT, leaves(file, UNDERSTOOD_AT_TOP));
-        let host = Host::of(Path::new(&self.place));
-        self.leave_unread(INPUT, host.files_of_project(file));
-        for other in host.overrides() {
-            self.doubt(format!(
-                "Compose may merge {other} into it. Give the output of `docker compose config`."
-            ));
-        }
-        // The options of a driver can put a volume into memory, or on a shared disk.
-        let is_plain = |it: &Entry| {
-            is_among("name external* labels*", &it.key)
-                || (&*it.key, &*it.value) == ("driver", "local")
-        };
-        for (name, volume) in &file.at("volumes").items {
-            if let Some(Entry { key, .. }) = volume.entries().into_iter().find(|it| !is_plain(it)) {
-                self.leave_unread_in(&format!("volumes.{name}"), leaves(volume, "labels"));
-                self.doubt(format!(
-                    "the volume {name} has `{key}`, so it is not known whether it keeps its data."
-                ));
-            }
-        }
-        let (mut ids, mut brokers, mut zookeepers) = (BTreeSet::new(), BTreeSet::new(), 0);
-        let (mut in_container, mut holders) = (Vec::new(), BTreeMap::new());
-        for (name, service) in &services.items {
-            let image = Image::of(service);
-            zookeepers += usize::from(image.name.ends_with("zookeeper"));
+
+        let mut seen = Services::default();
+        for (name, service) in &file.at("services").items {
             if creates_topics(service) {
                 self.note(format!(
                     "the service {name} creates topics, which are not read. Add the output of \
                      `kafka-topics --describe`."
                 ));
             }
-            // With a volume beside it, a tmpfs for scratch files does not hold the data.
-            let has_volume = mounts(service).iter().any(|it| !it.1);
-            let may_hold_data = |(target, is_in_memory): &(String, bool)| {
-                *is_in_memory && !(has_volume && is_among("/tmp /run", target))
-            };
-            if image.name.ends_with("zookeeper") && mounts(service).iter().any(may_hold_data) {
-                self.zookeeper_storage = Storage::Ephemeral;
-            }
-            let settings = self.node_settings(name, service, &image)?;
-            let Some(mut entries) = settings else {
-                if !is_unrelated(services, name, &image) {
-                    self.leave_unread_in(name, unread_of_other(&host, file, service, &image));
-                }
-                continue;
-            };
-            let has_id = entries
-                .iter()
-                .any(|entry| is_among("node.id broker.id", &entry.key) && entry.value != "-1");
-            if !has_id {
-                // With ZooKeeper, generated ids begin after `reserved.broker.max.id`.
-                entries.push(Entry {
-                    line: service.line,
-                    key: "node.id".to_owned(),
-                    value: (1001 + ids.len()).to_string(),
-                });
-            }
-            let directory =
-                entries.iter().rev().find(|entry| is_among("log.dirs log.dir", &entry.key));
-            let directory =
-                directory.map_or(image.data_directory(), |entry| &entry.value).to_owned();
-            let (id, is_broker) = self.server(format!("the service {name}"), entries)?;
-            if !ids.insert(id) {
-                return Err(Refusal::new(
-                    service.line,
-                    format!("the service {name} has the id of another node"),
-                ));
-            }
-            brokers.extend(id.filter(|_| is_broker));
-            let harmless = harmless_keys(service);
-            let understood = format!("{READ} {harmless} {COMPARED}");
-            let directories = Vec::from_iter(directory.split(','));
-            let mut unread = host.files_of(file, service, &directories);
-            unread.extend(host.files_of_image(service));
-            unread.extend([image.unread()]);
-            unread.extend(leaves(service, &format!("{READ} {harmless}")));
-            unread.extend(checksums_of_variables(service, |key| {
-                !is_among(NEVER_COMPARED, key)
-                    && key.strip_prefix("kafka.").is_none_or(|key| is_among(OF_IMAGE, key))
-            }));
-            let owner = id.map_or(name.clone(), |id| format!("node {id}"));
-            self.leave_unread(&owner, unread);
-            for (key, _) in service.items.iter().filter(|(key, _)| !is_among(&understood, key)) {
-                self.doubt(format!(
-                    "the service {name} has `{key}`, which is not read. Give the file as it runs, \
-                     without that key."
-                ));
-            }
-            for (nth, place) in places(service, &directory).into_iter().enumerate() {
-                // The node starts with an empty disk if this place changes.
-                let part = (format!("directory {}", nth + 1), place_of(file, &place));
-                self.leave_unread(&format!("the volume of {owner}"), [part]);
-                if let Some(other) = holders.insert(place, name).filter(|other| *other != name) {
-                    let message = format!("{name} and {other} keep their logs in the same volume");
-                    return Err(Refusal::new(service.at("volumes").line, message));
-                }
-            }
-            let holds_data = |(target, _): &(String, bool)| {
-                directory.split(',').any(|dir| Path::new(dir).starts_with(target))
-            };
-            let storage = match mounts(service).into_iter().filter(holds_data).max() {
-                Some((_, true)) => Storage::Ephemeral,
-                // A volume without a name or a path does not outlast `docker compose down`.
-                _ if places(service, &directory).len() < directory.split(',').count() => {
-                    Storage::Container
-                }
-                _ => Storage::Persistent,
-            };
-            let mut in_memory = mounts(service).into_iter().filter(|it| it.1);
-            if in_memory.any(|(target, _)| !target.starts_with('/') || !directory.starts_with('/'))
-            {
-                self.doubt(format!(
-                    "it is not known whether the tmpfs of {name} holds its data. Fill in the paths."
-                ));
-            }
-            in_container.extend((is_broker && storage == Storage::Container).then_some(name));
-            for node in self
-                .brokers
-                .values_mut()
-                .chain(self.controllers.values_mut())
-                .filter(|it| Some(it.id) == id)
-            {
-                node.storage = storage;
-                node.origin = if has_id { Origin::Read } else { Origin::Assumed };
-            }
-            if let Some(version) = image.version() {
-                self.versions.insert((
-                    Sign::Software,
-                    version,
-                    format!("the tag of the image {}", image.name),
-                ));
-            }
+            self.service(name, service, &Mount::all(file, service), &mut seen)?;
         }
-        if brokers.is_empty() {
+
+        if seen.brokers.is_empty() {
             return Err(Refusal::new(
-                services.line,
+                file.at("services").line.max(file.line),
                 "expected a service that is a Kafka broker, with KAFKA_* variables",
             ));
         }
-        if let Some(id) = self.controllers.keys().find(|id| !ids.contains(&Some(**id))) {
+        self.close_services(seen);
+        Ok(())
+    }
+
+    fn service(
+        &mut self,
+        name: &str,
+        service: &Yaml,
+        mounts: &[Mount],
+        seen: &mut Services,
+    ) -> Result<(), Refusal> {
+        let image = Image::of(service);
+        if image.name.ends_with("zookeeper") {
+            seen.zookeepers += 1;
+            self.zookeeper_storage = self.zookeeper_storage.max(storage_of_zookeeper(mounts));
+            for mount in data_of_zookeeper(mounts) {
+                self.inventory.volumes.extend(mount.source.clone());
+            }
+        }
+        let Some(mut entries) = self.node_settings(name, service, &image)? else { return Ok(()) };
+        self.note_mounted_settings(name, service, mounts);
+
+        let has_id = entries
+            .iter()
+            .any(|entry| is_among("node.id broker.id", &entry.key) && entry.value != "-1");
+        if !has_id {
+            // With ZooKeeper, generated ids begin after `reserved.broker.max.id`.
+            let value = (1001 + seen.ids.len()).to_string();
+            entries.push(Entry { line: service.line, key: "node.id".to_owned(), value });
+        }
+
+        let given = entries.iter().rfind(|entry| is_among("log.dirs log.dir", &entry.key));
+        let logs = given.map_or(image.data_directory(), |entry| &entry.value);
+        let metadata = entries.iter().rfind(|entry| entry.key == "metadata.log.dir");
+        let directories = logs.split(',').chain(metadata.map(|entry| entry.value.as_str()));
+        let storage = self.node_storage(name, service, mounts, &directories.collect_vec(), seen)?;
+
+        let (id, is_broker) = self.server(format!("the service {name}"), entries)?;
+        let is_new = seen.ids.insert(id);
+        if !is_new {
+            let message = format!("the service {name} has the id of another node");
+            return Err(Refusal::new(service.line, message));
+        }
+
+        seen.profiles.push(service.at("profiles").values().map(|it| it.text.clone()).collect());
+        if is_broker {
+            seen.brokers.extend(id);
+            if storage == Storage::Container {
+                seen.in_container.push(name.to_owned());
+            }
+        }
+
+        for node in self.brokers.values_mut().chain(self.controllers.values_mut()) {
+            if Some(node.id) == id {
+                node.storage = storage;
+                node.origin = if has_id { Origin::Read } else { Origin::Assumed };
+            }
+        }
+        if let Some(version) = image.version() {
+            let sign = format!("the tag of the image {}", image.name);
+            self.versions.insert((Sign::Software, version, sign));
+        }
+        Ok(())
+    }
+
+    fn note_mounted_settings(&mut self, name: &str, service: &Yaml, mounts: &[Mount]) {
+        let mut lines = Vec::new();
+        if mounts.iter().any(|mount| is_among(SETTINGS_FILES, &mount.target)) {
+            lines.push(service.at("volumes").line);
+        }
+        for entry in service.at("configs").values().chain(service.at("secrets").values()) {
+            if is_among(SETTINGS_FILES, &entry.at("target").text) {
+                lines.push(entry.line);
+            }
+        }
+
+        if let Some(line) = lines.first() {
+            self.mounting_service = Some(format!("{}, line {line}: {name}", self.place));
+        }
+    }
+
+    /// Returns the storage of a node's least safe directory, and notes the place of each.
+    fn node_storage(
+        &mut self,
+        name: &str,
+        service: &Yaml,
+        mounts: &[Mount],
+        directories: &[&str],
+        seen: &mut Services,
+    ) -> Result<Storage, Refusal> {
+        if service.at("volumes_from").exists() {
+            self.doubt(format!("`volumes_from` may hold the data of {name}. Use `volumes`."));
+        }
+        let has_relative_logs = directories.iter().any(|directory| !directory.starts_with('/'));
+        if mounts
+            .iter()
+            .any(|it| it.is_in_memory && (has_relative_logs || !it.target.starts_with('/')))
+        {
+            self.doubt(format!(
+                "it is not known whether the tmpfs of {name} holds its data. Fill in the paths."
+            ));
+        }
+
+        let mut storage = Storage::Persistent;
+        for directory in directories.iter().map(|directory| directory.trim()) {
+            let Some(mount) = Mount::holding(mounts, directory) else {
+                storage = storage.max(Storage::Container);
+                continue;
+            };
+            storage = storage.max(mount.storage());
+            if mount.has_unknown_driver {
+                self.doubt(format!(
+                    "it is not known whether the driver of its volume keeps the data of {name}."
+                ));
+            }
+
+            let Some(place) = mount.place_of(directory) else { continue };
+            let holder = seen.holders.entry(place).or_insert_with(|| name.to_owned());
+            if holder != name {
+                let message = format!("{name} and {holder} keep their logs in the same volume");
+                return Err(Refusal::new(service.at("volumes").line, message));
+            }
+        }
+        Ok(storage)
+    }
+
+    /// Checks that the services make up one whole cluster.
+    fn close_services(&mut self, seen: Services) {
+        if let Some(id) = self.controllers.keys().find(|id| !seen.ids.contains(&Some(**id))) {
             self.doubt(format!("the voter {id} has no service. Give the whole file."));
         }
-        if (1..zookeepers).contains(&self.zookeepers) {
+        if !seen.profiles.iter().all_equal() {
+            self.doubt(
+                "the nodes differ in `profiles`, so some may not run. Give only the running ones, \
+                 without that key.",
+            );
+        }
+
+        if (1..seen.zookeepers).contains(&self.zookeepers) {
             self.doubt(
                 "`zookeeper.connect` does not name every server of ZooKeeper, so the others do not \
                  protect the brokers.",
             );
         }
-        if (1..=zookeepers).contains(&self.zookeepers) {
-            (self.zookeepers, self.zookeepers_origin) = (zookeepers, Origin::Read);
+        if (1..=seen.zookeepers).contains(&self.zookeepers) {
+            self.zookeepers = seen.zookeepers;
+            self.zookeepers_origin = Origin::Read;
         }
-        if !in_container.is_empty() {
-            let names = listed(in_container);
+
+        if !seen.in_container.is_empty() {
+            let names = listed(seen.in_container);
             self.note(format!(
                 "no volume holds the log.dirs of {names}. The data survives a restart, but not a \
                  new container."
             ));
         }
-        self.close_roster(&self.place.clone(), brokers);
-        Ok(())
+        self.inventory.volumes.extend(seen.holders.into_keys());
+        self.close_roster(&self.place.clone(), seen.brokers);
     }
 
     /// Returns what the image writes into `server.properties`, or `None` if the service is no node
@@ -269,18 +289,9 @@ impl Draft {
             .into_iter()
             .find(|node| node.exists() && node.text != "1");
         if let Some(node) = hidden.or(overrides).or(scaled) {
-            let message = format!(
-                "expected {name} to be one node with all settings in `environment`. `docker \
-                 compose config` resolves other files"
-            );
+            let message =
+                format!("expected {name} to be one node with all settings in `environment`");
             return Err(Refusal::new(node.line, message));
-        }
-        if mounts(service)
-            .iter()
-            .any(|(target, _)| is_among("*server.properties /mnt/shared/config*", target))
-        {
-            self.mounting_service =
-                Some(format!("{}, line {}: {name}", self.place, service.at("volumes").line));
         }
         let is_bitnami = image.path.contains("bitnami")
             || !image.is_official() && entries.iter().any(|entry| entry.key.starts_with("cfg."));
@@ -288,10 +299,12 @@ impl Draft {
             Platform::Compose { prefix: if is_bitnami { "KAFKA_CFG_" } else { "KAFKA_" } };
         let is_unconfigured = entries.iter().all(|entry| is_among(OF_IMAGE, &entry.key));
         entries.retain(|entry| !is_among(OF_IMAGE, &entry.key));
+        // A variable without a value comes from the environment, or is not set.
+        entries.retain(|it| !it.value.is_empty() || is_needed(it.key.trim_start_matches("cfg.")));
         // A variable with `CFG_` wins over its alias.
         entries.sort_by_key(|entry| entry.key.starts_with("cfg."));
         for entry in &mut entries {
-            let value = with_defaults(&entry.value, ":-");
+            let value = with_defaults(&entry.value);
             if value != entry.value
                 && faultline_config::check(
                     faultline_config::Scope::Broker,
@@ -303,10 +316,11 @@ impl Draft {
                 self.note("variables such as ${NAME:-default} are assumed to have their defaults.");
             }
             let key = entry.key.trim_start_matches("cfg.");
-            if entry.value.contains('$') && (matters(key) || is_among(DECISIVE, key)) {
-                self.doubt(format!(
-                    "`{key}` is a variable. Give the output of `docker compose config`."
-                ));
+            let is_decisive = is_needed(key) || is_among(DECISIVE, key);
+            if is_decisive && entry.value.contains('$')
+                || key == "controller.quorum.voters" && hides_voters(&entry.value)
+            {
+                self.unresolved(key);
             }
             entry.value = value;
             match entry.key.strip_prefix("cfg.") {
@@ -351,8 +365,6 @@ impl Draft {
 /// `confluentinc/cp-kafka:7.6.0` has the path `confluentinc/cp-kafka`, the name `cp-kafka` and the
 /// tag `7.6.0`.
 struct Image {
-    /// All of it, with its digest.
-    reference: String,
     path: String,
     name: String,
     tag: String,
@@ -360,7 +372,7 @@ struct Image {
 
 impl Image {
     fn of(service: &Yaml) -> Image {
-        let reference = with_defaults(&service.at("image").text, ":-");
+        let reference = with_defaults(&service.at("image").text);
         let whole = reference.split('@').next().unwrap_or_default();
         let (path, tag) =
             whole.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((whole, ""));
@@ -368,7 +380,6 @@ impl Image {
             path: path.to_owned(),
             name: path.rsplit('/').next().unwrap_or(path).to_owned(),
             tag: tag.to_owned(),
-            reference,
         }
     }
 
@@ -378,14 +389,6 @@ impl Image {
 
     fn is_official(&self) -> bool {
         self.is_confluent() || self.path.contains("apache/")
-    }
-
-    /// A new tag of somebody's own image may bring other scripts or settings.
-    fn unread(&self) -> (String, String) {
-        let maker = self.path.rsplit('/').nth(1).unwrap_or("library");
-        let is_published =
-            is_among(MAKERS, maker) || (maker, &*self.name) == ("library", "zookeeper");
-        ("image".to_owned(), checksum(if is_published { &self.path } else { &self.reference }))
     }
 
     fn data_directory(&self) -> &'static str {
@@ -457,91 +460,8 @@ fn name_and_value((name, node): &(String, Yaml)) -> (&str, &str) {
     }
 }
 
-/// The checksums of some variables. `is_wanted` gets a name as a key, such as `cluster.id`.
-fn checksums_of_variables(service: &Yaml, is_wanted: impl Fn(&str) -> bool) -> Config {
-    let all = service.at("environment").items.iter().map(name_and_value);
-    let compared = all.filter(|(name, _)| is_wanted(&name.to_lowercase().replace('_', ".")));
-    let part = |(name, value): (&str, &str)| {
-        // An unusual item may be the rest of a password that has a comma.
-        let is_usual = name.chars().all(|it| matches!(it, 'A'..='Z' | '0'..='9' | '_'))
-            && !value.trim_start_matches('=').is_empty();
-        (if is_usual { name.to_owned() } else { checksum(name) }, checksum(value))
-    };
-    compared.map(part).collect()
-}
-
 fn creates_topics(service: &Yaml) -> bool {
     let mut entries = service.entries().into_iter();
     entries.any(|it| it.value.contains("--create") || it.value.contains("KAFKA_CREATE_TOPICS="))
         || service.at("environment/KAFKA_CREATE_TOPICS").exists()
-}
-
-/// The checksums of a service that is no node. It may keep the metadata, create topics or change
-/// settings.
-fn unread_of_other(host: &Host, file: &Yaml, service: &Yaml, image: &Image) -> Config {
-    let is_zookeeper = image.name.ends_with("zookeeper");
-    let ignored = if is_zookeeper { NEVER_COMPARED } else { INCIDENTAL_VARIABLES };
-    let mut unread = host.files_of(file, service, &[]);
-    unread.extend(host.files_of_image(service));
-    unread.extend([image.unread()]);
-    unread.extend(leaves(service, &format!("{} image environment", harmless_keys(service))));
-    unread.extend(checksums_of_variables(service, |key| !is_among(ignored, key)));
-    unread
-}
-
-/// The source and the target of a mount, with the defaults of its variables.
-fn ends_of(volume: &Yaml) -> (String, String) {
-    let (source, target) = written_ends_of(volume);
-    (with_defaults(&source, ":-"), with_defaults(&target, ":-"))
-}
-
-fn written_ends_of(volume: &Yaml) -> (String, String) {
-    // A colon within a variable separates nothing.
-    let mut depth = 0;
-    let parts = volume.text.split(|it| {
-        depth += i32::from(it == '{') - i32::from(it == '}');
-        it == ':' && depth == 0
-    });
-    match parts.map(str::to_owned).next_tuple() {
-        Some(ends) => ends,
-        None => (volume.at("source").text.clone(), volume.at("target").text.clone()),
-    }
-}
-
-/// A place as Docker knows it. A volume without a `name` has that of the project before its own.
-fn place_of(file: &Yaml, place: &Path) -> String {
-    let source = place.iter().next().unwrap_or_default().to_string_lossy();
-    let volume = file.at("volumes").at(&source);
-    let names = [file.at("name"), volume.at("name"), volume.at("external")];
-    let names = names.iter().filter(|_| volume.exists()).map(|it| &it.text);
-    names.chain([&place.display().to_string()]).filter(|it| !it.is_empty()).join(" ")
-}
-
-/// The places of the log directories outside their container: a volume or a path, and the rest.
-fn places(service: &Yaml, directories: &str) -> Vec<PathBuf> {
-    let volumes = Vec::from_iter(service.at("volumes").values().map(ends_of));
-    let place = |directory: &str| {
-        let below = volumes.iter().filter_map(|(source, target)| {
-            Some((target.len(), source, Path::new(directory).strip_prefix(target).ok()?))
-        });
-        let (_, source, rest) = below.max()?;
-        (!source.is_empty()).then(|| Path::new(source).join(rest))
-    };
-    directories.split(',').filter_map(place).collect()
-}
-
-/// Returns the target of each mount, and whether it is in memory.
-fn mounts(service: &Yaml) -> Vec<(String, bool)> {
-    let tmpfs = service.at("tmpfs");
-    let in_memory = tmpfs
-        .values()
-        .chain([tmpfs])
-        .map(|node| (node.text.split(':').next().unwrap_or_default().to_owned(), true));
-    let volumes = service.at("volumes").values().map(|volume| {
-        let (_, target) = ends_of(volume);
-        // An anonymous volume is only its target.
-        let target = if target.is_empty() { with_defaults(&volume.text, ":-") } else { target };
-        (target, volume.at("type").text == "tmpfs")
-    });
-    in_memory.chain(volumes).filter(|(target, _)| !target.is_empty()).collect()
 }

@@ -1,0 +1,176 @@
+//! Makes the changes that commits make, and checks which of them stop a comparison.
+
+use super::signs::read;
+use super::*;
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Answer {
+    Passes,
+    LessSafe,
+    CannotTell,
+}
+
+use Answer::{CannotTell, LessSafe, Passes};
+
+/// The state of a file before a commit.
+struct Before {
+    text: String,
+    assessment: Assessment,
+}
+
+impl Before {
+    fn of(text: &str) -> Before {
+        let cluster = read(&[text]).expect("it is valid");
+        Before { text: text.to_owned(), assessment: assessed(&cluster) }
+    }
+
+    fn answer(&self, text: &str) -> Answer {
+        let Some(cluster) = read(&[text]) else { return CannotTell };
+        let report = serde_json::json!(self.assessment);
+        let baseline: Baseline = serde_json::from_value(report).expect("it is a report");
+
+        // Most commits change no fact, so the simulation need not run again.
+        let comparison = if facts(&cluster) == facts(&self.assessment.inventory) {
+            baseline.compare(&self.assessment)
+        } else {
+            baseline.compare(&assessed(&cluster))
+        };
+
+        if !comparison.less_safe.is_empty() {
+            LessSafe
+        } else if !comparison.missing.is_empty() {
+            CannotTell
+        } else {
+            Passes
+        }
+    }
+
+    /// Each commit has a text of the file, its replacement, and the right answer.
+    #[track_caller]
+    fn check(&self, commits: &[(&str, &str, Answer)]) {
+        let mut wrong = Vec::new();
+        for &(old, new, right) in commits {
+            assert!(self.text.contains(old), "{old}");
+            let answer = self.answer(&self.text.replace(old, new));
+            if answer != right {
+                wrong.push(format!("`{old}` became `{new}`: {answer:?}"));
+            }
+        }
+        assert!(wrong.is_empty(), "{wrong:#?}");
+    }
+}
+
+/// An inventory without its notes, and without the names and dates of its files.
+fn facts(cluster: &Inventory) -> Inventory {
+    let mut facts = cluster.clone();
+    facts.sources.clear();
+    facts.notes.clear();
+    facts.dated = None;
+    facts.acks_place = None;
+    for doubt in &mut facts.unclear {
+        doubt.file = None;
+    }
+    facts
+}
+
+#[test]
+#[ignore = "a sweep, which `cargo xtask test tools` runs"]
+fn only_facts_about_kafka_stop_a_compose_file() {
+    let before = Before::of(&compose());
+    let hours = "HOURS: 168\n";
+    let with = |variable: &str| format!("{hours}      KAFKA_{variable}\n");
+    let in_memory = "volumes: {d3: {driver_opts: {type: tmpfs}}}\nservices:";
+
+    assert_eq!(before.answer(compose().trim_end()), Passes);
+    before.check(&[
+        ("4.1.0", "4.0.0", Passes),
+        ("4.1.0", "${TAG:?set it}", Passes),
+        ("@k1:9093", "@${HOST}:${PORT:-9093}", Passes),
+        (hours, &with("MESSAGE_MAX_BYTES: $SIZE"), Passes),
+        (hours, &with("MESSAGE_MAX_BYTES:"), Passes),
+        (hours, &with("ADVERTISED_LISTENERS: A://$HOST:9092"), Passes),
+        (hours, &with("CONFLUENT_BALANCER_TOPIC_REPLICATION_FACTOR: ${N:-1}"), Passes),
+        ("  k3:\n", "  k3:\n    secrets: [key]\n    read_only: true\n", Passes),
+        ("    image:", "    profiles: [full]\n    image:", Passes),
+        ("services:", "include: [web.yaml]\nvolumes: {db: {driver: nfs}}\nservices:", Passes),
+        ("services:", in_memory, LessSafe),
+        ("d3:/data", "new:/data", LessSafe),
+        (hours, &with("METADATA_LOG_DIR: /metadata"), LessSafe),
+        ("d3:/data", "d2:/data", CannotTell),
+        ("  k3:\n", "  k3:\n    profiles: [full]\n", CannotTell),
+        ("  k3:\n", "  k3:\n    configs: [{target: /etc/server.properties}]\n", CannotTell),
+        (hours, "HOURS: $HOURS\n", CannotTell),
+        (",3@k3:9093", "${MORE:-,3@k3:9093}", CannotTell),
+    ]);
+}
+
+#[test]
+#[ignore = "a sweep, which `cargo xtask test tools` runs"]
+fn only_facts_about_kafka_stop_the_resources_of_strimzi() {
+    Before::of(STRIMZI).check(&[
+        ("  kafka:\n", "  kafka:\n    rack: {topologyKey: zone}\n", Passes),
+        ("604800000", "6.048e+08", Passes),
+        ("604800000", "'6.048e+08'", CannotTell),
+        ("604800000", "${RETENTION}", CannotTell),
+        ("name: ledger", "name: journal", LessSafe),
+        ("name: brokers", "name: data", LessSafe),
+    ]);
+}
+
+#[test]
+#[ignore = "a sweep, which `cargo xtask test tools` runs"]
+fn a_weak_cluster_may_gain_an_internal_topic_a_broker_or_partitions() {
+    let weak = STRIMZI.replace("replicas: 3", "replicas: 2").replace("replicas:  3", "replicas: 1");
+    let transactions = "      transaction.state.log.replication.factor: 1\n      \
+        transaction.state.log.min.isr: 1\n      offsets";
+
+    Before::of(&weak).check(&[
+        ("      offsets", transactions, Passes),
+        ("  replicas: 2", "  replicas: 3", Passes),
+        ("  replicas: 1\n", "  replicas: 1\n  partitions: 6\n", Passes),
+    ]);
+}
+
+#[test]
+fn a_judged_variable_stops_a_comparison_even_if_both_sides_have_it() {
+    let text = compose().replace("REPLICAS: 2", "REPLICAS: ${MINIMUM:-2}");
+    let before = Before::of(&text);
+
+    assert_eq!(before.answer(&text), CannotTell);
+    assert!(before.assessment.sentence.contains("`docker compose config`"));
+}
+
+/// Each line of these files that ends in a comment is changed, and then removed. The comment says
+/// whether the comparison then passes.
+#[test]
+#[ignore = "a sweep, which `cargo xtask test tools` runs"]
+fn each_marked_line_passes_or_stops_as_its_comment_says() {
+    let files = [
+        include_str!("compose.yaml"),
+        include_str!("strimzi.yaml"),
+        include_str!("server.properties"),
+    ];
+    let mut wrong = Vec::new();
+
+    for file in files {
+        let marked = file.split('\n').map(|line| line.split_once(" # ").unwrap_or((line, "")));
+        let (lines, marks): (Vec<&str>, Vec<&str>) = marked.unzip();
+        let before = Before::of(&lines.join("\n"));
+
+        for (nth, line) in lines.iter().enumerate().filter(|(nth, _)| !marks[*nth].is_empty()) {
+            let changed = match line.strip_suffix(char::is_numeric) {
+                Some(rest) => format!("{rest}{}", u8::from(!line.ends_with('1'))),
+                None => format!("{line}x"),
+            };
+            for new in [changed.as_str(), ""] {
+                let mut after = lines.clone();
+                after[nth] = new;
+                let passes = before.answer(&after.join("\n")) == Passes;
+                if passes != (marks[nth] == "passes") {
+                    wrong.push(format!("`{line}` became `{new}`"));
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
