@@ -75,7 +75,8 @@ fn is_profile(document: &[Entry]) -> bool {
 
 fn check_resolved(document: &[Entry]) -> Result<(), Refusal> {
     for Entry { line, key, value } in document {
-        let is_judged = matters(key) && is_among("*acks *idempotence", &uniform(key));
+        let dotted = key.replace(['[', ']'], ".");
+        let is_judged = matters(&dotted) && is_among("*acks *idempotence", &uniform(key));
         let reason = if is_among(OTHER_FILES, &uniform(key)) {
             format!("`{key}` loads other files, which could set `acks`")
         } else if is_judged && is_profile(document) {
