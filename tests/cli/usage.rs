@@ -109,7 +109,7 @@ fn replay_repeats_a_run_or_names_the_first_event_that_differs() {
     let dir = dir.path();
     write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "good.toml", "--out", "out"], dir)), 0);
-    for report in ["out/report.json", "out"] {
+    for report in ["out/report.json", "out/report.html", "out"] {
         let same = faultline(&["replay", report, "--no-experiments"], dir);
         assert_eq!(code(&same), 0, "{}{}", text(&same.stdout), text(&same.stderr));
     }
@@ -121,6 +121,11 @@ fn replay_repeats_a_run_or_names_the_first_event_that_differs() {
     assert!(said.contains("the first difference is among events 1 to "), "{said}");
     write(dir, "broken.json", "{");
     assert_eq!(code(&faultline(&["replay", "broken.json"], dir)), 2);
+
+    fs::remove_file(dir.join("good.toml")).expect("the scenario exists");
+    let orphaned = faultline(&["replay", "out"], dir);
+    assert_eq!(code(&orphaned), 2);
+    assert!(text(&orphaned.stderr).contains("the report was made from `good.toml`"));
 }
 
 #[test]

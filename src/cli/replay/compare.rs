@@ -40,7 +40,7 @@ pub fn problem(saved: &SavedRun, outcome: &RunOutcome) -> Option<Problem> {
         return None;
     }
 
-    let mut text = format!("digest {digest}, the report says {before}");
+    let mut text = format!("the run differs. Its digest is {digest}, and the report says {before}");
     let mut exit = Exit::Unexpected;
     if let Some(why) = early_end {
         text += &format!("; {why}");
@@ -76,7 +76,7 @@ fn first_thousand(saved: &[String], trace: &Trace) -> String {
         return format!("\n  it ends at event {to}, before the saved run did");
     };
     let named = format!(
-        "\n  the first difference is among events {} to {to}, which begin with\n  + {}",
+        "\n  the first difference is among events {} to {to}, which begin with\n    {}",
         from + 1,
         Line(first)
     );
@@ -92,7 +92,7 @@ fn first_difference(saved: &str, trace: &[TraceEvent]) -> String {
         if then != Some(line.as_str()) {
             let then = then.map_or_else(|| "the end".to_owned(), readable);
             return format!(
-                "\n  first difference at event {number}:\n  - {then}\n  + {}",
+                "\n  first difference at event {number}:\n  saved: {then}\n  now:   {}",
                 readable(&line)
             );
         }
@@ -100,7 +100,7 @@ fn first_difference(saved: &str, trace: &[TraceEvent]) -> String {
     match saved_lines.next() {
         Some(line) => {
             let (number, then) = (trace.len() + 1, readable(line));
-            format!("\n  first difference at event {number}:\n  - {then}\n  + the end")
+            format!("\n  first difference at event {number}:\n  saved: {then}\n  now:   the end")
         }
         None => "; its trace is the same, so what differs is not in the trace".to_owned(),
     }
@@ -139,13 +139,13 @@ mod tests {
             [event(1, TraceKind::Started), event(3, TraceKind::Stopped { power_lost: true })];
         let text = first_difference(&saved(&before), &after);
         assert!(
-            text.contains("event 2:") && text.contains("+ 0.003000s broker-1 lost power"),
+            text.contains("event 2:") && text.contains("now:   0.003000s broker-1 lost power"),
             "{text}"
         );
         let longer = first_difference(&saved(&before[..1]), &before);
-        assert!(longer.contains("event 2:") && longer.contains("- the end"), "{longer}");
+        assert!(longer.contains("event 2:") && longer.contains("saved: the end"), "{longer}");
         let shorter = first_difference(&saved(&before), &before[..1]);
-        assert!(shorter.contains("event 2:") && shorter.contains("+ the end"), "{shorter}");
+        assert!(shorter.contains("event 2:") && shorter.contains("now:   the end"), "{shorter}");
         assert!(first_difference(&saved(&before), &before).contains("is the same"));
     }
 }

@@ -49,8 +49,8 @@ Exit codes:
   2  wrong usage, a bad file, or a record or transaction that no run knows
   3  a run panicked or could not finish, and no report says that it did before")]
 pub struct ReplayArgs {
-    /// A report.json of `faultline run` or its directory, a scenario file, or the name of a shipped
-    /// one.
+    /// A report of `faultline run` (its directory, page or JSON), a scenario file, or the name of a
+    /// shipped one.
     #[arg(value_name = "REPORT|SCENARIO")]
     input: PathBuf,
     #[command(flatten)]

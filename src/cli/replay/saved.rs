@@ -78,6 +78,11 @@ impl Selection {
             return Selection::of_report(path, choice);
         }
 
+        // `faultline run` prints the path of the page, whose data lies beside it.
+        if path.extension().is_some_and(|extension| extension == "html") {
+            return Selection::of_report(&path.with_file_name("report.json"), choice);
+        }
+
         let source = shipped.find(path)?;
         if path.is_dir() && matches!(source, Source::File(_)) {
             bail!("{} has no report.json; `faultline run` writes one", path.display());
@@ -143,7 +148,14 @@ pub fn prepare(runs: &[SavedRun], shipped: Shipped) -> anyhow::Result<(Vec<Scena
     let mut tasks = Vec::new();
     for run in runs {
         if !scenarios.contains_key(run.file.as_str()) {
-            scenarios.insert(&run.file, shipped.find(Path::new(&run.file))?.load()?);
+            let Ok(source) = shipped.find(Path::new(&run.file)) else {
+                bail!(
+                    "the report was made from `{}`, which is not here; restore that file, or go to \
+                     the directory in which `faultline run` ran",
+                    run.file
+                );
+            };
+            scenarios.insert(&run.file, source.load()?);
         }
         let index = scenarios.get_index_of(run.file.as_str()).expect("just loaded");
         let is_same =

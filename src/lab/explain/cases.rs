@@ -725,7 +725,7 @@ impl Run<'_> {
                 Err(Unknown(format!("no leader appended a record to {partition}")))
             }
             None => Err(Unknown(format!(
-                "no record was sent to {partition}; there are {}",
+                "no partition with records is called {partition}; there are {}",
                 written.join(", ")
             ))),
         }
