@@ -9,6 +9,7 @@ mod man;
 mod measured;
 mod mirror;
 mod mutants;
+mod reseed;
 mod site;
 mod suites;
 
@@ -39,6 +40,7 @@ enum Command {
     Man,
     Mirror(mirror::MirrorArgs),
     Mutants(mutants::MutantsArgs),
+    Reseed(reseed::ReseedArgs),
     Site(site::SiteArgs),
 }
 
@@ -58,6 +60,7 @@ fn main() -> ExitCode {
         Command::Man => man::write(&mut std::io::stdout()).map(|()| true),
         Command::Mirror(args) => mirror::compare(&args),
         Command::Mutants(args) => mutants::mutants(&args),
+        Command::Reseed(args) => reseed::reseed(&args),
         Command::Site(args) => site::site(&args).map(|()| true),
     };
     match has_passed {

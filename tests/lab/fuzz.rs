@@ -7,7 +7,6 @@ use faultline_fuzz::Profile;
 use faultline_fuzz::campaign::{self, try_seed};
 use faultline_fuzz::found::{self, Origin};
 use faultline_fuzz::generate::{scenario, scenarios, variation};
-use faultline_fuzz::second_opinion;
 use faultline_fuzz::shrink::{Budget, Shrunk, shrink, unexcused};
 use faultline_judge::examine;
 use faultline_protocol::defect::{Defect, Defects};
@@ -127,23 +126,6 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
             let failure = examine(&run_one(&scenario, index, scenario.seed));
             assert_eq!(failure, None, "{name}, variant {}", variant.label());
         }
-    }
-}
-
-/// The judge or the second opinion once reported each of these scenarios as a bug.
-#[test]
-fn former_false_alarms_stay_silent() {
-    for file in find_files(&["tests/fixtures/no-bugs".into()])
-        .expect("fixtures exist")
-        .into_iter()
-        .step_by(sweep(8, 1))
-    {
-        let scenario = load(&file).expect("fixtures are valid");
-        let outcome = run_one(&scenario, 0, scenario.seed);
-        assert_eq!(examine(&outcome), None, "{}", file.display());
-        let report = RunReport::of(&scenario, 0, &outcome);
-        let dispute = second_opinion::check(&scenario.variants[0], &outcome, &report);
-        assert_eq!(dispute, None, "{}", file.display());
     }
 }
 

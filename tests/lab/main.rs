@@ -18,6 +18,7 @@ mod map;
 mod mirror;
 mod operators;
 mod own_scenarios;
+mod regressions;
 mod restarts;
 mod scenario_errors;
 mod schema;

@@ -10,6 +10,7 @@ use std::vec;
 
 use faultline_config::{Acks, Partitioner, ProducerConfig, RetryCounts, Trait};
 use faultline_protocol::defect::Defect;
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::produce::{
     PartitionData, PartitionResponse, ProduceRequest, ProduceResponse, TopicData, TopicResponse,
 };
@@ -159,6 +160,7 @@ impl Producer {
         // A library with a queue counts only its records, so it can send although a full batch
         // would not fit.
         let batch_size = if config.client.is(Trait::Queues) {
+            KafkaMark::BatchLargerThanBuffer.hit_if(config.batch_size > config.buffer_memory);
             config.batch_size.min(config.buffer_memory)
         } else {
             config.batch_size
@@ -353,6 +355,7 @@ impl Producer {
             .attempts
             .iter()
             .position(|attempt| matches!(attempt, Attempt::Sent { restated: true, .. }));
+        KafkaMark::NewEpochBeforeReport.hit_if(restated.is_some() && !self.reports.is_empty());
         self.attempts.drain(..restated.unwrap_or(self.attempts.len()))
     }
 
@@ -642,6 +645,8 @@ impl Producer {
                 self.waiting.push_front(waiting);
                 break;
             }
+            let is_ending = self.transaction() == Some(TransactionState::Ending);
+            KafkaMark::CommitWaitsForMemory.hit_if(waits_for_memory && is_ending);
             self.fail_transaction(error);
             self.fail_record(waiting.id, error);
         }
@@ -741,6 +746,8 @@ impl Producer {
             && self.config.client.retry_counts == RetryCounts::EveryFailure
             && self.fail_unreachable(now)
         {
+            KafkaMark::UnreachableInTransaction
+                .hit_if(self.transactions.is_some() && self.pending == 0);
             // The failure may need a new epoch, or let a transaction end.
             self.keep_sequences(now, net);
             self.coordinate(now, net);
@@ -936,6 +943,7 @@ impl Producer {
             let (mut batch, records) = self.accumulator.drain(candidate, keeps_order, producer);
             let restated =
                 std::mem::take(&mut batch.was_reassigned) && (batch.attempts > 0 || batch.is_split);
+            KafkaMark::SplitBatchRenumbered.hit_if(restated && batch.attempts == 0);
             let data = PartitionData { index: batch.partition, records: Some(records) };
             let id = self.metadata.topic_id(self.accumulator.topic_name(batch.topic));
             self.attempts.push(Attempt::Sent {

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_config::ProducerConfig;
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::rpc::{PeerId, Reply, RpcClient, RpcError};
 use faultline_protocol::{
     ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition, millis_of,
@@ -288,6 +289,9 @@ impl Transactions {
     /// A batch may or may not be in the log. That needs a new epoch even while the transaction is
     /// ending (`transitionToAbortableErrorOrFatalError`).
     pub fn fail_in_doubt(&mut self) {
+        let is_aborting = matches!(self.state, TransactionPhase::Aborting);
+        KafkaMark::DoubtDuringAbort.hit_if(is_aborting && !self.needs_epoch && !self.is_version_2);
+
         self.needs_epoch |= !self.is_version_2;
         self.fail(ClientError::Timeout, false);
     }

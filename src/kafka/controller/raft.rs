@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_protocol::detail::{Detail, RaftStep};
 use faultline_protocol::fetch::{FetchResponse, FetchedTopic, PartitionResponse};
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::{Observation, QuorumEvent};
 use faultline_protocol::rpc::{Completion, Reply, RpcClient, RpcConfig, idle_limit};
 use faultline_protocol::wire::{RequestFrame, encode_response};
@@ -322,6 +323,7 @@ impl Controller {
 
     fn step_down(&mut self, now: Time, net: &mut Endpoint) {
         if std::mem::take(&mut self.is_elected) {
+            KafkaMark::DeposedBeforeActive.hit_if(!self.is_active);
             self.observe_quorum(now, QuorumEvent::Deposed { leader_epoch: self.quorum.epoch() });
             self.is_active = false;
             (self.balance_at, self.elect_unclean_at) = (None, None);

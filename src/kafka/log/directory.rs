@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use faultline_protocol::defect::{Defect, Defects};
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::{BrokerEpoch, BrokerId, Offset, ReplicaKey, TopicPartition};
 use faultline_world::Disk;
 use serde::{Deserialize, Serialize};
@@ -196,7 +197,9 @@ impl LogDirectory {
         let dir = self.entry(&partition.to_string());
         self.disk.rename(&self.entry(&self.special_name(partition, FUTURE_SUFFIX)), &dir)?;
         self.disk.sync_dir(&self.path)?;
-        let opened = Log::open(self.disk.clone(), dir, config, checkpoints).and_then(|(log, _)| {
+        let opened = Log::open(self.disk.clone(), dir, config, checkpoints);
+        KafkaMark::MovedCopyUnreadable.hit_if(opened.is_err());
+        let opened = opened.and_then(|(log, _)| {
             let damaged = || invalid_data(format!("the disk has damaged the copy of {partition}"));
             if log.log_end() < log_end { Err(damaged()) } else { Ok(log) }
         });
@@ -349,7 +352,8 @@ impl LogDirectory {
         self.write_offsets(HIGH_WATERMARKS, high_watermarks.into_iter())?;
         // The logs are safe by now, and a missing marker only costs a recovery
         // (`LogManager.shutdown`).
-        _ = self.write_clean_shutdown_marker(broker_epoch);
+        let written = self.write_clean_shutdown_marker(broker_epoch);
+        KafkaMark::ShutdownMarkerFails.hit_if(written.is_err());
         Ok(())
     }
 

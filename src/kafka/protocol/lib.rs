@@ -14,6 +14,7 @@ pub mod fetch;
 mod ids;
 mod machines;
 mod macros;
+pub mod mark;
 pub mod markers;
 mod millis;
 pub mod newer;

@@ -1,7 +1,7 @@
 //! The modes of records that are lost, deleted or unreadable. They follow from who held a copy
 //! when.
 
-use faultline_judge::{Ruling, Stored};
+use faultline_judge::{Mark, Ruling, Stored};
 use faultline_protocol::observe::{ControllerEvent, LogEvent, LogStartReason, Observation};
 use faultline_protocol::{BrokerId, Offset};
 use faultline_statement::{Fact, Loss, Mode, Role};
@@ -132,6 +132,7 @@ impl Run<'_> {
         let was_moved = self
             .state(partition, holding.gained.event)
             .is_some_and(|it| !it.replicas.contains(&holding.broker));
+        Mark::AppendAfterMove.hit_if(was_moved && returned.is_none());
         (was_moved && returned.is_none())
             || events.into_iter().any(|(at, what)| match what {
                 TraceKind::Observed(Observation::Controller(

@@ -5,7 +5,7 @@
 //! a bug. [`campaign`] repeats that over many seeds, which [`shard`] splits between machines, and
 //! [`hunt`] searches for known defects. [`shrink`] reduces a failing scenario, [`found`] writes it
 //! as a scenario file, and [`report`] lists all failures. [`coverage`] steers the next campaign.
-//! [`second_opinion`] checks the figures of every run.
+//! [`second_opinion`] checks the figures of every run. [`regression`] keeps old failures fixed.
 //!
 //! A generated scenario is rendered and parsed again before it runs. So it is always a valid file,
 //! and that file and its seed determine the run.
@@ -15,6 +15,7 @@ pub mod coverage;
 pub mod found;
 pub mod generate;
 pub mod hunt;
+pub mod regression;
 pub mod report;
 pub mod second_opinion;
 pub mod shard;

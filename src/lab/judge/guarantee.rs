@@ -8,6 +8,7 @@ use faultline_config::Acks;
 use faultline_scenario::CommitStyle;
 use serde::{Deserialize, Serialize};
 
+use crate::Mark;
 use crate::records::{Log, Send};
 use crate::rules::prelude::*;
 use crate::rules::producers::producer_sequence::forgetting;
@@ -189,7 +190,12 @@ impl Judge<'_> {
                     period.end,
                 ))
             };
-            state.settings.members(group).find_map(moved).or_else(|| is_repeated.then(repeated)?)
+            state
+                .settings
+                .members(group)
+                .find_map(moved)
+                .inspect(|_| Mark::InputReadAgain.hit())
+                .or_else(|| is_repeated.then(repeated)?)
         };
         // Two owners are both members, so the coordinator fences neither (KIP-447).
         let owned_twice = |input| search(NoDuplicates, Subject::Assignment(input, group)).find();

@@ -18,6 +18,7 @@ mod damage;
 mod findings;
 mod guarantee;
 mod ledger;
+mod mark;
 mod outcome;
 mod progress;
 mod real;
@@ -34,6 +35,7 @@ pub use findings::{
 };
 pub use guarantee::{Guarantee, Guaranteed};
 pub use ledger::{Allowance, EventId, Subject};
+pub use mark::Mark;
 pub use outcome::{Capture, Dropped, RunOutcome, Violation, Witness};
 pub use real::{findings_on_kafka, is_seen_on_kafka, sees_all_losses};
 pub use records::{Judge, Stored};

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use faultline_protocol::defect::Asked;
+use faultline_protocol::mark::Marks;
 use faultline_scenario::Fault;
 use faultline_timeline::Timeline;
 use faultline_timeline::retention::{Retention, Subject as Events};
@@ -66,6 +67,9 @@ pub struct RunOutcome {
     /// The defect switches that the run consulted. Enabling any other defect gives the same run
     /// ([`asked`](faultline_protocol::defect::asked)).
     pub asked: Asked,
+    /// The coverage marks that the run has hit. Rulings on its history may hit more, which
+    /// [`collect`](faultline_protocol::mark::collect) returns.
+    pub marks: Marks,
     /// The final contents of each topic, if the caller requested them.
     pub contents: Contents,
     /// The results of the scenario's commands.

@@ -4,6 +4,7 @@
 //! brokers, and all need a controller. The guarantee is suspended for something if it is for
 //! anything that this needs.
 
+use crate::Mark;
 use crate::rules::prelude::*;
 
 /// After a suspension has ended, a request and then a connection may still time out.
@@ -143,7 +144,12 @@ impl ClusterState {
             self.corruption(partition.id, leader, &[FileKind::Log, FileKind::Index], ALL_OFFSETS)
         };
         self.why_not_committing(partition)
-            .or_else(|| served.find().or(partition.leaders_since(since).find_map(corrupt)))
+            .or_else(|| {
+                let served = served.find();
+                let of_leader = partition.leaders_since(since).find_map(corrupt);
+                Mark::ConsumerStaysAtCorruptBatch.hit_if(served.is_some() && of_leader.is_none());
+                served.or(of_leader)
+            })
             .or_else(|| self.why_open(partition))
             .or_else(|| writers.find_map(|writer| self.why_never_ended(writer, Some(partition))))
     }
@@ -185,7 +191,10 @@ impl ClusterState {
             .or_else(|| self.halt(Subject::Group(group)))
             // Members get no position while an open transaction has offsets of their group
             // (KIP-447).
-            .or_else(|| self.why_open(self.coordinator_log(OFFSETS_TOPIC, &group)?))
+            .or_else(|| {
+                self.why_open(self.coordinator_log(OFFSETS_TOPIC, &group)?)
+                    .inspect(|_| Mark::GroupAwaitsPendingOffsets.hit())
+            })
             .or_else(|| {
                 self.settings.members(group).find_map(|(member, _)| self.why_client_waits(member))
             })

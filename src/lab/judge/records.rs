@@ -16,10 +16,10 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
-use crate::RunOutcome;
 use crate::ledger::Ledger;
 use crate::rules::prelude::*;
 use crate::state::journal::{BatchFact, Entry, Fact};
+use crate::{Mark, RunOutcome};
 
 /// Rules on the anomalies of one run, each as of the event that made it a fact.
 pub struct Judge<'a> {
@@ -474,6 +474,10 @@ impl<'a> Log<'a> {
             let stays = self.partition.is_some_and(|partition| partition.is_committed(batch));
             (*event > acknowledged, !stays, std::cmp::Reverse(batch.leader_epoch))
         });
+        if let [first, second, ..] = copies[..] {
+            let is_older = first.batch.leader_epoch < second.batch.leader_epoch;
+            Mark::CommittedCopyPreferred.hit_if(is_older && second.event <= acknowledged);
+        }
         copies
     }
 

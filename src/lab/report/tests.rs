@@ -127,6 +127,7 @@ impl RunOf {
             wall_ms: 12,
             cpu: None,
             asked: Asked::default(),
+            marks: Default::default(),
             messages: 345,
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use faultline_client::ConsumerRecord;
 use faultline_judge::breach::Breach;
-use faultline_judge::{ClusterState, EventId};
+use faultline_judge::{ClusterState, EventId, Mark};
 use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{
     BrokerEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent,
@@ -612,6 +612,8 @@ impl RunState {
         // count.
         if !may_be_there && self.history.iter().filter(has_record).count() == 1 {
             self.timeline.withdraw(from.name, sent.value);
+        } else {
+            Mark::ResendMovesToNewTopic.hit_if(!may_be_there);
         }
         let invoked = self.history.edit(index);
         let Some(Value::Ops(ops)) = &mut invoked.value else { return };

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use faultline_config::{Acks, ConsumerConfig, OffsetReset, Partitioner, ProducerConfig};
 use faultline_judge::breach::Breach;
 use faultline_judge::state::Partition;
-use faultline_judge::{Capture, ClusterState, Dropped, RunOutcome, Superseded, Witness};
+use faultline_judge::{Capture, ClusterState, Dropped, Mark, RunOutcome, Superseded, Witness};
 use faultline_log::batch::{self, HEADER_BYTES, Header};
 use faultline_protocol::observe::Observation;
 use faultline_protocol::rpc::idle_limit;
@@ -189,12 +189,13 @@ pub fn run_in_thread(
     if state.contents.is_some() || state.prelude.is_some() {
         state.captures_until = Some(Time::from_nanos(u64::MAX));
     }
-    let ((result, mut state, cpu, asked), wall_ms) = on_own_thread(seed, move || {
+    let ((result, mut state, cpu, asked, marks), wall_ms) = on_own_thread(seed, move || {
         let recorder = Recorder::new(state);
         let inside = recorder.clone();
-        let result = panic::catch_unwind(AssertUnwindSafe(|| run(&own_variant, duration, inside)));
+        let run = AssertUnwindSafe(|| run(&own_variant, duration, inside));
+        let (result, marks) = faultline_protocol::mark::collect(|| panic::catch_unwind(run));
         let state = std::mem::take(&mut *recorder.state());
-        (result.map_err(|_| panic_text()), state, thread_cpu_time(), defect::asked())
+        (result.map_err(|_| panic_text()), state, thread_cpu_time(), defect::asked(), marks)
     });
     state.update_timeline();
     if !state.written.topics.is_empty() {
@@ -261,6 +262,7 @@ pub fn run_in_thread(
         wall_ms,
         cpu,
         asked,
+        marks,
         messages: figures.messages,
     }
 }
@@ -539,6 +541,7 @@ impl Supervisor {
         sim.make_benign();
         // The world is benign only when the last delayed message has arrived.
         self.testbed.sleep_until(sim.last_arrival().unwrap_or(ended_at)).await;
+        Mark::HeldMessageAwaited.hit_if(sim.now().since(ended_at) > Duration::from_secs(10));
         self.cluster.add_client("probe", Duration::ZERO, |world, bootstrap, recorder| {
             Probe::new(world, plan, bootstrap, recorder)
         });
@@ -930,6 +933,7 @@ impl Supervisor {
         // A reader would believe the leader of a deleted topic, so that broker gets time to fetch
         // the metadata.
         if partitions.iter().any(|id| self.recorder.state().cluster.has_unheard_namesake(*id)) {
+            Mark::LeaderOfDeletedTopicAwaited.hit();
             self.testbed.sleep_until(self.testbed.now() + Duration::from_secs(15)).await;
         }
         self.settle_groups(awaits_slow_groups).await;
@@ -939,6 +943,7 @@ impl Supervisor {
         self.catch_up().await;
         // A member may have got records meanwhile, and the final read must see its output.
         if was_idle && !is_idle(&self.recorder.state()) {
+            Mark::LateWorkAwaited.hit();
             let deadline = self.testbed.now() + PHASE_MAX;
             let _ = self.wait("members to finish their work", deadline, is_idle).await;
         }
@@ -970,6 +975,7 @@ impl Supervisor {
             if lag >= lag_before {
                 return false;
             }
+            Mark::SlowFollowerAwaited.hit_if(timeout == STALL_TIMEOUT);
             (timeout, lag_before) = (STALL_TIMEOUT, lag);
         }
         true
@@ -1014,6 +1020,7 @@ impl Supervisor {
             if reached() <= before {
                 break;
             }
+            Mark::SlowConsumerAwaited.hit();
         }
         let now = self.testbed.now();
         let mut state = self.recorder.state();
@@ -1054,6 +1061,7 @@ impl Supervisor {
         if let Some(open_at) =
             started_at.map(|at| at + START).filter(|at| *at >= self.testbed.now())
         {
+            Mark::RecoveryAwaited.hit();
             self.testbed.sleep_until(open_at + Duration::from_millis(1)).await;
         }
         let now = self.testbed.now();
@@ -1069,6 +1077,7 @@ impl Supervisor {
             {
                 // Nothing has waited for the recovery of a deleted topic.
                 if self.recorder.state().cluster.partitions_of(&partition.topic).is_empty() {
+                    Mark::TornLogOfDeletedTopic.hit();
                     continue;
                 }
                 let breach = Breach::CorruptCopy { broker: BrokerId(broker as i32), offset };
@@ -1202,6 +1211,7 @@ impl Supervisor {
             if left(&state) >= before && state.cluster.groups.committed_sum() <= committed {
                 return false;
             }
+            Mark::RereadingMemberAwaited.hit_if(left(&state) >= before);
             committed = committed.max(state.cluster.groups.committed_sum());
         }
     }

@@ -11,6 +11,7 @@ use faultline_client::{
     ProducerRecord, RecordHeader, RecordId, Wait,
 };
 use faultline_config::{Acks, ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
+use faultline_judge::Mark;
 use faultline_judge::breach::Breach;
 use faultline_protocol::detail::{Detail, PositionStep};
 use faultline_protocol::{ErrorCode, Offset, Placement, TopicPartition};
@@ -434,6 +435,7 @@ impl ProduceProcess {
             self.trace(now, SendEvent::Unblocked);
         }
         if self.exits_at().is_some_and(|at| at <= now) {
+            Mark::EndlessProducerStopped.hit_if(self.exits_at() == self.stopped_at);
             self.exit(now);
         } else if let Some(source) = self.source.as_mut().filter(|source| source.due <= now) {
             source.store(now);
@@ -876,8 +878,9 @@ impl ConsumeProcess {
         let end = |partition: &TopicPartition| {
             let state = recorder.state();
             let id = state.topics.latest(*partition);
-            (has_transactions || state.cluster.has_deposed_leader(&id))
-                .then(|| state.cluster.readable_end(&id))
+            let has_deposed_leader = state.cluster.has_deposed_leader(&id);
+            Mark::FinalReadBesideDeposedLeader.hit_if(has_deposed_leader && !has_transactions);
+            (has_transactions || has_deposed_leader).then(|| state.cluster.readable_end(&id))
         };
         let until = partitions.iter().map(|p| (*p, end(p))).collect();
         let reader = ConsumeProcess::new(

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_config::{Assignor, ConsumerConfig, Heartbeats, WithoutCoordinator};
 use faultline_protocol::defect::Defect;
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::rpc::{PeerId, Reply};
 use faultline_protocol::{ErrorCode, TopicPartition, millis_of};
 use faultline_world::Time;
@@ -598,6 +599,7 @@ impl ClassicMembership {
         // kafkajs counts the interval from the response (`ConsumerGroup.lastRequest`), which leaves
         // time for records.
         if cx.config.client.heartbeats == Heartbeats::BetweenRecords {
+            KafkaMark::HeartbeatOutlastsInterval.hit_if(self.heartbeat.due_at <= now);
             self.heartbeat.due_at = now + cx.config.heartbeat_interval;
         }
         match ErrorCode::try_from_code(response.error_code) {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_config::GroupCoordinatorConfig;
 use faultline_protocol::defect::Defect;
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::{GroupEvent, RebalanceReason};
 use faultline_protocol::{ErrorCode, duration_of};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -647,6 +648,7 @@ impl GroupUpdate<'_> {
         // An upgrade does not cancel this timer, so it can reach a later classic group with the
         // same id. Kafka's `ClassicGroup.transitionTo` then throws an exception.
         if self.group.state != ClassicGroupState::PreparingRebalance {
+            KafkaMark::JoinTimerWithoutRebalance.hit();
             return Outcome::default();
         }
         let Some(InitialDelay { delay_ms, remaining_ms }) = self.group.initial_delay.take() else {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_config::GroupCoordinatorConfig;
 use faultline_protocol::defect::Defect;
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::{GroupEvent, RebalanceReason};
 use faultline_protocol::wire::error_message;
 use faultline_protocol::{ErrorCode, Offset, duration_of};
@@ -385,11 +386,16 @@ impl Shard {
                 key,
                 TimerKey::Heartbeat { .. }
             )
-            && self.session_timeout(moment, group, member).is_some()
-            && self.forget_heartbeats(group, member).is_some_and(|until| moment.now < until)
         {
-            self.observations
-                .push(GroupObservation::Event(group.clone(), GroupEvent::ExpiredEarly));
+            if self.session_timeout(moment, group, member).is_none() {
+                let alive_until = self.alive_until.get(&(group.clone(), member.clone()));
+                KafkaMark::TimerOfReplacedMember
+                    .hit_if(alive_until.is_some_and(|until| moment.now < *until));
+            } else if self.forget_heartbeats(group, member).is_some_and(|until| moment.now < until)
+            {
+                self.observations
+                    .push(GroupObservation::Event(group.clone(), GroupEvent::ExpiredEarly));
+            }
         }
         match key {
             TimerKey::Expiration => {

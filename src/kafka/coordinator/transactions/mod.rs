@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_config::TransactionCoordinatorConfig;
+use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::EndedBy;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
 use faultline_world::{IoWait, Time};
@@ -261,6 +262,7 @@ impl TransactionCoordinator {
             Ok(partitions.iter().map(response).collect())
         });
         if verified.is_err() {
+            KafkaMark::VerificationRejected.hit();
             context.shard.observe(transactional_id, TransactionStep::Rejected);
         }
         verified

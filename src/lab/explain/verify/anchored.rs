@@ -1,10 +1,10 @@
 //! The facts that are about one event. Most are checked by writing down what the event says, and
 //! comparing that.
 
-use faultline_protocol::LeaderEpoch;
+use faultline_judge::Mark;
 use faultline_protocol::observe::ShareStep;
 use faultline_protocol::observe::{
-    BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, TransactionEvent,
+    BatchInfo, BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, TransactionEvent,
 };
 use faultline_protocol::{BrokerId, ErrorName};
 use faultline_scenario::{Action, NetworkAction, Subject};
@@ -33,17 +33,11 @@ impl Verifier<'_> {
                 })
             }
             (&Fact::Lagging { partition, offset, follower, until_ms }, _) => {
-                // Leaders of two epochs may append different batches at one offset.
-                let epoch = self.appended_by(event, partition, offset, true);
-                epoch.is_some()
-                    && self.is_in_sync(at, partition, follower)
-                    && broker_of(&event.machine) != Some(follower)
-                    && until_ms
-                        == self
-                            .after(at)
-                            .filter(|it| broker_of(&it.machine) == Some(follower))
-                            .find(|it| self.appended_by(it, partition, offset, false) == epoch)
-                            .map(|it| self.ms(it.at))
+                self.appended_by(event, partition, offset, true).is_some_and(|batch| {
+                    self.is_in_sync(at, partition, follower)
+                        && broker_of(&event.machine) != Some(follower)
+                        && until_ms == self.copied_ms(at, follower, partition, offset, batch)
+                })
             }
             (Fact::NotCommitted { group, partition, offset }, _) => {
                 self.is_uncommitted(at, *group, *partition, *offset)
@@ -353,14 +347,36 @@ impl Verifier<'_> {
         has_offset && !self.before(at).any(is_beyond)
     }
 
-    /// The epoch of the batch at `offset` that the event appends, as the leader or as a follower.
+    /// The time at which a follower copies the batch that a leader has appended at the event `at`.
+    fn copied_ms(
+        &self,
+        at: usize,
+        follower: BrokerId,
+        partition: Name,
+        offset: i64,
+        batch: BatchInfo,
+    ) -> Option<u64> {
+        for event in self.after(at).filter(|it| broker_of(&it.machine) == Some(follower)) {
+            let Some(copy) = self.appended_by(event, partition, offset, false) else { continue };
+
+            // Leaders of two epochs may append different batches at one offset.
+            if copy.leader_epoch == batch.leader_epoch {
+                Mark::FollowerCopiesCompactedBatch.hit_if(copy.crc != batch.crc);
+                return Some(self.ms(event.at));
+            }
+            Mark::FollowerCopiesOtherEpoch.hit();
+        }
+        None
+    }
+
+    /// The batch at `offset` that the event appends, as the leader or as a follower.
     fn appended_by(
         &self,
         event: &TraceEvent,
         partition: Name,
         offset: i64,
         leads: bool,
-    ) -> Option<LeaderEpoch> {
+    ) -> Option<BatchInfo> {
         let TraceKind::Observed(Observation::Log(
             of,
             LogEvent::Appended { as_leader, batches, .. },
@@ -370,7 +386,7 @@ impl Verifier<'_> {
         };
         let batch =
             batches.iter().find(|it| (it.base_offset.0..=it.last_offset.0).contains(&offset));
-        batch.map(|it| it.leader_epoch).filter(|_| (of.name, *as_leader) == (partition, leads))
+        batch.copied().filter(|_| (of.name, *as_leader) == (partition, leads))
     }
 
     fn is_in_sync(&self, at: usize, of: Name, broker: BrokerId) -> bool {

@@ -1,5 +1,6 @@
 //! Replays the log of each broker, to find who held one record.
 
+use faultline_judge::Mark;
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::{
     BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent,
@@ -84,6 +85,7 @@ impl Log {
     /// Settles a power loss after which the broker reports nothing more about this log.
     fn close(&mut self) {
         if let Some((then, how)) = self.power_loss.take().filter(|(_, how)| *how != Loss::Flushed) {
+            Mark::DiskReplacedUnreported.hit_if(how == Loss::DiskReplaced && self.crc().is_some());
             self.set(then, None, Some(how));
         }
     }

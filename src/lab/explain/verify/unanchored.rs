@@ -1,6 +1,6 @@
 //! The facts about a period, about the whole run, or about a ruling.
 
-use faultline_judge::{Cause, Class, Damage, check};
+use faultline_judge::{Cause, Class, Damage, Mark, check};
 use faultline_protocol::topic_of;
 use faultline_scenario::{Workload, topology};
 use faultline_statement::{Fact, Verdict};
@@ -210,7 +210,11 @@ impl Verifier<'_> {
             own.filter(|it| matches!(it.what, TraceKind::Failed { .. } | TraceKind::Resent { .. }));
         let batches =
             (sent + std::collections::BTreeSet::from_iter(failed.map(|it| it.at)).len()) as u64 + 1;
-        until_ms - from_ms <= 2 * batches * config.linger.as_millis() as u64
+
+        let are_enough =
+            |batches: u64| until_ms - from_ms <= 2 * batches * config.linger.as_millis() as u64;
+        Mark::BatchesFailUnsent.hit_if(are_enough(batches) && !are_enough(sent as u64 + 1));
+        are_enough(batches)
     }
 
     fn is_period(&self, partition: Name, from_ms: u64, until_ms: u64) -> bool {

@@ -2,6 +2,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use faultline_judge::Mark;
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_protocol::{Placement, topic_of};
 use faultline_scenario::Workload;
@@ -111,11 +112,13 @@ impl Reads {
                 && !group.has_letter(record, offset)
             {
                 self.skipped += 1;
+                let is_exhausted = group.last_chances.contains(&(partition, offset, Some(value)));
                 // The group may have processed another copy of it.
                 if is_kept && !group.processed.contains_key(&record) {
                     self.skipped_and_kept += 1;
-                    self.exhausted +=
-                        u64::from(group.last_chances.contains(&(partition, offset, Some(value))));
+                    self.exhausted += u64::from(is_exhausted);
+                } else {
+                    Mark::ExhaustedDuplicate.hit_if(is_kept && is_exhausted);
                 }
             }
         }
@@ -283,6 +286,7 @@ impl<'a> Group<'a> {
                     let Some(done) = done else { continue };
                     *group.times.entry((partition, offset, Some(value))).or_default() += 1;
                     let first = group.processed.entry((partition, value)).or_insert(done);
+                    Mark::LaterDeliveryFinishesFirst.hit_if(done < *first);
                     *first = done.min(*first);
                     group.positions.entry(partition).or_default().push((done, offset + 1));
                 }

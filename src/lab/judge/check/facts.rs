@@ -2,6 +2,7 @@
 //! records, and the writer and readers of each value. The detectors use it instead of the raw
 //! events.
 
+use crate::Mark;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -207,7 +208,8 @@ impl<'a> Facts<'a> {
             return in_doubt;
         }
         for sent in of(EventType::Ok).flat_map(|op| self.sends(op).iter().filter_map(place)) {
-            in_doubt.remove(&sent);
+            let was_in_doubt = in_doubt.remove(&sent);
+            Mark::SameValueAtLostOffset.hit_if(was_in_doubt);
         }
         let read = of(EventType::Ok).flat_map(|op| self.polls(op).iter().filter_map(place));
         read.filter(|place| in_doubt.contains(place)).collect()

@@ -39,7 +39,7 @@ pub(crate) mod prelude {
     pub(crate) use crate::state::partition::{Partition, Replica};
     pub(crate) use crate::state::settings::Client;
     pub(crate) use crate::{
-        Allowance, Cause, ClusterState, EventId, Judge, Ruling, Setting, Subject,
+        Allowance, Cause, ClusterState, EventId, Judge, Mark, Ruling, Setting, Subject,
     };
 }
 

@@ -9,6 +9,7 @@ use faultline_protocol::observe::{
 use faultline_trace::{Gone, broker_of, is_controller, machine_of};
 
 use super::partition::Election;
+use crate::Mark;
 use crate::rules::controller::*;
 use crate::rules::prelude::*;
 use crate::rules::replication::{candidate_completeness, leader_epoch_went_back, quorum_superset};
@@ -297,6 +298,8 @@ impl ClusterState {
             && partition.isr.iter().all(|member| !replicas.contains(member))
             && isr.len() == 1
             && *leader == BrokerId::NONE;
+        Mark::CancellationReplacesIsr.hit_if(is_forced && !partition.isr.is_empty());
+        Mark::CancellationFillsEmptyIsr.hit_if(is_forced && partition.isr.is_empty());
         let is_unclean = (*unclean && is_outsider(leader)) || is_forced;
         // The last leader is elected again whatever it has lost, if nobody else may be.
         let is_last_resort = partition.isr.is_empty()
@@ -318,6 +321,8 @@ impl ClusterState {
         }
         partition.change(self.now, change);
         if is_unclean && self.settings.may_elect_uncleanly(id) {
+            let was_enabled = self.settings.brokers.unclean_leader_election_enable;
+            Mark::UncleanByChangedDefault.hit_if(!was_enabled && self.settings.topic(id).is_none());
             self.ledger.begin(self.now, Durability, Subject::Partition(id), Cause::UncleanElection);
         }
         self.note_candidates(at);

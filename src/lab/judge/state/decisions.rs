@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use faultline_protocol::detail::{Decision, Detail, PositionStep, Registration, Trigger};
 use faultline_protocol::{BrokerEpoch, Placement};
 
+use crate::Mark;
 use crate::rules::controller::{broker_change, partition_change};
 use crate::rules::groups::consumer_position::{self, Position, Wrong};
 use crate::rules::prelude::*;
@@ -177,6 +178,14 @@ impl ClusterState {
                 .insert(transition.partition, (controller, transition.min_isr));
             let min_isr_before =
                 last.filter(|(by, _)| *by == controller).and_then(|(_, min_isr)| min_isr);
+            if let Some((by, Some(min_isr))) = last
+                && by != controller
+                && let Some(before) = &transition.before
+            {
+                let differs = transition.min_isr.is_some_and(|own| own != min_isr);
+                Mark::ControllersDifferOnMinIsr.hit_if(differs && !before.elr.is_empty());
+            }
+
             let wrong = partition_change::check(decision, transition, min_isr_before);
             self.report(transition.partition, wrong.map(|wrong| Breach::PartitionChange { wrong }));
         }

@@ -11,6 +11,7 @@ use faultline_trace::history::{EventType, History, Operation, SentRecord};
 use faultline_trace::outcome::GroupFigures;
 use rustc_hash::FxHashSet;
 
+use crate::Mark;
 use crate::rules::prelude::*;
 
 /// A group's coordinator, and the leader epoch in which it leads the group's partition.
@@ -300,6 +301,7 @@ impl Groups {
                 if let Some(guarantee) =
                     group.guarantee.as_mut().filter(|of| of.metadata_age > Duration::from_secs(300))
                 {
+                    Mark::PartitionBeyondOldMetadata.hit_if(guarantee.keeps_up);
                     guarantee.keeps_up = false;
                 }
             }
@@ -366,9 +368,12 @@ impl Groups {
         if generation >= progress.generation {
             progress.owner = id.cloned();
         }
-        let committed = progress
-            .begin(generation, offset.0, has_kept)
-            .filter(|_| inherited.is_none_or(|it| offset.0 < it))?;
+        let committed = progress.begin(generation, offset.0, has_kept)?;
+        if inherited.is_some_and(|bound| bound <= offset.0) {
+            Mark::CommitOfFormerOwner.hit();
+            return None;
+        }
+
         let (witnesses, committed_at, since) =
             (std::mem::take(&mut progress.witnesses), progress.committed_at, progress.commits[0]);
         let has_expired = group.expired.get(partition).is_some_and(|expired| *expired >= committed);
@@ -419,6 +424,7 @@ impl Groups {
             let left =
                 group.owners.values_mut().filter(|owners| owners.last.as_deref() == Some(member));
             for owners in left {
+                Mark::StaticMemberReturnsWithNewId.hit_if(is_replaced && owners.members.is_empty());
                 owners.returned_in = Some(generation);
             }
         }
@@ -442,9 +448,13 @@ impl Groups {
         }
         let Group { owners, suspicions, .. } = group;
         for (partition, owners) in
-            owners.iter_mut().filter(|(_, it)| !has_missed_one && it.members.contains_key(member))
+            owners.iter_mut().filter(|(_, it)| it.members.contains_key(member))
         {
-            owners.own(partition, member, generation, suspicions);
+            if has_missed_one {
+                Mark::MissedCooperativeRebalance.hit_if(owners.members.len() > 1);
+            } else {
+                owners.own(partition, member, generation, suspicions);
+            }
         }
     }
 

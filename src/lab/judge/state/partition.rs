@@ -12,6 +12,7 @@ use faultline_protocol::observe::ControllerEvent;
 use faultline_trace::{at_base, range};
 
 use super::producers::Producers;
+use crate::Mark;
 use crate::rules::prelude::*;
 use crate::rules::replication::laggard_in_isr::Lags;
 use crate::rules::replication::quorum_superset::Proposals;
@@ -547,7 +548,10 @@ impl Partition {
                     if is_same_place(other, batch)
                         && self.compacted.contains_key(&batch.base_offset) => {}
                 None if may_be_missing(batch) => {}
-                Some(_) | None => return Some(batch.base_offset),
+                Some(_) | None => {
+                    Mark::DivergedUnderCompaction.hit_if(may_be_missing(batch));
+                    return Some(batch.base_offset);
+                }
             }
         }
         None

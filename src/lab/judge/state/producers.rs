@@ -9,6 +9,7 @@ use faultline_trace::OperationError;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 
+use crate::Mark;
 use crate::rules::prelude::*;
 use crate::rules::producers::{producer_sequence, sequence_order, sequence_refused};
 use crate::rules::transactions::timed_out_early;
@@ -357,6 +358,7 @@ impl ClusterState {
         let subject = Subject::Client(client);
         let search = self.suspension(NoDuplicates, subject).by(Cause::NewProducerEpoch).since(sent);
         if let Some(reason) = search.find_by(|it| it.allowance().event() >= Some(sent)) {
+            Mark::RejectionRenewsNewEpoch.hit();
             self.ledger.follow(self.now, NoDuplicates, subject, reason);
         }
     }

@@ -9,6 +9,7 @@ use faultline_protocol::ReplicaKey;
 use faultline_protocol::detail::{LogEnd, RaftStep, Role, Standing};
 
 use super::quorum::metadata;
+use crate::Mark;
 use crate::rules::prelude::*;
 use crate::rules::quorum::{quorum_election, quorum_log};
 
@@ -181,8 +182,13 @@ impl ClusterState {
             // The quorum's timers read the wall clock, so they expire early if that jumps forward.
             let (now, timeout) = (self.now.at, self.settings.brokers.quorum.fetch_timeout);
             let lately = Time::ZERO + now.since((Time::ZERO + timeout * 2).min(now))..=now;
-            let timeout = timeout.saturating_sub(self.clocks.gained(&controller, lately));
-            let election = quorum_election::check(&self.raft, node, step, now, timeout);
+            let gained = self.clocks.gained(&controller, lately);
+            let check = |timeout| quorum_election::check(&self.raft, node, step, now, timeout);
+            let election = check(timeout.saturating_sub(gained));
+            if election.is_none() && !gained.is_zero() {
+                Mark::QuorumTimerEndsEarly.hit_if(check(timeout).is_some());
+            }
+
             let log = quorum_log::check(&self.raft, node, step);
             if matches!(step, RaftStep::Opened { key, .. } if *key != node.key) {
                 self.quorum.replaced.insert(controller, node.log);

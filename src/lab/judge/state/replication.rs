@@ -7,6 +7,7 @@ use faultline_trace::{machine_of, range};
 
 use super::partition::Deleted;
 use super::partition::{Compacted, is_same_place};
+use crate::Mark;
 use crate::rules::controller::partition_change;
 use crate::rules::prelude::*;
 use crate::rules::producers::{
@@ -74,6 +75,7 @@ impl ClusterState {
                     let suspension = self.ledger.note(self.now, Order, own, Cause::EpochsDeleted);
                     suspension.over(log_start..log_end).lasting();
                 }
+                Mark::StrayLogLoaded.hit_if(!self.partitions[at].is_made());
                 self.note_producers_reloaded(at, broker);
             }
             LogEvent::Truncated { to, .. } => {
@@ -398,11 +400,14 @@ impl ClusterState {
             };
             if let Some(unclean) = elected.and_then(|election| search(election.event)) {
                 let from = partition.first_lacking(leader, Offset::ZERO).unwrap_or(end);
+                Mark::UncleanLeaderWakesLate.hit_if(from < end);
                 self.ledger.follow(self.now, Order, Subject::Offsets(id), unclean).over(from..end);
             }
             return;
         }
         let lacks = partition.first_lacking(leader, Offset::ZERO);
+        Mark::LossAtFirstOfTwoElections
+            .hit_if(lacks.is_some() && epoch < partition.elected_epoch());
         let breach = leader_completeness::check(partition, broker, epoch, lacks);
         let loss = leader_completeness::loss(self, partition, leader, lacks);
         // A damaged log can have holes, whatever has let it lead.
@@ -415,6 +420,7 @@ impl ClusterState {
             Some((self.corruption(id, broker, &[FileKind::Log], hole.clone())?, hole))
         }));
         for (damage, hole) in later_holes {
+            Mark::HoleAboveHighWatermark.hit();
             self.ledger.follow(self.now, Durability, Subject::Records(id), damage).over(hole);
         }
         if let Some((loss, offsets)) = loss {
@@ -422,6 +428,7 @@ impl ClusterState {
             self.ledger.follow(self.now, Order, Subject::Offsets(id), loss).over(reused);
             self.ledger.follow(self.now, Durability, Subject::Records(id), loss).over(offsets);
             if let Some(damage) = damage {
+                Mark::UncleanLeaderWithHoles.hit_if(loss.cause() == Cause::UncleanElection);
                 self.ledger.follow(self.now, Durability, Subject::Records(id), damage).over(holes);
             }
         }
@@ -521,6 +528,7 @@ impl ClusterState {
             && let Some(loss) =
                 leader_completeness::unheard_loss(self, partition, broker, from..offset)
         {
+            Mark::DeposedLeaderServesOn.hit_if(as_leader);
             self.ledger
                 .follow(self.now, Order, Subject::Offsets(id), loss)
                 .over(from.max(before)..offset);

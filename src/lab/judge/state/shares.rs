@@ -11,6 +11,7 @@ use faultline_scenario::Variant;
 use faultline_trace::covering;
 use faultline_trace::history::History;
 
+use crate::Mark;
 use crate::rules::prelude::*;
 use crate::rules::shares::{delivery_count, locked_twice};
 
@@ -240,7 +241,10 @@ impl ClusterState {
         // One fenced partition holds up all others (`handlePersisterInitializeResponse`).
         let mut own = self.shares.partitions.keys().filter(|key| key.0 == group);
         self.halt(Subject::ShareState(id, group))
-            .or_else(|| own.find_map(|key| self.halt(Subject::Assignment(key.1, group))))
+            .or_else(|| {
+                own.find_map(|key| self.halt(Subject::Assignment(key.1, group)))
+                    .inspect(|_| Mark::ForgottenShareGroupFenced.hit())
+            })
             .or_else(|| self.share_reuse(id, offset))
     }
 
@@ -461,15 +465,16 @@ impl Step<'_> {
         let (state, (group, id)) = (self.state, self.key);
         self.shared.began.get_or_insert(state.now.event);
         let created = state.known(id).and_then(|it| it.created).map(|it| it.event);
-        let mut others = state.shares.partitions.iter();
-        let is_added = others.any(|((of, other), it)| {
+        let older = Vec::from_iter(state.shares.partitions.iter().filter(|((of, other), it)| {
             (*of, &other.topic, other.nth) == (group, &id.topic, id.nth)
                 && it.began.is_some_and(|began| Some(began) < created)
-                && state.share_amnesia(group, it.first_request()).is_none()
-        });
+        }));
+        let is_added =
+            older.iter().any(|(_, it)| state.share_amnesia(group, it.first_request()).is_none());
         let begins_late = state.shares.configs[&group].offset_reset != ShareOffsetReset::Earliest;
         if by != Placement::Committed && begins_late && !is_added {
             for offset in self.log.first().map_or(0, |first| first.base_offset.0)..start.0 {
+                Mark::AddedPartitionForgotten.hit_if(!older.is_empty());
                 self.allow_passing(Offset(offset));
             }
         }

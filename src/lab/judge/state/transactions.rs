@@ -12,6 +12,7 @@ use faultline_protocol::observe::{EndedBy, Sequences, TransactionEvent};
 use faultline_trace::TransactionCall;
 
 use super::partition::{Compacted, holds};
+use crate::Mark;
 use crate::ledger::Ledger;
 use crate::rules::prelude::*;
 use crate::rules::transactions::{
@@ -166,6 +167,7 @@ impl ClusterState {
         let exposure = self.transactions.exposures.entry(id.to_owned()).or_insert_with(first);
         // A deposed coordinator can still open a transaction, but its word repairs nothing.
         if !is_deposed || matches!(event, TransactionEvent::Added { .. }) {
+            Mark::OpenedByDeposedCoordinator.hit_if(is_deposed);
             exposure.advance(now, self.transactions.all[id].producer_id, event);
         }
         self.advance_transaction(id, event, is_deposed);
@@ -349,6 +351,8 @@ impl ClusterState {
             if transaction.producer_id != Some(producer) || written < former.event {
                 continue;
             }
+            Mark::LostAbortHasMarker.hit();
+
             let (now, cause) = (self.now, Cause::VerifiedUncommitted);
             for (writer, _) in
                 self.settings.writers().filter(|(_, it)| it.transactional_id.as_ref() == Some(id))
@@ -466,6 +470,7 @@ impl ClusterState {
             TransactionCall::Commit | TransactionCall::CommitSent => false,
         };
         if has_failed_while_ending {
+            Mark::BatchFailsDuringAbort.hit_if(call == TransactionCall::Begin);
             for guarantee in [Order, Progress] {
                 self.ledger.begin(
                     self.now,

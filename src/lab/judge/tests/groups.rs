@@ -234,6 +234,7 @@ stories! {
         c2 joins 3 as=new under=2 epoch=1; {|b1 follows 1 in=offsets-0}
         c2 fails FencedInstanceId ! fatal-error{=MemberIdForgotten|}";
 
+    #[reaches(NewIdDuringTakeover)]
     a_takeover_fences_a_restarted_static_member_only_if_it_came_after_the_restart: "
         elect 1/0 12 in=offsets-0; c2 is-static; c2 subscribes; {c2 is-static|}; elect 1/1 12 \
         in=offsets-0
@@ -288,6 +289,11 @@ stories! {
     the_coordinator_of_a_later_generation_confirms_no_second_owner: "
         c1 subscribes; c2 owns 2; c2 joins 3 under=1; c1 joins 3 under=2; c1 owns 3; c2 releases
         c2 joins {4|3} under=2; c2 stored 2 {|! owned-twice}";
+
+    an_offset_in_a_transaction_is_as_old_as_that_transaction: "
+        c4 subscribes; c4 joins 1 as=old; c4 begins 1 offset=0; {job begins of=copiers-consumer-4|}
+        wait 30; c4 commits 20; wait 30; group expires 20 of=copiers; c4 joins 2 as=new
+        c4 begins 2 offset=0 {|! offset-rewind}";
 }
 
 /// The figures if the run ended now. The timeline learns of unfinished work from the judge.

@@ -1,6 +1,7 @@
 //! The reasons for which an acknowledged record may be gone, and their limits.
 
 stories! {
+    #[reaches(LossAtFirstOfTwoElections)]
     a_leader_that_was_elected_twice_may_reuse_only_an_offset_that_a_power_loss_took: "
         healthy; isr 1/0 1; b1 {loses-power|crashes}; b1 loads a@0; isr 1/1 1; isr 1/2 1
         b1 leads 1 ! leader-completeness{=LastReplicaLostPower|}
@@ -295,6 +296,20 @@ stories! {
     the_winner_of_an_unclean_election_takes_over_late_unless_another_was_elected: "
         healthy; isr 1/0 1; b3 truncates 1; isr 3/1 3 unclean; isr -/2 3; isr {3|2}/3 {3|2 unclean}
         b3 leads 1 {! leader-completeness=UncleanElection|}";
+
+    two_logs_have_no_common_order_only_after_unclean_elections: "
+        set orders unclean.leader.election.enable {true|false}
+        elect 1/0 1; p1 sends a b; b1 appends x@0 a@1; b1 hw 2; p1 acked a@1
+        elect 2/1 2 unclean ! leader-completeness{=UncleanElection|}
+        b2 appends b@0e1; b2 hw 1; p1 acked b@0
+        elect 1/2 1 unclean ! leader-completeness{=UncleanElection|}; b1 hw 2
+        finds nonmonotonic-send ! nonmonotonic-send{=UncleanElection|}";
+
+    #[reaches(CommittedCopyPreferred)]
+    a_record_is_followed_in_its_committed_copy_although_a_later_leader_had_one: "
+        elect 1/0 123; p1 sends a b; b13 appends a@0 b@1; elect 2/1 23; b2 appends a@0e1
+        elect 3/2 3; b3 hw 2; p1 acked a@0 b@1 key=k; {b3 compacts 2 b@1|}
+        lost a@0 ! lost{=Compacted|}";
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! Tests of the state and the rules, told as stories. `story.rs` describes their language.
 
-/// Makes a test of each story, and lists the stories in `ALL`.
+/// Makes a test of each story, and lists the stories in `ALL`. With `#[reaches(X)]`, some version
+/// of the story must hit that [`Mark`](crate::Mark).
 macro_rules! stories {
-    ($($name:ident: $text:literal;)*) => {
+    ($($(#[reaches($mark:ident)])* $name:ident: $text:literal;)*) => {
         pub const ALL: &[&str] = &[$($text),*];
 
         $(#[test]
         fn $name() {
-            super::story::check($text);
+            super::story::check($text, &[$(crate::Mark::$mark),*]);
         })*
     };
 }

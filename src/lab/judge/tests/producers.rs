@@ -165,4 +165,10 @@ stories! {
         rejects b; p1 renumbers b
         b2 appends b@1e1 sequence=1; b2 appends b@2e1 epoch=1 sequence=0; b2 hw 3; c3 polls b@1 b@2
         finds duplicate ! duplicate{=EpochForgotten|}";
+
+    #[reaches(SendStandsAtEarlierCopy)]
+    only_a_resend_may_stand_at_the_copy_of_an_earlier_send: "
+        elect 1/0 1; p1 sends a b; b1 appends a@0 b@1; b1 hw 2; p1 acked b@1; {p1 resends a|}
+        p1 sends a; p1 acked a@0 without-offset; c3 polls a@0 b@1
+        finds nonmonotonic-send ! nonmonotonic-send{=Resent|}";
 }

@@ -544,7 +544,7 @@ impl Story {
             MicroOp::Send {
                 key: partition,
                 value: value.into(),
-                offset: Some(offset),
+                offset: if step.has("without-offset") { None } else { Some(offset) },
                 record_key,
                 tombstone,
             }

@@ -107,10 +107,16 @@ const START: &str = r#"
     set network latency "200us..500us"
     unfence 1; unfence 2; unfence 3; unfence 4; b1234 registered 1; phase workload"#;
 
-/// Checks every version of a story.
-pub fn check(text: &str) {
-    for version in &versions(text) {
-        drop(told(version));
+/// Checks every version of a story, and that they reach these marks.
+pub fn check(text: &str, marks: &[crate::Mark]) {
+    let ((), hit) = faultline_protocol::mark::collect(|| {
+        for version in &versions(text) {
+            drop(told(version));
+        }
+    });
+
+    for mark in marks {
+        assert!(hit.contains(mark.name()), "this story does not reach {mark:?}:\n{text}");
     }
 }
 

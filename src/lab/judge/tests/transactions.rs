@@ -185,4 +185,9 @@ stories! {
         healthy; elect {1|2}/0 123 in=other-0; fault rot broker-{1|2} in=other-0; job begins; job \
         adds in=other-0
         job commits; phase healed; wait 71; job marked ! stuck-transaction{=UntrustedDisk|}";
+
+    #[reaches(DeposedCoordinatorCompletes)]
+    only_a_deposed_coordinator_may_complete_a_transaction_without_its_markers: "
+        elect 1/0 1; elect 1/0 12 in=transactions-0; elect 2/1 2 in=transactions-0
+        job initialized; job begins; job commits; job completed on={1|2 ! marker-not-awaited}";
 }

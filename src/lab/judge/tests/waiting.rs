@@ -64,4 +64,13 @@ stories! {
     a_group_may_never_form_if_its_followers_copy_single_batches_slowly: r#"
         set network latency {"1s"|"1s"|"900ms"}; set cluster replica.fetch.max.bytes {100|1000|100}
         set c1 session.timeout.ms 12000; healthy; c1 subscribes; check owners ! stuck-group{=CoordinatorLimits||}"#;
+
+    a_follower_that_has_stopped_fetching_may_hold_the_high_watermark: "
+        set orders min.insync.replicas 3; healthy; b1 compacts 1
+        {b2 stops-fetching beyond-segment|}; isr 1/0 13
+        check readable ! unreadable{=GrownByCleaning|}";
+
+    a_consumer_gets_a_minute_after_the_end_of_a_transaction_that_awaited_a_clock: "
+        healthy; job initialized; fault clock broker-1; job awaits-clock; b1 marks m@2; wait {59|61}
+        c3 stays-at 0 ! stuck-consumer{=BeganInFuture|}";
 }

@@ -17,6 +17,7 @@ mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use faultline_judge::Mark;
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_scenario::topology::{others_in_racks, whole_nodes};
 use faultline_scenario::{
@@ -284,6 +285,8 @@ impl Nemesis {
         if let Some(controller) = self.controller_in(machine).cloned() {
             // The controller of the old process may still be in its orderly stop.
             if self.stopping_controllers.remove(&controller) {
+                Mark::NodeStartsWhileControllerStops
+                    .hit_if(self.cluster.testbed.is_running(&controller));
                 self.stop(&controller, None, self.cluster.testbed.now());
             }
             self.boot(&controller);

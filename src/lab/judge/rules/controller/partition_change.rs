@@ -273,6 +273,12 @@ impl Change<'_> {
         let complete = if next.isr.is_empty() { &next.elr } else { &next.isr };
         let mut order = preferred.into_iter().chain(&before.leader).chain(&next.replicas).copied();
         let clean = order.find(|replica| complete.contains(replica) && self.may_lead(*replica));
+        if let Some(last) = before.last_known_leader
+            && complete.is_empty()
+        {
+            Mark::LastLeaderWithoutReplica
+                .hit_if(self.may_lead(last) && !next.replicas.contains(&last));
+        }
         let last = before.last_known_leader.filter(|last| next.replicas.contains(last));
         let last =
             last.filter(|last| min_isr.is_some() && complete.is_empty() && self.may_lead(*last));

@@ -75,5 +75,10 @@ fn committed_for_namesake(
     let search =
         |subject| case.suspension(Order, subject).by(Cause::TopicRecreated).since(EventId::FIRST);
     let of_deleted = search(Subject::Offsets(id)).find().filter(|_| was_there);
-    of_deleted.or_else(|| search(Subject::Assignment(id, Name::of(group))).covering(offset).find())
+    of_deleted.or_else(|| {
+        search(Subject::Assignment(id, Name::of(group)))
+            .covering(offset)
+            .find()
+            .inspect(|_| Mark::CommitUnderOldTopicId.hit())
+    })
 }

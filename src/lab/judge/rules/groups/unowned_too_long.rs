@@ -23,6 +23,7 @@ pub fn check(state: &ClusterState, group: &str, from: Time) -> Option<Breach> {
             if at <= due { due.max(prolonged) } else { due }
         });
     if !guarantee.keeps_up || state.now.at <= due {
+        Mark::StopProlongsRebalance.hit_if(guarantee.keeps_up && waited > guarantee.rebalance_max);
         return None;
     }
     let is_undisturbed =

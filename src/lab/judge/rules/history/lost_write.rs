@@ -135,7 +135,7 @@ pub fn invisible(
         let aborted = || abort_at(judge, log, offset, date).filter(|_| !is_promised);
         return deletion(date)
             .or_else(|| never_appended(judge, log, value, offset))
-            .or_else(aborted);
+            .or_else(|| aborted().inspect(|_| Mark::TakenForDuplicate.hit()));
     };
     let takeover = partition.left_behind(&copy.batch, |takeover| takeover.event <= date);
     let takeover = takeover.filter(|_| date < EventId::END || !partition.is_committed(&copy.batch));
@@ -186,6 +186,7 @@ pub fn in_different_logs(
         // A deposed leader that is elected again commits what it has appended in its old epoch.
         let is_in_time = |it: &Takeover| it.epoch <= epoch || holds(&it.uncommitted, &other.batch);
         let takeover = partition.left_behind(&copy.batch, is_in_time)?;
+        Mark::OldEpochCommittedLater.hit_if(takeover.epoch > epoch);
         let until = takeover.event.max(copy.event);
         loss(judge, log, value, offset, copy, takeover)
             .or_else(|| expiry(judge, log, value, offset, copy, until))
@@ -317,7 +318,9 @@ fn successors(judge: &Judge, log: &Log) -> FxHashMap<Name, Vec<(Offset, EventId)
             .iter()
             .filter(|marker| append.event < marker.event);
         let first = later.min_by_key(|marker| marker.event)?;
-        Some(first.is_commit && log.partition?.was_ever_committed(&first.batch))
+        let was_committed = first.is_commit && log.partition?.was_ever_committed(&first.batch);
+        Mark::CommitMarkerLost.hit_if(was_committed);
+        Some(was_committed)
     };
     let counts = |append: &&Append| {
         log.partition.is_some_and(|of| of.was_ever_committed(&append.batch))

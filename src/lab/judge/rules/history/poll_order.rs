@@ -42,7 +42,11 @@ impl<'a> Skip<'a> {
         let appended = self.log.copies(value, offset).first().map_or(self.date, |copy| copy.event);
         invisible(judge, self.log, value, offset, self.date)
             .or_else(|| self.moved(judge, offset))
-            .or_else(|| self.reused(judge, offset, self.date.max(appended)))
+            .or_else(|| {
+                let loss = self.reused(judge, offset, self.date.max(appended))?;
+                Mark::OffsetFilledAfterSkip.hit_if(loss.event() > Some(self.date));
+                Some(loss)
+            })
     }
 
     /// Why they may have passed all records that clients have seen in [from, to). An abort is the

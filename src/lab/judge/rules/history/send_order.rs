@@ -28,11 +28,13 @@ pub fn allowance(
     };
     let is_one_epoch = epoch(earlier) == epoch(later);
     let suspension = |(value, _)| {
-        judge.suspension(Order, log, value, date?).filter(|why| match why.cause() {
+        let why = judge.suspension(Order, log, value, date?).filter(|why| match why.cause() {
             Cause::NewProducerEpoch => !is_one_epoch,
             Cause::RetryOvertaken => value == earlier.0,
             _ => true,
-        })
+        })?;
+        Mark::SendStandsAtEarlierCopy.hit_if(why.event() > appended(earlier).max(appended(later)));
+        Some(why)
     };
     // Nothing overtook a record that was appended first, so the loss of its log is the better
     // reason.

@@ -29,6 +29,7 @@ pub fn check_producer(
     let is_fenced = (state.is_real && has_rival_or_timeout(state, client, id))
         || fencings.iter().any(|(producer_id, epoch)| *producer_id == own.0 && *epoch >= own.1)
         || fencings.last().is_some_and(|(producer_id, _)| own.0 >= 0 && *producer_id != own.0);
+    Mark::ProducerIdUnknown.hit_if(error == ErrorCode::InvalidProducerIdMapping.code());
     let of_fencing = [
         ErrorCode::ProducerFenced,
         ErrorCode::InvalidProducerEpoch,
@@ -147,6 +148,9 @@ fn id_forgotten(state: &ClusterState, client: Name) -> Option<Allowance> {
     // The response with the id may have been under way during the takeover.
     let was_joining = member.has_predecessor && member.started.event < last.event;
     let has_deposed = log.leaders_before(given_in).next().is_some();
+    Mark::NewIdDuringTakeover.hit_if(was_joining && given_in >= last.epoch);
+    Mark::DeposedCoordinatorFences.hit_if(has_deposed && given_in >= last.epoch);
+
     let takeover = Moment { event: last.event, at: last.at };
     (given_in < last.epoch || was_joining || has_deposed)
         .then(|| Allowance::of_event(takeover, Cause::MemberIdForgotten))

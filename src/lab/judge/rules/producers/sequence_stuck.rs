@@ -30,6 +30,8 @@ pub fn retried_too_late(partition: &Partition, leader: &Replica, crc: u32) -> Op
     let (sequences, appended) = partition.producers.append_of(&known)?;
     let later = partition.producers.batches_since(appended, sequences.producer_id);
     let is_forgotten = later.count() >= KNOWN_BATCHES && known.leader_epoch < leader.leads?;
+    Mark::LateRetryOfCompactedBatch
+        .hit_if(is_forgotten && partition.compacted.contains_key(&known.base_offset));
     partition.producers.sender_of(crc).filter(|_| is_forgotten)
 }
 

@@ -17,6 +17,7 @@ fn allowance(case: &Case) -> Option<Allowance> {
     let of_state = match state.share_log(group, partition.id) {
         Some(log) => state.why_not_writable(log),
         None => (state.of_topic(SHARE_STATE_TOPIC).find_map(|log| state.why_not_writable(log)))
+            .inspect(|_| Mark::UnknownShareStateOffline.hit())
             .or_else(|| state.why_no_coordinator(SHARE_STATE_TOPIC, &group)),
     };
     of_state

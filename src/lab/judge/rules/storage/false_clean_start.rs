@@ -10,8 +10,10 @@ pub const RULE: Definition = Definition::new(
 
 /// The replica was loaded without recovery.
 pub fn check(state: &ClusterState, &Replica { broker, is_closed, .. }: &Replica) -> Option<Breach> {
-    (!is_closed && !state.brokers.get(broker).has_shut_down)
-        .then_some(Breach::SkippedRecovery { broker })
+    let has_shut_down = state.brokers.get(broker).has_shut_down;
+    Mark::OfflineDirectoryStaysClean.hit_if(is_closed && !has_shut_down);
+
+    (!is_closed && !has_shut_down).then_some(Breach::SkippedRecovery { broker })
 }
 
 /// A disk that lies may bring back the deleted marker of an earlier shutdown.

@@ -15,7 +15,7 @@ pub fn check(
     id: &str,
     event: &TransactionEvent,
 ) -> Option<(TopicPartition, Breach)> {
-    let transaction = state.transactions.all.get(id).filter(|known| !known.is_uncertain)?;
+    let transaction = state.transactions.all.get(id)?;
     let is_uncommitted = |partition: &&TopicPartition| {
         let marker = transaction
             .producer_id
@@ -28,8 +28,13 @@ pub fn check(
         TransactionEvent::Marked { partitions } => partitions.iter().find(is_uncommitted),
         TransactionEvent::Completed => transaction.decided.and(transaction.unmarked.first()),
         _ => None,
-    };
-    Some((*partition?, Breach::MarkerNotAwaited { transactional_id: id.to_owned() }))
+    }?;
+
+    if transaction.is_uncertain {
+        Mark::DeposedCoordinatorCompletes.hit();
+        return None;
+    }
+    Some((*partition, Breach::MarkerNotAwaited { transactional_id: id.to_owned() }))
 }
 
 /// The partition may have lost a marker that it had committed, or the coordinator its record of the
