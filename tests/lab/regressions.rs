@@ -5,7 +5,6 @@ use std::fs;
 use faultline_fuzz::regression::{FOLDER, Goal, InvalidFile, Problem, Regression, mark_names};
 use faultline_judge::Mark;
 use faultline_scenario::find_files;
-use faultline_testkit::sweep;
 use itertools::Itertools as _;
 
 fn fixtures() -> Vec<Regression> {
@@ -24,10 +23,11 @@ fn fixtures() -> Vec<Regression> {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn each_fixture_reaches_its_case_and_shows_no_bug() {
     let mut lines = Vec::new();
     let mut needs_seeds = false;
-    for fixture in fixtures().into_iter().step_by(sweep(8, 1)) {
+    for fixture in fixtures() {
         if let Err(problem) = fixture.check() {
             lines.push(format!("{} {problem}", fixture.scenario.file));
             needs_seeds |= matches!(problem, Problem::NotReached(_));
