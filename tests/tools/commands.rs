@@ -1,5 +1,5 @@
 //! Unmodified programs on simulated time. These tests need only a shell.
-//! `tests/suites/programs/run` has real clients.
+//! `tests/suites/programs` has real clients.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};

@@ -3,7 +3,7 @@
 usage: gated.py REBALANCE MISTAKE
 
 The variable BATCH sets the size of a batch.
-`run gates` tries every combination, so that a mistake cannot hide behind the timing of one assignor.
+The tests combine both, so that a mistake cannot hide behind the timing of one assignor.
 """
 import json
 import os
