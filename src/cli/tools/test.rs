@@ -91,6 +91,9 @@ pub struct TestArgs {
     /// the input has transactions.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub skip: Vec<String>,
+    /// Run the other incidents after one has failed [default: stop at the first failure]
+    #[arg(long)]
+    pub keep_going: bool,
     /// Search for this long, such as 10m [default: as many runs as the incidents had, if they pass]
     #[arg(long, value_name = "DURATION", value_parser = faultline_scenario::parse_duration)]
     pub time: Option<std::time::Duration>,

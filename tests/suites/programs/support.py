@@ -55,6 +55,12 @@ def text_of(code, *arguments, cwd=None):
     return faultline(code, "test", "--out", out, *arguments, cwd=cwd).stdout
 
 
+def rows_of(text):
+    """The result of each incident, from the table with which that text begins."""
+    lines = text.partition("\n\n")[0].splitlines()
+    return dict(line.split(maxsplit=1) for line in lines[1:])
+
+
 def report_of(code, *arguments, cwd=None):
     """The JSON of `faultline test`."""
     return json.loads(text_of(code, "--format", "json", *arguments, cwd=cwd))

@@ -104,7 +104,7 @@ impl Baseline {
             Some(input) => super::feed::is_file_of_records(input).then_some(INPUT),
         };
         let (late, has_input) = (work.start + 5 * SECOND, self.input.is_some());
-        let aborts = if self.is_job { SECOND } else { INPUT_START + SECOND };
+        let aborts = if self.job_start.is_some() { SECOND } else { INPUT_START + SECOND };
         with(
             &Aim::new(),
             [

@@ -51,8 +51,8 @@ pub(super) struct Baseline {
     pub input: Option<String>,
     /// The topics that it writes, the busiest first.
     pub outputs: Vec<Output>,
-    /// It ends if it has no input, so it starts after the input has been written.
-    pub is_job: bool,
+    /// A batch job ends if it has no input. So it starts at this time, when the input is written.
+    pub job_start: Option<Duration>,
     /// The records were still coming at the end of a long run.
     pub is_endless: bool,
     pub has_group: bool,
@@ -175,9 +175,16 @@ impl Baseline {
     pub fn of(args: &TestArgs) -> anyhow::Result<(Baseline, RunReport)> {
         let (mut baseline, calm) = (Baseline::without_input(args)?, calm());
         baseline.is_at_work = true;
-        let length =
+        let mut length =
             if baseline.input.is_none() || args.input.is_some() { LONG_RUN } else { SHORT_RUN };
         let mut trial = Trial::run(args, &baseline, &calm, length)?;
+
+        if let Some(start) = baseline.later_job_start(&trial) {
+            baseline.job_start = Some(start);
+            length += start;
+            trial = Trial::run(args, &baseline, &calm, length)?;
+        }
+
         // A program that transforms records writes only when it has input, and only declared topics
         // are counted.
         if baseline.note_topics(&trial) {
@@ -214,14 +221,24 @@ impl Baseline {
                 alone.last_lines()
             );
         }
-        let ends = |trial: &Trial| {
-            trial.end_of(&trial.name).is_some_and(|at| at < INPUT_START + Duration::from_secs(1))
-        };
-        // Kafka Streams also ends if its input topic does not exist.
-        baseline.is_job = baseline.input.is_some()
-            && ends(&alone)
-            && (!has_new_topics || ends(&Trial::run(args, &baseline, &calm, SHORT_RUN)?));
+        if baseline.input.is_none() {
+            return Ok(baseline);
+        }
+
+        // Only a topic that exists shows a batch job. Without its topic, Kafka Streams ends too,
+        // and a job may wait.
+        let idle =
+            if has_new_topics { Trial::run(args, &baseline, &calm, SHORT_RUN)? } else { alone };
+        if idle.end_of(&idle.name).is_some_and(|at| at < INPUT_START + Duration::from_secs(1)) {
+            baseline.job_start = Some(INPUT_START);
+        }
         Ok(baseline)
+    }
+
+    /// A later start for a batch job, if the command of `--input` has not ended in time for it.
+    fn later_job_start(&self, trial: &Trial) -> Option<Duration> {
+        let start = trial.end_of(INPUT)? + Duration::from_secs(2);
+        (start > self.job_start?).then_some(start)
     }
 
     /// Returns whether the trial has used a topic that was not declared.
@@ -326,8 +343,10 @@ impl Baseline {
             .map(|(partition, _)| partition)
             .find(|it| topic_of(it) == self.outputs[0].topic)
             .map_or_else(|| format!("{}-0", self.main_topic()), |it| it.to_string());
-        (self.has_group, self.has_quick_jvm) =
-            (own.has_group && self.input.is_some() && !self.is_job, trial.has_quick_jvm());
+        (self.has_group, self.has_quick_jvm) = (
+            own.has_group && self.input.is_some() && self.job_start.is_none(),
+            trial.has_quick_jvm(),
+        );
         let mut acked = trial.outcome.timeline.records().filter(|record| record.acked().is_some());
         self.gets_acks =
             acked.any(|record| record.sent.is_some_and(|sent| *sent.producer == *trial.name));

@@ -45,10 +45,19 @@ pub(super) fn command(args: &TestArgs, topic: &str) -> anyhow::Result<Option<Vec
 
 /// The words of the command that sends copies of some records of the input, and aborts them.
 pub(super) fn aborting(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<Vec<String>> {
-    let copies =
-        baseline.samples.iter().map(|it| (it.partition, it.key.as_deref(), it.value.as_deref()));
+    let mut copies = Vec::new();
+    for (number, sample) in (baseline.input_records + 1..).zip(&baseline.samples) {
+        let value = match args.input {
+            Some(_) => sample.value.as_deref().map(<[u8]>::to_vec),
+            // Only its number identifies a default record, so a copy needs a new one.
+            None => Some(number.to_string().into_bytes()),
+        };
+        copies.push((sample.partition, sample.key.as_deref(), value));
+    }
+
     let file = std::path::absolute(args.out.join(format!("{ABORTED}.json")))?;
-    fs::write(&file, serde_json::to_string(&Vec::from_iter(copies))?)?;
+    fs::write(&file, serde_json::to_string(&copies)?)?;
+
     let [program, file] = [std::env::current_exe()?, file].map(|path| path.display().to_string());
     let words =
         [&program, "feed", "--abort", &file, baseline.main_topic(), &args.partitions.to_string()];

@@ -49,10 +49,9 @@ impl Incident {
         }
         text +=
             &format!("duration = '{seconds}s'\n{}", cluster(args, baseline, self.topic.as_ref()));
-        let (own_start, input_start) = if baseline.is_job {
-            (INPUT_START, Duration::ZERO)
-        } else {
-            (Duration::ZERO, INPUT_START + self.input_delay)
+        let (own_start, input_start) = match baseline.job_start {
+            Some(start) => (start, Duration::ZERO),
+            None => (Duration::ZERO, INPUT_START + self.input_delay),
         };
         text += &instance(args, baseline, &name, own_start);
         text.extend(
@@ -146,17 +145,11 @@ fn input(args: &TestArgs, topic: &str) -> anyhow::Result<String> {
     })
 }
 
-/// The producer whose transaction is aborted. Its records look like those of the input.
+/// The producer whose transaction is aborted. A scenario's own producer would abort without waiting
+/// for its sends, so its records might never reach a log.
 fn aborted(args: &TestArgs, baseline: &Baseline) -> anyhow::Result<String> {
-    let topic = baseline.main_topic();
-    Ok(match args.input {
-        Some(_) => application(args, ABORTED, &super::feed::aborting(args, baseline)?, topic),
-        None => format!(
-            "\n[[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 10\nkeys = 10\n\
-             rate = 100\nacks = 'all'\ntransaction = 10\naborts = 1\n\
-             config = {{ 'transactional.id' = '{ABORTED}' }}\n"
-        ),
-    })
+    let words = super::feed::aborting(args, baseline)?;
+    Ok(application(args, ABORTED, &words, baseline.main_topic()))
 }
 
 fn shell(command: &str) -> Vec<String> {

@@ -18,6 +18,7 @@
 //! | `follows` | an incident that must have passed, without an exit of the program |
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use faultline_scenario::{Condition, format_duration, parse_condition, parse_duration};
@@ -98,6 +99,16 @@ pub(super) enum Seeds {
 impl Default for Seeds {
     fn default() -> Seeds {
         Seeds::Any(1)
+    }
+}
+
+impl Seeds {
+    /// `wanted` is the value of `--seeds`.
+    pub fn all(self, wanted: Option<u64>) -> RangeInclusive<u64> {
+        match self {
+            Seeds::Any(usual) => 1..=wanted.unwrap_or(usual),
+            Seeds::Only(seed) => seed..=seed,
+        }
     }
 }
 
@@ -260,7 +271,7 @@ mod tests {
     fn every_file_is_listed_and_has_only_known_placeholders_and_keys() {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/test/incidents");
         assert_eq!(std::fs::read_dir(folder).unwrap().count(), FILES.len());
-        let known = [include_str!("aims.rs"), include_str!("mod.rs")].concat();
+        let known = [include_str!("aims.rs"), include_str!("series.rs")].concat();
         let known: String = known.split_whitespace().collect();
         let documented = include_str!("../../../../docs/your-program.md");
         for file in FILES {

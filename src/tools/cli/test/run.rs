@@ -5,10 +5,11 @@ use std::time::Duration;
 use faultline_judge::RunOutcome;
 use faultline_report::{Figure, RunReport, Verdict};
 use faultline_runner::run::{Options, run_without_results};
-use faultline_scenario::{Action, Condition, ProcessAction, Scenario, is_private_topic};
+use faultline_scenario::{Scenario, is_private_topic};
 use faultline_trace::CommandEvent;
 
 use super::baseline::Baseline;
+use super::evidence::why_missed;
 use super::incidents::Incident;
 
 /// A run whose result is incomplete gets this much more time, before it fails.
@@ -57,7 +58,7 @@ impl Baseline {
     pub fn run(&self, incident: &Incident, scenario: &Scenario, seed: u64) -> Run {
         let outcome = self.outcome(scenario, seed);
         let mut report = RunReport::of(scenario, 0, &outcome);
-        let mut status = status_of(incident, &report, &outcome);
+        let mut status = status_of(incident, scenario, &report, &outcome);
         if status == Status::Failed && self.may_be_late(&report) {
             let longer = Scenario {
                 duration: scenario.duration.map(|it| it + PATIENCE),
@@ -65,7 +66,7 @@ impl Baseline {
             };
             let outcome = self.outcome(&longer, seed);
             let later = RunReport::of(&longer, 0, &outcome);
-            match status_of(incident, &later, &outcome) {
+            match status_of(incident, &longer, &later, &outcome) {
                 Status::Failed => {}
                 Status::Passed | Status::Late => (report, status) = (later, Status::Late),
                 missed @ Status::NotTried(_) => (report, status) = (later, missed),
@@ -125,35 +126,19 @@ pub(super) fn has_failed(report: &RunReport) -> bool {
     }
 }
 
-fn status_of(incident: &Incident, report: &RunReport, outcome: &RunOutcome) -> Status {
-    let holds = |condition: &&Condition| {
-        matches!(condition, Condition::Acts { machine, act, compare, value }
-            if compare.holds(outcome.timeline.acts(machine, *act), *value))
-    };
-    let unmet = incident.occurs.iter().find(|it| !holds(it));
-    let idle = report.faults.iter().find(|fault| fault.at_ms.is_none());
-    // A `resume` after the end of its pause has woken nobody.
-    let is_resume = |index: &usize| {
-        outcome
-            .pinned
-            .get(index)
-            .is_some_and(|it| it.action == Action::Process(ProcessAction::Resume))
-    };
-    let has_woken_early = (1..report.faults.len()).filter(is_resume).any(|index| {
-        report.faults[index - 1].ended_ms.is_some_and(|end| Some(end) < report.faults[index].at_ms)
-    });
+fn status_of(
+    incident: &Incident,
+    scenario: &Scenario,
+    report: &RunReport,
+    outcome: &RunOutcome,
+) -> Status {
     if has_failed(report) {
-        Status::Failed
-    } else if has_woken_early {
-        Status::NotTried("the instance woke before another had taken over".to_owned())
-    } else if let Some(condition) = unmet {
-        Status::NotTried(format!("`{condition}` never held"))
-    } else if let Some(fault) = idle {
-        let what = format!("{} {}", fault.action, fault.target);
-        Status::NotTried(format!("the moment for `{}` never came", what.trim_end()))
-    } else if incident.aborted_input.is_some() && report.counts.aborted == 0 {
-        Status::NotTried("no record was aborted".to_owned())
-    } else {
-        Status::Passed
+        return Status::Failed;
+    }
+
+    let program = &scenario.variants[0].services()[0];
+    match why_missed(incident, program, report, outcome) {
+        Some(why) => Status::NotTried(why),
+        None => Status::Passed,
     }
 }

@@ -1,4 +1,4 @@
-//! What `faultline test` prints.
+//! What `faultline test` prints before and after its table.
 
 use anyhow::{bail, ensure};
 use faultline_cli::{RunFormat, inform, print, stdout_look};
@@ -12,6 +12,7 @@ use super::baseline::{Baseline, Companion};
 use super::incidents::{COMMIT_AHEAD, Incident, SEARCH};
 use super::run::{PATIENCE, Run, Status, by_incident};
 use super::search::{Search, UNFINISHED};
+use super::series::Omitted;
 use super::{TestArgs, machine_name};
 
 pub(super) struct Summary<'a> {
@@ -21,16 +22,12 @@ pub(super) struct Summary<'a> {
     pub calm: &'a RunReport,
     pub runs: &'a [Run],
     pub omitted: Vec<Omitted>,
+    /// The incidents that have no result, because the test stopped at a failure.
+    pub not_run: Vec<String>,
     /// The index of the failed run that the report explains.
     pub explained: Option<usize>,
     /// `None` if there was no search.
     pub search: Option<Search>,
-}
-
-/// An incident that was not run.
-pub(super) struct Omitted {
-    pub incident: Incident,
-    pub why: &'static str,
 }
 
 pub(super) fn of_baseline(args: &TestArgs, baseline: &Baseline) -> String {
@@ -70,6 +67,7 @@ impl Summary<'_> {
                     "not_looked_at": self.blind_spots(),
                     "not_tried": self.not_tried(),
                     "missed_incidents": Vec::from_iter(self.missed().map(|(it, _)| &it.name)),
+                    "not_run": self.not_run,
                     "late": Vec::from_iter(self.late()),
                     "search": self.search,
                     "notes": self.notes(),
@@ -164,6 +162,11 @@ impl Summary<'_> {
             status.set_message(format!("not tried, because {why}"));
             add(name, status);
         }
+        for name in &self.not_run {
+            let mut status = TestCaseStatus::skipped();
+            status.set_message("not run, because the test stopped at its first failure");
+            add(name, status);
+        }
         if let Some(search) = &self.search
             && self.runs.iter().all(|run| run.incident.name != SEARCH)
         {
@@ -183,9 +186,12 @@ impl Summary<'_> {
         Ok(report.to_string()?)
     }
 
-    /// The finding, the table of incidents, and then the verdict with its limits.
+    /// The finding, and then the verdict with its limits.
     fn human(&self) -> String {
-        let (look, name, mut text) = (stdout_look(), machine_name(self.args), String::new());
+        let look = stdout_look();
+        let name = machine_name(self.args);
+        let mut text = "\n".to_owned();
+
         if let Some(Run { incident, report, .. }) = self.explained.map(|at| &self.runs[at]) {
             wrap(
                 &mut text,
@@ -204,10 +210,15 @@ impl Summary<'_> {
             };
             text += &(result.without_faults.shown("  ").join("\n") + "\n\n");
         }
-        text += &table(self.runs);
+
         let failed = self.runs.iter().filter(|run| run.status == Status::Failed).count();
         let tried = self.reports().len();
         let verdict = match (failed, tried, self.missed().count() as u64) {
+            (1.., ..) if !self.not_run.is_empty() => format!(
+                "The test stopped at the first failure of {name}. --keep-going runs {}.",
+                count(self.not_run.len() as u64, "more incident")
+            ),
+            (1.., 1, _) => format!("{name} failed its run."),
             (1.., ..) => format!("{name} failed {failed} of {tried} runs."),
             _ if self.check_evidence().is_err() => {
                 format!("No run failed, but that is not enough for {name} to pass.")
@@ -376,57 +387,4 @@ fn processor_seconds() -> Option<f64> {
         .take(4)
         .map(|ticks| ticks.parse::<f64>().ok());
     Some(ticks.sum::<Option<f64>>()? / 100.0)
-}
-
-/// One row for each incident, with the worst figure of its runs.
-fn table(runs: &[Run]) -> String {
-    if runs.is_empty() {
-        return String::new();
-    }
-    type Cell = fn(&RunReport) -> Option<u64>;
-    /// The sum over the output topics that the claim names.
-    fn claimed(run: &RunReport, metric: &str) -> Option<u64> {
-        run.expectations
-            .iter()
-            .filter(|of| of.metric == metric)
-            .map(|of| of.actual)
-            .reduce(|sum, next| sum + next)
-    }
-    const FIGURES: [(&str, Cell); 6] = [
-        ("lost", |run| claimed(run, "lost")),
-        ("missing", |run| claimed(run, "distinct").map(|_| run.missing())),
-        ("duplicated", |run| {
-            claimed(run, "duplicated").map(|retried| retried.max(run.repeated_outputs()))
-        }),
-        ("skipped", |run| run.measured("skipped")),
-        ("unprocessed", |run| run.measured("unprocessed")),
-        ("reprocessed", |run| run.measured("reprocessed")),
-    ];
-    let figures = Vec::from_iter(
-        FIGURES.iter().filter(|(_, figure)| runs.iter().any(|run| figure(&run.report).is_some())),
-    );
-    let titles: String = figures.iter().map(|(title, _)| format!("  {title}")).collect();
-    let width = runs.iter().map(|run| run.incident.name.len()).fold("incident".len(), usize::max);
-    let mut text = format!("{:<width$}{titles}  result\n", "incident");
-    for runs in by_incident(runs) {
-        text += &format!("{:<width$}", runs[0].incident.name);
-        for (title, figure) in &figures {
-            let worst = runs.iter().filter_map(|run| figure(&run.report)).max();
-            text += &format!(
-                "  {:>1$}",
-                worst.map_or_else(|| "-".to_owned(), |worst| worst.to_string()),
-                title.len()
-            );
-        }
-        let failed = runs.iter().filter(|run| run.status == Status::Failed);
-        let has = |status: Status| runs.iter().any(|run| run.status == status);
-        let result = match failed.map(|run| run.report.seed).join(", ") {
-            seeds if !seeds.is_empty() => format!("FAILED with seed {seeds}"),
-            _ if has(Status::Late) => "late".to_owned(),
-            _ if has(Status::Passed) => "passed".to_owned(),
-            _ => "not tried".to_owned(),
-        };
-        text += &format!("  {result}\n");
-    }
-    text + "\n"
 }

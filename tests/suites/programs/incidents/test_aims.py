@@ -30,15 +30,22 @@ def test_a_send_fails_on_each_output_topic(unchecked, code):
     failed_incidents(code, "--incident", "one-send", *python("steps.py", "send", unchecked))
 
 
-@pytest.mark.parametrize(("mode", "code"), [("unchecked", FAILS), ("checked", PASSES)])
-def test_a_send_that_only_follows_an_error_fails_too(mode, code):
+@pytest.mark.parametrize(("mode", "source", "code"), [
+    ("unchecked", "file", FAILS),
+    ("checked", "file", PASSES),
+    pytest.param("unchecked", "default", FAILS, marks=pytest.mark.exhaustive),
+])
+def test_a_send_that_only_follows_an_error_fails_too(mode, source, code):
     options = [
         "--topic", "orders",
         "--incident", "companion-response-is-lost,calls-fail",
         *WITH_TCP_SERVER,
-        *input_file(range(60)),
     ]
-    failed_incidents(code, *options, *python("retry_topic.py", mode))
+    if source == "file":
+        options += input_file(range(60))
+
+    for incident in failed_incidents(code, *options, *python("retry_topic.py", mode)):
+        assert incident.endswith("-and-one-send-fails-retries")
 
 
 @pytest.mark.parametrize(("topic", "code"), [("usual", FAILS), ("rare", FAILS), ("none", PASSES)])
@@ -57,6 +64,7 @@ def test_half_done_work_is_found_in_a_batch_of_any_size(mistake, code, incidents
     options = [
         "--processed", "done {partition} {offset}",
         "--incident", "sigterm-in-a-batch,a-later-send-fails",
+        "--keep-going",
     ]
 
     failed = failed_incidents(code, *options, *python("halfway.py", mistake, size))

@@ -1,8 +1,6 @@
-"""Services that copy a topic go through all incidents. Each mistake fails the one made for it."""
-import re
-
+"""Each mistake of a service that copies a topic fails the incident that is made for it."""
 import pytest
-from support import CANNOT_TELL, FAILS, PASSES, python, text_of, unwrapped
+from support import CANNOT_TELL, FAILS, PASSES, python, rows_of, text_of, unwrapped
 
 
 def careless(code, mistake, *options, line="copied {value}"):
@@ -11,7 +9,8 @@ def careless(code, mistake, *options, line="copied {value}"):
 
 
 def failures_of(mistake, *options):
-    return re.findall(r"(?m)^(\S+) .* FAILED with seed 1$", careless(FAILS, mistake, *options))
+    rows = rows_of(careless(FAILS, mistake, *options))
+    return [name for name, result in rows.items() if result.startswith("FAILED with seed 1:")]
 
 
 def test_a_correct_service_passes():
@@ -27,18 +26,18 @@ def test_a_line_that_the_service_never_prints_is_refused():
 
 
 def test_an_early_commit_fails_only_a_crash_after_it():
-    failed = failures_of("commits-first")
+    failed = failures_of("commits-first", "--keep-going", "--incident", "crash-before,crash-after")
 
     assert "crash-after-a-commit" in failed
     assert "crash-before-a-commit" not in failed
 
 
 def test_acks_1_fails_when_the_followers_are_behind():
-    assert "followers-are-behind" in failures_of("acks-1")
+    assert "followers-are-behind" in failures_of("acks-1", "--incident", "followers-are-behind")
 
 
 def test_ignored_errors_fail_only_where_a_send_fails():
-    assert failures_of("ignores-errors") == [
+    assert failures_of("ignores-errors", "--keep-going") == [
         "one-send-fails",
         "a-later-send-fails-1",
         "a-later-send-fails-2",
@@ -48,11 +47,12 @@ def test_ignored_errors_fail_only_where_a_send_fails():
 
 
 def test_a_short_timeout_fails_when_writes_are_rejected():
-    assert "writes-are-rejected" in failures_of("gives-up")
+    assert "writes-are-rejected" in failures_of("gives-up", "--incident", "writes-are-rejected")
 
 
 def test_a_commit_outside_the_transaction_is_not_exactly_once():
-    assert "crash-before-a-commit" in failures_of("commits-outside", "--exactly-once")
+    options = ["--exactly-once", "--incident", "crash-before-a-commit"]
+    assert "crash-before-a-commit" in failures_of("commits-outside", *options)
 
 
 @pytest.mark.exhaustive

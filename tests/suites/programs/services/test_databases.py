@@ -18,8 +18,10 @@ DATABASES = {
 
 
 def test_the_example_books_payments_twice(postgres):
-    failed = failed_incidents(FAILS, *EXAMPLE)
-    assert {"crash-before-a-commit", "companion-response-is-lost"} <= failed
+    incidents = ["crash-before-a-commit", "companion-response-is-lost"]
+
+    failed = failed_incidents(FAILS, "--keep-going", "--incident", ",".join(incidents), *EXAMPLE)
+    assert failed == set(incidents)
 
 
 def test_the_fixed_example_passes(postgres):

@@ -1,0 +1,256 @@
+//! Runs the selected incidents in their order, and then those that follow from their runs.
+//!
+//! Runs are parallel, but their results count in that order. So the number of jobs changes neither
+//! the table nor the failure at which the test stops.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, mpsc};
+
+use anyhow::bail;
+use faultline_report::Figure;
+use faultline_runner::pool::{cores, for_each, lock};
+use faultline_scenario::Scenario;
+use itertools::Itertools as _;
+
+use super::TestArgs;
+use super::aims::just_after;
+use super::baseline::Baseline;
+use super::incidents::{Aim, COMMIT_AHEAD, FAILED_HANDLER, File, Incident, NO_FAULT, SEARCH};
+use super::run::{Run, Status};
+use super::table::Table;
+
+pub(super) struct Series<'a> {
+    args: &'a TestArgs,
+    baseline: &'a Baseline,
+    table: Table,
+    pub runs: Vec<Run>,
+    pub omitted: Vec<Omitted>,
+    /// The incidents that have no result, because the test stopped at a failure.
+    pub not_run: Vec<String>,
+}
+
+/// An incident that was not run because of the result of a similar one.
+pub(super) struct Omitted {
+    pub incident: Incident,
+    pub why: &'static str,
+}
+
+impl<'a> Series<'a> {
+    pub fn run(args: &'a TestArgs, baseline: &'a Baseline) -> anyhow::Result<Series<'a>> {
+        let aims = baseline.aims(args);
+        let selected = select(args, &Incident::all(&aims))?;
+        let table = Table::begin(args.format, selected.iter().map(|it| it.name.as_str()))?;
+        let mut series = Series {
+            args,
+            baseline,
+            table,
+            runs: Vec::new(),
+            omitted: Vec::new(),
+            not_run: Vec::new(),
+        };
+
+        let (long_outages, others) = selected.into_iter().partition(|it| it.follows.is_some());
+        series.run_all(others)?;
+        series.run_long_outages(long_outages)?;
+
+        let mut added = series.failing_handlers(&aims[0]);
+        added.extend(series.crash_at_early_commit(&aims[0]));
+        added.retain(|it| !it.matches_any(&args.skip));
+        series.run_all(added)?;
+
+        Ok(series)
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.runs.iter().any(|run| run.status == Status::Failed)
+    }
+
+    pub fn has_stopped(&self) -> bool {
+        self.has_failed() && !self.args.keep_going
+    }
+
+    /// Adds the runs of one incident, and prints its row.
+    pub fn add(&mut self, runs: Vec<Run>) -> anyhow::Result<()> {
+        self.table.print_row(&runs)?;
+        self.runs.extend(runs);
+        Ok(())
+    }
+
+    fn passed(&self) -> impl Iterator<Item = &Run> {
+        self.runs.iter().filter(|run| matches!(run.status, Status::Passed | Status::Late))
+    }
+
+    /// A program that exits in an outage has shown what follows its retries. Minutes of restarts
+    /// would only cost time.
+    fn run_long_outages(&mut self, incidents: Vec<Incident>) -> anyhow::Result<()> {
+        let mut due = Vec::new();
+        for incident in incidents {
+            let is_shorter = |run: &&Run| incident.follows.as_ref() == Some(&run.incident.name);
+            let shorter = self.passed().filter(is_shorter).collect_vec();
+
+            if self.has_stopped() {
+                self.not_run.push(incident.name);
+            } else if shorter.is_empty() {
+                self.omitted.push(Omitted { incident, why: "a shorter outage has not passed" });
+            } else if shorter.iter().all(|run| run.has_exited) {
+                let why = "the program exits early in such an outage";
+                self.omitted.push(Omitted { incident, why });
+            } else {
+                due.push(incident);
+            }
+        }
+        self.run_all(due)
+    }
+
+    /// The code that handles an error can fail too.
+    fn failing_handlers(&self, aim: &Aim) -> Vec<Incident> {
+        let mut incidents = Vec::new();
+        let handled = self.passed().filter(|run| !run.new_outputs.is_empty());
+        for run in handled.dedup_by(|one, next| one.incident.name == next.incident.name) {
+            for topic in &run.new_outputs {
+                let mut aim = aim.clone();
+                aim.insert("parent", run.incident.name.clone());
+                aim.insert("new-output", topic.clone());
+                incidents.push(run.incident.and(FAILED_HANDLER, &aim, run.report.seed));
+            }
+        }
+        incidents
+    }
+
+    /// The order of events shows a commit ahead of the work. A crash at that moment shows what it
+    /// costs, unless another run has already skipped records.
+    fn crash_at_early_commit(&self, aim: &Aim) -> Option<Incident> {
+        if self.runs.iter().any(|run| run.report.shown(Figure::Skipped) > 0) {
+            return None;
+        }
+        let (run, at) = self.runs.iter().find_map(|run| Some((run, run.ahead?)))?;
+
+        let mut aim = aim.clone();
+        aim.insert("early-commit", just_after(at));
+        Some(run.incident.and(COMMIT_AHEAD, &aim, run.report.seed))
+    }
+
+    fn run_all(&mut self, incidents: Vec<Incident>) -> anyhow::Result<()> {
+        let mut due = incidents.clone();
+        while !due.is_empty() && !self.has_stopped() {
+            due = self.run_once(&due)?;
+        }
+
+        for incident in incidents {
+            if self.runs.iter().all(|run| run.incident.name != incident.name) {
+                self.not_run.push(incident.name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a longer attempt for each incident that did not happen with any seed, if it has one.
+    fn run_once(&mut self, incidents: &[Incident]) -> anyhow::Result<Vec<Incident>> {
+        let Series { args, baseline, .. } = *self;
+        let scenarios: Vec<Scenario> = incidents
+            .iter()
+            .map(|incident| incident.scenario(args, baseline, baseline.duration))
+            .try_collect()?;
+
+        let mut tasks = Vec::new();
+        for (incident, scenario) in incidents.iter().zip(&scenarios) {
+            tasks.extend(incident.seeds.all(args.seeds).map(|seed| (incident, scenario, seed)));
+        }
+
+        let mut longer = Vec::new();
+        let mut own_runs = Vec::new();
+        let is_last = |run: &Run| run.status == Status::Failed && !args.keep_going;
+        let take = |run: Run| {
+            let last_seed = *run.incident.seeds.all(args.seeds).end();
+            let is_complete = run.report.seed == last_seed || is_last(&run);
+            own_runs.push(run);
+            if !is_complete {
+                return Ok(());
+            }
+
+            let runs = std::mem::take(&mut own_runs);
+            if !runs.iter().any(Run::is_tried)
+                && let Some(attempt) = runs[0].incident.lengthened()
+            {
+                longer.push(attempt);
+                return Ok(());
+            }
+            self.add(runs)
+        };
+
+        let jobs = args.jobs.map_or_else(cores, usize::from);
+        let work = |(incident, scenario, seed)| baseline.run(incident, scenario, seed);
+        in_order(tasks, jobs, work, is_last, take)?;
+        Ok(longer)
+    }
+}
+
+/// The incidents that the options select, and those in whose runs they are found.
+fn select(args: &TestArgs, all: &[Incident]) -> anyhow::Result<Vec<Incident>> {
+    let extends = |wanted: &str, it: &Incident| wanted.starts_with(&format!("{}-and-", it.name));
+
+    for wanted in args.incident.iter().filter(|it| ![SEARCH, COMMIT_AHEAD].contains(&it.as_str())) {
+        if !all.iter().any(|it| it.matches(wanted) || extends(wanted, it)) {
+            let needs = File::public().find(|it| it.may_match(wanted)).and_then(|it| it.needs());
+            bail!(
+                "this program has no incident `{wanted}`{}. Choose from {}",
+                needs.map(|what| format!(", which needs {what}")).unwrap_or_default(),
+                all.iter().map(|it| &it.name).join(", ")
+            );
+        }
+    }
+
+    let is_selected = |it: &Incident| {
+        (args.incident.is_empty() || it.matches_any(&args.incident)) && !it.matches_any(&args.skip)
+    };
+    let is_source = |it: &Incident| {
+        all.iter().any(|other| is_selected(other) && other.follows.as_ref() == Some(&it.name))
+            || it.name == NO_FAULT && args.incident.iter().any(|it| COMMIT_AHEAD.starts_with(it))
+            || args.incident.iter().any(|wanted| extends(wanted, it))
+    };
+    Ok(all.iter().filter(|it| is_selected(it) || is_source(it)).cloned().collect())
+}
+
+/// Does the tasks on several threads. `take` gets each result as soon as it has had all earlier
+/// ones, up to the first that `is_last`. No task starts once such a result is known.
+fn in_order<T: Send, R: Send>(
+    tasks: Vec<T>,
+    jobs: usize,
+    work: impl Fn(T) -> R + Sync,
+    is_last: impl Fn(&R) -> bool + Sync,
+    mut take: impl FnMut(R) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let waiting = Mutex::new(tasks.into_iter().enumerate());
+    let is_over = AtomicBool::new(false);
+    let next = || if is_over.load(Ordering::Relaxed) { None } else { lock(&waiting).next() };
+
+    std::thread::scope(|scope| {
+        let (sender, receiver) = mpsc::channel();
+        scope.spawn(|| {
+            for_each(jobs, next, |(index, task)| {
+                let result = work(task);
+                let is_end = is_last(&result);
+                let sent = sender.send((index, result));
+                if is_end || sent.is_err() {
+                    is_over.store(true, Ordering::Relaxed);
+                }
+            });
+            drop(sender);
+        });
+
+        let mut ready = BTreeMap::new();
+        let mut due = 0;
+        for (index, result) in receiver {
+            ready.insert(index, result);
+            while let Some(result) = ready.remove(&due) {
+                if is_last(&result) {
+                    return take(result);
+                }
+                take(result)?;
+                due += 1;
+            }
+        }
+        Ok(())
+    })
+}

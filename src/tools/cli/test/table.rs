@@ -1,0 +1,128 @@
+//! The table of `faultline test`. Each incident gets its row as soon as its result is known.
+
+use std::io;
+
+use faultline_cli::{RunFormat, inform, print};
+use faultline_report::{ResultReport, RunReport, Verdict, count};
+use itertools::Itertools as _;
+
+use super::run::{Run, Status};
+
+/// A row quotes at most this many letters of a line of a result.
+const QUOTED_MAX: usize = 40;
+
+pub(super) struct Table {
+    format: RunFormat,
+    name_width: usize,
+}
+
+impl Table {
+    /// Prints the head of a table that has room for these names.
+    pub fn begin<'a>(format: RunFormat, names: impl Iterator<Item = &'a str>) -> io::Result<Table> {
+        let name_width = names.map(str::len).fold("incident".len(), usize::max);
+        let table = Table { format, name_width };
+        table.print_line("incident", "result")?;
+        Ok(table)
+    }
+
+    /// Prints the row for the runs of one incident.
+    pub fn print_row(&self, runs: &[Run]) -> io::Result<()> {
+        self.print_line(&runs[0].incident.name, &result_of(runs))
+    }
+
+    fn print_line(&self, name: &str, result: &str) -> io::Result<()> {
+        let line = format!("{name:<0$}  {result}", self.name_width);
+        match self.format {
+            RunFormat::Human => print(&format!("{line}\n"))?,
+            RunFormat::Json | RunFormat::Junit => inform(&line),
+        }
+        Ok(())
+    }
+}
+
+/// The verdict on an incident. A failure comes with what the first failed seed did.
+fn result_of(runs: &[Run]) -> String {
+    let failed = runs.iter().filter(|run| run.status == Status::Failed).collect_vec();
+    if let Some(first) = failed.first() {
+        let seeds = failed.iter().map(|run| run.report.seed).join(", ");
+        return format!("FAILED with seed {seeds}: {}", damage_of(&first.report));
+    }
+
+    if let Status::NotTried(why) = &runs[0].status
+        && !runs.iter().any(Run::is_tried)
+    {
+        return format!("not tried, because {why}");
+    }
+
+    let is_late = runs.iter().any(|run| run.status == Status::Late);
+    let verdict = if is_late { "late" } else { "passed" };
+    match runs.iter().filter_map(|run| run.report.measured("reprocessed")).max() {
+        Some(records @ 1..) => format!("{verdict}, with {} reprocessed", count(records, "record")),
+        _ => verdict.to_owned(),
+    }
+}
+
+fn damage_of(report: &RunReport) -> String {
+    if report.verdict >= Verdict::Unfinished {
+        return "the run could not finish".to_owned();
+    }
+
+    let mut parts = report.results().filter(|it| it.is_wrong()).map(difference_of).collect_vec();
+    for failed in report.expectations.iter().filter(|it| it.has_failed()) {
+        let records = count(failed.actual, "record");
+        let place = match &failed.topic {
+            Some(topic) => format!(" in {topic}"),
+            None => String::new(),
+        };
+
+        parts.push(match failed.metric {
+            "wrong-results" => continue,
+            "aborted-read" => "it read aborted records".to_owned(),
+            "distinct" => format!("{} missing{place}", count(failed.missing, "record")),
+            "read" => format!("only {records}{place}"),
+            "redundant" => format!("{records} repeated{place}"),
+            metric => format!("{records} {metric}{place}"),
+        });
+    }
+
+    if parts.is_empty() {
+        return report.problems.join("; ");
+    }
+    parts.join("; ")
+}
+
+/// Says briefly how a wrong result differs from the one without faults.
+fn difference_of(result: &ResultReport) -> String {
+    let ResultReport { topic, missing, unexpected, .. } = result;
+    let subject = match topic {
+        Some(topic) => format!("{topic} ended with"),
+        None => "the check printed".to_owned(),
+    };
+
+    let expected_lines = result.without_faults.count;
+    let found_lines = expected_lines - missing.count + unexpected.count;
+    if found_lines != expected_lines {
+        let unit = if topic.is_some() { "key" } else { "line" };
+        return format!(
+            "{subject} {} instead of {expected_lines}",
+            count(found_lines as u64, unit)
+        );
+    }
+
+    let Some((found, expected)) = unexpected.first.first().zip(missing.first.first()) else {
+        return format!("{subject} its lines in a different order");
+    };
+    let mut text = format!("{subject} {} instead of {}", quoted(found), quoted(expected));
+    if missing.count > 1 {
+        text += &format!(" ({} lines differ)", missing.count);
+    }
+    text
+}
+
+fn quoted(line: &str) -> String {
+    let line = line.trim();
+    match line.char_indices().nth(QUOTED_MAX) {
+        Some((end, _)) => format!("`{}…`", &line[..end]),
+        None => format!("`{line}`"),
+    }
+}
