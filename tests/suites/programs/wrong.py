@@ -20,7 +20,8 @@ def commits_first(records):
 
 def sends_and_forgets(records):
     for record in records:
-        producer.produce("invoices", record.value(), partition=record.partition())
+        # Records must still arrive for a partition whose leader is down.
+        producer.produce("invoices", record.value(), partition=record.offset() % 3)
     commit()
 
 
@@ -76,7 +77,8 @@ if handle is sends_and_forgets:
     producer = Producer({"bootstrap.servers": "kafka", "acks": 1, "message.timeout.ms": 3000})
 
 consumer = subscribe({"session.timeout.ms": 6000})
-while True:
-    first = consumer.poll(5)
-    if first and not first.error():
+
+# A run with a wrong result is repeated for ten minutes longer, which is cheap if it has ended.
+while (first := consumer.poll(60)) is not None:
+    if not first.error():
         handle([first, *consumer.consume(2000, 0.1)])

@@ -13,6 +13,7 @@ def gated(code, incident, rebalance, mistake, feed="payments.jsonl", batch=20):
         "--input", feed,
         "--incident", incident,
         "--env", f"BATCH={batch}",
+        "--keep-going",
     ]
     return report_of(code, *options, *python("gated.py", rebalance, mistake))
 
