@@ -19,10 +19,15 @@ def commits_first(records):
 
 
 def sends_and_forgets(records):
+    only_sends(records)
+    commit()
+
+
+def only_sends(records):
+    """It continues to send while the coordinator of its group is down."""
     for record in records:
         # Records must still arrive for a partition whose leader is down.
         producer.produce("invoices", record.value(), partition=record.offset() % 3)
-    commit()
 
 
 def ignores_failed_calls(records):
@@ -73,7 +78,7 @@ def commit():
 
 
 handle = globals()[sys.argv[1]]
-if handle is sends_and_forgets:
+if handle in (sends_and_forgets, only_sends):
     producer = Producer({"bootstrap.servers": "kafka", "acks": 1, "message.timeout.ms": 3000})
 
 consumer = subscribe({"session.timeout.ms": 6000})

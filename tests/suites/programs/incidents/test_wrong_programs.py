@@ -35,10 +35,11 @@ WRONG = {
         ["crash-at-fsync"],
     ),
     "reads-uncommitted": ([*LINES, *python("uncommitted.py")], ["aborted-input"]),
+    "only-sends": (python("wrong.py", "only_sends"), ["leader-crashes"]),
     "sends-and-forgets": (
         python("wrong.py", "sends_and_forgets"),
         [
-            "leader-crashes", "leader-loses-power", "followers-are-behind",
+            "leader-loses-power", "followers-are-behind",
             "writes-are-rejected", "acknowledgement-is-lost", "one-send-fails",
             "a-later-send-fails", "crash-during-a-send", "crash-while-sends-fail",
         ],
