@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        subject: [simulator, answers, fuzzer, durability, clients, server, kafka, programs, services, release]
+        subject: [simulator, answers, fuzzer, durability, clients, server, kafka, incidents, services, release]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:

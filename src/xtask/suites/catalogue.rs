@@ -38,12 +38,12 @@ pub const SUBJECTS: &[Subject] = &[
         about: "scenarios, findings and predictions on Kafka's own code",
         suites: KAFKA,
     },
+    Subject { name: "incidents", about: "the verdicts of faultline test", suites: INCIDENTS },
     Subject {
-        name: "programs",
-        about: "users' unmodified programs in a scenario",
-        suites: PROGRAMS,
+        name: "services",
+        about: "users' unmodified services in a simulation",
+        suites: SERVICES,
     },
-    Subject { name: "services", about: "the verdicts of faultline test", suites: SERVICES },
     Subject {
         name: "release",
         about: "pages, packages, workflows and published figures",
@@ -425,52 +425,25 @@ const KAFKA: &[Suite] = &[
     },
 ];
 
-const PROGRAMS: &[Suite] = &[
-    Suite {
-        name: "programs",
-        about: "unmodified Python programs inside the simulation",
-        needs: &[],
-        steps: &[
-            INSTALL_CLIENTS,
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 \
-             unchanged equal billing shipping transactions old forbidden session hasty timers \
-             secure purge avro",
-        ],
-    },
-    Suite {
-        name: "all-programs",
-        about: "services in four languages and published programs inside the simulation, with 50 \
-             seeds",
-        needs: &["go", "node", "npm", "mvn"],
-        steps: &[
-            INSTALL_CLIENTS,
-            INSTALL_KAFKA,
-            "examples/services/build",
-            "GOBIN=$PWD/target/published go install \
-             github.com/IBM/sarama/tools/kafka-producer-performance@v1.62.0",
-            "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 50 \
-             billing shipping mail receipts payments unchanged equal impatient fuzz published \
-             transactions old forbidden session hasty careless",
-        ],
-    },
-];
+const INCIDENTS: &[Suite] = &[Suite {
+    name: "incidents",
+    about: "right programs pass the incidents, and wrong ones fail them",
+    needs: &["sqlite3", "curl"],
+    steps: &[INSTALL_CLIENTS, "$PYTHON -m pytest -q -n 2 tests/suites/programs/incidents"],
+}];
 
 const SERVICES: &[Suite] = &[Suite {
     name: "services",
-    about: "the results of services with PostgreSQL, SQLite and Kafka Streams",
-    needs: &["psql", "sqlite3", "redis-server", "mvn"],
+    about: "the examples in four languages, databases, Kafka Streams and published programs",
+    needs: &["psql", "sqlite3", "redis-server", "go", "node", "npm", "mvn"],
     steps: &[
         INSTALL_CLIENTS,
+        INSTALL_KAFKA,
+        "examples/services/build",
         "examples/streams/build",
-        "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 steps \
-             postgres streams ledgers shares",
-        "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 calls \
-             parsed unstarted blame slow",
-        "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 \
-             composed handlers",
-        "PATH=$PWD/target/clients-venv/bin:$PATH tests/suites/programs/run $FAULTLINE 1 gates \
-             searched late impatient_flushes halfway evidence rare_calls counted stuck \
-             dropped innocent paced own_aborts unfinished_search idle_search refusals",
+        "GOBIN=$PWD/target/published go install \
+         github.com/IBM/sarama/tools/kafka-producer-performance@v1.62.0",
+        "$PYTHON -m pytest -q -n 2 tests/suites/programs/services",
     ],
 }];
 

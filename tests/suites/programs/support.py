@@ -46,7 +46,7 @@ def runs_of(code, *arguments):
 
 
 def explanation_of_saved_run():
-    return unwrapped(faultline(PASSES, "explain", "report").stdout)
+    return unwrapped(faultline(PASSES, "replay", "report").stdout)
 
 
 def text_of(code, *arguments, cwd=None):
