@@ -12,6 +12,8 @@ permissions:
 
 env:
   RUSTUP_TOOLCHAIN: "1.95"
+  # Nobody waits for this workflow, so the experiments take every scenario.
+  FAULTLINE_STRIDE: "1"
 
 jobs:
   subject:

@@ -127,7 +127,7 @@ fn additions() -> impl Strategy<Value = Addition> {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn harmless_faults_excuse_nothing() {
-    let usual = sweep(4, 5_000);
+    let usual = sweep(30, 5_000);
     let cases =
         std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(usual);
     let planted: Vec<Planted> = Defect::ALL.iter().copied().filter_map(Planted::of).collect();
@@ -150,8 +150,9 @@ fn harmless_faults_excuse_nothing() {
 /// Decoys can come at any time. They may keep a defect from doing harm, so only the runs with its
 /// harm count.
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn decoys_hide_no_defect() {
-    let wanted = sweep(2, 2_000);
+    let wanted = sweep(30, 2_000);
     let planted: Vec<Planted> = Defect::ALL.iter().copied().filter_map(Planted::of).collect();
     let decoys = prop::collection::vec((select(DECOYS), 0..25_000_u64), 1..4);
     let (mut runner, mut hidden, mut shown) = (TestRunner::deterministic(), Vec::new(), 0);

@@ -498,8 +498,7 @@ const RELEASE: &[Suite] = &[
     },
 ];
 
-/// `cargo xtask dist` is a script, so that the release workflow can call it without building this
-/// program first.
+/// `cargo xtask dist` is a script, so that each job of the release workflow can call its own part.
 pub const DIST: Suite = Suite {
     name: "dist",
     about: "the archive, the wheel, the jar and the npm package",
