@@ -37,8 +37,9 @@ struct Shape {
     storage: BTreeMap<String, Storage>,
     brokers: usize,
     volumes: BTreeSet<String>,
+    namespace: Option<String>,
     other_settings: BTreeMap<String, Config>,
-    defaults: BTreeMap<String, Config>,
+    defaults: BTreeMap<String, Option<Config>>,
 }
 
 #[derive(Deserialize)]
@@ -71,6 +72,14 @@ struct Topic {
 struct Restart {
     node: NodeId,
     safe: Option<bool>,
+}
+
+#[derive(Default)]
+struct StorageChanges<'a> {
+    /// The nodes with each new kind of storage, and whether that is for the worse.
+    known: BTreeMap<(bool, Storage), Vec<&'a String>>,
+    /// The nodes whose storage is not known on one side, and may have become worse.
+    maybe_worse: Vec<&'a String>,
 }
 
 /// One sentence for each difference.
@@ -116,7 +125,11 @@ pub(super) fn other_settings(cluster: &Inventory) -> BTreeMap<String, Config> {
         owners.insert(format!("{PRODUCER} {pattern}"), producers.producer.value.clone());
     }
     for topic in cluster.topics.iter() {
-        owners.insert(format!("topic {}", topic.name), topic.config.value.clone());
+        let mut config = topic.config.value.clone();
+        if !topic.is_assumed() && !topic.has_assumed_count {
+            config.insert("partitions".to_owned(), topic.partitions.len().to_string());
+        }
+        owners.insert(format!("topic {}", topic.name), config);
     }
 
     for config in owners.values_mut() {
@@ -140,10 +153,16 @@ pub(super) fn assumed_keys(
 }
 
 /// What protects a topic that is created later, by its name. A listing does not show this.
-pub(super) fn defaults(cluster: &Inventory) -> BTreeMap<String, Config> {
+pub(super) fn defaults(cluster: &Inventory) -> BTreeMap<String, Option<Config>> {
     let settings = cluster.broker_config().entries();
     let of_topic = |(name, prefix): (&str, &str)| {
         let factor: i32 = settings[&*format!("{prefix}.replication.factor")].parse().ok()?;
+
+        // Kafka does not create a topic with more replicas than there are brokers.
+        if cluster.brokers.is_read() && factor as usize > cluster.brokers.len() {
+            return Some((name.to_owned(), None));
+        }
+
         let minimum = settings.get(&*format!("{prefix}.min.isr")).cloned();
         let config = Config::from_iter(minimum.map(|it| (MIN_ISR.to_owned(), it)));
         let partition = Partition::on((0..factor).map(NodeId::from).collect());
@@ -158,13 +177,7 @@ pub(super) fn defaults(cluster: &Inventory) -> BTreeMap<String, Config> {
         values.retain(|key, _| {
             key != "acks" && !(topic.is_internal() && is_among("retention.* compaction", key))
         });
-        // Kafka does not create a topic with more replicas than there are brokers, so its other
-        // settings protect nothing.
-        if cluster.brokers.is_read() && factor as usize > cluster.brokers.len() {
-            values.clear();
-            values.insert("replication.factor".to_owned(), "0".to_owned());
-        }
-        Some((name.to_owned(), values))
+        Some((name.to_owned(), Some(values)))
     };
     let all = [("new-topic", "default")].into_iter().chain(INTERNAL);
     all.filter_map(of_topic).collect()
@@ -256,7 +269,7 @@ impl Baseline {
         };
         let defaults = now.cluster.defaults.iter().filter(|(name, _)| !is_assumed(name));
         let of_defaults = defaults.map(|(name, after)| {
-            (say!("assumed-name", name), changed_protection(self.cluster.defaults.get(name), after))
+            (say!("assumed-name", name), self.changed_defaults(name, after.as_ref()))
         });
         let mut topics: IndexMap<(bool, Text), Vec<Text>> = IndexMap::new();
         for (name, differences) in of_topics.chain(of_defaults) {
@@ -300,12 +313,24 @@ impl Baseline {
             let [before, after] = votes.map(|spare| spare as i64);
             note(after < before, say!("changed-votes", before, after));
         }
-        for ((is_worse, storage), nodes) in self.changed_storage(&now) {
+        let storage = self.changed_storage(&now);
+        for ((is_worse, storage), nodes) in storage.known {
             note(is_worse, say!("changed-storage", storage, names = some(nodes, 20)));
+        }
+        if let Some(names) = some(&storage.maybe_worse, 20) {
+            comparison.missing.push(say!("changed-unknown-storage", names));
+        }
+        if let (Some(before), Some(after)) = (&self.cluster.namespace, &now.cluster.namespace)
+            && before != after
+        {
+            comparison.less_safe.push(say!("changed-namespace", before, after));
         }
 
         // A topic or a node may only seem to have vanished, because an input has become partial.
-        let vanished = self.vanished(&now);
+        let mut vanished = self.vanished(&now);
+        if storage.maybe_worse.is_empty() {
+            vanished.extend(self.vanished_volumes(&now));
+        }
         let mut may_hide_parts = false;
         for (gap, worded) in now.gaps.iter().zip(&assessment.gaps) {
             if self.needs(gap, !vanished.is_empty()) {
@@ -357,7 +382,7 @@ impl Baseline {
         }
     }
 
-    /// Names the topics, nodes and volumes that only the baseline has.
+    /// Names the topics and nodes that only the baseline has.
     fn vanished(&self, now: &Baseline) -> Vec<Text> {
         let mut sentences = Vec::new();
         let topics = self.all_topics().filter(|it| !it.is_assumed && now.topic(&it.name).is_none());
@@ -375,14 +400,28 @@ impl Baseline {
         } else if new.brokers < old.brokers {
             sentences.push(say!("vanished-brokers", before = old.brokers, after = new.brokers));
         }
-
-        // Without any volume, either the storage has changed or the inputs do not show volumes.
-        if !new.volumes.is_empty()
-            && let Some(names) = some(old.volumes.difference(&new.volumes), 20)
-        {
-            sentences.push(say!("vanished-volumes", names));
-        }
         sentences
+    }
+
+    fn vanished_volumes(&self, now: &Baseline) -> Option<Text> {
+        // Without any volume, either the storage has changed or the inputs do not show volumes.
+        if now.cluster.volumes.is_empty() {
+            return None;
+        }
+
+        let names = some(self.cluster.volumes.difference(&now.cluster.volumes), 20)?;
+        Some(say!("vanished-volumes", names))
+    }
+
+    /// Each difference in one of the [`defaults`], and whether it is for the worse.
+    fn changed_defaults(&self, name: &str, after: Option<&Config>) -> Vec<(bool, Text)> {
+        let Some(before) = self.cluster.defaults.get(name) else { return Vec::new() };
+        match (before, after) {
+            (Some(before), Some(after)) => changed_protection(Some(before), after),
+            (Some(_), None) => vec![(true, say!("changed-creation", is_possible = false))],
+            (None, Some(_)) => vec![(false, say!("changed-creation", is_possible = true))],
+            (None, None) => Vec::new(),
+        }
     }
 
     /// Each as `orders: retention.ms`.
@@ -441,19 +480,24 @@ impl Baseline {
         own.any(|own| common().all(|name| own.topics.contains(name)))
     }
 
-    /// The nodes with each new kind of storage, and whether that is for the worse. A new node is
-    /// compared with the worst of the old ones.
-    fn changed_storage<'a>(&self, now: &'a Baseline) -> BTreeMap<(bool, Storage), Vec<&'a String>> {
+    /// A new node is compared with the worst of the old ones.
+    fn changed_storage<'a>(&self, now: &'a Baseline) -> StorageChanges<'a> {
         let worst = self.cluster.storage.values().max();
-        let mut changed = BTreeMap::<_, Vec<_>>::new();
+        let mut changes = StorageChanges::default();
         for (node, after) in &now.cluster.storage {
-            let before = self.cluster.storage.get(node);
-            let is_worse = Some(after) > before.or(worst);
-            if is_worse || before > Some(after) {
-                changed.entry((is_worse, *after)).or_default().push(node);
+            let own = self.cluster.storage.get(node);
+            let before = own.or(worst);
+            let is_worse = Some(after) > before;
+
+            if [before, Some(after)].contains(&Some(&Storage::Unknown)) {
+                if is_worse {
+                    changes.maybe_worse.push(node);
+                }
+            } else if is_worse || own > Some(after) {
+                changes.known.entry((is_worse, *after)).or_default().push(node);
             }
         }
-        changed
+        changes
     }
 
     /// Each difference of one topic, and whether it is for the worse.

@@ -1,7 +1,9 @@
 //! What an answer does not cover. All of it follows from the origins in the inventory, and from
 //! what a scenario omits.
 
-use faultline_inventory::{DoubtKind, INTERNAL, Inventory, Known, Node, Origin, State, Topic};
+use faultline_inventory::{
+    DoubtKind, INTERNAL, Inventory, Known, Node, Origin, Platform, State, Topic,
+};
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
@@ -107,6 +109,21 @@ pub fn voters(cluster: &Inventory) -> Text {
     say!("voters", has_zookeeper = cluster.has_zookeeper)
 }
 
+/// Names the kind of input that would list the voters.
+fn source_of_voters(cluster: &Inventory) -> &'static str {
+    if cluster.has_zookeeper {
+        return "zookeeper";
+    }
+    match cluster.platform {
+        Platform::Strimzi { .. } => "strimzi",
+        Platform::Tools | Platform::Compose { .. } => "tools",
+    }
+}
+
+pub fn unchecked_quorum(cluster: &Inventory) -> Text {
+    say!("quorum-unchecked", source = source_of_voters(cluster))
+}
+
 /// Says why nothing is certain about the loss of a zone, and what to give.
 pub fn zones(cluster: &Inventory) -> Option<Text> {
     let is_unplaced = |node: &&Node| !node.rack.as_ref().is_some_and(Known::is_read);
@@ -202,8 +219,13 @@ fn of_machines(cluster: &Inventory, question: &Question<'_>) -> Vec<(Missing, Te
     // A server of ZooKeeper is never a part of a broker.
     let needs_voters = question.forbids_stops && !cluster.has_zookeeper
         || question.has(|it| it.kind == Kind::Disk);
-    let ask_for_voters =
-        || if cluster.has_zookeeper { say!("gap-zookeeper") } else { say!("gap-controllers") };
+    let ask_for_voters = || {
+        if cluster.has_zookeeper {
+            say!("gap-zookeeper")
+        } else {
+            say!("gap-controllers", source = source_of_voters(cluster))
+        }
+    };
     // Files of settings describe a cluster whose nodes are all up. A listing describes a moment.
     let is_moment = cluster.topics.iter().any(|topic| topic.partitions.is_read());
     let rests_on_unseen = |incident: &Incident| {

@@ -120,10 +120,13 @@ pub struct Shape {
     pub storage: BTreeMap<String, Storage>,
     /// The places outside the nodes that hold their data.
     pub volumes: BTreeSet<String>,
+    /// The namespace of Kubernetes that has the nodes and their volumes, if an input names it.
+    pub namespace: Option<String>,
     /// The modelled settings that are not judged, of the brokers, the producers and each topic.
     pub other_settings: BTreeMap<String, faultline_inventory::Config>,
-    /// What the brokers' settings give a new topic and each internal one, by its name.
-    pub defaults: BTreeMap<String, faultline_inventory::Config>,
+    /// What the brokers' settings give a new topic and each internal one, by its name. It is
+    /// `None` for a topic that cannot be created.
+    pub defaults: BTreeMap<String, Option<Config>>,
 }
 
 /// A kind of incident that cannot happen to this cluster. It never counts as survived.
@@ -454,6 +457,7 @@ impl Shape {
             spare_votes: cluster.spare_votes(|_| false),
             storage: cluster.machines().map(|node| (node.id.to_string(), node.storage)).collect(),
             volumes: cluster.volumes.clone(),
+            namespace: cluster.namespace.clone(),
             other_settings: baseline::other_settings(cluster),
             defaults: baseline::defaults(cluster),
         }

@@ -8,6 +8,7 @@ use itertools::Itertools as _;
 use serde::Serialize;
 
 use super::classes::{MIN_ISR, Settings};
+use super::doubts::unchecked_quorum;
 use super::words::{Text, say, some};
 
 const QUORUM: &str = "quorum";
@@ -309,13 +310,8 @@ fn limits(cluster: &Inventory) -> Vec<Text> {
         .filter(|topic| Settings::of(cluster, topic).acks != "all")
         .map(|topic| &topic.name);
     let limits = [
-        (!is_quorum_known).then(|| {
-            if has_counted {
-                say!("quorum-unseen")
-            } else {
-                say!("quorum-unchecked", has_zookeeper = cluster.has_zookeeper)
-            }
-        }),
+        (!is_quorum_known)
+            .then(|| if has_counted { say!("quorum-unseen") } else { unchecked_quorum(cluster) }),
         (!cluster.topics.is_read() && listed().count() > 0)
             .then(|| say!("restart-only-listed", has_internal = listed().any(Topic::is_internal))),
         some(lax, 3).map(|names| say!("restart-lax", names)),

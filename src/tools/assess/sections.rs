@@ -275,7 +275,7 @@ impl Assessment {
     fn quorum(&self) -> Vec<Text> {
         let (cluster, voters) = (&self.inventory, doubts::voters(&self.inventory));
         if !cluster.controllers.is_read() {
-            return vec![say!("quorum-unchecked", has_zookeeper = cluster.has_zookeeper)];
+            return vec![doubts::unchecked_quorum(cluster)];
         }
         let without = self
             .incidents

@@ -84,6 +84,9 @@ pub struct Inventory {
     /// The places outside the nodes that hold their data, such as the volumes of Compose.
     #[serde(skip)]
     pub volumes: BTreeSet<String>,
+    /// The namespace of Kubernetes that has the nodes and their volumes, if an input names it.
+    #[serde(skip)]
+    pub namespace: Option<String>,
 }
 
 /// A reason not to rely on an input.
@@ -253,6 +256,9 @@ pub struct Topic {
     /// It inherits its replication factor from brokers whose settings no input has.
     #[serde(skip)]
     pub has_assumed_factor: bool,
+    /// It inherits its number of partitions from such brokers.
+    #[serde(skip)]
+    pub has_assumed_count: bool,
 }
 
 impl Topic {

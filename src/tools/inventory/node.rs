@@ -42,6 +42,8 @@ pub enum Storage {
     Persistent,
     /// It is gone when its resource is deleted or scaled down (Strimzi's `deleteClaim`).
     Claimed,
+    /// The container has mounts, and it is not known whether they hold its data.
+    Unknown,
     /// It is gone when the container is created again, because no volume holds it.
     Container,
     /// It is gone whenever the node stops, as on tmpfs.

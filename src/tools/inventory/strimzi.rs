@@ -139,6 +139,7 @@ impl Draft {
                         format!("the {title} occurs twice. Give the output of `kubectl kustomize`");
                     return Err(Refusal::new(resource.line, message));
                 }
+                self.note_namespace(resource);
             }
             match kind {
                 "Kafka" => self.strimzi_kafka(resource)?,
@@ -180,6 +181,21 @@ impl Draft {
             self.note(format!("resources of these kinds are not read: {}", listed(others)));
         }
         Ok(is_found)
+    }
+
+    /// A resource without a namespace gets one when it is applied, so it shows nothing.
+    fn note_namespace(&mut self, resource: &Yaml) {
+        let Some(namespace) = text_at(resource, "metadata/namespace") else { return };
+        if namespace.contains('$') {
+            return;
+        }
+
+        let known = self.inventory.namespace.get_or_insert_with(|| namespace.clone());
+        if *known != namespace {
+            self.doubt(
+                "the Kafka and its pools differ in their namespace. Give them the same one.",
+            );
+        }
     }
 
     /// Adds the nodes of all pools. A pool without a status gets the lowest free ids, in the order

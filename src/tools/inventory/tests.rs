@@ -611,26 +611,53 @@ fn only_a_command_that_drops_lines_filters_a_listing() {
     }
 }
 
+fn storage_of_zookeeper(image: &str, rest: &str) -> Storage {
+    let text = format!(
+        "services:\n  z: {{image: {image}, {rest}}}\n  k:\n    \
+         image: apache/kafka:3.9.0\n    \
+         environment: [KAFKA_BROKER_ID=1, KAFKA_ZOOKEEPER_CONNECT=z]\n"
+    );
+    one("compose.yml", &text).controllers[0].storage
+}
+
 #[test]
-fn zookeeper_is_ephemeral_if_a_tmpfs_may_hold_its_data() {
-    let cases = [
-        ("tmpfs: [/data]", true),
-        ("tmpfs: [/tmp]", true),
-        ("tmpfs: [/tmp], volumes: ['z:/data']", false),
-        ("tmpfs: [/datalog], volumes: ['z:/data']", true),
+fn only_the_directories_of_its_own_image_hold_the_data_of_zookeeper() {
+    let images = [
+        ("zookeeper", "'%/data', '%/datalog'"),
+        ("confluentinc/cp-zookeeper", "'%/var/lib/zookeeper/data', '%/var/lib/zookeeper/log'"),
+        ("bitnami/zookeeper", "'%/bitnami'"),
+        ("wurstmeister/zookeeper", "'%/opt/zookeeper-3.4.13/data'"),
     ];
-    for (mounts, is_ephemeral) in cases {
-        let text = format!(
-            "services:\n  z: {{image: zookeeper, {mounts}}}\n  k:\n    \
-             image: apache/kafka:3.9.0\n    \
-             environment: [KAFKA_BROKER_ID=1, KAFKA_ZOOKEEPER_CONNECT=z]\n"
-        );
-        assert_eq!(
-            one("compose.yml", &text).controllers[0].is_ephemeral(),
-            is_ephemeral,
-            "{mounts}"
-        );
+    let kinds = [("volumes", "z:", Storage::Persistent), ("tmpfs", "", Storage::Ephemeral)];
+
+    for (owner, paths) in images {
+        for (key, source, storage) in kinds {
+            let mounts = format!("{key}: [{}]", paths.replace('%', source));
+            for (image, _) in images {
+                let right = if image == owner { storage } else { Storage::Container };
+                assert_eq!(storage_of_zookeeper(image, &mounts), right, "{image}: {mounts}");
+            }
+            assert_eq!(storage_of_zookeeper("our/zookeeper", &mounts), Storage::Unknown);
+        }
     }
+}
+
+#[test]
+fn zookeeper_is_as_safe_as_its_least_safe_directory() {
+    let cases = [
+        ("volumes: ['z:/data']", Storage::Container),
+        ("volumes: ['z:/data'], tmpfs: [/datalog]", Storage::Ephemeral),
+        ("volumes: ['z:/data'], environment: [ZOO_DATA_LOG_DIR=/data/log]", Storage::Persistent),
+        ("volumes: ['z:/data'], environment: [ZOO_DATA_LOG_DIR=$LOG]", Storage::Unknown),
+        ("volumes: ['z:/data', './a:/conf/zoo.cfg']", Storage::Unknown),
+    ];
+    for (rest, storage) in cases {
+        assert_eq!(storage_of_zookeeper("zookeeper", rest), storage, "{rest}");
+    }
+
+    // The volumes that the image declares hide this one.
+    let above = "volumes: ['z:/var/lib/zookeeper']";
+    assert_eq!(storage_of_zookeeper("confluentinc/cp-zookeeper", above), Storage::Container);
 }
 
 #[test]

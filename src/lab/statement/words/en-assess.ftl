@@ -215,9 +215,10 @@ assess-quorum-kept = {$is_sure ->
     [true] {" "}or zone
    *[false] {""}
     }.
-assess-quorum-unchecked = The quorum was not checked. {$has_zookeeper ->
-    [true] Check ZooKeeper's servers yourself.
-   *[false] With KRaft, add the output of `kafka-metadata-quorum describe --replication`.
+assess-quorum-unchecked = The quorum was not checked. {$source ->
+    [zookeeper] Check ZooKeeper's servers yourself.
+    [strimzi] Give the KafkaNodePool of the controllers, or a Kafka with spec.zookeeper.
+   *[tools] With KRaft, add the output of `kafka-metadata-quorum describe --replication`.
     }
 assess-quorum-unseen = The state of the quorum's voters was not checked. Add the output of `kafka-metadata-quorum
     describe --replication`.
@@ -480,8 +481,11 @@ assess-gap = {$kind ->
        *[false] {""}
         }
     }
-assess-gap-controllers = No input lists the controllers, and the only one may share a broker's machine. Add the output
-    of `kafka-metadata-quorum describe --replication`, or a server.properties with controller.quorum.voters.
+assess-gap-controllers = No input lists the controllers, and the only one may share a broker's machine. {$source ->
+    [strimzi] Give the KafkaNodePool of the controllers, or a Kafka with spec.zookeeper.
+   *[tools] Add the output of `kafka-metadata-quorum describe --replication`, or a server.properties with
+        controller.quorum.voters.
+    }
 assess-gap-zookeeper = One address may stand for any number of ZooKeeper servers. List them all in zookeeper.connect,
     or name each in --racks, as in zookeeper-A=ZONE.
 assess-assumed-release = Kafka {$release} is assumed. --kafka chooses another release.
@@ -565,6 +569,13 @@ assess-changed-storage = The data of these nodes now {$storage ->
     [container] is lost with their containers, because no volume holds it
    *[ephemeral] is lost whenever they stop
     }: {$names}.
+assess-changed-unknown-storage = One side does not show whether a volume holds the data of these nodes: {$names}.
+    Check their image's directories yourself, and make the baseline again.
+assess-changed-namespace = The cluster moves from the namespace {$before} to {$after}, where it gets new, empty volumes.
+assess-changed-creation = {$is_possible ->
+    [true] can now be created
+   *[false] can no longer be created, because the replication factor exceeds the number of brokers
+    }
 assess-cannot-tell = Cannot tell
 assess-changed-gap = The baseline lacked what this assessment has, so make it again with the same inputs. It said: {$why}
 assess-changed-assumed = Only one side gives these values, and the other inherits them from unknown brokers: {$names}.
@@ -572,7 +583,8 @@ assess-changed-assumed = Only one side gives these values, and the other inherit
 assess-vanished-topics = These topics have vanished: {$names}.
 assess-vanished-nodes = These nodes have vanished: {$names}.
 assess-vanished-brokers = The number of brokers falls from {$before} to {$after}.
-assess-vanished-volumes = No node uses the data in these places any more: {$names}.
+assess-vanished-volumes = No node uses the data in these places any more: {$names}. This happens when a volume, a
+    Compose project, or a Strimzi cluster or pool is renamed or removed. A new name gets empty volumes.
 assess-other-changes = Other changed settings
 
 ## The report of `faultline durability`

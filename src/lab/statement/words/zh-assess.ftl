@@ -196,9 +196,10 @@ assess-quorum-kept = {$is_sure ->
     [true] 或可用区
    *[false] {""}
     }故障后，{$voters} 仍有多数派。
-assess-quorum-unchecked = 未检查仲裁（quorum）。{$has_zookeeper ->
-    [true] 请自行检查 ZooKeeper。
-   *[false] 若使用 KRaft，请补充 `kafka-metadata-quorum describe --replication` 的输出。
+assess-quorum-unchecked = 未检查仲裁（quorum）。{$source ->
+    [zookeeper] 请自行检查 ZooKeeper。
+    [strimzi] 请提供 Controller 的 KafkaNodePool，或带有 spec.zookeeper 的 Kafka。
+   *[tools] 若使用 KRaft，请补充 `kafka-metadata-quorum describe --replication` 的输出。
     }
 assess-quorum-unseen = 未检查各投票节点的状态。请补充 `kafka-metadata-quorum describe --replication` 的输出。
 assess-quorum-silent = Controller 没有响应，可能已失去多数派。请先检查它们。
@@ -426,7 +427,10 @@ assess-gap = {$kind ->
        *[false] {""}
         }
     }
-assess-gap-controllers = 输入未列出 Controller，唯一的 Controller 可能与某个 Broker 同机。请补充 `kafka-metadata-quorum describe --replication` 的输出，或带有 controller.quorum.voters 的 server.properties。
+assess-gap-controllers = 输入未列出 Controller，唯一的 Controller 可能与某个 Broker 同机。{$source ->
+    [strimzi] 请提供 Controller 的 KafkaNodePool，或带有 spec.zookeeper 的 Kafka。
+   *[tools] 请补充 `kafka-metadata-quorum describe --replication` 的输出，或带有 controller.quorum.voters 的 server.properties。
+    }
 assess-gap-zookeeper = 一个地址背后可能有任意多台 ZooKeeper 服务器。请在 zookeeper.connect 中全部列出，或在 --racks 中逐一指定，例如 zookeeper-A=ZONE。
 assess-assumed-release = 假设版本为 Kafka {$release}。可用 --kafka 指定。
 assess-assumed-brokers = {$origin ->
@@ -504,13 +508,19 @@ assess-changed-storage = 这些节点的数据现在{$storage ->
     [container] 没有卷保存，会随容器一起丢失
    *[ephemeral] 一停机就会丢失
     }：{$names}。
+assess-changed-unknown-storage = 有一方无法确定这些节点的数据是否在卷上：{$names}。请自行核对镜像的数据目录，然后重新生成基线。
+assess-changed-namespace = 集群从命名空间 {$before} 迁到 {$after}，在那里得到的是新的空卷。
+assess-changed-creation = {$is_possible ->
+    [true] 现在可以创建
+   *[false] 副本数超过 Broker 数量，已无法创建
+    }
 assess-cannot-tell = 无法判断
 assess-changed-gap = 基线缺少本次评估具备的信息，请用同样的输入重新生成基线。基线中写道：{$why}
 assess-changed-assumed = 这些值只有一方给出，另一方继承自未知的 Broker 配置：{$names}。请为双方都提供 Broker 配置或 `kafka-topics --describe` 的输出。
 assess-vanished-topics = 这些 Topic 消失了：{$names}。
 assess-vanished-nodes = 这些节点消失了：{$names}。
 assess-vanished-brokers = Broker 数量从 {$before} 个减少到 {$after} 个。
-assess-vanished-volumes = 这些位置上的数据不再被任何节点使用：{$names}。
+assess-vanished-volumes = 这些位置上的数据不再被任何节点使用：{$names}。重命名或删除卷、Compose 项目、Strimzi 集群或节点池都会导致这种情况。新名称得到的是空卷。
 assess-other-changes = 其他配置变更
 
 ## `faultline durability` 的报告

@@ -132,6 +132,72 @@ fn a_weak_cluster_may_gain_an_internal_topic_a_broker_or_partitions() {
 }
 
 #[test]
+fn a_cluster_has_moved_only_if_both_sides_name_different_namespaces() {
+    let texts = ["", "  namespace: one\n", "  namespace: two\n"]
+        .map(|line| STRIMZI.replace("metadata:\n", &format!("metadata:\n{line}")));
+    let [omitted, one, two] = &texts;
+
+    let before = Before::of(one);
+    assert_eq!(before.answer(two), LessSafe);
+    assert_eq!(before.answer(omitted), Passes);
+    assert_eq!(Before::of(omitted).answer(one), Passes);
+}
+
+const WITH_ZOOKEEPER: &str = "services:
+  z: {image: zookeeper, volumes: ['a:/data', 'b:/datalog']}
+  k:
+    image: confluentinc/cp-kafka:6.2.1
+    volumes: ['k:/var/lib/kafka/data']
+    environment: [KAFKA_BROKER_ID=1, KAFKA_ZOOKEEPER_CONNECT=z]
+";
+
+#[test]
+fn nothing_is_claimed_about_the_volumes_of_an_unknown_zookeeper() {
+    let unknown = "image: our/zookeeper";
+    Before::of(WITH_ZOOKEEPER).check(&[
+        ("image: zookeeper", "image: confluentinc/cp-zookeeper", LessSafe),
+        ("image: zookeeper", unknown, CannotTell),
+    ]);
+    Before::of(&WITH_ZOOKEEPER.replace("image: zookeeper", unknown)).check(&[
+        (unknown, "image: zookeeper", Passes),
+        ("'a:/data', 'b:/datalog'", "", CannotTell),
+        ("'k:", "'new:", LessSafe),
+    ]);
+}
+
+#[test]
+fn a_comparison_names_what_has_changed() {
+    let changes = [
+        (
+            WITH_ZOOKEEPER,
+            "ID=1",
+            "ID=1, KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1",
+            "no longer be created",
+        ),
+        (WITH_ZOOKEEPER, "'k:", "'old:", "is renamed or removed"),
+        (STRIMZI, "replicas:  3", "replicas: 3\n  partitions: 3", "ledger: partitions (3 → 1)"),
+    ];
+    for (text, new, old, words) in changes {
+        let before = read(&[&text.replace(new, old)]).expect("it is valid");
+        let after = read(&[text]).expect("it is valid");
+        let answer = compared(&before, &after).markdown(faultline_report::Language::English);
+        assert!(answer.contains(words), "{answer}");
+    }
+}
+
+#[test]
+fn strimzi_without_voters_is_asked_for_its_own_resources() {
+    let (without_voters, _) = STRIMZI.rsplit_once("---\n").expect("it has several resources");
+    let cluster = read(&[without_voters]).expect("it is valid");
+    let gaps = doubts::gaps(&cluster, &Question::whole(&[]));
+    let gap = gaps.iter().find(|gap| gap.kind == doubts::Missing::Controllers).expect("a gap");
+
+    for text in [&gap.text, &doubts::unchecked_quorum(&cluster)] {
+        assert!(text.contains("KafkaNodePool") && text.contains("spec.zookeeper"), "{text}");
+    }
+}
+
+#[test]
 fn a_judged_variable_stops_a_comparison_even_if_both_sides_have_it() {
     let text = compose().replace("REPLICAS: 2", "REPLICAS: ${MINIMUM:-2}");
     let before = Before::of(&text);
@@ -166,7 +232,13 @@ fn each_marked_line_passes_or_stops_as_its_comment_says() {
                 let mut after = lines.clone();
                 after[nth] = new;
                 let passes = before.answer(&after.join("\n")) == Passes;
-                if passes != (marks[nth] == "passes") {
+                let should_pass = match marks[nth] {
+                    "passes" => true,
+                    "passes if removed" => new.is_empty(),
+                    "stops" => false,
+                    other => panic!("`{other}` is no mark"),
+                };
+                if passes != should_pass {
                     wrong.push(format!("`{line}` became `{new}`"));
                 }
             }

@@ -22,7 +22,8 @@ services:
       ZOOKEEPER_FORCE_SYNC: yes # passes
       ZOOKEEPER_LOG4J_ROOT_LOGLEVEL: INFO # passes
     volumes:
-      - zookeeper:/var/lib/zookeeper # stops
+      - zookeeper:/var/lib/zookeeper/data # stops
+      - ./log:/var/lib/zookeeper/log # stops
   k1:
     image: confluentinc/cp-kafka:7.6.0
     mem_limit: 4096m # passes

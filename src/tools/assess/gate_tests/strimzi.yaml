@@ -2,7 +2,7 @@ apiVersion: kafka.strimzi.io/v1
 kind: Kafka
 metadata:
   name: main # stops
-  namespace: kafka # passes
+  namespace: kafka # passes if removed
   annotations:
     strimzi.io/skip-broker-scaledown-check: false # passes
     example.org/owner: shop # passes
@@ -28,7 +28,7 @@ apiVersion: kafka.strimzi.io/v1
 kind: KafkaNodePool
 metadata:
   name: nodes # stops
-  namespace: kafka # passes
+  namespace: kafka # passes if removed
   labels:
     strimzi.io/cluster: main
 spec:

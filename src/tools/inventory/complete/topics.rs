@@ -105,6 +105,8 @@ impl Draft {
                     let Declared { config, resource, partitions, .. } = declared;
                     let has_assumed_factor =
                         declared.replicas.is_none() && self.inventory.config.is_assumed();
+                    let has_assumed_count =
+                        partitions.is_none() && self.inventory.config.is_assumed();
                     let count = partitions.unwrap_or(count_of(settings, "num.partitions"));
                     let (config, partitions) =
                         (Known::at_least(config), self.place_replicas(first, count, factor));
@@ -117,6 +119,7 @@ impl Draft {
                             name,
                             config,
                             has_assumed_factor,
+                            has_assumed_count,
                             partitions,
                             resource,
                             may_be_unapplied,

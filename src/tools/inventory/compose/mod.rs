@@ -2,6 +2,7 @@
 //! and Bitnami. Other services, `.env` and all files that the Compose file names are not read.
 
 mod mounts;
+mod zookeeper;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use faultline_scenario::settings::yaml::Yaml;
 use faultline_scenario::settings::{Entry, Refusal, is_among, listed};
 use itertools::Itertools as _;
 
-use self::mounts::{Mount, data_of_zookeeper, storage_of_zookeeper};
+use self::mounts::Mount;
 use crate::draft::{Draft, Sign, is_needed};
 use crate::variables::{hides_voters, with_defaults};
 use crate::{DoubtKind, NodeId, Origin, Platform, Storage};
@@ -109,10 +110,8 @@ impl Draft {
         let image = Image::of(service);
         if image.name.ends_with("zookeeper") {
             seen.zookeepers += 1;
-            self.zookeeper_storage = self.zookeeper_storage.max(storage_of_zookeeper(mounts));
-            for mount in data_of_zookeeper(mounts) {
-                self.inventory.volumes.extend(mount.source.clone());
-            }
+            let storage = self.storage_of_zookeeper(name, service, mounts);
+            self.zookeeper_storage = self.zookeeper_storage.max(storage);
         }
         let Some(mut entries) = self.node_settings(name, service, &image)? else { return Ok(()) };
         self.note_mounted_settings(name, service, mounts);

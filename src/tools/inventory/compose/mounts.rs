@@ -2,14 +2,10 @@
 
 use std::path::Path;
 
-use faultline_scenario::settings::is_among;
 use faultline_scenario::settings::yaml::Yaml;
 
 use crate::Storage;
 use crate::variables::with_defaults;
-
-/// The mounts that hold the data in the usual images of ZooKeeper.
-const ZOOKEEPER_DATA: &str = "*/data */zookeeper /bitnami";
 
 pub(super) struct Mount {
     pub target: String,
@@ -85,21 +81,6 @@ impl Mount {
             Storage::Container
         }
     }
-}
-
-pub(super) fn data_of_zookeeper(mounts: &[Mount]) -> impl Iterator<Item = &Mount> {
-    mounts.iter().filter(|mount| is_among(ZOOKEEPER_DATA, mount.target.trim_end_matches('/')))
-}
-
-pub(super) fn storage_of_zookeeper(mounts: &[Mount]) -> Storage {
-    // With a volume beside it, a tmpfs for scratch files does not hold the data.
-    let has_volume = mounts.iter().any(|mount| !mount.is_in_memory);
-    let is_scratch = |mount: &Mount| has_volume && is_among("/tmp /run", &mount.target);
-    if mounts.iter().any(|mount| mount.is_in_memory && !is_scratch(mount)) {
-        return Storage::Ephemeral;
-    }
-
-    data_of_zookeeper(mounts).map(Mount::storage).min().unwrap_or(Storage::Container)
 }
 
 /// The source and the target of an entry of `volumes`, in its short or its long form.

@@ -3,7 +3,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable, decode_request_header_from_buffer};
@@ -136,8 +136,11 @@ fn properties(text: &str) -> Config {
         .collect()
 }
 
-/// Returns the inventory, and each request with its version and its body.
-fn read_scripted() -> (Inventory, Vec<(ApiKey, i16, Vec<u8>)>) {
+/// A request with its version and its body.
+type Recorded = (ApiKey, i16, Vec<u8>);
+
+/// Starts the broker. Returns the addresses of its cluster, and the requests that it gets.
+fn start_scripted() -> (String, Receiver<Recorded>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let bootstrap = format!("127.0.0.1:1,{}", listener.local_addr().unwrap());
     let (wire, requests) = channel();
@@ -147,9 +150,27 @@ fn read_scripted() -> (Inventory, Vec<(ApiKey, i16, Vec<u8>)>) {
             std::thread::spawn(move || serve(socket.unwrap(), &wire));
         }
     });
+    (bootstrap, requests)
+}
+
+fn read_scripted() -> (Inventory, Vec<Recorded>) {
+    let (bootstrap, requests) = start_scripted();
     let config = "security.protocol=sasl_plaintext sasl.mechanisms=PLAIN sasl.username=me \
          sasl.password=hunter2";
     (read(&bootstrap, &properties(config)).unwrap(), requests.try_iter().collect())
+}
+
+#[test]
+fn the_inventory_does_not_change_with_a_secret_of_the_client() {
+    let (bootstrap, _requests) = start_scripted();
+    let config = "security.protocol=sasl_plaintext sasl.mechanisms=PLAIN sasl.username=% \
+         sasl.password=% ssl.key.password=% our.token=%";
+
+    let [first, second] = ["204863", "correct.horse"].map(|secret| {
+        let inventory = read(&bootstrap, &properties(&config.replace('%', secret))).unwrap();
+        Inventory { dated: None, ..inventory }
+    });
+    assert_eq!(first, second);
 }
 
 #[test]
