@@ -86,6 +86,7 @@ fn repair(file: &Path, seeds: u64) -> anyhow::Result<bool> {
 
         match candidate.check() {
             Ok(()) => {
+                anyhow::ensure!(fs::read_to_string(file)? == text, "it changed during the search");
                 fs::write(file, varied)?;
                 println!("{name} reaches its case again, with seed {seed}.");
                 return Ok(!has_seen_bug);

@@ -84,8 +84,6 @@ faultline_protocol::marks! {
         LostAbortHasMarker,
         /// A marker seems not to be awaited, but a deposed coordinator has spoken.
         DeposedCoordinatorCompletes,
-        /// The marker of a sound partition waits for another partition.
-        MarkerWaitsForOtherPartition,
         /// A marker is late, because a leader that could not serve was only just replaced.
         MarkerHeldByFormerLeader,
         /// A share group that its coordinator has forgotten is fenced by its old state.

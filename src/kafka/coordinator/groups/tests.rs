@@ -222,8 +222,11 @@ impl Bench {
         self.deliver();
         for news in self.coordinator.take_observations() {
             match news {
-                // The responses already show a replacement and a commit.
-                GroupObservation::Replaced { .. } | GroupObservation::OffsetPending { .. } => {}
+                // The responses already show a commit.
+                GroupObservation::OffsetPending { .. } => {}
+                GroupObservation::Replaced { instance, .. } => {
+                    self.say(format_args!("replaced: {}", instance.as_str()));
+                }
                 GroupObservation::Event(_, GroupEvent::Rebalance { client, reason }) => {
                     self.say(format_args!("rebalance: {}", reason.text(&client)));
                 }

@@ -627,6 +627,11 @@ mod clients {
         fails(replaced(lone()), ErrorCode::FencedInstanceId).breaks_nothing();
         fails(replaced(starts(lone(), "consumer-1")), ErrorCode::FencedInstanceId)
             .breaks("FENCED_INSTANCE_ID");
+
+        // The coordinator could not store the new id, and gave the place back to the predecessor.
+        let taken_back = replaced(replaced(starts(lone(), "consumer-1")));
+        fails(taken_back, ErrorCode::FencedInstanceId).breaks_nothing();
+
         fails(lone(), ErrorCode::UnreleasedInstanceId).breaks("UNRELEASED_INSTANCE_ID");
         fails(lone(), ErrorCode::GroupIdNotFound).breaks("GROUP_ID_NOT_FOUND");
         fails(lone(), ErrorCode::UnknownServerError).breaks("UNKNOWN_SERVER_ERROR");

@@ -49,13 +49,8 @@ fn allowance(case: &Case) -> Option<Allowance> {
             let together = unmarked.filter(|other| Some(other.leader) == leader);
             let mut needed =
                 state.coordinator_log(TRANSACTION_TOPIC, id).into_iter().chain(together);
-            let is_sound = |own| state.why_not_in_sync(own).is_none();
             needed
                 .find_map(|partition| state.why_not_in_sync(partition))
-                .inspect(|_| {
-                    Mark::MarkerWaitsForOtherPartition
-                        .hit_if(case.partition().is_some_and(is_sound))
-                })
                 .or_else(|| {
                     held_by_former_leader(case, id)
                         .inspect(|_| Mark::MarkerHeldByFormerLeader.hit())
