@@ -210,8 +210,8 @@ fn changed_protection(old: Option<&Config>, new: &Config) -> Vec<(bool, Text)> {
 impl Gap {
     /// Whether the cluster may have topics or nodes that the inputs do not show.
     fn may_hide_parts(&self) -> bool {
-        use Missing::{Controllers, RestOfFile, WholeFile, WholeListing};
-        matches!(self.kind, WholeFile | RestOfFile | WholeListing | Controllers)
+        use Missing::{Controllers, RestOfFile, Value, WholeFile, WholeListing};
+        matches!(self.kind, WholeFile | RestOfFile | Value | WholeListing | Controllers)
     }
 
     /// Whether a baseline with this gap may show its cluster as less safe than it was. A change for
@@ -317,7 +317,10 @@ impl Baseline {
         for ((is_worse, storage), nodes) in storage.known {
             note(is_worse, say!("changed-storage", storage, names = some(nodes, 20)));
         }
-        if let Some(names) = some(&storage.maybe_worse, 20) {
+
+        // A variable has its own sentence, which says how to resolve it.
+        let has_variable = self.gaps.iter().chain(&now.gaps).any(|gap| gap.kind == Missing::Value);
+        if !has_variable && let Some(names) = some(&storage.maybe_worse, 20) {
             comparison.missing.push(say!("changed-unknown-storage", names));
         }
         if let (Some(before), Some(after)) = (&self.cluster.namespace, &now.cluster.namespace)
@@ -328,7 +331,7 @@ impl Baseline {
 
         // A topic or a node may only seem to have vanished, because an input has become partial.
         let mut vanished = self.vanished(&now);
-        if storage.maybe_worse.is_empty() {
+        if !has_variable && storage.maybe_worse.is_empty() {
             vanished.extend(self.vanished_volumes(&now));
         }
         let mut may_hide_parts = false;

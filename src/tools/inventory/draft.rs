@@ -70,6 +70,8 @@ pub(crate) struct Draft {
     pub versions: BTreeSet<(Sign, String, String)>,
     /// A service that mounts its `server.properties`, which must then be given too.
     pub mounting_service: Option<String>,
+    /// The topics of `KAFKA_CREATE_TOPICS`, by their names.
+    pub created_topics: BTreeMap<String, compose::Created>,
     pub strimzi: strimzi::Resources,
     pub plan: Vec<listing::Step>,
 }

@@ -259,7 +259,7 @@ assess-restart-needs-quorum = The state of the other voters is not known. Add th
     describe --replication`.
 assess-restart-unplaced = The settings leave {$names} no replica to spare, and no input shows where they are.
     Use --bootstrap-server.
-assess-restart-unlisted = The listing lacks {$names}, which a KafkaTopic declares. List all topics.
+assess-restart-unlisted = The listing lacks {$names}, which another input declares. List all topics.
 assess-restart-only-listed = Only the listed topics were checked{$has_internal ->
     [true] {""}
    *[false] , and __consumer_offsets is not among them

@@ -235,7 +235,7 @@ assess-restart-no-such-node = 输入中没有节点 {$node}。请列出全部 To
 assess-restart-needs-listing = 输入中看不到它所在的 ISR。请提供全部 Topic 的 `kafka-topics --describe` 输出。
 assess-restart-needs-quorum = 其他投票节点的状态未知。请补充 `kafka-metadata-quorum describe --replication` 的输出。
 assess-restart-unplaced = 按配置，{$names} 没有冗余副本，且输入中看不到副本位置。请使用 --bootstrap-server。
-assess-restart-unlisted = 列表中缺少 KafkaTopic 声明的 {$names}。请列出全部 Topic。
+assess-restart-unlisted = 列表中缺少其他输入声明的 {$names}。请列出全部 Topic。
 assess-restart-only-listed = 只检查了已列出的 Topic{$has_internal ->
     [true] {""}
    *[false] ，其中没有 __consumer_offsets

@@ -96,7 +96,12 @@ fn only_facts_about_kafka_stop_a_compose_file() {
         ("services:", in_memory, LessSafe),
         ("d3:/data", "new:/data", LessSafe),
         (hours, &with("METADATA_LOG_DIR: /metadata"), LessSafe),
+        ("d3:/data\"", "d3:/data\", \"${KEYS}:/keys\"", Passes),
         ("d3:/data", "d2:/data", CannotTell),
+        ("d3:/data", "${DATA}/d3:/data", CannotTell),
+        ("d3:/data", "${DATA:-d3}:/data", CannotTell),
+        ("d3:/data", "d3:${DATA}", CannotTell),
+        ("services:", "volumes: {d3: {name: $NAME}}\nservices:", CannotTell),
         ("  k3:\n", "  k3:\n    profiles: [full]\n", CannotTell),
         ("  k3:\n", "  k3:\n    configs: [{target: /etc/server.properties}]\n", CannotTell),
         (hours, "HOURS: $HOURS\n", CannotTell),
@@ -132,6 +137,27 @@ fn a_weak_cluster_may_gain_an_internal_topic_a_broker_or_partitions() {
 }
 
 #[test]
+#[ignore = "a sweep, which `cargo xtask test tools` runs"]
+fn the_topics_that_a_broker_creates_are_judged() {
+    let text = compose()
+        .replace("apache/kafka:4.1.0", "wurstmeister/kafka")
+        .replace("168\n", "168\n      KAFKA_CREATE_TOPICS: 'orders:3:3, audit:1:3'\n");
+
+    Before::of(&text).check(&[
+        ("orders:3:3", "orders:6:3", Passes),
+        (", audit:1:3'", ";audit:1:3'\n      KAFKA_CREATE_TOPICS_SEPARATOR: ';'", Passes),
+        ("orders:3:3", "orders:3:1", LessSafe),
+        ("orders:3:3", "orders:3:3:compact", LessSafe),
+        (", audit:1:3", "", LessSafe),
+        ("wurstmeister/kafka", "apache/kafka", LessSafe),
+        ("orders:3:3", "orders:3:${FACTOR:-3}", CannotTell),
+        ("orders:3:3", "orders:3:4", CannotTell),
+        ("orders:3:3", "orders", CannotTell),
+        ("orders:3:3", "orders:3:3,orders:3:1", CannotTell),
+    ]);
+}
+
+#[test]
 fn a_cluster_has_moved_only_if_both_sides_name_different_namespaces() {
     let texts = ["", "  namespace: one\n", "  namespace: two\n"]
         .map(|line| STRIMZI.replace("metadata:\n", &format!("metadata:\n{line}")));
@@ -157,6 +183,7 @@ fn nothing_is_claimed_about_the_volumes_of_an_unknown_zookeeper() {
     Before::of(WITH_ZOOKEEPER).check(&[
         ("image: zookeeper", "image: confluentinc/cp-zookeeper", LessSafe),
         ("image: zookeeper", unknown, CannotTell),
+        ("'a:", "'${DATA}:", CannotTell),
     ]);
     Before::of(&WITH_ZOOKEEPER.replace("image: zookeeper", unknown)).check(&[
         (unknown, "image: zookeeper", Passes),

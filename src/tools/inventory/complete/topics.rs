@@ -1,5 +1,5 @@
-//! Completes the topics: those that only a `KafkaTopic` declares, a new one if there is none, and
-//! the internal ones.
+//! Completes the topics: those that are only declared, a new one if there is none, and the internal
+//! ones.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +17,7 @@ impl Draft {
             if self.has_all_topics { Origin::Read } else { Origin::AtLeast };
         self.note_unlisted_topics();
         self.add_declared_topics(settings)?;
+        self.add_created_topics()?;
         if self.inventory.topics.iter().all(Topic::is_internal) {
             self.add_new_topic(settings);
         }
@@ -72,17 +73,12 @@ impl Draft {
         let listed = std::mem::take(&mut self.inventory.topics.value).into_iter();
         let mut topics: IndexMap<String, Topic> =
             listed.map(|topic| (topic.name.clone(), topic)).collect();
-        let (has_listing, brokers) = (!topics.is_empty(), self.brokers.len());
+        let has_listing = !topics.is_empty();
         for (first, declared) in std::mem::take(&mut self.strimzi.topics).into_iter().enumerate() {
             let name = declared.name.clone();
             let factor =
                 declared.replicas.unwrap_or(count_of(settings, "default.replication.factor"));
-            if !(1..=brokers).contains(&factor) || declared.partitions == Some(0) {
-                return Err(format!(
-                    "the topic {name} cannot be created: it needs a partition, and 1 to {brokers} \
-                     replicas"
-                ));
-            }
+            self.check_creation(&name, declared.partitions, factor)?;
             let notes = match topics.get_mut(&name) {
                 Some(_) if declared.resource.is_none() => {
                     vec![format!(
@@ -132,6 +128,38 @@ impl Draft {
             self.inventory.notes.extend(notes);
         }
         self.inventory.topics.value = topics.into_values().collect();
+        Ok(())
+    }
+
+    /// The image leaves an existing topic as it is, so a listing wins.
+    fn add_created_topics(&mut self) -> Result<(), String> {
+        let created = std::mem::take(&mut self.created_topics);
+        for (first, (name, topic)) in created.into_iter().enumerate() {
+            if self.inventory.topics.iter().any(|listed| listed.name == name) {
+                continue;
+            }
+            self.check_creation(&name, Some(topic.partitions), topic.replicas)?;
+
+            let partitions = self.place_replicas(first, topic.partitions, topic.replicas);
+            let config = Known::at_least(topic.config);
+            self.inventory.topics.push(Topic { name, config, partitions, ..Topic::default() });
+        }
+        Ok(())
+    }
+
+    fn check_creation(
+        &self,
+        name: &str,
+        partitions: Option<usize>,
+        factor: usize,
+    ) -> Result<(), String> {
+        let brokers = self.brokers.len();
+        if !(1..=brokers).contains(&factor) || partitions == Some(0) {
+            return Err(format!(
+                "the topic {name} cannot be created: it needs a partition, and 1 to {brokers} \
+                 replicas"
+            ));
+        }
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 //! and Bitnami. Other services, `.env` and all files that the Compose file names are not read.
 
 mod mounts;
+mod topics;
 mod zookeeper;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,11 +12,15 @@ use faultline_scenario::settings::{Entry, Refusal, is_among, listed};
 use itertools::Itertools as _;
 
 use self::mounts::Mount;
+use self::topics::CREATE_TOPICS;
+pub(crate) use self::topics::Created;
 use crate::draft::{Draft, Sign, is_needed};
 use crate::variables::{hides_voters, with_defaults};
 use crate::{DoubtKind, NodeId, Origin, Platform, Storage};
 
-pub(crate) const RESOLVE: &str = "Give the output of `docker compose config`";
+/// Without these options, the names of the volumes depend on the folder of the checkout.
+pub(crate) const RESOLVE: &str = "Give the output of `docker compose config`, run as \
+    `docker compose -p NAME config --no-path-resolution`";
 
 const KAFKA_IMAGES: &str =
     "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka confluent-local";
@@ -32,7 +37,7 @@ const SETTINGS_FILES: &str = "*server.properties /mnt/shared/config*";
 /// Variables of the images' scripts and of the JVM, as keys. They do not reach `server.properties`.
 const OF_IMAGE: &str = "opts *.opts jmx.* log4j.* tools.log4j.* version kraft.cluster.id \
     enable.kraft client.users client.passwords *.user *.password certificate.* tls.* \
-    zookeeper.protocol zookeeper.tls.* rest.*";
+    zookeeper.protocol zookeeper.tls.* rest.* create.topics create.topics.separator";
 
 /// Bitnami's image takes only these keys without `CFG_`
 /// (`kafka_create_alias_environment_variables`).
@@ -113,7 +118,14 @@ impl Draft {
             let storage = self.storage_of_zookeeper(name, service, mounts);
             self.zookeeper_storage = self.zookeeper_storage.max(storage);
         }
-        let Some(mut entries) = self.node_settings(name, service, &image)? else { return Ok(()) };
+        let Some(mut entries) = self.node_settings(name, service, &image)? else {
+            if variable(service, CREATE_TOPICS).is_some() {
+                self.note(format!(
+                    "{CREATE_TOPICS} of {name} is not read, because it is no broker."
+                ));
+            }
+            return Ok(());
+        };
         self.note_mounted_settings(name, service, mounts);
 
         let has_id = entries
@@ -199,6 +211,12 @@ impl Draft {
 
         let mut storage = Storage::Persistent;
         for directory in directories.iter().map(|directory| directory.trim()) {
+            if Mount::is_unresolved(mounts, directory) {
+                self.unresolved(&format!("{name}.volumes"));
+                storage = storage.max(Storage::Unknown);
+                continue;
+            }
+
             let Some(mount) = Mount::holding(mounts, directory) else {
                 storage = storage.max(Storage::Container);
                 continue;
@@ -332,8 +350,17 @@ impl Draft {
         }
         let mut preset = Vec::new();
         // Only the scripts of wurstmeister's image have `KAFKA_CREATE_TOPICS`.
+        let declares_topics = variable(service, CREATE_TOPICS).is_some();
         let is_wurstmeister = image.path.contains("wurstmeister")
-            || entries.iter().any(|entry| entry.key == "create.topics");
+            || declares_topics && !is_bitnami && !image.is_official();
+        if is_wurstmeister {
+            self.read_created_topics(service)?;
+        } else if declares_topics {
+            self.note(format!(
+                "{CREATE_TOPICS} of {name} is not read, because it belongs to another image."
+            ));
+        }
+
         if is_bitnami || is_wurstmeister || is_unconfigured || image.name == "confluent-local" {
             preset.extend(ONE_IN_SAMPLE.map(|key| (key, "1")));
         } else if !image.is_official() {
@@ -459,8 +486,12 @@ fn name_and_value((name, node): &(String, Yaml)) -> (&str, &str) {
     }
 }
 
+fn variable<'a>(service: &'a Yaml, wanted: &str) -> Option<&'a str> {
+    let mut variables = service.at("environment").items.iter().map(name_and_value);
+    let (_, value) = variables.rfind(|(name, _)| *name == wanted)?;
+    Some(value)
+}
+
 fn creates_topics(service: &Yaml) -> bool {
-    let mut entries = service.entries().into_iter();
-    entries.any(|it| it.value.contains("--create") || it.value.contains("KAFKA_CREATE_TOPICS="))
-        || service.at("environment/KAFKA_CREATE_TOPICS").exists()
+    service.entries().iter().any(|entry| entry.value.contains("--create"))
 }

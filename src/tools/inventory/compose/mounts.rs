@@ -14,6 +14,8 @@ pub(super) struct Mount {
     pub is_in_memory: bool,
     /// The driver of its volume may not keep the data.
     pub has_unknown_driver: bool,
+    /// Its source or its target depends on the environment.
+    has_variable: bool,
 }
 
 impl Mount {
@@ -29,6 +31,7 @@ impl Mount {
                 source: None,
                 is_in_memory: true,
                 has_unknown_driver: false,
+                has_variable: entry.text.contains('$'),
             });
         }
 
@@ -49,13 +52,27 @@ impl Mount {
         let source = if source.is_empty() || is_in_memory {
             None
         } else if is_bound {
-            Some(with_defaults(&options.at("device").text))
+            Some(options.at("device").text.clone())
         } else if volume.exists() {
             Some(name_in_docker(file, &source))
         } else {
             Some(source)
         };
-        Mount { target, source, is_in_memory, has_unknown_driver: !is_local || !has_known_options }
+
+        let written = [&entry.text, &entry.at("source").text, &entry.at("target").text];
+        let has_variable = written.into_iter().chain(&source).any(|text| text.contains('$'));
+        let has_unknown_driver = !is_local || !has_known_options;
+        Mount { target, source, is_in_memory, has_unknown_driver, has_variable }
+    }
+
+    /// Whether a variable decides where the data of a directory is.
+    pub fn is_unresolved(mounts: &[Mount], directory: &str) -> bool {
+        if let Some(mount) = Mount::holding(mounts, directory) {
+            return mount.has_variable;
+        }
+
+        let mut open_targets = mounts.iter().filter_map(|mount| mount.target.split_once('$'));
+        open_targets.any(|(start, _)| directory.starts_with(start))
     }
 
     /// The deepest mount that has a directory in it.
@@ -102,7 +119,7 @@ fn name_in_docker(file: &Yaml, key: &str) -> String {
     let volume = file.at("volumes").at(key);
     for name in [volume.at("name"), volume.at("external/name")] {
         if name.exists() {
-            return with_defaults(&name.text);
+            return name.text.clone();
         }
     }
 
@@ -110,5 +127,5 @@ fn name_in_docker(file: &Yaml, key: &str) -> String {
     if !project.exists() || volume.at("external").text == "true" {
         return key.to_owned();
     }
-    format!("{}_{key}", with_defaults(&project.text))
+    format!("{}_{key}", project.text)
 }

@@ -6,7 +6,7 @@ use faultline_scenario::settings::is_among;
 use faultline_scenario::settings::yaml::Yaml;
 
 use super::mounts::Mount;
-use super::{Image, name_and_value};
+use super::{Image, variable};
 use crate::Storage;
 use crate::draft::Draft;
 
@@ -92,6 +92,12 @@ impl Draft {
 
         let mut storage = Storage::Persistent;
         for directory in &layout.directories {
+            if Mount::is_unresolved(mounts, directory) {
+                self.unresolved(&format!("{name}.volumes"));
+                storage = storage.max(Storage::Unknown);
+                continue;
+            }
+
             let Some(mount) = layout.mount(mounts, directory) else {
                 self.note(format!("no volume of {name} holds its data in {directory}."));
                 storage = storage.max(Storage::Container);
@@ -102,10 +108,4 @@ impl Draft {
         }
         storage
     }
-}
-
-fn variable<'a>(service: &'a Yaml, wanted: &str) -> Option<&'a str> {
-    let mut variables = service.at("environment").items.iter().map(name_and_value);
-    let (_, value) = variables.rfind(|(name, _)| *name == wanted)?;
-    Some(value)
 }
