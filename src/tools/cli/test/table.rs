@@ -3,7 +3,9 @@
 use std::io;
 
 use faultline_cli::{RunFormat, inform, print};
-use faultline_report::{ResultReport, RunReport, Verdict, count};
+use faultline_judge::Damage;
+use faultline_judge::check::Anomaly;
+use faultline_report::{Figure, ResultReport, RunReport, Verdict, count};
 use itertools::Itertools as _;
 
 use super::run::{Run, Status};
@@ -75,13 +77,17 @@ fn damage_of(report: &RunReport) -> String {
             None => String::new(),
         };
 
-        parts.push(match failed.metric {
-            "wrong-results" => continue,
-            "aborted-read" => "it read aborted records".to_owned(),
-            "distinct" => format!("{} missing{place}", count(failed.missing, "record")),
-            "read" => format!("only {records}{place}"),
-            "redundant" => format!("{records} repeated{place}"),
-            metric => format!("{records} {metric}{place}"),
+        if failed.damage == Some(Damage::Anomaly(Anomaly::AbortedRead)) {
+            parts.push("it read aborted records".to_owned());
+            continue;
+        }
+
+        parts.push(match failed.figure {
+            Some(Figure::WrongResults) => continue,
+            Some(Figure::Distinct) => format!("{} missing{place}", count(failed.missing, "record")),
+            Some(Figure::Read) => format!("only {records}{place}"),
+            Some(Figure::Redundant) => format!("{records} repeated{place}"),
+            _ => format!("{records} {}{place}", failed.metric),
         });
     }
 
