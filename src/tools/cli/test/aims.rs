@@ -105,6 +105,17 @@ impl Baseline {
         };
         let (late, has_input) = (work.start + 5 * SECOND, self.input.is_some());
         let aborts = if self.job_start.is_some() { SECOND } else { INPUT_START + SECOND };
+        let in_work = between(work.start..work.end.min(work.start + 2 * SECOND));
+
+        // A dead broker also holds up the input, because it is in each ISR. At a random time, a
+        // program that keeps up with its input would have nothing to send to it.
+        let (leader_when, leader_after) = match self.early_send {
+            Some(records) if has_input => {
+                (format!("sent({}) >= {records}", self.partition), "0s".to_owned())
+            }
+            _ => (begins.clone(), in_work.clone()),
+        };
+
         with(
             &Aim::new(),
             [
@@ -112,7 +123,9 @@ impl Baseline {
                 ("topic", Some(self.main_topic().to_owned())),
                 ("partition", Some(self.partition.clone())),
                 ("begins", Some(begins)),
-                ("work", Some(between(work.start..work.end.min(work.start + 2 * SECOND)))),
+                ("work", Some(in_work)),
+                ("leader-when", Some(leader_when)),
+                ("leader-after", Some(leader_after)),
                 ("late", has_input.then(|| between(late..late + SECOND))),
                 ("early-when", Some(early_when)),
                 ("early", Some(early)),

@@ -73,6 +73,8 @@ pub(super) struct Baseline {
     pub has_quick_jvm: bool,
     /// The first partition that it writes, or else one that it reads.
     pub partition: String,
+    /// The number of records that this partition has got with an early send of the program.
+    pub early_send: Option<usize>,
     /// The time of the first record of its main topic.
     pub origin: Duration,
     /// The time in which it works, counted from `origin`.
@@ -343,6 +345,7 @@ impl Baseline {
             .map(|(partition, _)| partition)
             .find(|it| topic_of(it) == self.outputs[0].topic)
             .map_or_else(|| format!("{}-0", self.main_topic()), |it| it.to_string());
+        self.early_send = trial.early_send(&self.partition);
         (self.has_group, self.has_quick_jvm) = (
             own.has_group && self.input.is_some() && self.job_start.is_none(),
             trial.has_quick_jvm(),
@@ -569,6 +572,17 @@ impl Trial {
     fn own_sends(&self) -> impl Iterator<Item = (Name, Sent)> {
         self.sends()
             .filter(|(of, sent)| *sent.producer == *self.name && !is_private_topic(topic_of(of)))
+    }
+
+    /// Counts the records of a partition, up to the last one in the program's first second of
+    /// sends to it.
+    fn early_send(&self, partition: &str) -> Option<usize> {
+        let times_in = |(of, sent): (Name, Sent)| (*of == *partition).then_some(sent.placed.at);
+        let own_times = self.own_sends().filter_map(times_in).collect_vec();
+
+        let limit = *own_times.iter().min()? + Duration::from_secs(1);
+        let last = own_times.into_iter().filter(|at| *at < limit).max()?;
+        Some(self.sends().filter_map(times_in).filter(|at| *at <= last).count())
     }
 
     /// The time at which a command first ended without an error.
