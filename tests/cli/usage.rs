@@ -424,7 +424,7 @@ fn replay_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
     write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#).replace(">= 50", ">= 60"));
     let stale = faultline(&["replay", "out/report.json", "--seed", "2"], dir);
     assert_eq!(code(&stale), 1);
-    assert!(text(&stale.stdout).starts_with("good.toml - seed 2: digest"), "{stale:?}");
+    assert!(text(&stale.stdout).starts_with("good.toml - seed 2: the run differs"), "{stale:?}");
 }
 
 #[test]
