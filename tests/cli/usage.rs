@@ -895,8 +895,7 @@ fn the_log_gives_the_reasons_of_decisions() {
         ("no-controller-majority", "quorum=info", &["resigns, because no majority has fetched"]),
     ];
     for (scenario, filter, lines) in reasons {
-        let arguments = ["run", scenario, "--no-experiments", "--log", filter];
-        let log = text(&faultline(&arguments, dir.path()).stderr);
+        let log = text(&faultline(&["run", scenario, "--log", filter], dir.path()).stderr);
         for line in lines {
             assert!(log.contains(line), "{scenario} does not log `{line}`:\n{log}");
         }
