@@ -155,6 +155,13 @@ stories! {
         b1 hw 1; p1 acked a@0
         finds inconsistent-offsets ! inconsistent-offsets{=UncleanElection|}";
 
+    an_unclean_election_does_not_excuse_two_earlier_acknowledgements_of_one_offset: "
+        elect 1/0 12; elect 2/1 2; p1 sends a b; b2 appends b@0e1; b2 hw 1; p1 acked b@0
+        b1 appends a@0; {|p1 acked a@0}
+        elect 1/2 1 unclean ! leader-completeness=UncleanElection
+        b1 hw 1; {p1 acked a@0|}
+        finds inconsistent-offsets ! inconsistent-offsets{=UncleanElection|}";
+
     a_later_deletion_does_not_rename_an_allowed_loss: "
         elect 1/0 13; p2 sends a; b1 appends a@0; p2 acked a@0; elect 3/1 3; b3 deletes 1 requested
         lost a@0 ! lost=LeadershipMoved";

@@ -175,6 +175,11 @@ pub fn in_different_logs(
     other: (u64, Offset),
 ) -> Option<Allowance> {
     let (ones, others) = (log.copies(one.0, one.1), log.copies(other.0, other.1));
+    let both_acknowledged = match (acknowledgement(log, one), acknowledgement(log, other)) {
+        (Some(first), Some(second)) => Some(first.max(second)),
+        _ => None,
+    };
+
     let lacked_by = |(value, offset), copy: &Append, other: &Append| {
         let partition = log.partition?;
         // A batch that was never committed lay only in the logs of leaders that were replaced.
@@ -183,8 +188,13 @@ pub fn in_different_logs(
         } else {
             partition.leader_epoch
         };
+
         // A deposed leader that is elected again commits what it has appended in its old epoch.
-        let is_in_time = |it: &Takeover| it.epoch <= epoch || holds(&it.uncommitted, &other.batch);
+        // That explains nothing if both places had been acknowledged before this election.
+        let is_in_time = |it: &Takeover| {
+            let is_too_late = both_acknowledged.is_some_and(|event| event < it.event);
+            it.epoch <= epoch || (holds(&it.uncommitted, &other.batch) && !is_too_late)
+        };
         let takeover = partition.left_behind(&copy.batch, is_in_time)?;
         Mark::OldEpochCommittedLater.hit_if(takeover.epoch > epoch);
         let until = takeover.event.max(copy.event);
@@ -200,6 +210,12 @@ pub fn in_different_logs(
             lacked_by(one, first, second).or_else(|| lacked_by(other, second, first))
         })
         .or_else(deletion)
+}
+
+/// When the producer of a value learned that it is at this offset, if it did.
+fn acknowledgement(log: &Log, (value, offset): (u64, Offset)) -> Option<EventId> {
+    let (acknowledged_offset, event) = log.records.get(&value)?.acknowledged?;
+    if acknowledged_offset == offset { Some(event) } else { None }
 }
 
 /// Why a new leader may lack a copy. Without acks=all, a record that was never committed may go
